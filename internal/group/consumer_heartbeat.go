@@ -166,10 +166,17 @@ func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now ti
 	if c == nil || c.sessions[se.id] != se {
 		return
 	}
-	if c.state.Member(se.id) == nil {
-		s.StopTimer(&se.timer)
-		s.StopTimer(&se.rebalance)
-		delete(c.sessions, se.id)
+	// A session is forgotten only when its member's removal is in the log. A change that is being
+	// written may still be undone.
+	forget := func() {
+		if c.state.Member(se.id) == nil && c.sessions[se.id] == se {
+			s.StopTimer(&se.timer)
+			s.StopTimer(&se.rebalance)
+			delete(c.sessions, se.id)
+		}
+	}
+	if c.state.Member(se.id) == nil && !c.writing {
+		forget()
 		return
 	}
 	if t == &se.timer && se.deadline > now {
@@ -183,7 +190,7 @@ func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now ti
 			c.state.Remove(ch, se.id)
 		}
 		return nil
-	}, done: func(error) {}})
+	}, then: forget, done: func(error) {}})
 }
 
 // overdue reports whether a member must be removed because a timer was due. The member's requests that were in the queue at that time

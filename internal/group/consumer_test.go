@@ -27,6 +27,8 @@ func (c *catalog) set(topics map[string]int) {
 	c.img = img
 }
 
+func (c *catalog) image() *metadata.Image { return c.img }
+
 func newConsumerWorld(t testing.TB, nodes int, topics map[string]int) (*world, *catalog) {
 	c := &catalog{}
 	c.set(topics)
@@ -391,5 +393,27 @@ func TestAGroupsOwnTimeoutsCountAtOnce(t *testing.T) {
 	w.clock.Advance(2 * time.Second)
 	if d := w.describeConsumer(); len(d.Members) != 0 {
 		t.Errorf("there after its session's end: %+v", d)
+	}
+}
+
+// A member dies while it has to give up a partition. Its session and its rebalance timeout end at
+// the same time, and the log refuses the removal. The removal is tried again.
+func TestARefusedRemovalIsTriedAgain(t *testing.T) {
+	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 2})
+	hb := joining("a", "t")
+	hb.RebalanceTimeout = int32(DefaultSettings().ConsumerSessionTimeout.Milliseconds())
+	a := w.consume(hb).ok()
+	b := w.consume(joining("b", "t")).ok()
+	w.consume(staying("a", a)).ok()
+	for i := range 6 {
+		if i == 1 {
+			w.log.fail = multiraft.ErrOverloaded
+		}
+		w.clock.Advance(30 * time.Second)
+		w.log.fail = nil
+		b = w.consume(staying("b", b)).ok()
+	}
+	if d := w.describeConsumer(); len(d.Members) != 1 || len(d.Members[0].Assigned) != 2 {
+		t.Errorf("the dead member keeps its partitions: %+v", d)
 	}
 }
