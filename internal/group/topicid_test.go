@@ -148,3 +148,44 @@ func TestOffsetsWithAnExpiryTimeOfTheirOwnBelongToTheTopic(t *testing.T) {
 		t.Errorf("the group goes on at %+v of a new topic", got)
 	}
 }
+
+// An earlier release has written an offset without its topic's id. The topic is deleted before a
+// coordinator of this release has found the id, and is created again later.
+func TestOffsetsOfEarlierReleasesGoWithTheirTopic(t *testing.T) {
+	for _, when := range []string{"before the load", "while the metadata is read"} {
+		t.Run(when, func(t *testing.T) {
+			img, read := named("t", 1), func(error) {}
+			w := newWorld(t, 2, func(c *Config) {
+				c.Image = func() *metadata.Image { return img }
+				c.Read = func(done func(error)) { read = done }
+			})
+			old := &offset{offset: 1000, committed: w.clock.Now().UnixMilli(), expires: -1, leaderEpoch: -1}
+			w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, old)))
+			if when == "before the load" {
+				img = metadata.Empty()
+				w.move(1)
+			} else {
+				w.move(1)
+				img = metadata.Empty()
+				w.lead().DropTopics(map[uuid.UUID]string{{1}: "t"})
+			}
+			read(nil)
+			w.is("after the deletion", 0, "none", "none")
+			img = named("t", 2)
+			w.is("with the new topic", 0, "none", "none")
+			w.move(0)
+			w.is("after a move", 0, "none", "none")
+		})
+	}
+}
+
+// A topic is deleted while its group has no coordinator. A consumer that assigns the partition to
+// itself asks for its offset before the topic is created again, and must not get the old one.
+func TestOffsetsOfADeletedTopicGoWithTheLoad(t *testing.T) {
+	img := named("t", 1)
+	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
+	w.commit(outside(at("t", 0, 1000))).ok()
+	img = metadata.Empty()
+	w.move(1)
+	w.is("after the load", 0, "none", "none")
+}
