@@ -308,10 +308,7 @@ func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok boo
 	case c.protocolType == "":
 		return o.committed, c.state == Empty
 	case c.state == Empty:
-		if c.since >= 0 {
-			return c.since, true
-		}
-		return o.committed, true
+		return max(c.since, o.committed), true
 	case c.state == Stable && c.protocolType == consumerProtocol && c.subscribed != nil:
 		return o.committed, !c.subscribed[topic]
 	}

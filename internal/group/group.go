@@ -77,6 +77,8 @@ func (g *group) unusedSince() func(topic string, o *offset) (since int64, ok boo
 	if g.consumer == nil {
 		return g.classic.unusedSince
 	}
-	subscribed := g.consumer.state.Subscribed()
-	return func(topic string, o *offset) (int64, bool) { return o.committed, !subscribed[topic] }
+	subscribed, emptySince := g.consumer.state.Subscribed(), g.consumer.state.EmptySince()
+	return func(topic string, o *offset) (int64, bool) {
+		return max(o.committed, emptySince), !subscribed[topic]
+	}
 }

@@ -82,5 +82,14 @@ func (g *Group) CheckFetch(id *string, epoch int32) error {
 	return nil
 }
 
+// EmptySince returns when the last member left, in ms since 1970, or 0 if the group has members.
+// The change that removes the last member computes the last target.
+func (g *Group) EmptySince() int64 {
+	if len(g.members) > 0 {
+		return 0
+	}
+	return g.targetTime
+}
+
 // Epoch returns the group epoch.
 func (g *Group) Epoch() int32 { return g.epoch }

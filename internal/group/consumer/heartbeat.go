@@ -152,10 +152,11 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 // Settle begins a new epoch if the group needs one. With assigns it also computes the target assignment of the epoch. It must be called
 // before a change is written.
 func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
+	emptied := g.needsEpoch && len(g.members) == 0 // The target's time is needed (EmptySince).
 	if assigns || g.needsEpoch {
 		g.updateEpoch(ch, env)
 	}
-	if assigns {
+	if assigns || emptied {
 		g.updateTarget(ch, env)
 	}
 }

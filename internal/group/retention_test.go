@@ -1,0 +1,53 @@
+package group
+
+import (
+	"testing"
+	"time"
+)
+
+// A partition has had no new records, and so no commit, for longer than the retention time. Its
+// offset is kept for the whole retention time after the group's last member, also by the next
+// coordinator.
+func TestRetentionCountsFromTheLastConsumer(t *testing.T) {
+	for _, how := range []string{"leaves", "is silent"} {
+		t.Run(how, func(t *testing.T) {
+			c := &catalog{}
+			c.set(map[string]int{"t": 1})
+			w := newWorld(t, 2, func(cfg *Config) {
+				cfg.Image, cfg.Settings.OffsetsRetention = c.image, time.Hour
+			})
+			a := w.consume(joining("a", "t")).ok()
+			w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: at("t", 0, 5)}).ok()
+			for range 2 * 60 * 2 {
+				w.clock.Advance(30 * time.Second)
+				w.consume(staying("a", a)).ok()
+			}
+			if how == "leaves" {
+				w.consume(leaving("a")).ok()
+			}
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 25 minutes", 0, "5", "5")
+			w.move(1)
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 50 minutes and a move", 0, "5", "5")
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 75 minutes", 0, "none", "none")
+		})
+	}
+}
+
+// An administrator sets the offset of a group that has been empty for almost the retention time.
+func TestRetentionCountsFromACommitToAnEmptyGroup(t *testing.T) {
+	w := newWorld(t, 1, func(cfg *Config) { cfg.Settings.OffsetsRetention = time.Hour })
+	ids, generation := w.stable(1)
+	w.commit(CommitRequest{Generation: generation, Member: ids[0], Partitions: at("t", 0, 1)}).ok()
+	if _, err := w.leave(LeaveMember{Member: ids[0]}); err != nil {
+		t.Fatal(err)
+	}
+	w.clock.Advance(55 * time.Minute)
+	w.commit(outside(at("t", 0, 5))).ok()
+	w.clock.Advance(50 * time.Minute)
+	w.is("50 minutes after the commit", 0, "5", "5")
+	w.clock.Advance(25 * time.Minute)
+	w.is("75 minutes after the commit", 0, "none", "none")
+}
