@@ -291,7 +291,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	}
 	b.metrics.forwarded.Inc()
 	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: c.transaction(s.header[:]), Records: s.records}
-	proxy.Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
+	c.routes().Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := b.cfg.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)
 		held.Release(took, o.Err == nil)
@@ -431,12 +431,11 @@ func (c *produceCall) complete(i int, o proxy.Outcome) {
 // finish is the second stage.
 func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.await(ctx)
-	resent := 0
-	for ; c.resend(ctx, resent); resent++ {
+	for round := 0; c.resend(ctx, round); round++ {
 		c.await(ctx)
 	}
 	c.seal()
-	c.leaveRoutes(resent > 0)
+	c.leaveRoutes()
 	if c.req.Acks != 0 {
 		return c.response(), nil
 	}
@@ -462,8 +461,8 @@ func (c *produceCall) seal() {
 	}
 }
 
-// leaveRoutes takes the batches off their routes. resent says that some were sent again.
-func (c *produceCall) leaveRoutes(resent bool) {
+// leaveRoutes takes the batches off their routes.
+func (c *produceCall) leaveRoutes() {
 	for i := range c.slots {
 		s := &c.slots[i]
 		if s.part == nil {
@@ -473,8 +472,8 @@ func (c *produceCall) leaveRoutes(resent bool) {
 			// What follows on the route fails too, and so does what its producer has already sent.
 			c.routes().RecordGap(s.part.Group, s.sequence)
 			c.routes().Fail(s.part.Group)
-		} else if resent {
-			c.b.leaderless.Forget(s.part.Group) // it has a leader again
+		} else {
+			c.b.leaderless.Forget(s.part.Group) // a leader has answered
 		}
 		c.routes().Leave(s.part.Group)
 	}

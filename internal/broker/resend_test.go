@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -112,5 +114,65 @@ func TestABatchWithoutALeaderWaitsForTheNext(t *testing.T) {
 	}
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 0 || p.BaseOffset != 1 {
 		t.Fatalf("%+v", p)
+	}
+}
+
+// A batch waits for the capacity that the batch before it holds. That one is not sent, and releases
+// the capacity. The waiting batch must not overtake it.
+func TestABatchThatWaitedForCapacityOvertakesNoFailedOne(t *testing.T) {
+	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+	f := newFleet(t, 2, func(_ int32, c *Config) { c.ProduceBytes, c.Clock = 2*batchOverhead, clk })
+	topic := f.topic("t", 1, 1)
+	first := make(chan func(error), 1)
+	var forwards atomic.Int64
+	f.edit(func() {
+		f.intercept = func(_ int32, _ func(), reject func(error)) bool {
+			if forwards.Add(1) > 1 {
+				return false
+			}
+			first <- reject
+			return true
+		}
+	})
+	c := f.nodes[2].dial(t, "one")
+	one, two := produceReq(topic, 0, batch(t, "one", 1), -1), produceReq(topic, 0, batch(t, "two", 1), -1)
+	a, b := c.send(9, one), c.send(9, two)
+	reject := <-first
+	until(t, "one batch waits for its outcome, one for capacity", func() bool { return clk.Pending() == 2 })
+	reject(transport.ErrNotSent)
+	until(t, "both are sent", func() bool { clk.Advance(time.Millisecond); return forwards.Load() == 3 })
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 0 || p.BaseOffset != 0 {
+		t.Errorf("first batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
+	}
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 0 || p.BaseOffset != 1 {
+		t.Errorf("second batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
+	}
+}
+
+// The link to a leader was down for so long that batches were refused, and works again. At the next
+// passing failure in the same epoch, a batch must be sent again instead of being refused at once.
+func TestBatchesWaitAgainOnceTheLeaderHasTakenOne(t *testing.T) {
+	f := newFleet(t, 2, func(_ int32, c *Config) { c.LeaderWait = time.Nanosecond })
+	topic := f.topic("t", 1, 1)
+	var failures atomic.Int64
+	f.edit(func() {
+		f.intercept = func(_ int32, _ func(), reject func(error)) bool {
+			lost := failures.Add(-1) >= 0
+			if lost {
+				reject(transport.ErrPeerDown)
+			}
+			return lost
+		}
+	})
+	c := f.nodes[2].dial(t, "one")
+	for _, step := range []struct {
+		failures int64
+		want     int16
+	}{{1000, 6}, {0, 0}, {1, 0}} {
+		failures.Store(step.failures)
+		p := firstProduced(ask[*kmsg.ProduceResponse](c, 9, produceReq(topic, 0, batch(t, "x", 1), -1)))
+		if p.ErrorCode != step.want {
+			t.Errorf("with %d failures: error %d, want %d", step.failures, p.ErrorCode, step.want)
+		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
@@ -21,6 +23,10 @@ import (
 type Routes struct {
 	Clock        clock.Clock
 	Incarnations *Incarnations
+
+	// forwarding is held from the check of a batch's route until the stream has the batch. It is
+	// taken before mu.
+	forwarding sync.Mutex
 
 	mu     sync.Mutex
 	routes map[uint64]*route // by Raft group, whose ids are never used again; nil before the first
@@ -95,6 +101,42 @@ func (rs *Routes) EnterLate(raftGroup uint64) (incarnation uint32) {
 	r := rs.routeLocked(raftGroup, NoLeader)
 	r.outstanding++
 	return r.incarnation
+}
+
+// Forward is the function Forward for a batch on a route. A batch before it may have failed since
+// Enter, for example during the wait for capacity. Then this batch fails too, and is not sent.
+//
+// A Forwarder sends nothing until it has reported a request that was not sent. So the report of a
+// failure waits for a later batch that has passed the check, and the Forwarder refuses that batch.
+func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
+	rs.forwarding.Lock()
+	defer rs.forwarding.Unlock()
+	if rs.isBroken(batch.RaftGroup, batch.Incarnation) {
+		o := Refused(kerr.NotLeaderForPartition)
+		o.Message, o.BreaksRoute = "an earlier batch on this connection failed", true
+		done(o)
+		return
+	}
+	raftGroup, incarnation := batch.RaftGroup, batch.Incarnation
+	var sent atomic.Bool // while it is false, this call holds the lock
+	defer sent.Store(true)
+	Forward(to, node, batch, func(o Outcome) {
+		if o.BreaksRoute {
+			rs.Break(raftGroup, incarnation, !o.Resendable())
+			if sent.Load() {
+				rs.forwarding.Lock()
+				defer rs.forwarding.Unlock()
+			}
+		}
+		done(o)
+	})
+}
+
+func (rs *Routes) isBroken(raftGroup uint64, incarnation uint32) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.routes[raftGroup]
+	return r != nil && r.incarnation == incarnation && r.broken
 }
 
 // Break marks the route of a batch that did not get through. forGood says that the batch will not be sent again from
