@@ -76,6 +76,7 @@ var layers = rules{
 	},
 	inside: map[string][]string{
 		"partition": {"store", "catchup", "integrity"},
+		"multiraft": {"leadership"},
 		"broker":    {"wire", "capacity", "proxy"},
 		"sim":       {"engine", "checks", "clients", "faults"},
 	},

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -132,10 +133,7 @@ func (e *NotLeaderError) Error() string {
 func (e *NotLeaderError) Is(target error) bool { return target == ErrNotLeader }
 
 // Member says which node a replica is on.
-type Member struct {
-	Replica uint64
-	Node    int32
-}
+type Member = leadership.Member
 
 // Status is the published state of a replica.
 type Status struct {

@@ -10,7 +10,7 @@
 //
 // Two terms are used throughout:
 //   - A fenced replica takes no further part in its Raft group, because of damage or a broken invariant (fence.go).
-//   - An unfit replica takes part in everything, but should not lead (fitness.go).
+//   - An unfit replica takes part in everything, but should not lead (package leadership).
 //
 // The raft library leaves these rules to its user. The numbers, here and in other comments, are those of docs/raft.md.
 //   - Writes to the log and to the state machine happen in order for each replica. A replica's responses to itself go

@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -224,8 +225,8 @@ func TestSecondInLineStandsWhenTheFirstDoesNot(t *testing.T) {
 	if c.replica(1).Status().LeaderNode != -1 {
 		t.Fatal("node 1 knows of the leader: the test shows nothing")
 	}
-	c.tick(successionTicks + 5)
+	c.tick(leadership.SuccessionTicks + 5)
 	if st := c.replica(2).Status(); !st.Ready {
-		t.Fatalf("node 2 after %d ticks: %+v", successionTicks+5, st)
+		t.Fatalf("node 2 after %d ticks: %+v", leadership.SuccessionTicks+5, st)
 	}
 }

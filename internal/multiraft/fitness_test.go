@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -43,7 +44,7 @@ func TestUnfitReplicaLeavesTheLeadToTheOthers(t *testing.T) {
 		}
 	}
 	// After a long time without a leader an unfit replica campaigns.
-	c.tick(unfitPatience * 10 * 2)
+	c.tick(leadership.DamagedPatience * 10 * 2)
 	reluctant := c.leader()
 	c.mustPropose(reluctant, "d")
 	c.restart(others[1])
@@ -131,7 +132,7 @@ func TestUnfitNodeLeavesTheLeadOfAllItsGroups(t *testing.T) {
 	c.mustPropose(c.leader(), "d")
 	gone := c.leader()
 	c.kill(gone)
-	c.tick((unfitNodePatience + 4) * 10)
+	c.tick((leadership.NodeUnfitPatience + 4) * 10)
 	c.mustPropose(c.leader(), "e")
 	c.restart(gone)
 	for _, id := range c.order {
@@ -153,7 +154,7 @@ func TestUnfitReplicaLeadsWhenNoOtherStays(t *testing.T) {
 	c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
 		{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(l)}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
 	c.nodes[stays].svc.SetUnfit(true)
-	c.tick(2 * fitnessInterval) // it has reported that
+	c.tick(2 * leadership.ReportTicks) // it has reported that
 	c.replica(l).TransferTo(replicaOf(stays))
 	c.tick(60)
 	if got := c.leader(); got != stays {

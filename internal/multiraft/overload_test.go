@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -22,7 +23,7 @@ func TestSlowLeaderIsKept(t *testing.T) {
 		name     string
 		timeouts int
 		kept     bool
-	}{{"it is slow", leniency - 1, true}, {"it is broken", leniency + 4, false}} {
+	}{{"it is slow", leadership.Leniency - 1, true}, {"it is broken", leadership.Leniency + 4, false}} {
 		t.Run(test.name, func(t *testing.T) {
 			c := newSleepers(t)
 			l := c.leader()
@@ -59,7 +60,7 @@ func TestALearnerDoesNotEndTheWaitForSlowVoters(t *testing.T) {
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
 		return env.Group != 0 && (from == l && to != learner || to == l && from != learner)
 	}
-	c.tick((leniency - 1) * 10)
+	c.tick((leadership.Leniency - 1) * 10)
 	if st := c.replica(l).Status(); !st.IsLeader || st.Term != term {
 		t.Fatalf("term %d became %+v", term, st)
 	}

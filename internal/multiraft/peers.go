@@ -6,20 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // Nodes send each other pulses, so that Raft groups which sleep notice when a node hangs. A pulse says that all shards of its
 // sender have ticked since the one before. A node that is dead is noticed by the end of its connection.
-
-// peerState is what a shard knows of another node.
-type peerState uint8
-
-const (
-	peerDown      peerState = iota // not connected
-	peerConnected                  // connected, without pulses: it hangs, has just connected, or runs a release that sends none
-	peerAlive
-)
 
 // pulses are those of the other nodes. Shards learn of changes by events, which are posted under the lock: each shard gets them in
 // the order in which they happened.
@@ -45,7 +37,7 @@ func (s *Service) HandlePeerUp(node int32) {
 		return
 	}
 	s.pulses.peers[node] = &pulse{}
-	s.postAll(event{kind: evPeer, node: node, peer: peerConnected})
+	s.postAll(event{kind: evPeer, node: node, peer: leadership.Connected})
 }
 
 // HandlePeerDown says that a node has died or can't be reached. Where the leader of a Raft group was on that node, its
@@ -55,7 +47,7 @@ func (s *Service) HandlePeerDown(node int32) {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()
 	delete(s.pulses.peers, node)
-	s.postAll(event{kind: evPeer, node: node, peer: peerDown})
+	s.postAll(event{kind: evPeer, node: node, peer: leadership.Down})
 }
 
 func (s *Service) postAll(ev event) {
@@ -73,7 +65,7 @@ func (s *Service) pulseReceived(from int32) {
 		return
 	}
 	if !p.alive {
-		s.postAll(event{kind: evPeer, node: from, peer: peerAlive})
+		s.postAll(event{kind: evPeer, node: from, peer: leadership.Alive})
 		s.tellHang(from, false)
 	}
 	p.alive, p.heard = true, s.pulses.ticks
@@ -103,7 +95,7 @@ func (s *Service) nextPulses() []int32 {
 	for _, node := range slices.Sorted(maps.Keys(s.pulses.peers)) {
 		if p := s.pulses.peers[node]; p.alive && s.pulses.ticks-p.heard > most {
 			p.alive = false
-			s.postAll(event{kind: evPeer, node: node, peer: peerConnected})
+			s.postAll(event{kind: evPeer, node: node, peer: leadership.Connected})
 			s.tellHang(node, true)
 		}
 	}
@@ -127,17 +119,17 @@ func (s *Service) longestSilence() uint64 {
 	p, election := &s.pulses, uint64(s.cfg.ElectionTicks)
 	now := s.cfg.Clock.Now()
 	if late := now.Sub(p.tickAt); p.ticks > 1 && late >= s.cfg.TickInterval*time.Duration(election)/4 {
-		p.slow = p.ticks + 2*leniency*election
+		p.slow = p.ticks + 2*leadership.Leniency*election
 	}
 	p.tickAt = now.Add(s.cfg.TickInterval)
 	if s.overloaded.Store(p.ticks < p.slow); p.ticks < p.slow {
-		return leniency * election
+		return leadership.Leniency * election
 	}
 	return election * 3 / 2
 }
 
 // peerChanged handles a change of a node's state.
-func (sh *shard) peerChanged(node int32, state peerState) {
+func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 	was := sh.peers[node]
 	sh.peers[node] = state
 	for _, r := range sh.replicas {
@@ -147,16 +139,16 @@ func (sh *shard) peerChanged(node int32, state peerState) {
 		r.guard(func() {
 			slept := r.sleep.asleep && r.hasMemberOn(node)
 			switch {
-			case state == peerDown:
+			case state == leadership.Down:
 				if slept {
 					r.wake()
 				}
 				r.failSnapshots(node)
 				r.succeed(node)
-			case slept && was == peerAlive: // it hangs
+			case slept && was == leadership.Alive: // it hangs
 				r.wake()
 				r.succeed(node)
-			case slept && was == peerDown:
+			case slept && was == leadership.Down:
 				r.wake() // the replica there may lack something
 			}
 		})

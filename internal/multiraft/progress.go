@@ -89,7 +89,7 @@ func (r *Replica) progress() []Progress {
 	var all []Progress
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		p := Progress{Member: Member{Replica: id, Node: -1}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
-			Unfit: r.fitness.others[id] > r.tickCount}
+			Unfit: r.lead.Unfit(id, r.tickCount)}
 		if node, ok := r.nodeOf(id); ok {
 			p.Node = node
 		}

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -19,10 +20,11 @@ type shard struct {
 
 	replicas []*Replica // in order of registration
 	awake    []*Replica // those that get ticks, and some that have just ceased to
-	peers    map[int32]peerState
+	peers    map[int32]leadership.NodeState
 	active   []*Replica // with work
 	free     []*Replica // an empty slice, whose array the next active reuses
 	notices  noticeRounds
+	observed leadership.Observation // the last one of any replica; see Replica.observe
 	ticks    uint64
 	tickedAt time.Time     // of the last tick
 	ticked   atomic.Uint64 // as ticks, for other goroutines
@@ -50,7 +52,7 @@ type event struct {
 	kind    eventKind
 	r       *Replica
 	node    int32
-	peer    peerState
+	peer    leadership.NodeState
 	index   uint64
 	noop    uint64 // of evApplied: the term of the no-op among the entries, 0 if there is none
 	backlog int64  // bytes of entries in env
@@ -63,7 +65,7 @@ type event struct {
 }
 
 func newShard(s *Service, index int) *shard {
-	sh := &shard{svc: s, index: index, peers: map[int32]peerState{}}
+	sh := &shard{svc: s, index: index, peers: map[int32]leadership.NodeState{}}
 	sh.inbox.init()
 	return sh
 }
@@ -214,7 +216,7 @@ func (sh *shard) tickAll() {
 	sh.noteStandstill()
 	stall := sh.svc.cfg.StallLimit
 	if sh.svc.overloaded.Load() {
-		stall *= leniency // it may be the log's writer that has to wait, and not the disk
+		stall *= leadership.Leniency // it may be the log's writer that has to wait, and not the disk
 	}
 	logStalled := sh.svc.cfg.Log.Stalled() > stall
 	sh.wakeSleepers(logStalled)

@@ -3,10 +3,9 @@ package multiraft
 import (
 	"encoding/binary"
 
-	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -20,7 +19,7 @@ import (
 // While a group sleeps, nobody notices by its heartbeats that the leader is gone. These replace them:
 //   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas wake that have a member of
 //     their group there, and followers of a leader there elect another one at once.
-//   - A leader that is fenced or stopped wakes the others (overload.go).
+//   - A leader that is fenced or stopped wakes the others (takeLeave).
 //   - A follower wakes by itself now and then, in case that all of this has failed.
 //
 // A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake before its election timeout ends.
@@ -29,8 +28,6 @@ import (
 type sleepState struct {
 	asleep bool
 	ticks  bool   // in the shard's list of replicas that get ticks
-	last   uint64 // the log's last index when the replica was last busy
-	since  uint64 // tick at which that was
 	until  uint64 // tick of the shard at which a sleeping follower wakes by itself
 }
 
@@ -46,8 +43,8 @@ func (r *Replica) wake() {
 	if !r.sleep.asleep {
 		return
 	}
-	r.sleep.asleep, r.sleep.since = false, r.tickCount
-	r.fitness.silent = 0
+	r.sleep.asleep = false
+	r.lead.Woke(r.tickCount)
 	r.svc.asleep.Add(-1)
 	r.shard.giveTicks(r)
 }
@@ -80,17 +77,7 @@ func (r *Replica) busy() bool {
 	return len(r.queue) > 0 || len(r.prepared) > 0 || len(r.confQueue) > 0 || len(r.confWaiters) > 0 || len(r.confirms) > 0 || r.confirming != nil ||
 		len(r.reads.queued) > 0 || len(r.reads.pending) > 0 || len(r.reads.confirmed) > 0 ||
 		r.staging != nil || r.installing || len(r.snapshotEnds) > 0 || r.asked.bytes > 0 || len(r.checkpoints) > 0 ||
-		r.retry.until > 0 || r.tickCount < r.campaignUntil || r.quarantine != nil || r.unfit() || r.othersUnfit() ||
-		r.rn.HasReady()
-}
-
-func (r *Replica) othersUnfit() bool {
-	for _, until := range r.fitness.others {
-		if until > r.tickCount {
-			return true
-		}
-	}
-	return false
+		r.quarantine != nil || r.health() != leadership.Fit || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
 }
 
 // settled returns the log's last index, and whether everything up to it is committed and applied here.
@@ -99,68 +86,41 @@ func (r *Replica) settled() (last uint64, ok bool) {
 	return last, err == nil && r.commit.Load() == last && r.applied.Load() == last && r.raftApplied == last
 }
 
-// sleepTick puts the Raft group to sleep if this replica leads it and has been idle for an election timeout. A follower that has
-// heard nothing from its leader for half of that time wakes it, because the leader may be asleep.
-func (r *Replica) sleepTick(logStalled bool) {
-	if r.contacts != nil {
-		return // the times of the followers' answers are recorded
+// takeLeave tells the others of a group that sleeps, or that this replica leads, that it takes no
+// further part.
+func (r *Replica) takeLeave() {
+	slept, leads := r.sleep.asleep, r.view.Load().isLeader
+	if !slept && !leads {
+		return
 	}
-	v := r.view.Load()
-	last, settled := r.settled()
-	if last != r.sleep.last || !settled || logStalled || r.busy() {
-		r.sleep.last, r.sleep.since = last, r.tickCount
+	r.wake()
+	if leads {
+		r.sayThatLeaderLeaves()
+		return
 	}
-	idle, election := r.tickCount-r.sleep.since, uint64(r.svc.cfg.ElectionTicks)
-	switch {
-	case !v.isLeader:
-		if v.leader != 0 && r.fitness.silent == (election+1)/2 && r.shard.peers[v.leaderNode] == peerAlive {
-			r.peer(v.leader, v.leaderNode).Send(transport.KindWake, nil)
-		}
-	case v.ready && idle >= election:
-		if followers, ok := r.allHave(last); ok {
-			body := sleepBody(v.term, last)
-			for _, f := range followers {
-				f.Send(transport.KindSleep, body)
-			}
-			r.lookForLag(last)
-			r.fallAsleep()
-		} else {
-			r.sleep.since += 3 // It is tried again soon, and not in step with raft's own check of the followers.
+	for _, p := range r.Peers() {
+		p.Send(transport.KindWake, nil)
+	}
+}
+
+// sayThatLeaderLeaves tells the other replicas that this one no longer leads. Otherwise they would
+// wait for it as for a slow leader.
+func (r *Replica) sayThatLeaderLeaves() {
+	for _, p := range r.Peers() {
+		if r.shard.peers[p.Node] == leadership.Alive {
+			p.Send(transport.KindWake, leaderLeaves)
 		}
 	}
 }
 
-// allHave returns the followers that can be reached. ok is false if one of them lacks an entry up to last or does not know of
-// sleeping, or if they are no majority. A follower on a node that is not connected does not count: its connection wakes this
-// replica.
-func (r *Replica) allHave(last uint64) (followers []Peer, ok bool) {
-	cs := r.confs.last()
-	if len(cs.VotersOutgoing) > 0 || r.keeps() || r.rn.BasicStatus().LeadTransferee != raft.None {
-		return nil, false
+// leaderLeaves is the body of a KindWake by which a leader says that it takes no further part.
+var leaderLeaves = []byte{1}
+
+// woken handles a KindWake, which has woken the replica if it slept (event.wakes).
+func (r *Replica) woken(from Peer, body []byte) {
+	if len(body) > 0 && r.view.Load().leader == from.Replica {
+		r.succeed(from.Node)
 	}
-	voters := 0
-	ok = true
-	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
-		node, known := r.nodeOf(id)
-		has := known && pr.Match == last
-		if id != r.id {
-			switch r.shard.peers[node] {
-			case peerDown:
-				ok = ok && known
-				return
-			case peerConnected:
-				has = false // it is silent, or runs a release that does not know of sleeping
-			case peerAlive:
-				has = has && pr.RecentActive && pr.State == tracker.StateReplicate
-				followers = append(followers, r.peer(id, node))
-			}
-		}
-		ok = ok && has
-		if typ != raft.ProgressTypeLearner {
-			voters++
-		}
-	})
-	return followers, ok && voters > len(cs.Voters)/2
 }
 
 // sleepOffered handles the leader's word that the Raft group sleeps.
@@ -169,7 +129,7 @@ func (r *Replica) sleepOffered(from Peer, body []byte) {
 	term, index, ok := decodeSleep(body)
 	last, settled := r.settled()
 	if ok && r.contacts == nil && v.leader == from.Replica && v.term == term && settled && last == index && !r.busy() &&
-		r.shard.peers[from.Node] == peerAlive {
+		r.shard.peers[from.Node] == leadership.Alive {
 		r.fallAsleep()
 		return
 	}

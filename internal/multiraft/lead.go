@@ -1,0 +1,181 @@
+package multiraft
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// Package leadership decides which replica may lead. This file shows it a replica's situation, and
+// carries its decisions out.
+
+// TransferLeadership hands the leadership to the replica on a node, or, if node is -1, to the most
+// advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that takes
+// longer than an election timeout.
+func (r *Replica) TransferLeadership(node int32) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node)) }})
+}
+
+// TransferTo hands the leadership to a replica, as TransferLeadership does to a node.
+func (r *Replica) TransferTo(replica uint64) {
+	if node, ok := r.nodeOf(replica); ok {
+		r.TransferLeadership(node)
+	}
+}
+
+// SetUnfit says whether this replica should not lead because of its state machine's health. It
+// takes effect on the shard.
+func (r *Replica) SetUnfit(unfit bool) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() {
+		if r.unfit != unfit {
+			r.unfit = unfit
+			r.healthChanged()
+		}
+	}})
+}
+
+// SetUnfit says whether no replica of this node should lead, because its disk is full. They still
+// append entries of other leaders, as long as the reserved space lasts. It takes effect on the
+// shards, and for replicas that are registered later.
+func (s *Service) SetUnfit(unfit bool) {
+	if s.unfit.Swap(unfit) == unfit {
+		return
+	}
+	for _, r := range s.Replicas() {
+		r.shard.post(event{r: r, kind: evFunc, fn: r.healthChanged})
+	}
+}
+
+func (r *Replica) healthChanged() { r.act(r.lead.HealthChanged(r.observe())) }
+
+func (r *Replica) health() leadership.Health {
+	switch {
+	case r.unfit:
+		return leadership.Damaged
+	case r.svc.unfit.Load():
+		return leadership.NodeUnfit
+	}
+	return leadership.Fit
+}
+
+// reportFitness tells another replica whether this one is unfit.
+func (r *Replica) reportFitness(to Peer) {
+	unfit := byte(0)
+	if r.health() != leadership.Fit {
+		unfit = 1
+	}
+	to.Send(transport.KindFitness, []byte{unfit})
+}
+
+// succeed replaces this replica's leader if it was on a node that is dead, or that it has left.
+func (r *Replica) succeed(node int32) {
+	if r.view.Load().leaderNode != node {
+		return
+	}
+	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
+		r.act(d)
+		r.shard.activate(r)
+	}
+}
+
+// leadershipTick gives raft a tick, or does something else in its place.
+func (r *Replica) leadershipTick(logStalled bool) {
+	o := r.observe()
+	last, settled := r.settled()
+	o.LastIndex, o.Busy, o.LogStalled = last, !settled || r.busy(), logStalled
+	o.NeverSleeps = r.contacts != nil // the times of the followers' answers are recorded
+	d := r.lead.Tick(o)
+	if d.Do.Has(leadership.Campaign) {
+		r.logger.Warn("no leader for a long time: standing for election although others should lead",
+			"sound", !r.unfit)
+	}
+	if r.act(d); r.sleep.asleep {
+		return
+	}
+	o = r.observe()
+	o.LogStalled = logStalled
+	r.act(r.lead.AfterTick(o))
+}
+
+var roles = [...]leadership.Role{
+	raft.StateFollower: leadership.Follower, raft.StatePreCandidate: leadership.PreCandidate,
+	raft.StateCandidate: leadership.Candidate, raft.StateLeader: leadership.Leader,
+}
+
+// observe returns the replica's situation. All replicas of a shard use the same memory for it, so
+// it holds until the shard's next call.
+func (r *Replica) observe() *leadership.Observation {
+	o, v, cs, st := &r.shard.observed, r.view.Load(), r.confs.last(), r.rn.BasicStatus()
+	*o = leadership.Observation{
+		Now: r.tickCount, Health: r.health(),
+		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
+		Role: roles[st.RaftState], Transferring: st.LeadTransferee != raft.None,
+		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
+		Members: r.Members(), Nodes: r.shard.peers, Others: o.Others[:0],
+	}
+	if !v.isLeader {
+		return o
+	}
+	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
+		if id != r.id {
+			o.Others = append(o.Others, leadership.Progress{
+				Replica: id, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner,
+				Active: pr.RecentActive, Replicating: pr.State == tracker.StateReplicate,
+			})
+		}
+	})
+	return o
+}
+
+// act carries out a decision about the last observation.
+func (r *Replica) act(d leadership.Decision) {
+	o := &r.shard.observed
+	peer := func(replica uint64) Peer {
+		node, _ := o.NodeOf(replica)
+		return r.peer(replica, node)
+	}
+	if d.Do.Has(leadership.WakeLeader) {
+		peer(o.Leader).Send(transport.KindWake, nil)
+	}
+	if d.Do.Has(leadership.KeepFollowers) {
+		for _, id := range o.Voters {
+			if id != r.id && o.StateOf(id) == leadership.Alive {
+				r.step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: id, To: r.id, Term: o.Term})
+			}
+		}
+	}
+	if d.Do.Has(leadership.Tick) {
+		r.rn.Tick()
+	}
+	if d.Do.Has(leadership.ForgetLeader) {
+		if err := r.rn.ForgetLeader(); err != nil {
+			r.logger.Debug("the leader can't be forgotten", "error", err)
+		}
+	}
+	if d.Do.Has(leadership.Campaign) {
+		if err := r.rn.Campaign(); err != nil {
+			r.logger.Debug("campaign refused", "error", err)
+		}
+	}
+	if d.Do.Has(leadership.Transfer) {
+		r.rn.TransferLeader(d.To)
+	}
+	if d.Do.Has(leadership.ReportUnfit) {
+		if to := peer(o.Leader); to.Node >= 0 {
+			r.reportFitness(to)
+		}
+	}
+	if d.Do.Has(leadership.Sleep) {
+		body := sleepBody(o.Term, o.LastIndex)
+		for _, p := range o.Others {
+			if o.StateOf(p.Replica) == leadership.Alive {
+				peer(p.Replica).Send(transport.KindSleep, body)
+			}
+		}
+		r.lookForLag(o.LastIndex)
+		r.fallAsleep()
+	}
+}

@@ -1,0 +1,23 @@
+// Package leadership decides when a replica campaigns, gives its leadership away, or lets its Raft
+// group sleep. It reads no clock and sends nothing: an Observation goes in, and a Decision comes out.
+//
+// Plain Raft has one rule (paper, section 5.2): a follower that hears no leader for an election
+// timeout campaigns. The raft library applies it whenever it gets ticks, so the usual decision is
+// Tick. Every other decision changes only when an election or a transfer begins. The library still
+// decides each vote, so no rule of this package can make two leaders of one term.
+//
+// The exceptions, with the numbers of docs/raft.md:
+//
+//   - An unfit replica should not lead, because its records are damaged or its disk is full (7, 11).
+//     It votes and appends like any other. It does not campaign, refuses the leadership, and gives
+//     away the leadership that it has. It leads all the same if it is the only voter, if the leader
+//     leaves the group and has chosen it, or if there has been no leader for a long time: damage
+//     can only be repaired while there is one.
+//   - A silent replica on a living node is slow, not dead (25). An election costs more than the
+//     heartbeats that it replaces, so thousands of groups on overloaded nodes would keep each other
+//     from ever having leaders. For Leniency election timeouts a follower waits for such a leader,
+//     and a leader counts such followers as active. A follower that waits still votes.
+//   - The followers of a leader on a dead node campaign at once, in the order of their ids (16).
+//   - A leader whose log is stalled gives its leadership away (11).
+//   - A leader with nothing to do puts its group to sleep (16).
+package leadership

@@ -1,0 +1,147 @@
+package leadership
+
+import "math/bits"
+
+// Start decides about a replica that has just been opened.
+func (s *State) Start(o *Observation) Decision {
+	if s.onlyVoter(o) || s.campaignUntil > 0 && o.Health == Fit {
+		return Decision{Do: Campaign}
+	}
+	return Decision{}
+}
+
+// Tick decides whether raft gets a tick of the replica's clock. Unless the answer is Sleep,
+// AfterTick follows with a new observation.
+func (s *State) Tick(o *Observation) Decision {
+	if s.silent++; o.Leads {
+		s.silent = 0
+	}
+	do := s.idle(o)
+	switch {
+	case do == Sleep:
+	case s.abstains(o):
+		do |= s.forgetSilentLeader(o) | s.lastResort(o)
+	case s.waitsForLeader(o):
+		do |= s.forgetSilentLeader(o)
+	case o.Leads:
+		do |= s.keepFollowers(o) | Tick
+	default:
+		do |= Tick
+	}
+	return Decision{Do: do}
+}
+
+// AfterTick decides about the things that are repeated until they succeed.
+func (s *State) AfterTick(o *Observation) Decision {
+	if o.Now > s.wanted.until || !o.Leads {
+		s.wanted = wantedTransfer{}
+	}
+	switch {
+	case o.Leads:
+		return s.handOver(o)
+	case o.Leader != 0 && o.Health != Fit && o.Now%ReportTicks == 0:
+		return Decision{Do: ReportUnfit}
+	case o.Leader == 0 && s.campaignIsDue(o):
+		return Decision{Do: Campaign}
+	}
+	return Decision{}
+}
+
+// LeaderGone decides about the news that a node is dead, or that its replica takes no further
+// part. The followers of a leader there forget it. The remaining voters campaign in the order of
+// their ids, because the first one may not: after a restart it has not heard of the leader.
+func (s *State) LeaderGone(o *Observation, node int32) Decision {
+	if on, known := o.NodeOf(o.Leader); o.Leads || !known || on != node {
+		return Decision{}
+	}
+	s.heardTerm = 0
+	if !o.stays(s.self) || s.abstains(o) {
+		return Decision{Do: ForgetLeader}
+	}
+	var before uint64
+	for _, id := range o.Voters {
+		if on, known := o.NodeOf(id); known && on != node && id < s.self {
+			before++
+		}
+	}
+	// The others grant no pre-vote until they have noticed the death too. So the campaign is
+	// repeated for a while.
+	s.campaignFrom = o.Now + SuccessionTicks*before
+	s.campaignUntil = s.campaignFrom + s.election
+	if before > 0 {
+		s.deferTerm = o.Term
+		return Decision{Do: ForgetLeader}
+	}
+	return Decision{Do: ForgetLeader | Campaign}
+}
+
+// Accepts says whether the replica takes the leadership that another one offers. An unfit replica
+// takes it from a leader that leaves the group, which has chosen it because no fit one stays.
+func (s *State) Accepts(o *Observation, from uint64) bool { return !s.abstains(o) || !o.stays(from) }
+
+func (s *State) onlyVoter(o *Observation) bool {
+	return len(o.Voters) == 1 && o.Voters[0] == s.self && !o.Joint
+}
+
+// abstains says whether the replica must not become a candidate at the moment.
+func (s *State) abstains(o *Observation) bool {
+	return o.Health != Fit && !o.Leads && !s.onlyVoter(o)
+}
+
+// waitsForLeader says whether the replica's silent leader counts as slow.
+func (s *State) waitsForLeader(o *Observation) bool {
+	late := s.silent >= s.election && s.silent < Leniency*s.election
+	stillLeads := s.heardTerm != 0 && s.heardTerm == o.Term
+	return late && stillLeads && o.Nodes[s.heardNode] == Alive && o.Role == Follower
+}
+
+// forgetSilentLeader is for a replica whose raft gets no ticks. That raft would never notice its
+// leader's silence, and would refuse its vote to the others.
+func (s *State) forgetSilentLeader(o *Observation) Action {
+	if s.silent == s.election && o.Role == Follower {
+		return ForgetLeader
+	}
+	return Nothing
+}
+
+// lastResort has an unfit replica campaign once in each election timeout, after a long time
+// without a leader.
+func (s *State) lastResort(o *Observation) Action {
+	patience := uint64(DamagedPatience)
+	if o.Health == NodeUnfit {
+		patience = NodeUnfitPatience
+	}
+	if s.silent >= patience*s.election && (s.silent+s.spread%s.election)%s.election == 0 {
+		return Campaign
+	}
+	return Nothing
+}
+
+// campaignIsDue is true at every second tick of the time for campaigns. The first one may have
+// been too early: the other replicas may not exist yet, or may still follow their dead leader. A
+// candidate has won the pre-vote and waits for votes, which another campaign would invalidate.
+func (s *State) campaignIsDue(o *Observation) bool {
+	due := o.Now >= s.campaignFrom && o.Now < s.campaignUntil && (o.Now-s.campaignFrom)%2 == 0
+	return due && !s.abstains(o) && o.Role != Candidate
+}
+
+// keepFollowers keeps a leader in office whose majority has answered not long ago. Raft checks
+// once in each election timeout whether a majority is active, and steps down otherwise.
+func (s *State) keepFollowers(o *Observation) Action {
+	if o.Now%((s.election+1)/2) != 0 {
+		return Nothing
+	}
+	answered := bits.OnesCount64(s.answered)
+	if s.answered = 0; answered >= len(o.Voters)/2 {
+		s.majorityAt = o.Now
+		return Nothing
+	}
+	if o.Now-s.majorityAt >= Leniency*s.election {
+		return Nothing
+	}
+	s.keptAt = o.Now
+	return KeepFollowers
+}
+
+// keeps says whether Progress.Active may be due to keepFollowers.
+func (s *State) keeps(o *Observation) bool { return s.keptAt > 0 && o.Now-s.keptAt <= s.election }

@@ -1,0 +1,126 @@
+package leadership
+
+import "slices"
+
+// These times are in election timeouts.
+const (
+	// Leniency is how long a silent replica on a living node counts as slow.
+	Leniency = 5
+	// DamagedPatience is how long a damaged replica waits for a leader before it campaigns.
+	DamagedPatience = 20
+	// NodeUnfitPatience is the same on an unfit node. Such a replica can serve all records.
+	NodeUnfitPatience = 3
+	// yieldInterval is how often a leader that should not lead tries to hand over.
+	yieldInterval = 2
+)
+
+// These times are in ticks.
+const (
+	// SuccessionTicks separates the campaigns of two successors of a dead leader. It is enough
+	// for the first one to be elected.
+	SuccessionTicks = 3
+	// ReportTicks is how often an unfit follower reports to its leader.
+	ReportTicks = 5
+	// reportLifetime is how long such a report counts.
+	reportLifetime = 4 * ReportTicks
+)
+
+// Config describes a replica.
+type Config struct {
+	Self          uint64 // its id
+	ElectionTicks uint64
+	// Spread is a hash of its id. It keeps unfit replicas from campaigning at the same tick.
+	Spread uint64
+	// Campaign has it campaign from the start, without waiting for an election timeout.
+	Campaign bool
+}
+
+// State is one replica's memory between observations. It is not safe for concurrent use.
+type State struct {
+	self, election, spread uint64
+
+	// The leader that was last heard.
+	silent    uint64 // ticks since then
+	heardNode int32
+	heardTerm uint64 // 0: it is known to lead no more
+
+	// From tick campaignFrom until campaignUntil the replica campaigns while there is no leader.
+	campaignFrom, campaignUntil uint64
+	// deferTerm is the term of a dead leader that other replicas should succeed first. A higher
+	// term shows that one of them has campaigned. 0: the replica defers to none.
+	deferTerm uint64
+
+	// A leader's knowledge of its followers.
+	answered   uint64            // a bit for each voter that has answered lately
+	majorityAt uint64            // the tick at which a majority had last answered
+	keptAt     uint64            // the tick at which silent ones were last counted as active
+	unfitUntil map[uint64]uint64 // by replica: the tick until which its report counts
+
+	yieldedAt uint64 // the tick of the last attempt to give the leadership away
+	wanted    wantedTransfer
+
+	// The replica was last busy at tick idleSince, with lastIndex as its log's last index.
+	idleSince, lastIndex uint64
+}
+
+// wantedTransfer is a transfer that was asked for and has found no successor yet.
+type wantedTransfer struct {
+	node  int32
+	until uint64 // the tick until which it is tried; 0: there is none
+}
+
+// New returns the state of a replica that has had no tick yet.
+func New(c Config) State {
+	s := State{self: c.Self, election: c.ElectionTicks, spread: c.Spread}
+	if c.Campaign {
+		s.campaignUntil = 2 * c.ElectionTicks
+	}
+	return s
+}
+
+// HeardLeader records an append, heartbeat or snapshot from the leader of a current term.
+func (s *State) HeardLeader(node int32, term uint64) {
+	s.silent, s.heardNode, s.heardTerm = 0, node, term
+}
+
+// HeardFollower records an answer to this leader. Learners do not count for a majority.
+func (s *State) HeardFollower(replica uint64, voters []uint64) {
+	if i := slices.Index(voters, replica); i >= 0 {
+		s.answered |= 1 << i
+	}
+}
+
+// HeardFitness records another replica's report.
+func (s *State) HeardFitness(replica uint64, unfit bool, now uint64) {
+	if !unfit {
+		delete(s.unfitUntil, replica)
+		return
+	}
+	if s.unfitUntil == nil {
+		s.unfitUntil = make(map[uint64]uint64)
+	}
+	s.unfitUntil[replica] = now + reportLifetime
+}
+
+// Unfit says whether another replica has lately reported that it should not lead.
+func (s *State) Unfit(replica, now uint64) bool { return s.unfitUntil[replica] > now }
+
+// LeaderChanged records a new term or leader. Either may end this replica's campaigns.
+func (s *State) LeaderChanged(term, leader uint64) {
+	if leader != 0 || s.deferTerm != 0 && term > s.deferTerm {
+		s.campaignFrom, s.campaignUntil, s.deferTerm = 0, 0, 0
+	}
+}
+
+// Woke records the end of a sleep, in which the leader was silent on purpose.
+func (s *State) Woke(now uint64) { s.idleSince, s.silent = now, 0 }
+
+// NeedsTicks says whether a campaign, a transfer or a report keeps the replica from sleeping.
+func (s *State) NeedsTicks(now uint64) bool {
+	for _, until := range s.unfitUntil {
+		if until > now {
+			return true
+		}
+	}
+	return s.wanted.until > 0 || now < s.campaignUntil
+}

@@ -1,0 +1,75 @@
+package leadership
+
+import "slices"
+
+// AnyNode asks for the most advanced follower that can be reached.
+const AnyNode int32 = -1
+
+// TransferAsked decides about a request to hand the leadership to the replica on a node.
+//
+// Without a successor AfterTick tries again for an election timeout. Once in each timeout raft
+// marks all followers as inactive until they answer again, and a node may have just started.
+func (s *State) TransferAsked(o *Observation, node int32) Decision {
+	d := s.transfer(o, node)
+	if o.Leads && d.Do == Nothing {
+		s.wanted = wantedTransfer{node: node, until: o.Now + s.election}
+	}
+	return d
+}
+
+// HealthChanged decides about a replica that has become fit or unfit.
+func (s *State) HealthChanged(o *Observation) Decision {
+	s.silent, s.yieldedAt = 0, 0
+	if o.Health != Fit && o.Leads {
+		return s.yield(o)
+	}
+	return Decision{}
+}
+
+// handOver is AfterTick for a leader. A transfer that was asked for comes first.
+func (s *State) handOver(o *Observation) (d Decision) {
+	if o.Now > s.yieldedAt+yieldInterval*s.election {
+		switch {
+		case o.Health != Fit:
+			d = s.yield(o)
+		case o.LogStalled:
+			s.yieldedAt, d = o.Now, s.transfer(o, AnyNode)
+		}
+	}
+	if s.wanted.until > 0 {
+		if asked := s.transfer(o, s.wanted.node); asked.Do != Nothing {
+			s.wanted, d = wantedTransfer{}, asked
+		}
+	}
+	return d
+}
+
+// yield hands the leadership over if a fit follower keeps up. Otherwise the replica goes on
+// leading, because a transfer that fails stops the group's writes for nothing.
+func (s *State) yield(o *Observation) Decision {
+	s.yieldedAt = o.Now
+	keepsUp := func(p Progress) bool {
+		return !p.Learner && o.stays(p.Replica) && p.Active && p.Replicating && !s.Unfit(p.Replica, o.Now)
+	}
+	if !slices.ContainsFunc(o.Others, keepsUp) {
+		return Decision{}
+	}
+	return s.transfer(o, AnyNode)
+}
+
+// transfer chooses the most advanced active voter on a node, and of equal ones the lowest id. An
+// unfit one is chosen only by its node, and by a leader that leaves the group.
+func (s *State) transfer(o *Observation, node int32) (d Decision) {
+	var match uint64
+	for _, p := range o.Others {
+		on, known := o.NodeOf(p.Replica)
+		switch {
+		case p.Learner || !p.Active || !o.stays(p.Replica):
+		case !known || node != AnyNode && on != node:
+		case s.Unfit(p.Replica, o.Now) && (on != node || o.stays(s.self)):
+		case d.Do == Nothing || p.Match > match:
+			d, match = Decision{Do: Transfer, To: p.Replica}, p.Match
+		}
+	}
+	return d
+}
