@@ -77,6 +77,7 @@ var layers = rules{
 	inside: map[string][]string{
 		"partition": {"store", "catchup", "integrity"},
 		"multiraft": {"leadership"},
+		"segment":   {"compact"},
 		"broker":    {"wire", "capacity", "proxy"},
 		"sim":       {"engine", "checks", "clients", "faults"},
 	},

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // idle is the longest wait between two steps, because the settings may change meanwhile.
@@ -42,7 +43,7 @@ type Partition interface {
 	// compacted.
 	CleanState(now time.Time) (st partition.CleanState, ok bool)
 	// Clean begins a pass.
-	Clean(keys *segment.OffsetMap, now time.Time) (Pass, error)
+	Clean(keys *compact.OffsetMap, now time.Time) (Pass, error)
 	// Name identifies the partition in log lines.
 	Name() string
 }
@@ -52,7 +53,7 @@ type Pass interface {
 	// Step continues by about this many bytes. The pass has ended when done is true or an error is returned.
 	Step(bytes int64) (done bool, err error)
 	// Progress returns what has been done so far.
-	Progress() segment.Cleaned
+	Progress() compact.Progress
 	// Abort ends the pass early.
 	Abort()
 }
@@ -75,7 +76,7 @@ type Config struct {
 // time may call Step and Close; Stats may be called at any time.
 type Cleaner struct {
 	cfg     Config
-	keys    *segment.OffsetMap
+	keys    *compact.OffsetMap
 	keysFor int64 // the setting MapBytes that keys was made for
 
 	// The rate's token bucket: how many bytes may be read and written, as of a time.
@@ -91,7 +92,7 @@ type Cleaner struct {
 	pass     Pass
 	name     string // of its partition
 	began    time.Time
-	progress segment.Cleaned // as counted in stats
+	progress compact.Progress // as counted in stats
 
 	stats stats
 }
@@ -239,7 +240,7 @@ func (c *Cleaner) beginPass(set Settings, now time.Time) {
 	next := c.due[0]
 	c.due = slices.Delete(c.due, 0, 1)
 	if c.keys == nil || c.keysFor != set.MapBytes {
-		c.keys, c.keysFor = segment.NewOffsetMap(set.MapBytes), set.MapBytes
+		c.keys, c.keysFor = compact.NewOffsetMap(set.MapBytes), set.MapBytes
 	}
 	// The partition may have changed while others were compacted.
 	if st, ok := next.p.CleanState(now); !ok || !st.Due {
@@ -252,7 +253,7 @@ func (c *Cleaner) beginPass(set Settings, now time.Time) {
 		c.endRoundIfDone(now)
 		return
 	}
-	c.pass, c.name, c.began, c.progress = pass, next.p.Name(), now, segment.Cleaned{}
+	c.pass, c.name, c.began, c.progress = pass, next.p.Name(), now, compact.Progress{}
 	c.reportMemory()
 }
 
@@ -279,7 +280,7 @@ func (c *Cleaner) continuePass(set Settings, now time.Time) {
 }
 
 // count takes what the pass has done since the last call into the statistics and out of the rate.
-func (c *Cleaner) count(p segment.Cleaned) {
+func (c *Cleaner) count(p compact.Progress) {
 	last, s := c.progress, &c.stats
 	read, written := p.Read-last.Read, p.Written-last.Written
 	c.tokens -= float64(read + written)

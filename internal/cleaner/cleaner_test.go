@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/leaktest"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
@@ -34,13 +34,13 @@ type world struct {
 	busy   bool
 	full   bool
 	passes []string // names of the partitions whose compaction has begun, in order
-	keys   *segment.OffsetMap
+	keys   *compact.OffsetMap
 	open   int
 }
 
 func (f *fake) CleanState(time.Time) (partition.CleanState, bool) { return f.st, !f.absent }
 func (f *fake) Name() string                                      { return f.name }
-func (f *fake) Clean(keys *segment.OffsetMap, _ time.Time) (Pass, error) {
+func (f *fake) Clean(keys *compact.OffsetMap, _ time.Time) (Pass, error) {
 	f.w.passes = append(f.w.passes, f.name)
 	f.w.keys = keys
 	f.w.open++
@@ -51,7 +51,7 @@ func (f *fake) Clean(keys *segment.OffsetMap, _ time.Time) (Pass, error) {
 type fakePass struct {
 	f    *fake
 	left int64
-	at   segment.Cleaned
+	at   compact.Progress
 }
 
 func (p *fakePass) Step(n int64) (bool, error) {
@@ -71,8 +71,8 @@ func (p *fakePass) Step(n int64) (bool, error) {
 	p.at.Swaps, p.at.Before, p.at.After, p.at.Records, p.at.Keys = 1, 100, 40, 7, 3
 	return true, nil
 }
-func (p *fakePass) Progress() segment.Cleaned { return p.at }
-func (p *fakePass) Abort()                    { p.f.aborts++; p.f.w.open-- }
+func (p *fakePass) Progress() compact.Progress { return p.at }
+func (p *fakePass) Abort()                     { p.f.aborts++; p.f.w.open-- }
 
 func newWorld(parts ...*fake) (*world, *Cleaner) {
 	w := &world{clk: clock.NewSim(time.UnixMilli(1_700_000_000_000)), parts: parts}

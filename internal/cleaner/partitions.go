@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // Of returns a function that lists a manager's partitions for a Cleaner.
@@ -23,7 +23,7 @@ func Of(m *partition.Manager) func() []Partition {
 type adapter struct{ *partition.Partition }
 
 // Clean implements Partition.
-func (a adapter) Clean(keys *segment.OffsetMap, now time.Time) (Pass, error) {
+func (a adapter) Clean(keys *compact.OffsetMap, now time.Time) (Pass, error) {
 	c, err := a.Partition.Clean(keys, now)
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ func (c *cluster) others(id int32) (out []int32) {
 // campaign makes a node campaign now.
 func (c *cluster) campaign(id int32) {
 	r := c.replica(id)
-	r.shard.post(event{r: r, kind: evFunc, fn: r.campaign})
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { _ = r.rn.Campaign() }})
 }
 
 // Raft, section 5.2 and figure 2: a candidate has its term and vote on disk before it requests votes. The library requests
@@ -171,7 +171,7 @@ func TestElectionBeforeRaftHearsOfApplyFencesNobody(t *testing.T) {
 		if err := r.rn.ForgetLeader(); err != nil {
 			t.Error(err)
 		}
-		r.campaign()
+		_ = r.rn.Campaign()
 	})
 	if r.Fenced() {
 		t.Fatal("fenced by an election")

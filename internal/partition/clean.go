@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // Each replica compacts its log on its own (docs/raft.md, rule 2). Compaction changes files only: not the raft log, the applied
@@ -123,11 +124,11 @@ func (u *upkeep) cleanLimit() int64 {
 type Clean struct {
 	p   *Partition
 	gen *store.Generation
-	job *segment.Cleaning
+	job *compact.Pass
 }
 
 // Clean begins to compact a partition. It uses keys until it is done. One caller at a time may use it.
-func (p *Partition) Clean(keys *segment.OffsetMap, now time.Time) (*Clean, error) {
+func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error) {
 	cfg := p.m.topicConfig(p.topic)
 	c := &Clean{p: p}
 	if c.gen = p.store.Acquire(); c.gen == nil {
@@ -135,7 +136,7 @@ func (p *Partition) Clean(keys *segment.OffsetMap, now time.Time) (*Clean, error
 		return nil, multiraft.ErrStopped
 	}
 	var err error
-	c.job, err = c.gen.Clean(segment.CleanOptions{
+	c.job, err = c.gen.Clean(compact.Options{
 		Limit: p.upkeep.cleanLimit(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
 		KeepTombstones: p.prover.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
 		KeepBatch: p.lastOfProducer,
@@ -193,7 +194,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 func (c *Clean) Abort() { c.job.Abort() }
 
 // Progress returns what has been done so far.
-func (c *Clean) Progress() segment.Cleaned { return c.job.Progress() }
+func (c *Clean) Progress() compact.Progress { return c.job.Progress() }
 
 // Partition returns the partition that is compacted.
 func (c *Clean) Partition() *Partition { return c.p }

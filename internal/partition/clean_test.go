@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // compactedCluster returns two replicas of a compacted topic, of which the second has only applied the first batches.
@@ -42,9 +42,9 @@ func (c *cluster) write(key string, value []byte) {
 }
 
 // clean compacts a node's replica as far as possible.
-func (nd *node) clean() segment.Cleaned {
+func (nd *node) clean() compact.Progress {
 	nd.c.t.Helper()
-	pass, err := nd.p.Clean(segment.NewOffsetMap(1<<16), nd.c.clk.Now())
+	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), nd.c.clk.Now())
 	if err != nil {
 		nd.c.t.Fatal(err)
 	}
@@ -153,12 +153,12 @@ func (c *cluster) cleanedByAll() {
 
 // cleanAlone compacts a replica as the release before did: tombstones go, whatever the other
 // replicas hold.
-func (nd *node) cleanAlone() (done segment.Cleaned) {
+func (nd *node) cleanAlone() (done compact.Progress) {
 	nd.c.t.Helper()
 	log := nd.p.current()
-	pass, err := log.Clean(segment.CleanOptions{
+	pass, err := log.Clean(compact.Options{
 		Limit: nd.p.upkeep.cleanLimit(), Now: nd.c.clk.Now(), KeepTombstones: math.MaxInt64,
-		Map: segment.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.lastOfProducer,
+		Map: compact.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.lastOfProducer,
 	})
 	for ok := false; !ok && err == nil; done = pass.Progress() {
 		ok, err = pass.Step(1 << 10)

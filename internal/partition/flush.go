@@ -18,7 +18,7 @@ type upkeep struct {
 	savedStart, savedEnd atomic.Int64
 	saveWanted           atomic.Bool // the write-ahead log waits for a checkpoint
 	olderEntries         olderEntries
-	tombstonesWait       atomic.Int64 // segment.Cleaned.Waits of the last compaction
+	tombstonesWait       atomic.Int64 // compact.Progress.Waits of the last compaction
 
 	// The manager's step alone uses these.
 	savedAt      time.Time // of the last checkpoint given to the write-ahead log

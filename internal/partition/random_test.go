@@ -17,7 +17,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -254,7 +254,7 @@ func (h *compactedRun) pass(nd *node, steps int) {
 	pass := h.passes[nd.id]
 	if pass == nil {
 		var err error
-		if pass, err = nd.p.Clean(segment.NewOffsetMap(1<<12), h.c.clk.Now()); err != nil {
+		if pass, err = nd.p.Clean(compact.NewOffsetMap(1<<12), h.c.clk.Now()); err != nil {
 			return
 		}
 		h.passes[nd.id] = pass

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -178,7 +179,7 @@ func BenchmarkClean(b *testing.B) {
 	for _, codec := range []record.Codec{record.None, record.LZ4} {
 		b.Run(codec.String(), func(b *testing.B) {
 			var read, left int64
-			var keys *OffsetMap
+			var keys *compact.OffsetMap
 			entries := 0
 			for b.Loop() {
 				b.StopTimer()
@@ -202,10 +203,10 @@ func BenchmarkClean(b *testing.B) {
 					off += 60
 				}
 				flush(b, l)
-				keys = NewOffsetMap(128 << 20)
+				keys = compact.NewOffsetMap(128 << 20)
 				b.SetBytes(l.Size())
 				b.StartTimer()
-				c, err := l.Clean(CleanOptions{Limit: math.MaxInt64, Now: time.UnixMilli(t0), DeleteRetention: time.Hour, KeepTombstones: math.MaxInt64, Map: keys, MaxInflated: 64 << 20})
+				c, err := l.Clean(compact.Options{Limit: math.MaxInt64, Now: time.UnixMilli(t0), DeleteRetention: time.Hour, KeepTombstones: math.MaxInt64, Map: keys, MaxInflated: 64 << 20})
 				if err != nil {
 					b.Fatal(err)
 				}

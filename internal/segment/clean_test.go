@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -86,7 +87,7 @@ func TestTombstonesStayUntilTheirHorizon(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "a", "b", "-a", "c")
 	begin := time.UnixMilli(t0).Add(time.Hour)
-	keys := NewOffsetMap(1 << 16)
+	keys := compact.NewOffsetMap(1 << 16)
 	clean(t, l, m.options(begin, keys))
 	wantOffsets(t, l, 1, 2, 3)
 	b, err := l.Read(2, 4, 1, nil)
@@ -149,7 +150,7 @@ func TestCleaningStopsWhereItMust(t *testing.T) {
 	if able, err := l.Cleanable(100, now, 0); err != nil || able.To != 20 {
 		t.Fatalf("%+v %v: offset 20 is not flushed", able, err)
 	}
-	opts := m.options(now, NewOffsetMap(1<<16))
+	opts := m.options(now, compact.NewOffsetMap(1<<16))
 	opts.Limit = 9
 	done := clean(t, l, opts)
 	if got := offsets(t, l); got[0] != done.To-1 || len(got) != int(21-done.To+1) {
@@ -168,7 +169,7 @@ func TestMergedSegmentsShrinkTheLog(t *testing.T) {
 	l, m := compacted(t, o, list...)
 	defer closeLog(t, l)
 	before, size := l.Segments(), l.Size()
-	done := clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+	done := clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	if l.Segments() > 8 || l.Size() > size/5 || done.Segments != before-1 || done.Records != 260 {
 		t.Fatalf("%d segments of %d bytes, from %d of %d; %+v", l.Segments(), l.Size(), before, size, done)
 	}
@@ -179,7 +180,7 @@ func TestMergedSegmentsShrinkTheLog(t *testing.T) {
 	}
 	m.check(t, l, time.Now(), "merged")
 	for i := 0; ; i++ { // segments that have become small may be merged by the next pass
-		again := clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+		again := clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 		if again.Written == 0 && again.Swaps == 0 {
 			break
 		}
@@ -214,7 +215,7 @@ func TestBatchesThatCannotBeOpenedStay(t *testing.T) {
 		}
 	}
 	seal(t, l)
-	opts := m.options(time.Now(), NewOffsetMap(1<<16))
+	opts := m.options(time.Now(), compact.NewOffsetMap(1<<16))
 	opts.MaxInflated = 64 << 10
 	done := clean(t, l, opts)
 	if done.Opaque != 1 || done.Records != 0 {
@@ -240,7 +241,7 @@ func TestRecordsWithoutAKeyGo(t *testing.T) {
 		}
 	}
 	seal(t, l)
-	clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	wantOffsets(t, l, 0)
 	// The last batch stays, without records, so that no reader waits for an offset before the end.
 	b, err := l.Read(1, 4, 1, nil)
@@ -255,7 +256,7 @@ func TestNothingCountsAsCleanAfterADamagedCleanPoint(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "a", "b", "a", "c", "a")
-	clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	closeLog(t, l)
 	if err := mem.FlipBit("/data/t-0/"+cleanFile, 5, 1); err != nil {
 		t.Fatal(err)
@@ -273,7 +274,7 @@ func TestCleaningStopsWhenSegmentsAreReplaced(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 200, IndexIntervalBytes: 100}, start: 0}
 	l, m := compacted(t, o, "a", "b", "a", "b", "a", "b", "a", "b", "a", "b")
 	defer closeLog(t, l)
-	c, err := l.Clean(m.options(time.Now(), NewOffsetMap(1<<16)))
+	c, err := l.Clean(m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -302,7 +303,7 @@ func TestCompactedFileOfAnEmptiedLogIsRemoved(t *testing.T) {
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 200, IndexIntervalBytes: 100}, start: 0}
 	l, m := compacted(t, o, "a", "b", "a", "b", "a", "b", "a", "b", "a", "b")
 	defer closeLog(t, l)
-	c, err := l.Clean(m.options(time.Now(), NewOffsetMap(1<<16)))
+	c, err := l.Clean(m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -373,7 +374,7 @@ func TestReadersGoOnThroughASwap(t *testing.T) {
 			}
 		}
 		flush(t, l)
-		clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+		clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	}
 	close(stop)
 	for range 3 {

@@ -23,30 +23,44 @@ import (
 //  6. The transaction index is written, if there is one. After a crash before that it is made when it is needed.
 //  7. The summary is written. After a crash before that the scrubber makes it.
 
-// output is the file that a pass writes. Nothing is written as long as the result is equal to a single source segment.
+// output is the compact.Replacement of a pass.
 type output struct {
-	first   int // index of the first segment that it replaces
-	base    int64
-	same    bool     // everything so far is equal to the segment first
-	f       vfs.File // nil if nothing was written yet
-	size    int64
-	wrote   int64 // bytes in the file; the others are in buf
-	buf     []byte
-	indexer indexer
-	aborted []AbortedTxn
+	c           *cleaning
+	first, last int // indexes of the segments that it replaces
+	base        int64
+	same        bool     // everything so far is equal to the segment first
+	behind      bool     // same has ended, and the file lacks a part of what was equal
+	f           vfs.File // nil if nothing was written yet
+	size        int64
+	wrote       int64 // bytes in the file; the others are in buf
+	buf         []byte
+	indexer     indexer
+	aborted     []AbortedTxn
 }
 
 const outputBuffer = 1 << 20
 
-func (o *output) begin(s *segment, i int) {
-	*o = output{first: i, base: s.base, same: true, buf: o.buf[:0], indexer: newIndexer(s.base)}
-}
+// maxMerged is how many segments one file may replace. The files of all of them are held open while
+// they are replaced.
+const maxMerged = 32
 
 // tmp returns the path of one of the files while it is being written.
 func (o *output) tmp(l *Log, ext string) string { return l.file(fileName(o.base, ext) + cleanedExt) }
 
-// add appends what is left of a batch. latest is the largest timestamp of its records.
-func (o *output) add(c *Cleaning, b []byte, latest int64) error {
+// differ makes the output a file of its own.
+func (o *output) differ() {
+	if o.same {
+		o.same, o.behind = false, true
+	}
+}
+
+func (o *output) Behind() bool { return o.behind }
+
+func (o *output) Add(b []byte, latest int64, changed bool) error {
+	c := o.c
+	if changed {
+		o.differ()
+	}
 	if len(b) == 0 {
 		return nil
 	}
@@ -65,17 +79,18 @@ func (o *output) add(c *Cleaning, b []byte, latest int64) error {
 	if o.same {
 		return nil
 	}
-	if o.buf = append(o.buf, b...); len(o.buf) >= outputBuffer && c.prefixed() {
-		return o.spill(c)
+	if o.buf = append(o.buf, b...); len(o.buf) >= outputBuffer && o.prefixed() {
+		return o.spill()
 	}
 	return nil
 }
 
 // prefixed reports whether everything before buf is in the file.
-func (c *Cleaning) prefixed() bool { return c.out.wrote+int64(len(c.out.buf)) == c.out.size }
+func (o *output) prefixed() bool { return o.wrote+int64(len(o.buf)) == o.size }
 
 // spill writes buf to the file.
-func (o *output) spill(c *Cleaning) error {
+func (o *output) spill() error {
+	c := o.c
 	if err := o.create(c.log); err != nil {
 		return err
 	}
@@ -86,7 +101,7 @@ func (o *output) spill(c *Cleaning) error {
 		return ioErr("write", o.f.Name(), err)
 	}
 	o.wrote += int64(len(o.buf))
-	c.done.Written += int64(len(o.buf))
+	c.written += int64(len(o.buf))
 	o.buf = o.buf[:0]
 	return nil
 }
@@ -100,44 +115,57 @@ func (o *output) create(l *Log) (err error) {
 	return nil
 }
 
-// copyPrefix copies a piece of what was equal to the source, and reports whether there is more to copy. What comes
-// behind it waits in buf.
-func (o *output) copyPrefix(c *Cleaning) (more bool, err error) {
+// CatchUp copies a piece of the part that was equal to the source. The batches behind it wait in buf.
+func (o *output) CatchUp() error {
+	c := o.c
 	if err := o.create(c.log); err != nil {
-		return false, err
+		return err
 	}
 	n := min(o.size-o.wrote-int64(len(o.buf)), outputBuffer)
 	if n <= 0 {
-		return false, nil
+		o.behind = false
+		return nil
 	}
 	if err := c.log.files.hasRoom(c.log.dir, n, true); err != nil {
-		return false, err
+		return err
 	}
 	b := make([]byte, n)
 	src := &c.sources[o.first].log
 	if err := src.readAt(b, o.wrote); err != nil {
-		return false, shortRead(src, o.wrote, err)
+		return shortRead(src, o.wrote, err)
 	}
 	if _, err := o.f.WriteAt(b, o.wrote); err != nil {
-		return false, ioErr("write", o.f.Name(), err)
+		return ioErr("write", o.f.Name(), err)
 	}
 	o.wrote += n
-	c.done.Read += n
-	c.done.Written += n
-	return !c.prefixed(), nil
+	c.copied += n
+	c.written += n
+	o.behind = !o.prefixed()
+	return nil
 }
 
-// takes reports whether the next segment certainly fits into the file.
-func (o *output) takes(c *Cleaning) bool {
-	s, cfg := c.sources[c.current], c.log.config()
-	entries := s.size/int64(max(cfg.IndexIntervalBytes, 1)) + 1
-	return c.current-o.first < maxMerged && len(o.aborted) < maxAborted && o.size+s.size <= cfg.SegmentBytes && c.ends[c.current]-o.base <= math.MaxInt32 &&
+func (o *output) Extend() bool {
+	s, cfg := o.c.sealed[o.last+1], o.c.log.config()
+	entries := s.Size/int64(max(cfg.IndexIntervalBytes, 1)) + 1
+	fits := o.last+1-o.first < maxMerged && len(o.aborted) < maxAborted && o.size+s.Size <= cfg.SegmentBytes && s.End-o.base <= math.MaxInt32 &&
 		int64(len(o.indexer.entries))+entries <= int64(cfg.IndexBytes/indexEntrySize) &&
 		int64(len(o.indexer.times))+entries < int64(cfg.IndexBytes/timeEntrySize-1)
+	if fits {
+		o.last++
+		o.differ()
+	}
+	return fits
 }
 
-// drop removes an unfinished file.
-func (o *output) drop(l *Log) {
+func (o *output) Commit(holes int64) (size int64, swapped bool, err error) {
+	if o.same {
+		return o.size, false, nil
+	}
+	return o.size, true, o.swap(holes)
+}
+
+func (o *output) Drop() {
+	l := o.c.log
 	if o.f != nil {
 		_ = o.f.Close()
 		for _, ext := range segmentExts { // the indexes may not exist yet. The next start removes what can't be removed here.
@@ -148,12 +176,12 @@ func (o *output) drop(l *Log) {
 }
 
 // swap puts the file in the place of the segments that it was made from, durably and atomically.
-func (o *output) swap(c *Cleaning) error {
-	l := c.log
-	if err := o.seal(c); err != nil {
+func (o *output) swap(holes int64) error {
+	c, l := o.c, o.c.log
+	if err := o.seal(); err != nil {
 		return err
 	}
-	old, end := c.sources[o.first:c.current], c.ends[c.current-1]
+	old, end := c.sources[o.first:o.last+1], c.sealed[o.last].End
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	if err := l.usable(); err != nil {
@@ -166,7 +194,7 @@ func (o *output) swap(c *Cleaning) error {
 		return err
 	}
 	p := l.CleanPoint()
-	p.Holes = max(p.Holes, c.holes)
+	p.Holes = max(p.Holes, holes)
 	if err := l.setCleanPoint(p); err != nil {
 		return l.fail(err)
 	}
@@ -191,9 +219,9 @@ func (o *output) swap(c *Cleaning) error {
 		return l.fail(err)
 	}
 	// From here on the new file counts.
-	if c.options.Removing != nil {
-		c.options.Removing(true)
-		defer c.options.Removing(false)
+	if c.removing != nil {
+		c.removing(true)
+		defer c.removing(false)
 	}
 	if err := o.place(l, old, end, swap); err != nil {
 		return l.fail(syncErr(swap, err)) // final, whatever the error was: the files no longer agree with the log in memory
@@ -203,9 +231,9 @@ func (o *output) swap(c *Cleaning) error {
 }
 
 // seal makes the file's bytes durable, and its indexes beside it.
-func (o *output) seal(c *Cleaning) error {
-	l := c.log
-	if err := o.spill(c); err != nil {
+func (o *output) seal() error {
+	l := o.c.log
+	if err := o.spill(); err != nil {
 		return err
 	}
 	if err := o.f.Sync(); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -194,13 +195,13 @@ func (m *compactModel) dense(t testing.TB, l *Log, to int64, what string) {
 	}
 }
 
-func (m *compactModel) options(now time.Time, keys *OffsetMap) CleanOptions {
-	return CleanOptions{Limit: math.MaxInt64, Now: now, DeleteRetention: m.keep, KeepTombstones: math.MaxInt64, Map: keys, MaxInflated: 1 << 20,
+func (m *compactModel) options(now time.Time, keys *compact.OffsetMap) compact.Options {
+	return compact.Options{Limit: math.MaxInt64, Now: now, DeleteRetention: m.keep, KeepTombstones: math.MaxInt64, Map: keys, MaxInflated: 1 << 20,
 		KeepBatch: func(h record.Header) bool { return h.ProducerID >= 0 && m.last[h.ProducerID] == h.BaseOffset }}
 }
 
 // clean runs a whole pass.
-func clean(t testing.TB, l *Log, o CleanOptions) Cleaned {
+func clean(t testing.TB, l *Log, o compact.Options) compact.Progress {
 	t.Helper()
 	c, err := l.Clean(o)
 	if err != nil {
@@ -268,7 +269,7 @@ func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
 			}
 			m.first = append(m.first, coverage{clk.Now(), able.To})
 			what := fmt.Sprintf("seed %d round %d", seed, round)
-			o := m.options(clk.Now(), NewOffsetMap(int64(1+rng.IntN(40))*offsetEntryBytes*4))
+			o := m.options(clk.Now(), compact.NewOffsetMap(int64(1+rng.IntN(40))*compact.EntryBytes*4))
 			n := 0
 			every := 1 + rng.IntN(3)
 			mem.SetHook(func(op vfs.Op, name string, _ time.Duration) {
@@ -284,7 +285,7 @@ func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
 				m.check(t, after, clk.Now(), fmt.Sprintf("%s, cut before operation %d, %v %s", what, n, op, name))
 				if n%7 == 0 {
 					flush(t, after)
-					done := clean(t, after, m.options(clk.Now(), NewOffsetMap(1<<20)))
+					done := clean(t, after, m.options(clk.Now(), compact.NewOffsetMap(1<<20)))
 					m.check(t, after, clk.Now(), what+", cut and cleaned")
 					m.dense(t, after, done.To, what+", cut and cleaned")
 				}

@@ -32,10 +32,9 @@
 //   - batchtimes.go, timecheck.go: what to do about batches whose headers state wrong timestamps
 //   - open.go: what happens when a log is opened; plan.go: what becomes of the files that a crash has left;
 //     checkpoints.go: what the small files say; recover*.go: where the log ends
-//   - cleanable.go: what compaction may rewrite; clean.go: compaction; cleanfile.go: how a compacted file replaces the
-//     old ones; cleanpoint.go: what is remembered of it
-//   - aborted.go: which transactions were aborted; txnindex.go: the files that say so; cleantxn.go: what compaction does
-//     with transactions
+//   - cleanable.go: what compaction may rewrite; clean.go: the log as package compact sees it; cleanfile.go: how a
+//     compacted file replaces the old ones; cleanpoint.go: what is remembered of it
+//   - aborted.go: which transactions were aborted; txnindex.go: the files that say so
 //   - scrub.go: reads everything again and looks for damage; rebuild.go: replaces a damaged segment
 //   - verify*.go: what the offline check reports about a directory
 //   - files.go, slot.go: the open files of all logs, of which only so many are open at a time

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -15,7 +16,7 @@ func TestAGapAboveTheHolesIsDamage(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "a", "b", "a")
 	defer closeLog(t, l)
-	clean(t, l, m.options(time.Now(), NewOffsetMap(1<<16)))
+	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	var wrong *SequenceError
 	if err := l.Append(batchAt(t, 5, 1, 1, 80, record.None)); !errors.As(err, &wrong) {
 		t.Fatalf("a gap from 3 to 5: %v", err)

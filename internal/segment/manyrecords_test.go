@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -28,7 +29,7 @@ func TestABatchOfManyRecordsIsCompactedInLittleMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 	seal(t, l)
-	opts := m.options(time.Now(), NewOffsetMap(1<<16))
+	opts := m.options(time.Now(), compact.NewOffsetMap(1<<16))
 	opts.MaxInflated = 64 << 20
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

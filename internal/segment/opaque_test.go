@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // rebody replaces a batch's body, codec and number of records, and corrects its length and CRC.
@@ -148,7 +149,7 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 			if r, err := VerifyDir(o.fs, o.dir, 0, end); err != nil || !r.Sound() || len(r.Notes) > 0 {
 				t.Fatalf("verify: %+v, %v", r, err)
 			}
-			c, err := l.Clean(CleanOptions{Limit: math.MaxInt64, Now: now, Map: NewOffsetMap(1 << 16), MaxInflated: 1 << 20, DeleteRetention: time.Minute})
+			c, err := l.Clean(compact.Options{Limit: math.MaxInt64, Now: now, Map: compact.NewOffsetMap(1 << 16), MaxInflated: 1 << 20, DeleteRetention: time.Minute})
 			for done := false; err == nil && !done; {
 				done, err = c.Step(1 << 20)
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
 // The disk has little space left. What is copied, compacted, repaired or fetched from another replica must not take it from committed records.
@@ -30,7 +31,7 @@ func TestCopiesLeaveSpaceForCommittedRecords(t *testing.T) {
 			}
 			flush(d.t, d.l)
 			m := compactModel{}
-			c, err := d.l.Clean(m.options(time.Now(), NewOffsetMap(1<<16)))
+			c, err := d.l.Clean(m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 			for done := false; err == nil && !done; {
 				done, err = c.Step(1 << 20)
 			}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -242,11 +243,11 @@ func (w *txnWorld) check(l *Log, what string) {
 }
 
 // options are those of a pass over l. Markers go once the other replica has compacted as far.
-func (w *txnWorld) options(l, other *Log) CleanOptions {
-	return CleanOptions{
+func (w *txnWorld) options(l, other *Log) compact.Options {
+	return compact.Options{
 		Limit: w.stable(l.EndOffset()), Now: w.clk.Now(), DeleteRetention: w.keep, MaxInflated: 1 << 20,
 		KeepTombstones: min(l.CleanPoint().Clean, other.CleanPoint().Clean),
-		Map:            NewOffsetMap(int64(2+w.rng.IntN(30)) * offsetEntryBytes * 2),
+		Map:            compact.NewOffsetMap(int64(2+w.rng.IntN(30)) * compact.EntryBytes * 2),
 		KeepBatch:      func(h record.Header) bool { at, ok := w.last[h.ProducerID]; return ok && at == h.BaseOffset },
 	}
 }
@@ -379,7 +380,7 @@ func TestMarkersStayUntilTheirHorizon(t *testing.T) {
 	l.records(4, "d")
 	l.end(4, 8, true)
 	seal(t, l.Log)
-	m, keys := compactModel{keep: time.Minute}, NewOffsetMap(1<<16)
+	m, keys := compactModel{keep: time.Minute}, compact.NewOffsetMap(1<<16)
 	begin := time.UnixMilli(t0).Add(time.Hour)
 	pass := func(after time.Duration, hold int64, deleteAt time.Duration, left ...int64) {
 		t.Helper()

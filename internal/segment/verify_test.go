@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -78,7 +79,7 @@ func (w *offlineWorld) step() string {
 		try(l.RemoveOld())
 		return "deletion"
 	case 4, 5:
-		clean(w.t, l, w.m.options(w.clk.Now(), NewOffsetMap(1<<16)))
+		clean(w.t, l, w.m.options(w.clk.Now(), compact.NewOffsetMap(1<<16)))
 		return "compaction"
 	case 6:
 		if l.EndOffset() == l.segs[0].base {

@@ -1,4 +1,4 @@
-package segment
+package compact
 
 import (
 	"crypto/rand"
@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 )
 
-// offsetEntryBytes is the memory of one entry: 16 bytes of a key's hash, and an offset.
-const offsetEntryBytes = 24
+// EntryBytes is the memory of one entry: 16 bytes of a key's hash, and an offset.
+const EntryBytes = 24
 
 // OffsetMap holds the latest offset of each key in a part of a log. Its memory is bounded: when it is full Put returns
 // false, and the keys that do not fit have to wait for another pass. It is not safe for concurrent use.
@@ -33,7 +33,7 @@ type offsetEntry struct {
 
 // NewOffsetMap returns a map that takes about the given bytes of memory at most, and none before Reset.
 func NewOffsetMap(bytes int64) *OffsetMap {
-	m := &OffsetMap{maxEntries: int(max(bytes/offsetEntryBytes, 16))}
+	m := &OffsetMap{maxEntries: int(max(bytes/EntryBytes, 16))}
 	_, _ = rand.Read(m.secret[:]) // never fails
 	return m
 }
@@ -54,7 +54,7 @@ func (m *OffsetMap) Reset(n int64) {
 func (m *OffsetMap) Release() { m.entries, m.n, m.capacity = nil, 0, 0 }
 
 // Bytes returns how much memory the map takes now.
-func (m *OffsetMap) Bytes() int64 { return int64(cap(m.entries)) * offsetEntryBytes }
+func (m *OffsetMap) Bytes() int64 { return int64(cap(m.entries)) * EntryBytes }
 
 // Len returns how many keys are in the map.
 func (m *OffsetMap) Len() int { return m.n }

@@ -1,42 +1,32 @@
-package segment
+package compact
 
-import (
-	"errors"
-
-	"github.com/chronik-go/chronik/internal/record"
-)
+import "github.com/chronik-go/chronik/internal/record"
 
 // What compaction does with transactions. All that have records below a pass's limit are decided:
 //
 //   - Records of aborted ones are removed at once, and their keys replace nothing. Records of committed ones are like any
 //     others.
-//   - The marker of a transaction stays as long as one of its batches does, be it without records. The pass that removes
-//     the last of them gives the marker a delete horizon, like a tombstone. A later pass removes it. So nobody who has read
-//     the records finds that the marker is gone.
-//   - With a marker that aborts, the transaction leaves the list of aborted ones (aborted.go). A client that is told of
+//   - The marker of a transaction stays as long as one of its batches does, even one without records. The pass that removes
+//     the last of them gives the marker a delete horizon, like a tombstone. A later pass removes it. So a consumer that
+//     has read the records finds the marker too.
+//   - With a marker that aborts, the transaction leaves the list of aborted ones. A client that is told of
 //     an aborted transaction leaves the producer's records out until it meets the marker.
 
 // transactions is what a pass knows of the transactions in the segment that it reads.
 type transactions struct {
-	ended map[int64][]AbortedTxn // the aborted ones of each producer, ascending
-	open  map[int64]bool         // producers with a transaction whose marker comes later, perhaps in another segment: whether a batch of it is left
+	ended map[int64][]Aborted // the aborted ones of each producer, ascending
+	open  map[int64]bool      // producers with a transaction whose marker comes later, perhaps in another segment: whether a batch of it is left
 }
 
-// enter begins with the next segment, which has the offsets [base, end).
-func (t *transactions) enter(l *Log, base, end int64) error {
-	list, err := l.Aborted(base, end)
-	var outside *OffsetError
-	if errors.As(err, &outside) || errors.Is(err, errNotExist) {
-		return ErrReplaced
-	}
+// enter begins with the next segment, whose aborted transactions are list.
+func (t *transactions) enter(list []Aborted) {
 	t.ended = nil
 	for _, x := range list {
 		if t.ended == nil {
-			t.ended = make(map[int64][]AbortedTxn, len(list))
+			t.ended = make(map[int64][]Aborted, len(list))
 		}
 		t.ended[x.ProducerID] = append(t.ended[x.ProducerID], x)
 	}
-	return err
 }
 
 // aborted reports whether the records of a batch belong to an aborted transaction. Batches must come in order.
@@ -62,7 +52,7 @@ func (t *transactions) read(producer int64, stays bool) {
 
 // marker returns what is left of a batch that holds a transaction's marker, and its timestamp. stays is that of
 // survivors.
-func (c *Cleaning) marker(h record.Header, b []byte, stays bool) (out []byte, at int64, err error) {
+func (c *Pass) marker(h record.Header, b []byte, stays bool) (out []byte, at int64, err error) {
 	left, read := c.txns.open[h.ProducerID]
 	delete(c.txns.open, h.ProducerID)
 	horizon, set := h.DeleteHorizon()
@@ -74,7 +64,7 @@ func (c *Cleaning) marker(h record.Header, b []byte, stays bool) (out []byte, at
 		changed, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(true), Keep: all})
 		if err != nil {
 			c.done.Opaque++
-			c.log.noteOpaque(h, err)
+			c.log.Unreadable(h, err)
 			return b, h.MaxTimestamp, nil
 		}
 		c.noteHorizon(changed.Batch)

@@ -1,0 +1,231 @@
+package compact
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+// Options are the rules and the resources of a pass.
+type Options struct {
+	// Only segments are compacted that end at or below Limit, and hold no record younger than MinLag.
+	// Limit must not be above the last stable offset.
+	Limit  int64
+	MinLag time.Duration
+	Now    time.Time
+	// DeleteRetention is how long a tombstone stays after the first pass that meets it, and a transaction's marker after
+	// the pass that removes the last of its batches.
+	DeleteRetention time.Duration
+	// KeepTombstones is an offset. Tombstones and markers at or above it stay, because another replica may still hold
+	// the records that they deleted.
+	KeepTombstones int64
+	// Map is the memory for keys. The pass uses it until it ends.
+	Map *OffsetMap
+	// MaxInflated bounds the decompressed size of a batch in bytes. A larger batch stays as it is, and so does one
+	// whose records can't be read.
+	MaxInflated int
+	// KeepBatch reports whether a batch must stay, without records, although none of them survives; nil keeps none.
+	KeepBatch func(h record.Header) bool
+	// Removing is called before and after files are removed; may be nil.
+	Removing func(begin bool)
+}
+
+// Progress is what a pass has done so far.
+type Progress struct {
+	Read, Written int64 // bytes
+	Before, After int64 // bytes of the segments that were processed, and of those that replace them
+	Keys          int   // in the map
+	Records       int64 // removed, tombstones included
+	Tombstones    int64 // removed
+	Markers       int64 // of transactions, removed
+	Opaque        int64 // batches whose records could not be read
+	Segments      int   // processed
+	Swaps         int   // files that replaced others
+	To            int64 // keys below this offset were looked up
+	// Waits is the lowest Options.KeepTombstones with which a later pass can remove a tombstone or marker that this
+	// pass kept.
+	Waits int64
+}
+
+// Pass is a pass over a log that is under way. It is not safe for concurrent use; the log may be appended to, read
+// and flushed meanwhile.
+type Pass struct {
+	log     Log
+	options Options
+
+	from, end int64 // keys of the records in [from, end) are in the map
+	full      bool  // the map is full
+
+	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
+	holes   int64     // where the last of them ends: below, batches may be missing afterwards
+	current int       // index of the segment that is being read
+	reading bool      // its first batch has been asked for
+	txns    transactions
+	out     Replacement // nil in the first phase
+
+	state    func() error // does the next piece of work
+	done     Progress
+	deleteAt int64 // for Log.Cleaned
+}
+
+// errDone is returned by the last piece of work of a pass.
+var errDone = errors.New("cleaned")
+
+// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the log.
+// The caller has reset o.Map.
+func Begin(l Log, from, to int64, o Options) *Pass {
+	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed(), deleteAt: -1}
+	c.done.Waits = math.MaxInt64
+	c.state = c.mapKeys
+	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
+		c.current++
+	}
+	return c
+}
+
+// Step reads and writes about max bytes, or puts one file in the place of others, and reports whether
+// the pass is done. Errors are those of the Log. After an error call Abort.
+func (c *Pass) Step(max int64) (done bool, err error) {
+	until := c.done.Read + c.done.Written + max
+	for c.done.Read+c.done.Written < until && err == nil {
+		swaps := c.done.Swaps
+		err = c.state()
+		if c.done.Read, c.done.Written = c.log.Traffic(); err == nil && c.done.Swaps > swaps {
+			return false, nil
+		}
+	}
+	if errors.Is(err, errDone) {
+		return true, nil
+	}
+	return false, err
+}
+
+// Abort ends the pass early. Segments that it has replaced stay replaced.
+func (c *Pass) Abort() {
+	if c.out != nil {
+		c.out.Drop()
+	}
+}
+
+// Progress returns what has been done so far.
+func (c *Pass) Progress() Progress { return c.done }
+
+// next returns the next batch of the segment that is being read, nil at its end.
+func (c *Pass) next() (h record.Header, b []byte, err error) {
+	if !c.reading {
+		aborted, err := c.log.Open(c.current)
+		if err != nil {
+			return h, nil, err
+		}
+		c.txns.enter(aborted)
+	}
+	h, b, err = c.log.Next()
+	c.reading = b != nil
+	return h, b, err
+}
+
+// mapKeys puts the keys of one batch into the map.
+func (c *Pass) mapKeys() error {
+	if c.current == len(c.sources) || c.full {
+		return c.beginCopy()
+	}
+	h, b, err := c.next()
+	if err != nil {
+		return err
+	}
+	if b == nil {
+		c.current++
+		return nil
+	}
+	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
+		return nil
+	}
+	// A batch with an unreadable record stays as it is, and none of its keys may replace others. So the records are read twice: to check all of them,
+	// and then to add the keys. Removing the keys of half a batch again would take memory for each record.
+	if record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
+		return nil
+	}
+	return record.Records(b, c.options.MaxInflated, func(r record.Record) error {
+		off := h.BaseOffset + int64(r.OffsetDelta)
+		if r.Key != nil && off >= c.from && !c.full && !c.options.Map.Put(r.Key, off) {
+			c.end, c.full = off, true // the rest waits for the next pass
+		}
+		return nil
+	})
+}
+
+// beginCopy ends the first phase and begins the second one.
+func (c *Pass) beginCopy() error {
+	c.done.Keys, c.done.To = c.options.Map.Len(), c.end
+	for len(c.sources) > 0 && c.sources[len(c.sources)-1].Base >= c.end {
+		c.sources = c.sources[:len(c.sources)-1]
+	}
+	c.current, c.reading, c.txns = 0, false, transactions{}
+	if len(c.sources) == 0 {
+		return c.finish()
+	}
+	c.holes = c.sources[len(c.sources)-1].End
+	c.out = c.log.Replace(0)
+	c.state = c.copyBatch
+	return nil
+}
+
+// copyBatch copies one batch, or what is left of it.
+func (c *Pass) copyBatch() error {
+	if c.out.Behind() {
+		return c.out.CatchUp()
+	}
+	h, b, err := c.next()
+	if err != nil {
+		return err
+	}
+	if b == nil {
+		return c.endSource()
+	}
+	left, latest, err := c.survivors(h, b)
+	if err != nil {
+		return err
+	}
+	return c.out.Add(left, latest, len(left) != len(b) || &left[0] != &b[0])
+}
+
+// endSource continues with the next segment in the same file, if it certainly fits, or ends the file.
+func (c *Pass) endSource() error {
+	if err := c.log.Verify(); err != nil {
+		return err
+	}
+	c.done.Segments++
+	c.done.Before += c.sources[c.current].Size
+	if c.current++; c.current == len(c.sources) || !c.out.Extend() {
+		c.state = c.commit
+	}
+	return nil
+}
+
+// commit puts the file in the place of the segments that it was made from, and begins the next file.
+func (c *Pass) commit() error {
+	size, swapped, err := c.out.Commit(c.holes)
+	if err != nil {
+		return err
+	}
+	c.done.After += size
+	if swapped {
+		c.done.Swaps++
+	}
+	if c.current == len(c.sources) {
+		c.state = c.finish
+		return nil
+	}
+	c.out, c.state = c.log.Replace(c.current), c.copyBatch
+	return nil
+}
+
+// finish makes durable how far the log is clean.
+func (c *Pass) finish() error {
+	if err := c.log.Cleaned(c.end, c.deleteAt); err != nil {
+		return err
+	}
+	return errDone
+}
