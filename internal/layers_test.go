@@ -38,7 +38,7 @@ type rules struct {
 var layers = rules{
 	level: map[string]int{
 		"node": 5, "cli": 5, "ctl": 5, "admin": 5, "console": 5, "sim": 5,
-		"server": 4, "broker": 4, "reconcile": 4, "ops": 4,
+		"server": 4, "broker": 4, "reconcile": 4, "balancer": 4, "ops": 4,
 		"coord": 3, "group": 3, "txn": 3, "controller": 3, "scrub": 3, "cleaner": 3, "diskspace": 3,
 		"partition": 2, "cluster": 2, // cluster: the observed side of the cluster, over metadata, multiraft and transport
 		"multiraft": 1, "metadata": 1, "auth": 1, "balance": 1,
@@ -46,6 +46,7 @@ var layers = rules{
 		"probe":    0, // names rare situations for the simulator
 		"extent":   0, // files that the log and the segments share
 		"version":  0,
+		"defaults": 0,
 		"crc":      0, // joins CRCs
 		"cow":      0, // a map with many versions
 		"payload":  0, // what broker hands to server
@@ -61,7 +62,7 @@ var layers = rules{
 		"record":    {"crc"},
 		"quota":     {"cow"},
 		"payload":   {"vfs"},
-		"transport": {"clock", "netlimit", "crc"},
+		"transport": {"clock", "netlimit", "crc", "defaults"},
 		"metadata":  {"auth"}, // the image has the users and ACLs
 		// coord runs the state machines that group and txn are. It knows neither.
 		"group": {"coord"},

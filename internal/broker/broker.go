@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/capacity"
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/txn"
@@ -225,26 +226,20 @@ func setDefaults(cfg *Config) {
 	if cfg.Audit == nil {
 		cfg.Audit = auth.NewAudit(cfg.Logger, cfg.Clock)
 	}
-	defaultTo(&cfg.AutoCreateWait, 2*time.Second)
-	defaultTo(&cfg.ProduceTimeout, time.Minute)
-	defaultTo(&cfg.RequestTimeout, 30*time.Second)
-	defaultTo(&cfg.MaxFetchWait, 5*time.Minute)
-	defaultTo(&cfg.MaxFetchBytes, 64<<20)
-	defaultTo(&cfg.FetchHeldBytes, 256<<20)
-	defaultTo(&cfg.DecodedBytes, 64<<20)
-	defaultTo(&cfg.AnswerBytes, 64<<20)
-	defaultTo(&cfg.MaxAnswerBytes, min(256<<20, 8*cfg.AnswerBytes))
-	defaultTo(&cfg.PermissionAge, 30*time.Second)
-	defaultTo(&cfg.FetchSessions, 2000)
-	defaultTo(&cfg.FetchSessionPartitions, 500_000)
-	defaultTo(&cfg.LeaderChangeAge, 5*time.Second)
-	defaultTo(&cfg.LeaderWait, 3*time.Second)
-	defaultTo(&cfg.ProduceBytes, 16<<20)
-	defaultTo(&cfg.ForwardBytes, 48<<20)
-}
-
-func defaultTo[T time.Duration | int](v *T, d T) {
-	if *v <= 0 {
-		*v = d
-	}
+	defaults.Set(&cfg.AutoCreateWait, 2*time.Second)
+	defaults.Set(&cfg.ProduceTimeout, time.Minute)
+	defaults.Set(&cfg.RequestTimeout, 30*time.Second)
+	defaults.Set(&cfg.MaxFetchWait, 5*time.Minute)
+	defaults.Set(&cfg.MaxFetchBytes, 64<<20)
+	defaults.Set(&cfg.FetchHeldBytes, 256<<20)
+	defaults.Set(&cfg.DecodedBytes, 64<<20)
+	defaults.Set(&cfg.AnswerBytes, 64<<20)
+	defaults.Set(&cfg.MaxAnswerBytes, min(256<<20, 8*cfg.AnswerBytes))
+	defaults.Set(&cfg.PermissionAge, 30*time.Second)
+	defaults.Set(&cfg.FetchSessions, 2000)
+	defaults.Set(&cfg.FetchSessionPartitions, 500_000)
+	defaults.Set(&cfg.LeaderChangeAge, 5*time.Second)
+	defaults.Set(&cfg.LeaderWait, 3*time.Second)
+	defaults.Set(&cfg.ProduceBytes, 16<<20)
+	defaults.Set(&cfg.ForwardBytes, 48<<20)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -72,26 +73,19 @@ func (c *Config) setDefaults() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	setDefault(&c.Shards, 2)
-	setDefault(&c.TickInterval, 100*time.Millisecond)
-	setDefault(&c.ElectionTicks, 10)
-	setDefault(&c.HeartbeatTicks, 2)
-	setDefault(&c.MaxEntryBytes, 1<<20)
-	setDefault(&c.MaxUnappliedBytes, 32<<20)
-	setDefault(&c.MaxQueuedBytes, 128<<20)
-	setDefault(&c.MaxInflightBytes, 16<<20)
-	setDefault(&c.MaxAppendBacklog, 128<<20)
-	setDefault(&c.StallLimit, time.Second)
-	setDefault(&c.PrefetchBytes, 2<<20)
+	defaults.Set(&c.Shards, 2)
+	defaults.Set(&c.TickInterval, 100*time.Millisecond)
+	defaults.Set(&c.ElectionTicks, 10)
+	defaults.Set(&c.HeartbeatTicks, 2)
+	defaults.Set(&c.MaxEntryBytes, 1<<20)
+	defaults.Set(&c.MaxUnappliedBytes, 32<<20)
+	defaults.Set(&c.MaxQueuedBytes, 128<<20)
+	defaults.Set(&c.MaxInflightBytes, 16<<20)
+	defaults.Set(&c.MaxAppendBacklog, 128<<20)
+	defaults.Set(&c.StallLimit, time.Second)
+	defaults.Set(&c.PrefetchBytes, 2<<20)
 	if c.ElectionTicks <= c.HeartbeatTicks {
 		return errors.New("multiraft: ElectionTicks must exceed HeartbeatTicks")
 	}
 	return nil
-}
-
-func setDefault[T comparable](v *T, d T) {
-	var zero T
-	if *v == zero {
-		*v = d
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/balancer"
 	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/cleaner"
 	"github.com/chronik-go/chronik/internal/clock"
@@ -123,10 +124,10 @@ type Core struct {
 	transactions *txn.Coordinator
 	broker       *broker.Broker
 	reconciler   *reconcile.Reconciler
+	balancer     *balancer.Balancer
 	scrubber     *scrub.Scrubber
 	cleaner      *cleaner.Cleaner
 
-	unfit   unfit
 	memory  longLivedMemory
 	ctx     context.Context // ends when the core closes
 	cancel  context.CancelFunc
@@ -157,13 +158,16 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	if err := c.openRaft(); err != nil {
 		return nil, err
 	}
-	c.unfit.set = c.raft.SetUnfit
+	if err := c.openController(); err != nil {
+		return nil, err
+	}
+	c.openBalancer()
 	c.space = diskspace.New(diskspace.Config{
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
 		LogError: func() error { return env.WAL.Stats().SpaceErr },
-		OnFull:   c.unfit.full,
+		OnFull:   c.balancer.DiskFull,
 	})
-	for _, open := range []func() error{c.openController, c.openPartitions, c.openCoordinator, c.openTransactions, c.openBroker} {
+	for _, open := range []func() error{c.openPartitions, c.openCoordinator, c.openTransactions, c.openBroker} {
 		if err := open(); err != nil {
 			return nil, err
 		}
@@ -194,18 +198,18 @@ func (c *Core) Start() {
 	c.controller.Start()
 	c.tasks.Go(c.gossip)
 	c.tasks.Go(func() { c.view.RunLag(c.ctx) })
-	c.tasks.Go(c.balance)
+	c.tasks.Go(func() { c.balancer.Run(c.ctx) })
 	c.tasks.Go(c.preferLeaders)
-	c.tasks.Go(c.watchClock)
+	c.tasks.Go(func() { c.balancer.WatchClock(c.ctx) })
 	c.tasks.Go(func() { c.space.Watch(c.ctx, c.reconciler.DiskWritable) })
 	c.tasks.Go(func() { c.coordinator.Run(c.ctx) })
 	c.tasks.Go(func() { c.transactions.Run(c.ctx) })
 	c.tasks.Go(c.endHanging)
 	c.tasks.Go(c.scrub)
 	c.tasks.Go(c.compact)
-	c.unfit.drained(c.drained())
+	c.balancer.ImageChanged()
 	c.unwatch = c.metadata.Watch(func(*metadata.Image) {
-		c.unfit.drained(c.drained())
+		c.balancer.ImageChanged()
 		c.view.ImageChanged()
 		c.reconciler.ImageChanged()
 		c.coordinator.Wake()

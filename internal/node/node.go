@@ -346,7 +346,7 @@ func first(err error) error {
 func (n *Node) drain(ctx context.Context, c *Core) {
 	if n.Err() == nil {
 		handover, done := context.WithTimeout(ctx, 4*time.Second)
-		if left := c.handOver(handover); left > 0 {
+		if left := c.balancer.HandOver(handover, n.cfg.Limits.ElectionTimeout); left > 0 {
 			n.log.Warn("not all leaderships were handed over", "left", left)
 		}
 		done()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -34,7 +35,7 @@ func TestWrongClock(t *testing.T) {
 		t.Fatal("node 3 leads nothing at first")
 	}
 	clocks[2].move(3 * time.Hour)
-	third.compareClock()
+	third.balancer.CompareClock(t.Context())
 	eventually(t, func() error {
 		if n := led(); n > 0 {
 			return fmt.Errorf("node 3 leads %d Raft groups with a clock that is three hours ahead", n)
@@ -42,10 +43,16 @@ func TestWrongClock(t *testing.T) {
 		return nil
 	})
 	clocks[2].move(-3 * time.Hour)
-	third.compareClock()
-	if third.unfit.has(wrongClock) {
-		t.Error("node 3 does not notice that its clock is right again")
-	}
+	third.balancer.CompareClock(t.Context())
+	eventually(t, func() error {
+		for _, r := range nodes[0].core.Load().raft.Replicas() {
+			r.TransferLeadership(3)
+		}
+		if led() == 0 {
+			return errors.New("node 3 takes no leadership although its clock is right again")
+		}
+		return nil
+	})
 
 	late := newTestNode(t, 4, func(c *config.Node) {
 		c.Peers = append(config.Peers{}, nodes[0].cfg.Peers...)

@@ -3,6 +3,7 @@ package partition
 import (
 	"time"
 
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -54,30 +55,23 @@ type Limits struct {
 }
 
 func (l *Limits) setDefaults() {
-	def(&l.PartitionBytes, 128<<20)
-	def(&l.NodeBytes, 512<<20)
-	def(&l.ProducerBytes, 128<<20)
-	def(&l.ActiveProducers, activeProducers)
+	defaults.Set(&l.PartitionBytes, 128<<20)
+	defaults.Set(&l.NodeBytes, 512<<20)
+	defaults.Set(&l.ProducerBytes, 128<<20)
+	defaults.Set(&l.ActiveProducers, activeProducers)
 	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)
-	def(&l.QuietProducers, 512)
-	def(&l.FlushInterval, 5*time.Second)
-	def(&l.FlushBytes, 64<<20)
-	def(&l.MaintenanceInterval, time.Minute)
-	def(&l.ProofInterval, 10*time.Second)
-	def(&l.DeltaBytesPerSecond, 64<<20)
-	def(&l.DeltaChunkBytes, 1<<20)
-	def(&l.SnapshotBytes, transport.MaxBodyBytes-64<<10) // leaves room for the rest of the message
-	def(&l.Staging, 4)
-	def(&l.StageTimeout, 15*time.Second)
-	def(&l.PinBytes, 1<<30)
-	def(&l.ExtentSegment, 16<<20)
-	def(&l.FinishTime, 3*time.Second)
-	def(&l.Workers, 4)
-}
-
-func def[T comparable](v *T, d T) {
-	var zero T
-	if *v == zero {
-		*v = d
-	}
+	defaults.Set(&l.QuietProducers, 512)
+	defaults.Set(&l.FlushInterval, 5*time.Second)
+	defaults.Set(&l.FlushBytes, 64<<20)
+	defaults.Set(&l.MaintenanceInterval, time.Minute)
+	defaults.Set(&l.ProofInterval, 10*time.Second)
+	defaults.Set(&l.DeltaBytesPerSecond, 64<<20)
+	defaults.Set(&l.DeltaChunkBytes, 1<<20)
+	defaults.Set(&l.SnapshotBytes, transport.MaxBodyBytes-64<<10) // leaves room for the rest of the message
+	defaults.Set(&l.Staging, 4)
+	defaults.Set(&l.StageTimeout, 15*time.Second)
+	defaults.Set(&l.PinBytes, 1<<30)
+	defaults.Set(&l.ExtentSegment, 16<<20)
+	defaults.Set(&l.FinishTime, 3*time.Second)
+	defaults.Set(&l.Workers, 4)
 }

@@ -32,6 +32,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/payload"
 )
 
@@ -129,27 +130,21 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	defaultTo(&c.MaxFrameBytes, 100<<20)
-	defaultTo(&c.MaxConnections, 10_000)
-	defaultTo(&c.MaxConnectionsPerAddr, 2_000)
-	defaultTo(&c.MaxInFlight, 128)
-	defaultTo(&c.MaxInFlightBytes, 32<<20)
-	defaultTo(&c.MaxBytes, 256<<20)
-	defaultTo(&c.MaxResponseBytes, 256<<20)
-	defaultTo(&c.FirstTimeout, time.Minute)
-	defaultTo(&c.IdleTimeout, 10*time.Minute)
-	defaultTo(&c.IOTimeout, 30*time.Second)
-	defaultTo(&c.MinRate, 64<<10)
-	defaultTo(&c.writeStep, time.Second)
-	defaultTo(&c.heldLooks, 10)
+	defaults.Set(&c.MaxFrameBytes, 100<<20)
+	defaults.Set(&c.MaxConnections, 10_000)
+	defaults.Set(&c.MaxConnectionsPerAddr, 2_000)
+	defaults.Set(&c.MaxInFlight, 128)
+	defaults.Set(&c.MaxInFlightBytes, 32<<20)
+	defaults.Set(&c.MaxBytes, 256<<20)
+	defaults.Set(&c.MaxResponseBytes, 256<<20)
+	defaults.Set(&c.FirstTimeout, time.Minute)
+	defaults.Set(&c.IdleTimeout, 10*time.Minute)
+	defaults.Set(&c.IOTimeout, 30*time.Second)
+	defaults.Set(&c.MinRate, 64<<10)
+	defaults.Set(&c.writeStep, time.Second)
+	defaults.Set(&c.heldLooks, 10)
 	if c.Logger == nil {
 		c.Logger = slog.Default()
-	}
-}
-
-func defaultTo[T int | int64 | time.Duration](v *T, d T) {
-	if *v <= 0 {
-		*v = d
 	}
 }
 

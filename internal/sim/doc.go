@@ -20,5 +20,5 @@
 // the Cluster. So a fault can look at anything, and the packages export many names to each other. Narrow interfaces between them would hide little and
 // need more code.
 //
-// This package draws the settings of a run, puts the parts together, and runs seeds. Script runs commands in place of a seed's clients and faults.
+// This package draws the settings of a run, puts the parts together, and runs seeds. In its tests a Script runs commands in place of a seed's clients and faults.
 package sim

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 )
 
 const (
@@ -158,8 +159,8 @@ func (c Config) withDefaults() Config {
 	if c.ClusterID == nil {
 		c.ClusterID = func() string { return "" }
 	}
-	setDefault(&c.Version, ProtocolVersion)
-	setDefault(&c.MinVersion, min(MinProtocolVersion, c.Version))
+	defaults.Set(&c.Version, ProtocolVersion)
+	defaults.Set(&c.MinVersion, min(MinProtocolVersion, c.Version))
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
@@ -181,29 +182,23 @@ func (c Config) withDefaults() Config {
 			return d.DialContext(ctx, "tcp", addr)
 		}
 	}
-	setDefault(&c.ControlBytes, 4<<20)
-	setDefault(&c.BulkBytes, 64<<20)
-	setDefault(&c.FrameBytes, 1<<20)
-	setDefault(&c.ForwardBytes, 64<<20)
-	setDefault(&c.ForwardTimeout, 30*time.Second)
-	setDefault(&c.CallTimeout, 30*time.Second)
-	setDefault(&c.DialTimeout, 3*time.Second)
-	setDefault(&c.BackoffMin, 50*time.Millisecond)
-	setDefault(&c.BackoffMax, 2*time.Second)
-	setDefault(&c.KeepaliveTime, 10*time.Second)
-	setDefault(&c.KeepaliveTimeout, 5*time.Second)
-	setDefault(&c.MaxConnections, 256)
-	setDefault(&c.MaxConnectionsPerAddr, 64)
-	setDefault(&c.IdleTimeout, 2*time.Minute)
-	setDefault(&c.CloseTimeout, 2*time.Second)
+	defaults.Set(&c.ControlBytes, 4<<20)
+	defaults.Set(&c.BulkBytes, 64<<20)
+	defaults.Set(&c.FrameBytes, 1<<20)
+	defaults.Set(&c.ForwardBytes, 64<<20)
+	defaults.Set(&c.ForwardTimeout, 30*time.Second)
+	defaults.Set(&c.CallTimeout, 30*time.Second)
+	defaults.Set(&c.DialTimeout, 3*time.Second)
+	defaults.Set(&c.BackoffMin, 50*time.Millisecond)
+	defaults.Set(&c.BackoffMax, 2*time.Second)
+	defaults.Set(&c.KeepaliveTime, 10*time.Second)
+	defaults.Set(&c.KeepaliveTimeout, 5*time.Second)
+	defaults.Set(&c.MaxConnections, 256)
+	defaults.Set(&c.MaxConnectionsPerAddr, 64)
+	defaults.Set(&c.IdleTimeout, 2*time.Minute)
+	defaults.Set(&c.CloseTimeout, 2*time.Second)
 	c.FrameBytes = min(c.FrameBytes, MaxBodyBytes)
 	return c
-}
-
-func setDefault[T int | uint32 | time.Duration](p *T, v T) {
-	if *p <= 0 {
-		*p = v
-	}
 }
 
 // to returns the PeerInfo that this node sends to a peer with a stream or a call.

@@ -1,0 +1,12 @@
+// Package defaults fills the limits that a configuration leaves open.
+package defaults
+
+import "cmp"
+
+// Set gives a limit its default unless it is positive.
+func Set[T cmp.Ordered](limit *T, value T) {
+	var zero T
+	if *limit <= zero {
+		*limit = value
+	}
+}

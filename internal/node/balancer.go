@@ -1,0 +1,45 @@
+package node
+
+import (
+	"strings"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/balancer"
+	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/txn"
+)
+
+func (c *Core) openBalancer() {
+	c.balancer = &balancer.Balancer{
+		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Peers: c.env.Peers, View: c.view,
+		Image: c.metadata.Image, Controller: c.controller, RaftGroups: c.raft, Report: c.report,
+		Factors: func() map[string]int {
+			return map[string]int{
+				group.Topic: int(c.brokerInt("offsets.topic.replication.factor")),
+				txn.Topic:   int(c.brokerInt("transaction.state.log.replication.factor")),
+			}
+		},
+	}
+}
+
+func (c *Core) preferLeaders() {
+	if strings.EqualFold(layers(c.cfg, c.configs.static, c.metadata.Image()).BrokerValue(config.LeaderRebalance), "true") {
+		c.balancer.PreferLeaders(c.ctx, time.Duration(min(c.configs.number(config.LeaderCheck), 1<<30))*time.Second)
+	}
+}
+
+// report describes this node's disk and replicas.
+func (c *Core) report() *cluster.Report {
+	r := &cluster.Report{}
+	if size, free, err := (dataDir{c.env.FS, c.cfg.DataDir}).Space(); err == nil {
+		r.DiskSize, r.DiskFree = size, free
+	}
+	for _, p := range c.partitions.Partitions() {
+		r.Replicas = append(r.Replicas, cluster.ReplicaReport{RaftGroup: p.Group(), Bytes: uint64(p.Size()), Written: uint64(p.Written())})
+	}
+	return r
+}
+
+func (c *Core) clocks() cluster.Clocks { return cluster.Clocks{Clock: c.env.Clock, Peers: c.env.Peers} }
