@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
 // Description describes a classic group to an administrator.
@@ -79,7 +78,7 @@ func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 	var out []Listed
 	c.AskAll(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {
-			if l := g.listed(); !g.deleting && among(states, l.State) && among(types, l.Type) {
+			if l := g.kind().listed(); !g.deleting && among(states, l.State) && among(types, l.Type) {
 				out = append(out, l)
 			}
 		}
@@ -97,7 +96,7 @@ func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 func (c *Coordinator) Delete(id string, done func(error)) {
 	askError(c, id, 0, done, func(s *shard, done func(error)) {
 		g, err := s.find(id)
-		if err == nil && !g.deletable() {
+		if err == nil && !g.kind().deletable() {
 			err = ErrNonEmptyGroup
 		}
 		if err != nil {
@@ -124,16 +123,7 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 		for _, tp := range g.partitions() {
 			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
 		}
-		if g.classic.generation > 0 {
-			records = append(records, coord.Record{Key: groupKey(g.id)})
-		}
-		if g.consumer != nil {
-			ch := &consumer.Change{}
-			g.consumer.state.Tombstones(ch)
-			for _, r := range ch.Records {
-				records = append(records, coord.Record{Key: r.Key})
-			}
-		}
+		records = append(records, g.kind().tombstones()...)
 		s.AppendAll(coord.Split(records), func(int, int, int64) {}, func(err error) {
 			g.deleting = false
 			if err != nil {

@@ -240,17 +240,6 @@ func (s *shard) answerOps(w *changeWrite, err error) {
 	}
 }
 
-// failWaitingOps answers the operations that wait, because the partition is being unloaded.
-func (s *shard) failWaitingOps(g *group) {
-	if g.consumer == nil {
-		return
-	}
-	for _, op := range g.consumer.queue {
-		s.Reply(func() { op.done(ErrNotCoordinator) })
-	}
-	g.consumer.queue = nil
-}
-
 // DescribeConsumer describes a consumer group. If there is none with this id, done gets ErrGroupNotFound.
 func (c *Coordinator) DescribeConsumer(id string, done func(consumer.Description, error)) {
 	if id == "" {

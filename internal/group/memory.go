@@ -13,10 +13,7 @@ const (
 // memory returns about how many bytes the group takes. It is cheap, because the parts keep their sizes up to date.
 func (g *group) memory() int {
 	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
-	if g.consumer != nil {
-		n += g.consumer.state.Bytes() + memberBytes*g.consumer.state.Size()
-	}
-	return n
+	return n + g.kind().memory()
 }
 
 func offsetSize(tp topicPartition, o *offset) int {

@@ -113,7 +113,7 @@ func (s *shard) failWaiting(g *group) {
 		f(ErrNotCoordinator)
 	}
 	c.onJoinsWritten = nil
-	s.failWaitingOps(g)
+	g.kind().unloaded(s)
 	for _, w := range g.writes {
 		g.onWritten = append(g.onWritten, w.waiting...)
 		w.waiting = nil

@@ -3,10 +3,8 @@ package group
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -89,7 +87,7 @@ func (c *Coordinator) checkedTransactional(req *TxnCommitRequest, done func([]er
 		case errors.Is(err, ErrGroupNotFound) && req.Version < txnCommitErrors:
 			err = ErrIllegalGeneration
 		case err != nil:
-		case g.consumer != nil && g.consumer.downgrading:
+		case g.kind().changing():
 			if err = s.afterDowngrade(g, func(err error) {
 				if err != nil {
 					done(nil, err)
@@ -117,14 +115,7 @@ func (s *shard) checkTransactional(g *group, req *TxnCommitRequest) error {
 	if req.Generation < 0 && req.Member == "" && req.Instance == nil {
 		return nil
 	}
-	if g.consumer == nil {
-		return g.classic.checkTransactional(req)
-	}
-	err := s.checkConsumerCommit(g, &CommitRequest{Member: req.Member, Generation: req.Generation, Version: math.MaxInt16, Partitions: req.Partitions})
-	if errors.Is(err, consumer.ErrStaleMemberEpoch) && req.Version < txnCommitErrors {
-		return fmt.Errorf("%w: %v", ErrIllegalGeneration, err)
-	}
-	return err
+	return g.kind().checkTransactional(s, req)
 }
 
 func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
