@@ -98,7 +98,7 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 			keep = slices.Delete(keep, gone, gone+1)
 		}
 	}
-	if len(keep) >= most {
+	if len(keep) >= most || len(others) == 0 {
 		return nil
 	}
 	for len(keep) < most && len(others) > 0 {

@@ -23,6 +23,7 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		{name: "three", nodes: []int32{1, 2, 3}, voters: []int32{1}, live: []int32{1, 2, 3}, want: []int32{1, 2, 3}},
 		{name: "the third is away", nodes: []int32{1, 2, 3}, voters: []int32{1}, live: []int32{1, 2}},
 		{name: "two founders, and one more", nodes: []int32{1, 2, 3}, voters: []int32{1, 2}, live: []int32{1, 2, 3}, want: []int32{1, 2, 3}},
+		{name: "two founders, and the third node is away", nodes: []int32{1, 2, 3}, voters: []int32{1, 2}, live: []int32{1, 2}},
 		{name: "four need no fourth", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
 		{name: "five", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4, 5}, want: []int32{1, 2, 3, 4, 5}},
 		{name: "five, one away", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
