@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -76,5 +78,35 @@ func TestEndsOfChangesDoNotWaitForEachOther(t *testing.T) {
 	reportTo(t, ctl, changeOf(7, fakeLeader{errors.New("no quorum"), 4}), changeOf(8, fakeLeader{nil, 4}), changeOf(9, fakeLeader{nil, 4}))
 	if !slices.Equal(ctl.ended, []uint64{8, 9}) {
 		t.Errorf("the controller was told of Raft groups %v", ctl.ended)
+	}
+}
+
+// slowShard keeps the callbacks of a replica for the test to call.
+type slowShard struct {
+	RaftReplica
+	answer   func(multiraft.Configuration, error)
+	proposed func(error)
+}
+
+func (r *slowShard) Configuration(done func(multiraft.Configuration, error)) { r.answer = done }
+
+func (r *slowShard) ProposeConfChange(_ raftpb.ConfChangeV2, done func(error)) { r.proposed = done }
+
+// The applier answers a proposal, and the shard answers a question for the configuration. So a
+// configuration from before a change can arrive after the change's outcome. If a step used it for a
+// move that was turned back, the move would end with its learner still in the Raft group.
+func TestAConfigurationFromBeforeAChangeIsNotUsedAfterIt(t *testing.T) {
+	s, r := &memberState{}, &slowShard{}
+	before := multiraft.Configuration{Voters: []uint64{1}}
+	s.propose(r, nextStep(before, memberGoal{Voters: []uint64{2}}, 0))
+	s.nextConfiguration(r)
+	r.proposed(nil)
+	r.answer(before, nil)
+	if conf, _, ok := s.nextConfiguration(r); ok {
+		t.Errorf("a step uses %+v, which lacks the learner", conf)
+	}
+	r.answer(multiraft.Configuration{Voters: []uint64{1}, Learners: []uint64{2}}, nil)
+	if conf, _, ok := s.nextConfiguration(r); !ok || len(conf.Learners) != 1 {
+		t.Errorf("the next step has %+v, %v", conf, ok)
 	}
 }
