@@ -253,7 +253,7 @@ func TestForwardingFollowsTheLeader(t *testing.T) {
 var node7 = metadata.Node{ID: 7, Dir: uuid.UUID{7}, KafkaHost: "h7", KafkaPort: 1, RaftAddr: "r7:1"}
 
 // outsider returns the controller of node 7, which has no metadata yet.
-func (fc *fakeCluster) outsider(learned func(uint64, *metadata.Node), peers ...int32) *Controller {
+func (fc *fakeCluster) outsider(learned func(uint64, []*metadata.Node), peers ...int32) *Controller {
 	fc.t.Helper()
 	m, err := NewStateMachine(MachineConfig{}, 0, 0, nil)
 	if err != nil {
@@ -323,7 +323,9 @@ func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
 		}
 		return nil
 	}
-	c := fc.outsider(func(_ uint64, leader *metadata.Node) { known.Store(leader.ID == 3 && leader.RaftAddr == "moved:1") }, 1, 2, 3)
+	c := fc.outsider(func(_ uint64, nodes []*metadata.Node) {
+		known.Store(slices.ContainsFunc(nodes, img.Nodes[3].Equal))
+	}, 1, 2, 3)
 	c.SetGroup(&fakeNode{fc: fc, id: 7}, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -29,9 +29,14 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	}
 	ctl, err := controller.New(controller.Config{
 		NodeID: c.cfg.ID(), Machine: machine, Caller: c.env.Peers, Peers: func() []int32 { return peers }, Clock: c.env.Clock, Logger: c.log,
-		Learned: func(_ uint64, leader *metadata.Node) { // --peers may lack it
-			if err := c.env.Peers.AddPeer(leader.ID, leader.RaftAddr); err != nil {
-				c.log.Warn("the leader of the metadata can't be reached by its address", "node", leader.ID, "addr", leader.RaftAddr, "error", err)
+		Learned: func(_ uint64, nodes []*metadata.Node) { // --peers may lack the leader
+			for _, n := range nodes {
+				if n.ID == c.cfg.ID() || n.RaftAddr == "" {
+					continue
+				}
+				if err := c.env.Peers.AddPeer(n.ID, n.RaftAddr); err != nil {
+					c.log.Warn("a registered node can't be reached by its address", "node", n.ID, "addr", n.RaftAddr, "error", err)
+				}
 			}
 		},
 		Defaults: func() (int32, int16) { return c.cfg.NumPartitions, c.cfg.Replication(1) }, StaticConfigs: c.cfg.Static(),

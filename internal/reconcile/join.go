@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -105,5 +106,31 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 		if err := clock.Sleep(ctx, clk, registerInterval); err != nil {
 			return err
 		}
+	}
+}
+
+// followInterval is how long a node's image may stand still behind that of another node.
+const followInterval = 5 * time.Second
+
+// followMetadata reads the present metadata whenever the node's image has stood still behind that
+// of another node, until ctx ends. A node that was cut off drops the messages of a leader that has
+// joined meanwhile. The answers to the read name that leader (Learned).
+func (r *Reconciler) followMetadata(ctx context.Context) {
+	cfg := &r.cfg
+	for {
+		img := cfg.Metadata.Image()
+		ahead := func(n *metadata.Node) bool { return cfg.ImageIndex(n.ID) > img.Index }
+		behind := slices.ContainsFunc(nodesOf(img), ahead)
+		if clock.Sleep(ctx, cfg.Clock, followInterval) != nil {
+			return
+		}
+		if !behind || cfg.Metadata.Image().Index > img.Index {
+			continue
+		}
+		limited, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
+		if _, err := cfg.Controller.Read(limited); err != nil {
+			cfg.Logger.Debug("this node's metadata stay behind those of other nodes", "error", err)
+		}
+		cancel()
 	}
 }

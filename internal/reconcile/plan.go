@@ -108,7 +108,8 @@ func leaveJoint(c multiraft.Configuration, voters []uint64) memberStep {
 		if to == 0 && !stays {
 			to = successor(c, c.Voters) // the goal has changed meanwhile, and none of its replicas votes yet
 		}
-		if to != 0 {
+		// An unfit replica takes the leadership only from a leader that Raft is about to remove.
+		if p, _ := progressOf(c, to); to != 0 && !(stays && p.Unfit) {
 			return memberStep{Kind: stepTransfer, Replica: to, Why: "this leader is to go"}
 		}
 		if !stays {

@@ -218,3 +218,48 @@ func TestNodeReturnsAfterAllOthersWereReplaced(t *testing.T) {
 	s.must(s.Start(1))
 	s.serves(1)
 }
+
+// follows waits until a node has the metadata that another node has now.
+func (s trial) follows(node, other int32) {
+	s.t.Helper()
+	n, want := s.w.Nodes[node-1], s.w.Nodes[other-1].Image().Index
+	s.await(fmt.Sprintf("node %d has the metadata of node %d", node, other), func() bool {
+		return n.Image().Index >= want
+	})
+}
+
+// A node is cut off while another node joins and comes to lead the metadata. The first node keeps
+// running, so it does not register again. It must follow the metadata once its links are back.
+func TestANodeThatWasCutOffFollowsAMetadataLeaderItDoesNotKnow(t *testing.T) {
+	s := newTrial(t, 4)
+	s.serves(4)
+	s.Isolate(4, true)
+	joined, err := s.Join()
+	s.must(err)
+	s.Isolate(4, true)
+	s.drain(1)
+	_, err = s.Quorum(2, 3, joined)
+	s.must(err)
+	s.lead(joined, metadata.MetadataTopic)
+	s.Isolate(4, false)
+	s.follows(4, joined)
+}
+
+// A voter is down while two nodes join and get votes. Then the other two founders are lost. The
+// three remaining voters are a majority, although the founder has never heard of the other two.
+func TestAVoterReturnsToAMajorityItDoesNotKnow(t *testing.T) {
+	s := newTrial(t, 3)
+	s.serves(3)
+	s.Kill(3)
+	for range 2 {
+		_, err := s.Join()
+		s.must(err)
+	}
+	_, err := s.Quorum(1, 2, 3, 4, 5)
+	s.must(err)
+	s.must(s.Run(time.Second)) // the joint configuration is left
+	s.Kill(1)
+	s.Kill(2)
+	s.must(s.Start(3))
+	s.serves(3)
+}
