@@ -31,11 +31,21 @@ type cluster struct {
 	client *kgo.Client
 	admin  *kadm.Client
 	runs   map[int]*build // by node
+	// own returns the flags that only one node has. It may be nil.
+	own func(*harness.Node) []string
 }
 
 // startCluster starts three servers. Their log files are as small as possible, so that a node that was away soon needs records that the write-ahead logs of
 // the others no longer hold.
 func startCluster(t *testing.T, b *build, flags ...string) *cluster {
+	t.Helper()
+	c := newCluster(t, b, flags...)
+	c.startAll()
+	return c
+}
+
+// newCluster is startCluster without the start.
+func newCluster(t *testing.T, b *build, flags ...string) *cluster {
 	t.Helper()
 	nodes, err := harness.New(b.server, t.TempDir(), 3, append([]string{"--log-format", "json", "--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB",
 		"--kafka-config", "group.initial.rebalance.delay.ms=100", "--kafka-config", "offsets.topic.num.partitions=8",
@@ -45,7 +55,6 @@ func startCluster(t *testing.T, b *build, flags ...string) *cluster {
 	}
 	c := &cluster{Cluster: nodes, t: t, runs: map[int]*build{}}
 	for _, n := range nodes.Nodes {
-		n.Use(b.server, b.flags...)
 		c.runs[n.ID] = b
 	}
 	t.Cleanup(func() {
@@ -56,14 +65,34 @@ func startCluster(t *testing.T, b *build, flags ...string) *cluster {
 		}
 		c.Stop()
 	})
+	return c
+}
+
+// use makes the next start of a node run the server of a release.
+func (c *cluster) use(n *harness.Node, b *build) {
+	flags := b.flags
+	if c.own != nil {
+		flags = slices.Concat(flags, c.own(n))
+	}
+	n.Use(b.server, flags...)
+	c.runs[n.ID] = b
+}
+
+// startAll starts the nodes of a new cluster, and its client.
+func (c *cluster) startAll() {
+	t := c.t
+	t.Helper()
+	for _, n := range c.Nodes {
+		c.use(n, c.runs[n.ID])
+	}
 	c.within("the start of all nodes", c.Start)
+	var err error
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.DisableIdempotentWrite())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.client.Close)
 	c.admin = kadm.NewClient(c.client)
-	return c
 }
 
 // within runs f with a context that ends after bound, and fails the test if f fails.
@@ -107,8 +136,7 @@ func (c *cluster) stop(n *harness.Node, kill bool) {
 // start starts a node with the server of a release, and waits until it is ready.
 func (c *cluster) start(n *harness.Node, b *build) {
 	c.t.Helper()
-	n.Use(b.server, b.flags...)
-	c.runs[n.ID] = b
+	c.use(n, b)
 	if err := n.Start(); err != nil {
 		c.t.Fatal(err)
 	}
