@@ -25,7 +25,7 @@ type shard struct {
 	unloaded     bool
 	identified   bool        // identifyTopics has ended: an offset without a topic id belongs to no topic of the cluster
 	countedBytes int         // the shard's part of Coordinator.usedBytes
-	retention    coord.Timer // calls expire every Settings.RetentionInterval
+	retention    coord.Timer // calls expire: see Settings.expirePause
 }
 
 // loading is what a shard needs only while it is loading.
@@ -40,7 +40,7 @@ func newShard(c *Coordinator, sh *coord.Shard) *shard {
 		transactions: map[int64]*transaction{}}
 	s.retention = coord.NewTimer(func(now time.Duration) {
 		s.expire()
-		s.SetTimer(&s.retention, now+c.cfg.Settings.RetentionInterval)
+		s.SetTimer(&s.retention, now+c.cfg.Settings.expirePause(s.identified))
 	})
 	return s
 }

@@ -189,3 +189,25 @@ func TestOffsetsOfADeletedTopicGoWithTheLoad(t *testing.T) {
 	w.move(1)
 	w.is("after the load", 0, "none", "none")
 }
+
+// The metadata have no leader when a coordinator loads an offset of an earlier release. A minute
+// later they have one, and the topic is deleted and created again.
+func TestOffsetsOfEarlierReleasesGetTheirTopicSoonAfterAFailedRead(t *testing.T) {
+	img, read := named("t", 1), error(ErrNotAvailable)
+	w := newWorld(t, 2, func(c *Config) {
+		c.Image, c.Read = func() *metadata.Image { return img }, func(done func(error)) { done(read) }
+	})
+	o := &offset{offset: 1000, committed: w.clock.Now().UnixMilli(), expires: -1, leaderEpoch: -1}
+	w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, o)))
+	w.move(1)
+	w.clock.Advance(time.Minute)
+	read = nil
+	w.clock.Advance(10 * time.Second)
+	w.is("in its topic", 0, "1000", "1000")
+	img = metadata.Empty()
+	w.lead().DropTopics(map[uuid.UUID]string{{1}: "t"})
+	img = named("t", 2)
+	w.is("in the new topic", 0, "none", "none")
+	w.move(0)
+	w.is("with the next coordinator", 0, "none", "none")
+}
