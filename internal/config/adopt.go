@@ -26,6 +26,9 @@ func (n *Node) adopt(hostname func() (string, error)) {
 			continue
 		}
 		switch {
+		case name == "broker.id" && value == "0" && n.NodeID != 0: // releases up to e197422 start with both
+			n.note("node.id=0 is ignored, because this node has been given the id %d", n.NodeID)
+			value = ""
 		case name == "broker.id" && value == "-1", strings.HasPrefix(name, "max.connections") && value == fmt.Sprint(unlimited):
 			value = "" // the same as unset
 		case name == "connections.max.idle.ms" && strings.HasPrefix(value, "-"):
