@@ -35,6 +35,7 @@ const (
 type flushState struct {
 	flushed      int64 // everything below this offset is on disk
 	newNames     bool  // names in the directory have changed since it was last synced
+	dirSynced    bool  // this process has synced the directory; a killed one may have left names that are not durable
 	parentSynced bool  // the directory's own name is durable
 	epochsDirty  bool  // leader-epoch-checkpoint is out of date
 	epochSum     int64 // CRC-32C of leader-epoch-checkpoint, as it was written last
@@ -176,7 +177,7 @@ func (l *Log) flush(all bool) error {
 		l.epochsDirty = l.epochsDirty || w.epochs != nil
 		return err
 	}
-	l.flushed, l.pointExists, l.parentSynced = w.end, true, true
+	l.flushed, l.pointExists, l.dirSynced, l.parentSynced = w.end, true, true, true
 	l.pointBase = w.point.base
 	l.pointCurrent = all
 	return nil
@@ -186,7 +187,7 @@ func (l *Log) flush(all bool) error {
 func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	w = flushWork{end: l.end, newNames: l.newNames, newPoint: !l.pointExists, syncParent: !l.parentSynced}
+	w = flushWork{end: l.end, newNames: l.newNames || !l.dirSynced, newPoint: !l.pointExists, syncParent: !l.parentSynced}
 	w.point, w.segments = l.pointLocked(), l.unsyncedLocked(all)
 	if s := l.activeLocked(); s != nil && s.extent != nil {
 		w.syncPoint = s.extent.OverOld()
@@ -286,7 +287,7 @@ func (l *Log) writeOut(w *flushWork) error {
 	return l.point.sync()
 }
 
-// syncSegment syncs one segment's files. None of them can have been deleted since the flush began, because RemoveOld
+// syncSegment syncs one segment's files. None of them can have been deleted since the flush began, because RemoveBelow
 // and Flush exclude each other.
 func (l *Log) syncSegment(w segmentWork, point *recoveryPoint) error {
 	s := w.s
