@@ -67,7 +67,7 @@ func (f *fileCheck) batch(h record.Header, b []byte, pos int64) {
 	}
 	f.next = h.LastOffset() + 1
 	r.To = f.next
-	if f.next > f.out.Start { // see recovery.noteEpoch
+	if saved := f.epochsSaved && h.BaseOffset < f.flushed; !saved && f.next > f.out.Start { // see recovery.noteEpoch
 		f.epochs, _ = f.epochs.note(h.LeaderEpoch, h.BaseOffset)
 	}
 	f.index.batch(h, b, pos)
