@@ -147,12 +147,16 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	return s, s.size, true, nil
 }
 
-// resumeAt indexes s, which was cut at offset. follows says that appends need a new segment: s is damaged, or there may be a gap before offset, so
-// that only the new segment's name tells a restart where the log ends. The caller holds appendMu.
+// resumeAt indexes s, which was cut at offset. follows says that appends need a new segment: s is
+// damaged, or ends below offset, or compaction may have left a gap before offset. Then only the new
+// segment's name tells a restart where the log ends. The caller holds appendMu.
 func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	x, size, err := l.indexed(s, false)
 	if err == nil {
-		return s.base < offset && offset <= l.CleanPoint().Holes, l.setIndexHeld(s, x, size)
+		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
+			x.addTime() // s is sealed
+		}
+		return follows, l.setIndexHeld(s, x, size)
 	}
 	if damageOf(err) == nil {
 		return false, err

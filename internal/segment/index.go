@@ -55,11 +55,12 @@ type indexer struct {
 	lastTime int64 // timestamp of the last time entry, NoTimestamp if none
 
 	bytes int64 // of the batches that were added
+	end   int64 // offset after the last of them; base if there is none
 	tally
 }
 
 func newIndexer(base int64) indexer {
-	return indexer{base: base, maxTs: record.NoTimestamp, maxOff: -1, lastTime: record.NoTimestamp}
+	return indexer{base: base, end: base, maxTs: record.NoTimestamp, maxOff: -1, lastTime: record.NoTimestamp}
 }
 
 // add adds the batch at a position. maxTs is the largest timestamp of its records.
@@ -74,6 +75,7 @@ func (x *indexer) add(h record.Header, pos int64, interval int32, maxTs int64) {
 	}
 	x.since += int64(h.Size())
 	x.bytes += int64(h.Size())
+	x.end = h.LastOffset() + 1
 	x.tally.add(h)
 }
 
