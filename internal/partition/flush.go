@@ -207,7 +207,7 @@ func (u *upkeep) removeOld() {
 			return nil
 		}
 		p.producerSnapshots.noteRemoval(true)
-		err := l.RemoveOld()
+		err := l.RemoveBelow(start)
 		p.producerSnapshots.noteRemoval(false)
 		if err != nil {
 			p.logger.Error("removing old segments", "error", err)

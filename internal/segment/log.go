@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/extent"
 )
 
-// Log is one partition's batches. One caller at a time may Append. One at a time may call Flush, RemoveOld, Reset,
+// Log is one partition's batches. One caller at a time may Append. One at a time may call Flush, RemoveBelow, Reset,
 // Close or Discard; a second one waits. Everything else is safe for concurrent use beside them.
 //
 // After a write or a sync has failed with anything but a full disk, the log has failed: Append and Flush keep returning

@@ -195,6 +195,9 @@ func (l *Log) latestEpoch() int32 {
 	return l.epochs[len(l.epochs)-1].epoch
 }
 
+// RemoveOld is RemoveBelow for tests in which the log's start offset does not move meanwhile.
+func (l *Log) RemoveOld() error { return l.RemoveBelow(l.StartOffset()) }
+
 // ReadChecked is ReadNext for tests that do not need the next offset.
 func (l *Log) ReadChecked(offset, limit int64, maxBytes int, buf []byte) ([]byte, error) {
 	b, _, err := l.ReadNext(offset, limit, maxBytes, false, buf)

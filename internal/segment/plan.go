@@ -240,7 +240,7 @@ func (p *planner) findSegments() {
 	}
 }
 
-// dropBelow removes the segments that lie entirely below the log start, oldest first. RemoveOld had removed them before
+// dropBelow removes the segments that lie entirely below the log start, oldest first. RemoveBelow had removed them before
 // the power failed, but each deletion survives a power cut or not by itself. What has come back may have gaps, which
 // must not be taken for the end of the log.
 func (p *planner) dropBelow(logStart int64) {

@@ -7,7 +7,7 @@ import (
 )
 
 // How old segments are deleted: the leader of the partition asks RetentionStart and proposes the offset, every replica
-// calls SetStartOffset when that is committed, and RemoveOld deletes the files.
+// calls SetStartOffset when that is committed, and RemoveBelow deletes the files.
 
 // RetentionStart returns the start offset that the retention in cfg asks for at the time now. It is never below the
 // present start, and never in the middle of a segment. Nothing changes. The age of a segment without timestamps is that
@@ -96,7 +96,7 @@ func (l *Log) warnOfFuture(s *segment, maxTs int64) {
 	}
 }
 
-// SetStartOffset moves the first offset that may be read forward, at most to the log's end. RemoveOld deletes the
+// SetStartOffset moves the first offset that may be read forward, at most to the log's end. RemoveBelow deletes the
 // segments that lie entirely below it.
 func (l *Log) SetStartOffset(off int64) {
 	l.mu.Lock()
@@ -111,27 +111,29 @@ func (l *Log) SetStartOffset(off int64) {
 	}
 }
 
-// RemoveOld deletes the files of segments that lie entirely below the start offset, oldest first. The next Flush syncs
-// the directory. If a power cut undoes a deletion before that, opening the log repeats it.
-func (l *Log) RemoveOld() error {
+// RemoveBelow deletes the files of segments that lie entirely below both start and the log's start
+// offset, oldest first. The caller passes a start that a restart will know, because SetStartOffset
+// may move the log's start offset meanwhile. The next Flush syncs the directory. If a power cut
+// undoes a deletion before that, opening the log repeats it.
+func (l *Log) RemoveBelow(start int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if err := l.removeUnneeded(); err != nil { // first, because a new segment needs space
+	if err := l.removeUnneeded(start); err != nil { // first, because a new segment needs space
 		return l.fail(err)
 	}
-	if err := l.rollUnneeded(); err != nil {
+	if err := l.rollUnneeded(start); err != nil {
 		return l.fail(err)
 	}
-	return l.fail(l.removeUnneeded())
+	return l.fail(l.removeUnneeded(start))
 }
 
 // removeUnneeded deletes all segments but the last that lie entirely below the start.
-func (l *Log) removeUnneeded() error {
+func (l *Log) removeUnneeded(start int64) error {
 	for {
-		s := l.takeUnneeded()
+		s := l.takeUnneeded(start)
 		if s == nil {
 			return nil
 		}
@@ -146,12 +148,12 @@ func (l *Log) removeUnneeded() error {
 
 // rollUnneeded begins a new segment if everything in the active one is below the start, so that the old one can be
 // deleted.
-func (l *Log) rollUnneeded() error {
+func (l *Log) rollUnneeded(start int64) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	l.mu.Lock()
 	active := l.activeLocked()
-	unneeded := active != nil && active.size > 0 && l.start >= l.end
+	unneeded := active != nil && active.size > 0 && min(start, l.start) >= l.end
 	shared := unneeded && !active.ownLocked()
 	l.mu.Unlock()
 	if !unneeded || shared && !active.extent.Released() {
@@ -168,10 +170,10 @@ func (l *Log) rollUnneeded() error {
 
 // takeUnneeded removes the first segment from the log if all of it is below the start, and returns it; nil if it is
 // still needed.
-func (l *Log) takeUnneeded() *segment {
+func (l *Log) takeUnneeded(start int64) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.segs) < 2 || l.segs[1].base > l.start {
+	if len(l.segs) < 2 || l.segs[1].base > min(start, l.start) {
 		return nil
 	}
 	s := l.segs[0]

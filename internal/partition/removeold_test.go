@@ -1,0 +1,42 @@
+package partition
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// A later log start is applied while the files below an earlier one are being removed. No checkpoint
+// has the later start yet, so its files must stay: a restart would take their absence for damage.
+func TestOnlyFilesBelowADurableLogStartAreRemoved(t *testing.T) {
+	s := newSolo(t, 1, 100, wal.Limits{})
+	write := func(data []byte) (index uint64) {
+		index = uint64(len(s.now().entries)) + 2
+		s.write(index-1, 1, data)
+		s.work()
+		return index
+	}
+	for range 6 { // a segment each
+		s.commit(write(makeBatch(t, batchSpec{value: strings.Repeat("v", 2000)})))
+	}
+	s.commit(write(command{kind: commandLogStart, arg: 2}.encode(1)))
+	later := write(command{kind: commandLogStart, arg: 4}.encode(1))
+	s.disk.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+		if op == vfs.OpRemove && strings.HasSuffix(name, ".timeindex") {
+			s.commit(later)
+		}
+	})
+	s.flush()
+	s.disk.SetHook(nil)
+	if s.applied != later {
+		t.Fatal("no file was removed")
+	}
+	s.close()
+	s.disk.Kill()
+	s.open()
+	defer s.close()
+	s.holds("after a kill")
+}
