@@ -261,3 +261,29 @@ func TestDumpGoesOnBehindAnUnreadableBatch(t *testing.T) {
 		t.Errorf("dump:\n%s", out)
 	}
 }
+
+// A copy of a data directory that lacks a whole directory must not pass the check.
+func TestLogVerifyFindsMissingDirectories(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "orders", "--partitions", "1")
+	must(t, "", "topic", "create", "empty", "--partitions", "1")
+	must(t, "first\n", "produce", "orders")
+	closeLeft(t, n)
+	if err := os.RemoveAll(filepath.Join(dir, "topics", "empty")); err != nil { // as after a power cut
+		t.Fatal(err)
+	}
+	must(t, "", "log", "verify", dir)
+	aside := filepath.Join(t.TempDir(), "aside")
+	for _, name := range []string{"topics/orders", "topics", "wal"} {
+		if err := os.Rename(filepath.Join(dir, name), aside); err != nil {
+			t.Fatal(err)
+		}
+		if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "DAMAGED") {
+			t.Errorf("without %s: code %d\n%s", name, code, out)
+		}
+		if err := os.Rename(aside, filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -27,10 +27,11 @@ type verifier struct {
 	damaged     bool
 	replayed    bool                       // the write-ahead log could be read
 	checkpoints map[uint64]wal.GroupReport // by Raft group
+	found       map[uint64]bool            // the Raft groups that have a directory
 }
 
 func verifyDir(dir string, out io.Writer) error {
-	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}}
+	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
 	_, errTopics := os.Stat(topics)
@@ -47,6 +48,10 @@ func verifyDir(dir string, out io.Writer) error {
 			return err
 		}
 	}
+	if errLog != nil {
+		v.bad("write-ahead log: %v", errLog)
+	}
+	v.missingPartitions(topics)
 	if v.damaged {
 		return errDamage
 	}
@@ -96,6 +101,19 @@ func (v *verifier) topics(dir string) error {
 	return nil
 }
 
+// missingPartitions reports the groups whose checkpoints have records, and that have no directory.
+func (v *verifier) missingPartitions(dir string) {
+	for _, group := range slices.Sorted(maps.Keys(v.checkpoints)) {
+		g := v.checkpoints[group]
+		if group == metadata.MetadataGroup || g.Damage != nil || v.found[group] {
+			continue
+		}
+		if s, err := partition.Summarize(g.Checkpoint.State); err == nil && s.Start < s.End {
+			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d", group, dir, s.Start, s.End-1)
+		}
+	}
+}
+
 func subdirs(dir string) (out []string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -113,6 +131,7 @@ func (v *verifier) note(format string, args ...any) {
 func (v *verifier) partition(topic, dir string) error {
 	index, group := groupOf(dir)
 	name := fmt.Sprintf("%s-%s", topic, index)
+	v.found[group] = true
 	g, known := v.checkpoints[group]
 	if v.replayed && !known {
 		v.note("%s: the write-ahead log has no group %d: if it was deleted, the next start removes %s; if its log was lost, the next start reports that", name, group, dir)
