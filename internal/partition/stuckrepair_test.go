@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // Two replicas have lost the same record, and each has lost another one that the other still holds. The record that no replica
@@ -35,5 +37,40 @@ func TestARecordThatIsLostEverywhereHoldsUpNoOtherRepair(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The only replica is damaged in two files, and the operator restores the second one from a backup,
+// as docs/damage.md says. Its records must be served again, and the other damage must stay known.
+func TestARestoredFileIsServedAgain(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: compacted} })
+		c.elect(0, false)
+		nd := c.nodes[0]
+		for i := range 200 {
+			c.write(fmt.Sprint(i%2*i), fmt.Appendf(nil, "%0100d", i))
+		}
+		c.advance(10 * time.Second)
+		if compacted {
+			nd.clean()
+		}
+		name, _ := nd.position(151)
+		backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		nd.damageAt(5)
+		nd.damageAt(151)
+		c.advance(10 * time.Second)
+		nd.down(1, true)
+		if err := vfs.WriteFileAtomic(nd.fs, name, backup); err != nil {
+			t.Fatal(err)
+		}
+		nd.open()
+		c.elect(0, false)
+		c.advance(2 * time.Minute)
+		if d := nd.p.Damage(); len(d) != 1 || d[0].To > 10 {
+			t.Errorf("compacted: %v: %+v", compacted, d)
+		}
 	}
 }
