@@ -99,7 +99,7 @@ func (l *Log) abortedIn(s *segment, q *abortQuery) error {
 			return nil
 		}
 		n := len(q.out)
-		err := l.searchTxnIndex(s, x.file, end, q)
+		err := l.searchTxnIndex(s, x, end, q)
 		if err == nil || again || damageOf(err) == nil && !errors.Is(err, errNotExist) || !l.replaceTxnIndex(s, x.file, txnIndex{since: end, unread: size}, err) {
 			return err
 		}

@@ -58,7 +58,7 @@ func (l *Log) loadSealed(s *segment) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.indexer, s.loaded = x, true
+	s.indexer, s.loaded, s.maxTsRead = x, true, true
 	s.index.setSynced(size)
 	s.times.setSynced(timesSize)
 	return nil

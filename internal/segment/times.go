@@ -187,6 +187,9 @@ func (l *Log) segmentTimes(s *segment) (maxTs, size int64, err error) {
 	if err := l.ensureIndex(s); err != nil {
 		return 0, 0, err
 	}
+	if err := confirmMaxTs(l, s); err != nil {
+		return 0, 0, err
+	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return s.indexer.maxTs, s.size, nil

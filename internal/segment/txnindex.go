@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math"
 	"slices"
@@ -36,6 +37,9 @@ type txnIndex struct {
 	list []AbortedTxn // ascending by Last
 	file *slot        // holds the list, if it is not nil; then list is nil
 	none bool         // the file is known to be empty
+
+	sum    uint32 // CRC-32C of the file; valid if summed
+	summed bool   // this process has written the file, or compared it with the batches
 }
 
 func encodeTxnIndex(list []AbortedTxn) []byte {
@@ -99,11 +103,8 @@ func (f *txnFile) entries(i, n int) ([]AbortedTxn, error) {
 		f.buf = make([]byte, max(n, txnChunk)*txnEntrySize)
 	}
 	b, at := f.buf[:n*txnEntrySize], int64(i)*txnEntrySize
-	if m, err := f.ReadAt(b, at); m < len(b) {
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			return nil, &DamageError{File: f.Name(), Offset: at, Reason: "transaction index is shorter than it was", Err: err}
-		}
-		return nil, ioErr("read", f.Name(), err)
+	if err := f.read(b, at); err != nil {
+		return nil, err
 	}
 	list, err := decodeTxnIndex(b, f.from, f.end)
 	if err != nil {
@@ -112,13 +113,29 @@ func (f *txnFile) entries(i, n int) ([]AbortedTxn, error) {
 	return list, err
 }
 
+// read fills b with the bytes from at on.
+func (f *txnFile) read(b []byte, at int64) error {
+	switch n, err := f.ReadAt(b, at); {
+	case n == len(b):
+		return nil
+	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+		return &DamageError{File: f.Name(), Offset: at, Reason: "transaction index is shorter than it was", Err: err}
+	default:
+		return ioErr("read", f.Name(), err)
+	}
+}
+
 // searchTxnIndex adds the transactions that belong to an answer from the file of a segment that ends at the offset end.
-func (l *Log) searchTxnIndex(s *segment, file *slot, end int64, q *abortQuery) error {
+func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) error {
+	file := x.file
 	f, err := openTxnFile(file, end)
 	if err != nil {
 		return err
 	}
 	defer file.release()
+	if err := confirmTxnIndex(f, x); err != nil {
+		return err
+	}
 	if f.n == 0 {
 		l.mu.Lock()
 		s.txns.none = s.txns.file == file
@@ -150,7 +167,15 @@ func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error 
 			err = &DamageError{File: f.Name(), Reason: "transaction index does not match the log"}
 		}
 	}
-	if err == nil || damageOf(err) == nil && !errors.Is(err, errNotExist) {
+	if err == nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if s.txns.file == file {
+			s.txns.sum, s.txns.summed = crc32.Checksum(encodeTxnIndex(aborted), castagnoli), true
+		}
+		return nil
+	}
+	if damageOf(err) == nil && !errors.Is(err, errNotExist) {
 		return err
 	}
 	if l.replaceTxnIndex(s, file, txnIndex{list: aborted}, err) && l.flushMu.TryLock() {
@@ -183,6 +208,7 @@ func (l *Log) writeTxnIndexes() (wrote bool, err error) {
 		}
 		l.mu.Lock()
 		s.txns = l.newTxnIndex(s.base, len(b) == 0)
+		s.txns.sum, s.txns.summed = crc32.Checksum(b, castagnoli), true
 		l.mu.Unlock()
 	}
 	return len(waiting) > 0, nil

@@ -129,6 +129,9 @@ func (s *Server) Step() (more bool) {
 		}
 		return false
 	}
+	if !s.confirmed(r) {
+		return true
+	}
 	throttled := s.throttles(r)
 	c, next := s.read(r, throttled)
 	c.Throttleable, c.Throttled = r.peer.Throttleable, throttled
@@ -139,6 +142,18 @@ func (s *Server) Step() (more bool) {
 	}
 	r.peer.Send(transport.KindDeltaChunk, body)
 	return s.sent(r, next, c.Last)
+}
+
+// confirmed checks a part of the offsets that a request needs, and says whether none is left.
+func (s *Server) confirmed(r *Request) (done bool) {
+	if r.State != 0 {
+		return true
+	}
+	err := s.cfg.Store.With(func(l *segment.Log) (err error) {
+		done, err = segment.ConfirmOffsets(l, r.From)
+		return err
+	})
+	return done || err != nil // the read reports a failing disk
 }
 
 // sent removes a request from the queue after its last chunk. After any other chunk it moves the request to the end, so that

@@ -33,6 +33,8 @@ type Aborted struct {
 type Log interface {
 	// Sealed returns the segments that may be compacted, from the log's start on.
 	Sealed() []Segment
+	// ConfirmAborts checks a part of the lists of aborted transactions. It is called until done.
+	ConfirmAborts() (done bool, err error)
 	// Open begins to read a segment, and returns the aborted transactions with records in it,
 	// ascending by Last.
 	Open(segment int) ([]Aborted, error)

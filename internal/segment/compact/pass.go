@@ -78,7 +78,7 @@ var errDone = errors.New("cleaned")
 func Begin(l Log, from, to int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed(), deleteAt: -1}
 	c.done.Waits = math.MaxInt64
-	c.state = c.mapKeys
+	c.state = c.confirmAborts
 	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
 		c.current++
 	}
@@ -124,6 +124,15 @@ func (c *Pass) next() (h record.Header, b []byte, err error) {
 	h, b, err = c.log.Next()
 	c.reading = b != nil
 	return h, b, err
+}
+
+// confirmAborts comes before the first phase, which relies on the lists of aborted transactions.
+func (c *Pass) confirmAborts() error {
+	done, err := c.log.ConfirmAborts()
+	if done {
+		c.state = c.mapKeys
+	}
+	return err
 }
 
 // mapKeys puts the keys of one batch into the map.
