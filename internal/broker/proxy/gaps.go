@@ -13,17 +13,20 @@ import (
 //
 //  1. An idempotent producer sends the batches 1 and 2. Batch 1 fails, and its error is answered.
 //  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches the partition.
-//  3. A partition that knows the producer refuses batch 2 as out of order. One that does not takes any first sequence:
-//     it writes batch 2, and batch 1, sent again, comes after it.
+//  3. A partition that knows the producer refuses batch 2 as out of order. One that does not
+//     refuses it only once. If all this happens again, it writes batch 2 and never takes batch 1.
 //
 // So a connection records the gap that a failed batch leaves in its producer's sequence. Until that batch comes again,
 // or the producer's epoch changes, no later one passes.
 //
 // The client may send the batch again on another connection, to another node. A gap that is left here must not block
-// the producer if this node leads later. So the gap is closed once the partition has the batch, and after gapAge in any
-// case: by then everything that was in the socket has been read.
+// the producer if this node leads later. So the gap is closed once the partition has the batch.
+//
+// Time alone closes no gap: a quota or a slow partition can keep a batch in the socket for any
+// time. But a gap that is older than gapAge moves to the next batch that it blocks, so that this
+// batch passes when it comes again.
 
-// gapAge is far above the time that bytes spend in a socket, and below the time that clients allow for a delivery.
+// gapAge is below the time that clients allow for a delivery.
 const gapAge = 5 * time.Second
 
 // maxGaps bounds the gaps of one connection. Beyond it the partition's own checks remain.
@@ -83,7 +86,8 @@ func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
 }
 
 // Blocked returns why a batch must not pass: one before it failed and has not come again. It returns "" if the batch
-// may pass. written says whether the partition is known to have a batch.
+// may pass. written says whether the partition is known to have a batch. RecordGap must follow for
+// a batch that is blocked.
 func (rs *Routes) Blocked(raftGroup uint64, s Sequence, written func(Sequence) bool) (reason string) {
 	if s.Producer < 0 {
 		return ""
@@ -98,7 +102,7 @@ func (rs *Routes) Blocked(raftGroup uint64, s Sequence, written func(Sequence) b
 	if !ok {
 		return ""
 	}
-	if s.Epoch != g.Epoch || !g.Before(s) || g.expired(rs.Clock.Now()) || written(g.Sequence) {
+	if s.Epoch != g.Epoch || !g.Before(s) || written(g.Sequence) {
 		delete(rs.gaps, k)
 		return ""
 	}

@@ -47,6 +47,12 @@ func TestGaps(t *testing.T) {
 	c = empty()
 	c.RecordGap(9, seq(2))
 	clk.Advance(gapAge)
+	for _, s := range []int32{3, 4} {
+		if c.Blocked(9, seq(s), written) == "" {
+			t.Errorf("sequence %d passes an old gap at its first attempt", s)
+		}
+		c.RecordGap(9, seq(s))
+	}
 	if c.Blocked(9, seq(3), written) != "" || len(c.gaps) != 0 {
 		t.Error("the gap does not end")
 	}
