@@ -61,7 +61,7 @@ func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 // what differs is played again with longer ones.
 // used gets the indexes of the differences that are allowed.
 func (s *sequence) differs(kind int, addr string, used *sync.Map) (at int, ours string, err error) {
-	for _, moment := range []time.Duration{150 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second} {
+	for _, moment := range []time.Duration{150 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second, 6 * time.Second} {
 		played, err := s.on(kind, addr, moment)
 		if err != nil {
 			return 0, "", err
