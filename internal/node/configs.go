@@ -59,8 +59,9 @@ func (c *configs) topic(name string) partition.TopicConfig {
 		return hit.value
 	}
 	v := c.build(t.Configs, img)
-	if name == group.Topic {
-		// Only coordinators write to this topic. A consumer group that subscribes to thousands of topics is one large record.
+	if name == group.Topic || name == metadata.TransactionTopic {
+		// Only coordinators write to these topics. A consumer group that subscribes to thousands of
+		// topics is one large record. A transaction that has begun must be able to end.
 		v.MaxMessageBytes = config.MaxBatchBytes
 	}
 	c.keep(img, t, v)

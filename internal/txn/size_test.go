@@ -1,0 +1,22 @@
+package txn
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// A transaction is refused further partitions while a batch still has room for its decision. One
+// long name stands for many topics.
+func TestATransactionLeavesRoomForItsDecision(t *testing.T) {
+	w := newWorld(t, 1)
+	p := w.init("x", anew).ok()
+	w.join("x", p, false, 1).ok()
+	more := []Partition{{Topic: strings.Repeat("t", config.MaxBatchBytes-1000)}}
+	a := &answered[int64]{t: t}
+	w.nodes[0].Join(JoinRequest{ID: "x", ProducerID: p.id, Epoch: p.epoch, Partitions: more}, a.set)
+	a.is(ErrTooManyPartitions)
+	w.finish("x", p, true, true).ok()
+	w.stateIs("x", CompleteCommit)
+}
