@@ -67,6 +67,9 @@ type classicGroup struct {
 
 	// emptyUnwritten: the group has become empty, and the log does not say so yet. Until it does, the group's offsets do not expire.
 	emptyUnwritten bool
+	// consumersLeft is when the last member left the consumer group that this group was before its
+	// first generation, in ms since 1970; 0: not known. The record of generation 0 has this time.
+	consumersLeft  int64
 	unwrittenJoins int           // generations that are being written, and whose joins are not answered yet
 	onJoinsWritten []func(error) // called when unwrittenJoins is 0 again
 	// subscribed has the topics that the members subscribe to, for protocol type "consumer" from the choice of a protocol on.
@@ -121,8 +124,11 @@ func (s *shard) newClassicGroup(g *group, now int64) *classicGroup {
 
 // hasOnlyOffsets reports whether nothing but offsets, if any, is known of the group.
 func (c *classicGroup) hasOnlyOffsets() bool {
-	return c.state == Empty && c.generation == 0 && c.protocolType == "" && len(c.pendingIDs) == 0
+	return c.state == Empty && !c.hasRecord() && c.protocolType == "" && len(c.pendingIDs) == 0
 }
+
+// hasRecord reports whether the log may have a record of the classic group.
+func (c *classicGroup) hasRecord() bool { return c.generation > 0 || c.consumersLeft > 0 }
 
 // deletable reports whether the group has no members, and none is joining.
 func (c *classicGroup) deletable() bool { return c.state == Empty && len(c.pendingIDs) == 0 }
@@ -306,7 +312,7 @@ func (c *classicGroup) subscribes(topic string) bool {
 func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok bool) {
 	switch {
 	case c.protocolType == "":
-		return o.committed, c.state == Empty
+		return max(c.consumersLeft, o.committed), c.state == Empty
 	case c.state == Empty:
 		return max(c.since, o.committed), true
 	case c.state == Stable && c.protocolType == consumerProtocol && c.subscribed != nil:

@@ -180,7 +180,7 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 // group's record.
 func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	records := make([]coord.Record, 0, len(ch.Records)+1)
-	if g.consumer.replacesClassic && g.classic.generation > 0 {
+	if g.consumer.replacesClassic && g.classic.hasRecord() {
 		records = append(records, coord.Record{Key: groupKey(g.id)})
 	}
 	for _, r := range ch.Records {

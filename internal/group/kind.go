@@ -71,7 +71,7 @@ func (k classicKind) checkDeleteOffsets() error      { return k.g.classic.checkD
 func (k classicKind) subscribes(topic string) bool   { return k.g.classic.subscribes(topic) }
 
 func (k classicKind) tombstones() []coord.Record {
-	if k.g.classic.generation > 0 {
+	if k.g.classic.hasRecord() {
 		return []coord.Record{{Key: groupKey(k.g.id)}}
 	}
 	return nil

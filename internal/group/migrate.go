@@ -178,20 +178,25 @@ func (s *shard) afterDowngrade(g *group, f func(error)) error {
 
 // makeEmptyClassic changes a consumer group without members into a classic group, and then calls done, without the lock.
 func (s *shard) makeEmptyClassic(g *group, done func(error)) {
-	c := g.consumer
+	c, classic := g.consumer, s.newClassicGroup(g, s.coordinator.WallTime())
 	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
 		if c.state.Size() > 0 {
 			return errHasMembers
 		}
 		c.state.Settle(ch, s.coordinator.env(), false) // as in downgrade
 		c.state.Tombstones(ch)
+		if left := c.state.EmptySince(); left > 0 && g.hasOffsets() {
+			// The client may never become a member. Retention counts from the last consumer then.
+			classic.since, classic.consumersLeft = left, left
+			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
+		}
 		return nil
 	}, then: func() {
 		if g.consumer == c && c.state.Size() == 0 {
 			// Others may wait already. If the group stayed as it is for them, two classic members that join at the same time would
 			// have it emptied for each other again and again.
 			waiting := c.queue
-			c.queue, g.consumer = nil, nil
+			c.queue, g.consumer, g.classic = nil, nil, classic
 			s.beginAnew(waiting)
 		}
 	}, done: done})

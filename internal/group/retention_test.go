@@ -51,3 +51,41 @@ func TestRetentionCountsFromACommitToAnEmptyGroup(t *testing.T) {
 	w.clock.Advance(25 * time.Minute)
 	w.is("75 minutes after the commit", 0, "none", "none")
 }
+
+// A classic client makes an empty consumer group a classic one, and does not become a member.
+// Retention still counts from the last consumer, and nothing of the group is left after it.
+func TestRetentionOutlastsAChangeOfProtocol(t *testing.T) {
+	for name, change := range map[string]func(*JoinRequest){
+		"gets only an id": func(r *JoinRequest) { r.RequireMemberID = true },
+		"is refused":      func(r *JoinRequest) { r.Protocols = nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := &catalog{}
+			c.set(map[string]int{"t": 1})
+			w := newWorld(t, 2, func(cfg *Config) {
+				cfg.Image, cfg.Settings.OffsetsRetention = c.image, time.Hour
+			})
+			a := w.consume(joining("a", "t")).ok()
+			w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: at("t", 0, 5)}).ok()
+			for range 2 * 60 * 2 {
+				w.clock.Advance(30 * time.Second)
+				w.consume(staying("a", a)).ok()
+			}
+			w.consume(leaving("a")).ok()
+			if _, err := w.join(request("", change)).get(); err == nil {
+				t.Fatal("the client has joined")
+			}
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 25 minutes", 0, "5", "5")
+			w.move(1)
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 50 minutes and a move", 0, "5", "5")
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 75 minutes", 0, "none", "none")
+			w.move(0)
+			if list, err := w.list(nil, nil); len(list) > 0 || err != nil {
+				t.Errorf("after 75 minutes and a move: %v, %v", list, err)
+			}
+		})
+	}
+}

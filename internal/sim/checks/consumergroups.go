@@ -223,7 +223,9 @@ func (g *Group) applyConsumer(at int64, b *groupBatch, e *groupEntry, hasGaps bo
 			w.Fail("%s: the group ends at offset %d, and has members", g.Name, at)
 		}
 		n.end()
-		if b.has(g, kindClassic) {
+		// A classic record of generation 0 only says when the last consumer left.
+		continues := func(o groupEntry) bool { return o.g == g && o.group != nil && o.group.Generation > 0 }
+		if slices.ContainsFunc(b.entries, continues) {
 			w.Counts["groups downgraded"]++
 		} else {
 			g.Generation, g.generations = 0, map[int32]*generation{}
