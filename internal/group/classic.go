@@ -1,6 +1,7 @@
 package group
 
 import (
+	"encoding/binary"
 	"slices"
 	"strings"
 	"time"
@@ -337,5 +338,17 @@ func (c *classicGroup) record(id string) coord.Record {
 		r.Subscription, r.Assignment = m.metadata(c.protocol), m.assignment
 		v.Members = append(v.Members, r)
 	}
-	return coord.Record{Key: groupKey(id), Value: v.AppendTo(nil)}
+	value := v.AppendTo(nil)
+	if c.awaitsDowngraded() {
+		// The members' epochs follow the value, where Kafka and earlier releases read no further.
+		for _, m := range c.order {
+			value = binary.BigEndian.AppendUint32(value, uint32(m.told))
+		}
+	}
+	return coord.Record{Key: groupKey(id), Value: value}
+}
+
+// awaitsDowngraded reports whether the group was a consumer group, and has had no generation since.
+func (c *classicGroup) awaitsDowngraded() bool {
+	return slices.ContainsFunc(c.order, func(m *member) bool { return m.told > 0 })
 }

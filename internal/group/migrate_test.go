@@ -133,12 +133,12 @@ func TestClassicGroupIsUpgradedAndDowngradedWithLiveMembers(t *testing.T) {
 				t.Fatalf("the group is %v", s)
 			}
 			w.move(0)
-			if s := w.state("g"); s != Stable {
+			if s := w.state("g"); s != PreparingRebalance {
 				t.Fatalf("after a move the group is %v", s)
 			}
 			var joins []*call[JoinResult]
 			for _, id := range ids {
-				if err := w.beat(id, gen[id]); err == nil {
+				if err := w.beat(id, gen[id]); !errors.Is(err, ErrRebalanceInProgress) {
 					t.Errorf("%s, of generation %d, is not told to join", id, gen[id])
 				}
 			}
@@ -424,6 +424,29 @@ func TestClassicMembersGoOnWhenTheLastConsumerLeaves(t *testing.T) {
 	if each := w.commit(CommitRequest{Member: ids[0], Generation: generation, Version: 8, Partitions: partition}).ok(); each[0] != nil {
 		t.Errorf("a commit: %v", each)
 	}
+}
+
+// The same, but the coordinator moves before the classic members have joined again.
+func TestClassicMembersGoOnWhenTheCoordinatorMovesAfterADowngrade(t *testing.T) {
+	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
+	ids, _ := classicPair(w)
+	w.consume(joining("a", "t")).ok()
+	generation, _ := w.rejoin(ids[0], []int32{0, 1})
+	w.rejoin(ids[1], []int32{2, 3})
+	w.consume(leaving("a")).ok()
+	w.move(1)
+	if err := w.beat(ids[0], generation); !errors.Is(err, ErrRebalanceInProgress) {
+		t.Fatalf("a heartbeat: %v", err)
+	}
+	commit := CommitRequest{Member: ids[0], Generation: generation, Version: 8, Partitions: at("t", 0, 5)}
+	if each := w.commit(commit).ok(); each[0] != nil {
+		t.Errorf("a commit: %v", each)
+	}
+	first := w.join(subscribes(ids[0], nil, "t"))
+	w.join(subscribes(ids[1], nil, "t")).ok()
+	first.ok()
+	w.move(0)
+	w.commit(commit).is(ErrIllegalGeneration) // The next generation has begun.
 }
 
 // A consumer that is started again leaves, and joins before the classic members have heard of either.

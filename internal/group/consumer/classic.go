@@ -277,8 +277,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 }
 
 // Downgrade returns what a classic group needs to continue this group, all of whose members are classic:
-//   - The group epoch as its generation. It is higher than the generations that the members know. So if the coordinator fails before they
-//     have joined again, the next coordinator makes them join.
+//   - The group epoch as its generation. It is higher than the generations that the members know.
 //   - The members with the partitions that they have. This includes partitions that a member must give up, because the group may become a
 //     consumer group again before the member joins. (Kafka's fromConsumerGroup returns the members' targets instead, and then partitions
 //     can be assigned again while they are in use.)
