@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -29,6 +30,8 @@ const (
 type Checkpointer interface {
 	// Checkpoint stores state, which contains everything up to the entry (index, term). It does not block. The caller must not change state afterwards.
 	Checkpoint(index, term uint64, state []byte)
+	// CheckpointSynced also calls done, with nil once a restart begins there or later.
+	CheckpointSynced(index, term uint64, state []byte, done func(error))
 }
 
 // MachineConfig is what a StateMachine needs. Zero selects the default of a limit.
@@ -45,7 +48,7 @@ type MachineConfig struct {
 // StateMachine is the multiraft.StateMachine of the metadata group: it applies commands to the cluster image, and publishes each new image. It decides
 // nothing; the Controller does that before it proposes.
 //
-// Image, Watch and CheckpointNow may be called concurrently with everything else.
+// Image, Watch, CheckpointNow and Save may be called concurrently with everything else.
 type StateMachine struct {
 	cfg   MachineConfig
 	state atomic.Pointer[applied]
@@ -317,7 +320,7 @@ func (s *StateMachine) checkpointIfDue() {
 	s.CheckpointNow()
 }
 
-// CheckpointNow stores a checkpoint of the applied state, unless nothing was applied since the last one. The node calls it in its maintenance, and when the
+// CheckpointNow stores a checkpoint of the applied state, unless nothing was applied since the last one. The node calls it before it stops, and when the
 // write-ahead log needs a checkpoint of this group to free space.
 func (s *StateMachine) CheckpointNow() {
 	c := s.checkpoints.Load()
@@ -334,4 +337,28 @@ func (s *StateMachine) CheckpointNow() {
 		return
 	}
 	(*c).Checkpoint(st.index, st.term, data)
+}
+
+// Save returns once a restart begins with the present image or a later one, and returns the index
+// of that image. Bind must have been called.
+func (s *StateMachine) Save(ctx context.Context) (index uint64, err error) {
+	for {
+		st := s.state.Load()
+		data, err := s.encoded(st.img)
+		if err != nil {
+			return 0, err
+		}
+		done := make(chan error, 1)
+		(*s.checkpoints.Load()).CheckpointSynced(st.index, st.term, data, func(err error) { done <- err })
+		err, late := clock.Recv(s.cfg.Clock, ctx, done)
+		switch {
+		case late != nil:
+			return 0, late
+		case err == nil:
+			return st.img.Index, nil
+		case s.state.Load() == st:
+			return 0, err
+		}
+		// A later checkpoint or a snapshot may have overtaken this one.
+	}
 }

@@ -302,6 +302,11 @@ func (c *checkpoints) Checkpoint(index, _ uint64, state []byte) {
 	c.state = state
 }
 
+func (c *checkpoints) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
+	c.Checkpoint(index, term, state)
+	done(nil)
+}
+
 // Checkpoints let the log be shortened, and a restart from one leads to the same state (rule 7 of docs/raft.md).
 func TestCheckpointsBoundTheLog(t *testing.T) {
 	var cps checkpoints

@@ -49,7 +49,8 @@ func (p fakePeers) Call(ctx context.Context, _ int32, _ uint16, body []byte) ([]
 type fakeMetadata struct{ img *metadata.Image }
 
 func (m fakeMetadata) Image() *metadata.Image { return m.img }
-func (m fakeMetadata) CheckpointNow()         {}
+
+func (m fakeMetadata) Save(context.Context) (uint64, error) { return 0, nil }
 
 // The metadata say that node 1 has no replica of a partition any more. Node 1 deletes its replica 10, or the log 70 of one that is not open, only if a
 // leader that a quorum has confirmed says that it is no member.

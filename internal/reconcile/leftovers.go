@@ -1,6 +1,8 @@
 package reconcile
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -22,11 +24,30 @@ type leftovers struct {
 	// dirs are the directories found at the start that must still be examined, by the id of the replica's log. Nil: not listed
 	// yet.
 	dirs map[uint64]string
+	// saved is the index of an image that is known to be durable.
+	saved uint64
+}
+
+// saveImage returns once a restart begins with img or a later image. The log of a replica that img
+// lacks is removed only after that. Otherwise this could happen:
+//  1. The write-ahead log records the removal, and later recycles the file with that record.
+//  2. The node restarts from an older image, which still has the replica.
+//  3. The node creates the replica again, without its votes and records (rule 4 of docs/raft.md).
+func (l *leftovers) saveImage(ctx context.Context, img *metadata.Image) error {
+	if l.saved >= img.Index {
+		return nil
+	}
+	saved, err := l.cfg.Metadata.Save(ctx)
+	if err != nil {
+		return fmt.Errorf("saving the metadata: %w", err)
+	}
+	l.saved = saved
+	return nil
 }
 
 // deleteLogs deletes logs whose replica the image does not have any more. A log that the image does not know yet (its id is not
 // below NextGroup) stays, because the image may be older than the log.
-func (l *leftovers) deleteLogs(img *metadata.Image) {
+func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 	if !l.logs {
 		return
 	}
@@ -65,9 +86,13 @@ func (l *leftovers) deleteLogs(img *metadata.Image) {
 			gone = append(gone, log)
 		}
 	}
-	if len(gone) > 0 {
-		cfg.Metadata.CheckpointNow() // for the reason that localReplicas.delete gives
+	if len(gone) == 0 {
+		return
+	}
+	if err := l.saveImage(ctx, img); err == nil {
 		cfg.Partitions.DeleteLogs(gone, dirs)
+	} else if ctx.Err() == nil {
+		cfg.Logger.Error("deleting the logs of replicas", "error", err)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestALogIsNotAskedForWhileItsReplicaIsOpen(t *testing.T) {
 			OpenReplica: func(uint64) (uint64, bool) { return 10, open }}
 		asked := 0
 		l := leftovers{cfg: cfg, logs: true, mayGo: func(leftover) bool { asked++; return false }}
-		l.deleteLogs(img)
+		l.deleteLogs(t.Context(), img)
 		if want := map[bool]int{true: 0, false: 1}[open]; asked != want {
 			t.Errorf("replica open %v: asked %d times, want %d", open, asked, want)
 		}

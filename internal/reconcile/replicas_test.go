@@ -84,9 +84,9 @@ func (c *crowded) move(name string) {
 func (c *crowded) reconcile(want map[string]int) {
 	c.t.Helper()
 	for again := true; again; {
-		c.l.deleteTopics(c.img)
+		c.l.deleteTopics(c.t.Context(), c.img)
 		c.l.openTopics(c.t.Context(), c.img)
-		c.l.deleteDeparted(c.img)
+		c.l.deleteDeparted(c.t.Context(), c.img)
 		select {
 		case <-c.l.wake:
 		default:
