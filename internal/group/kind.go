@@ -153,12 +153,18 @@ func (k consumerKind) checkFetch(req *FetchRequest) error {
 	return k.g.consumer.state.CheckFetch(req.Member, req.Epoch)
 }
 
-func (k consumerKind) retention(*shard) func(string, *offset) (int64, bool) {
+func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
 	c := k.g.consumer
 	if c.writing {
 		return nil
 	}
-	subscribed, emptySince := c.state.Subscribed(), c.state.EmptySince()
+	emptySince, known := c.state.EmptySince()
+	if !known && len(k.g.offsets) > 0 { // A new target makes the time count from now.
+		nothing := func(*consumer.Change) error { return nil }
+		s.enqueue(k.g, consumerOp{run: nothing, assigned: nothing, done: func(error) {}})
+		return nil
+	}
+	subscribed := c.state.Subscribed()
 	return func(topic string, o *offset) (int64, bool) {
 		return max(o.committed, emptySince), !subscribed[topic]
 	}

@@ -185,7 +185,11 @@ func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 		}
 		c.state.Settle(ch, s.coordinator.env(), false) // as in downgrade
 		c.state.Tombstones(ch)
-		if left := c.state.EmptySince(); left > 0 && g.hasOffsets() {
+		left, known := c.state.EmptySince()
+		if !known {
+			left = s.coordinator.WallTime()
+		}
+		if left > 0 && g.hasOffsets() {
 			// The client may never become a member. Retention counts from the last consumer then.
 			classic.since, classic.consumersLeft = left, left
 			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))

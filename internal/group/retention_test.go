@@ -3,6 +3,10 @@ package group
 import (
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"github.com/chronik-go/chronik/internal/coord"
 )
 
 // A partition has had no new records, and so no commit, for longer than the retention time. Its
@@ -32,6 +36,44 @@ func TestRetentionCountsFromTheLastConsumer(t *testing.T) {
 			w.is("after 50 minutes and a move", 0, "5", "5")
 			w.clock.Advance(25 * time.Minute)
 			w.is("after 75 minutes", 0, "none", "none")
+		})
+	}
+}
+
+// Earlier releases remove a group's last member without a new target. So the log does not say since
+// when the group is empty, and the time counts from the first check by this release.
+func TestRetentionOfAGroupThatAnEarlierReleaseHasEmptied(t *testing.T) {
+	for _, then := range []string{"nothing happens", "a classic client is refused"} {
+		t.Run(then, func(t *testing.T) {
+			c := &catalog{}
+			c.set(map[string]int{"t": 1})
+			w := newWorld(t, 2, func(cfg *Config) {
+				cfg.Image, cfg.Settings.OffsetsRetention = c.image, time.Hour
+			})
+			a := w.consume(joining("a", "t")).ok()
+			w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: at("t", 0, 5)}).ok()
+			value := kbin.AppendInt32([]byte{0, 0}, a.Epoch)
+			value = kbin.AppendInt64(append(value, 1, 0, 8), w.clock.Now().UnixMilli()) // one tag of 8 bytes
+			target := coord.Record{Key: kbin.AppendString([]byte{0, 6}, "g"), Value: value}
+			for range 2 * 60 * 2 {
+				w.clock.Advance(30 * time.Second)
+				w.consume(staying("a", a)).ok()
+			}
+			w.consume(leaving("a")).ok()
+			w.log.commit(batchOf(t, 0, target)) // takes the last target back
+			w.move(1)
+			if then == "a classic client is refused" {
+				if _, err := w.join(request("", func(r *JoinRequest) { r.Protocols = nil })).get(); err == nil {
+					t.Fatal("the client has joined")
+				}
+			}
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 25 minutes", 0, "5", "5")
+			w.move(0)
+			w.clock.Advance(25 * time.Minute)
+			w.is("after 50 minutes and a move", 0, "5", "5")
+			w.clock.Advance(35 * time.Minute)
+			w.is("after 85 minutes", 0, "none", "none")
 		})
 	}
 }

@@ -83,12 +83,13 @@ func (g *Group) CheckFetch(id *string, epoch int32) error {
 }
 
 // EmptySince returns when the last member left, in ms since 1970, or 0 if the group has members.
-// The change that removes the last member computes the last target.
-func (g *Group) EmptySince() int64 {
+// The change that removes the last member computes the last target. Earlier releases do not compute
+// it. Then known is false until Settle has assigned.
+func (g *Group) EmptySince() (since int64, known bool) {
 	if len(g.members) > 0 {
-		return 0
+		return 0, true
 	}
-	return g.targetTime
+	return g.targetTime, !g.written || g.targetEpoch >= g.epoch
 }
 
 // Epoch returns the group epoch.
