@@ -31,7 +31,11 @@ func parseAvro(text string, imports []Import) (*Schema, error) {
 		return nil, err
 	}
 	w := newAvroWriter(s)
+	most := w.mostBytes()
 	return &Schema{decode: func(value []byte, _ []int) ([]byte, error) {
+		if len(value) > most {
+			return nil, errTooLarge
+		}
 		var v any
 		rest, err := value, error(nil)
 		if _, _, framed := avro.SingleObjectFingerprint(value); framed == nil {
@@ -45,7 +49,10 @@ func parseAvro(text string, imports []Import) (*Schema, error) {
 		if err != nil {
 			return nil, err
 		}
-		return w.append(nil, w.root, "", v), nil
+		if out := w.append(nil, w.root, "", v); len(out) <= maxJSON {
+			return out, nil
+		}
+		return nil, errTooLarge
 	}}, nil
 }
 
@@ -59,12 +66,22 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 	}
 	decoding.Lock()
 	defer decoding.Unlock()
-	r, err := ocf.NewReader(bytes.NewReader(value), ocf.WithDecodeOpts(avro.TaggedUnions()), ocf.WithMaxDecompressedBlockBytes(maxValue))
+	head, err := ocf.NewReader(bytes.NewReader(value))
+	if err != nil {
+		return nil, true, err
+	}
+	defer head.Close()
+	w := newAvroWriter(head.Schema())
+	most := int64(w.mostBytes())
+	if most <= 0 {
+		return nil, true, errTooLarge
+	}
+	r, err := ocf.NewReader(bytes.NewReader(value), ocf.WithDecodeOpts(avro.TaggedUnions()),
+		ocf.WithMaxBlockBytes(most), ocf.WithMaxDecompressedBlockBytes(most))
 	if err != nil {
 		return nil, true, err
 	}
 	defer r.Close()
-	w := newAvroWriter(r.Schema())
 	out = []byte{'['}
 	for n := 0; n < maxContained; n++ {
 		var v any
@@ -78,7 +95,9 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 		if n > 0 {
 			out = append(out, ',')
 		}
-		out = w.append(out, w.root, "", v)
+		if out = w.append(out, w.root, "", v); len(out) > maxJSON {
+			return nil, true, errTooLarge
+		}
 	}
 	return append(out, ']'), true, nil
 }
@@ -126,7 +145,69 @@ func (w *avroWriter) of(n *avro.SchemaNode, space string) *avro.SchemaNode {
 	return cmp.Or(w.named[space+"."+n.Type], w.named[n.Type], n)
 }
 
+// maxEmptyItems is how many items without bytes package avro accepts in one array.
+const maxEmptyItems = 4096
+
+// mostBytes returns the size up to which a value has about maxParts parts at most. It is negative
+// if even an empty value may have more: nulls and records take no bytes of their own.
+func (w *avroWriter) mostBytes() int {
+	type least struct{ parts, bytes int64 } // of a value without its items and branches
+	known := map[*avro.SchemaNode]least{}
+	perByte := int64(1)
+	var measure func(n *avro.SchemaNode, space string) least
+	// repeated takes a type whose values may occur a number of times for one byte.
+	repeated := func(l least, times int64) {
+		if l.bytes == 0 {
+			perByte = max(perByte, l.parts*times)
+		} else {
+			perByte = max(perByte, (l.parts+l.bytes-1)/l.bytes)
+		}
+	}
+	measure = func(n *avro.SchemaNode, space string) least {
+		if n = w.of(n, space); n.Name != "" {
+			space = n.Namespace
+		}
+		l, ok := known[n]
+		if ok {
+			return l
+		}
+		l = least{1, 1}
+		known[n] = l // a type contains itself only behind a union, an array or a map
+		switch {
+		case n.Type == "null", n.Type == "fixed" && n.Size == 0:
+			l.bytes = 0
+		case n.Type == "record", n.Type == "error":
+			l.bytes = 0
+			for i := range n.Fields {
+				f := measure(&n.Fields[i].Type, space)
+				l = least{min(l.parts+f.parts, maxParts+1), min(l.bytes+f.bytes, maxValue)}
+			}
+		case n.Items != nil:
+			repeated(measure(n.Items, space), maxEmptyItems)
+		case n.Values != nil:
+			repeated(measure(n.Values, space), 1)
+		}
+		for i := range n.Branches {
+			repeated(measure(&n.Branches[i], space), 1)
+		}
+		known[n] = l
+		return l
+	}
+	repeated(measure(w.root, ""), 1)
+	for _, l := range known { // a type that contains itself was not yet measured at that place
+		repeated(l, 1)
+	}
+	if perByte > maxParts {
+		return -1
+	}
+	return int(min(maxParts/perByte, maxValue))
+}
+
+// append appends a value as JSON. It leaves out the rest once b has more than maxJSON bytes.
 func (w *avroWriter) append(b []byte, n *avro.SchemaNode, space string, v any) []byte {
+	if len(b) > maxJSON {
+		return b
+	}
 	if n = w.of(n, space); n.Name != "" {
 		space = n.Namespace
 	}
@@ -158,7 +239,7 @@ func (w *avroWriter) append(b []byte, n *avro.SchemaNode, space string, v any) [
 				b = w.append(appendName(b, i, name), n.Values, space, v[name])
 			}
 		}
-		for i := range n.Fields {
+		for i := 0; i < len(n.Fields) && len(b) <= maxJSON; i++ {
 			b = w.append(appendName(b, i, n.Fields[i].Name), &n.Fields[i].Type, space, v[n.Fields[i].Name])
 		}
 		return append(b, '}')

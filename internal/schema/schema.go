@@ -17,9 +17,14 @@ const (
 	MaxText = 256 << 10
 	// maxValue bounds a value that is decoded. One byte of it can take a hundred in memory.
 	maxValue = 1 << 20
+	// maxParts bounds the records, fields and items of a decoded value of Avro, and maxJSON the
+	// bytes of its JSON.
+	maxParts, maxJSON = 2 * maxValue, 16 << 20
 	// Each element of a .proto file has the names of those around it in its own. So their depth and their length are bounded.
 	maxDepth, maxName = 16, 200
 )
+
+var errTooLarge = errors.New("the value is too large to be shown as JSON")
 
 // decoding lets one value be decoded at a time, because of the memory that it takes.
 var decoding sync.Mutex

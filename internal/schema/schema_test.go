@@ -2,8 +2,12 @@ package schema
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"math/big"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -145,6 +149,38 @@ func TestSchemasThatCannotBeRead(t *testing.T) {
 	} {
 		if _, err := Parse(c[0], c[1]); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: %v, and not %q", c[0], err, want)
+		}
+	}
+}
+
+// A producer chooses both the schema and the value of a container. Neither long names nor parts
+// without bytes make a small value take the memory of the node.
+func TestSmallValuesDoNotGrowWithoutBound(t *testing.T) {
+	count := func(n int) []byte { return binary.AppendVarint(nil, int64(n)) }
+	doubled := `{"type":"record","name":"R0","fields":[]}`
+	for i := range 21 {
+		doubled = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s},{"name":"b","type":"R%d"}]}`, i+1, doubled, i)
+	}
+	for what, c := range map[string]struct {
+		schema string
+		value  []byte
+	}{
+		"long names": {`{"type":"array","items":{"type":"enum","name":"E","symbols":["` + strings.Repeat("x", 100_000) + `"]}}`,
+			slices.Concat(count(200), make([]byte, 201))},
+		"arrays of nulls": {`{"type":"array","items":{"type":"array","items":"null"}}`,
+			slices.Concat(count(1000), bytes.Repeat(append(count(4000), 0), 1000), []byte{0})},
+		"records without bytes": {doubled, nil},
+	} {
+		out, err := parsed(t, c.schema, "").Decode(c.value)
+		if !errors.Is(err, errTooLarge) {
+			t.Errorf("%s: %d bytes become %d, %v", what, len(c.value), len(out), err)
+		}
+		text := func(s string) []byte { return append(count(len(s)), s...) }
+		mark := make([]byte, 16)
+		file := slices.Concat([]byte("Obj\x01"), count(1), text("avro.schema"), text(c.schema), count(0), mark,
+			count(1), text(string(c.value)), mark)
+		if out, _, err := Contained(file); err == nil {
+			t.Errorf("%s: a container of %d bytes becomes %d", what, len(file), len(out))
 		}
 	}
 }
