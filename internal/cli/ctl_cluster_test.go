@@ -16,7 +16,7 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 	must(t, "a\nb\n", "produce", "wide")
 
 	text := must(t, "", "cluster", "status")
-	for _, want := range []string{"9 partitions: 0 without a leader, 0 lack a replica", "1 topics have fewer than 3 replicas", "chronik reassign plan narrow -r 3"} {
+	for _, want := range []string{"9 partitions: 0 without a leader, 0 lack a replica", "1 topic has fewer than 3 replicas", "chronik reassign plan narrow -r 3"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in:\n%s", want, text)
 		}

@@ -50,7 +50,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not looked at", n.ID)
 			continue
 		}
-		configs, err := s.securityConfigs(ctx, n.ID)
+		configs, err := s.SecurityConfigs(ctx, n.ID)
 		if err != nil {
 			return nil, fmt.Errorf("the configs of node %d: %w", n.ID, err)
 		}
@@ -84,9 +84,11 @@ func AuthorizerMode(configs map[string]string) string {
 	return config.AuthorizerOff
 }
 
-// securityConfigs returns the configs of a node about logins and permissions.
-func (s *Cluster) securityConfigs(ctx context.Context, node int32) (map[string]string, error) {
+// SecurityConfigs returns the configs of a node about logins and permissions. The super users are
+// those of the cluster and those that the node was started with.
+func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]string, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node),
 		ConfigNames: []string{config.NodePorts, config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL}}}
 	resp, err := req.RequestWith(ctx, s.Client)
@@ -101,6 +103,11 @@ func (s *Cluster) securityConfigs(ctx context.Context, node int32) (map[string]s
 		for _, c := range r.Configs {
 			if c.Value != nil {
 				values[c.Name] = *c.Value
+			}
+			for _, layer := range c.ConfigSynonyms {
+				if c.Name == config.SuperUsers && layer.Value != nil {
+					values[c.Name] += ";" + *layer.Value
+				}
 			}
 		}
 	}

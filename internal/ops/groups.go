@@ -267,7 +267,8 @@ func LagOf(g GroupDetail) GroupLag {
 type Reader struct {
 	Group string `json:"group"`
 	State string `json:"state"`
-	// Partitions counts those with a committed offset, and Lag the records that the group has not read in them.
+	// Partitions counts those with a committed offset, and Lag the records that the group has not
+	// read. As in a group's own lag, a partition without an offset counts with all its records.
 	Partitions int   `json:"partitions"`
 	Lag        int64 `json:"lag"`
 }
@@ -283,6 +284,10 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 		s.Note("some groups are missing, because not every node answers")
 	}
 	ends, err := offsets(ctx, t.Name, s.Admin.ListEndOffsets)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := offsets(ctx, t.Name, s.Admin.ListStartOffsets)
 	if err != nil {
 		return nil, err
 	}
@@ -313,8 +318,12 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 				r := Reader{Group: g.Group, State: states[g.Group]}
 				for _, topic := range g.Topics {
 					for _, p := range topic.Partitions {
-						if end, ok := ends[p.Partition]; ok && p.Offset >= 0 && p.ErrorCode == 0 {
+						switch end, ok := ends[p.Partition]; {
+						case !ok || p.ErrorCode != 0:
+						case p.Offset >= 0:
 							r.Partitions, r.Lag = r.Partitions+1, r.Lag+max(end.Offset-p.Offset, 0)
+						case starts[p.Partition].Err == nil:
+							r.Lag += max(end.Offset-starts[p.Partition].Offset, 0)
 						}
 					}
 				}

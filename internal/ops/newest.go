@@ -210,10 +210,18 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 	return t.ID, out, nil
 }
 
-// window reads the offsets before t.next, and moves t there.
+// window reads the offsets before t.next, and moves t there. A window that turns out to be too
+// large is begun again with fewer offsets.
 func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
 	from, end, lowest := max(t.next-t.window, t.start), t.next, t.at
+	most := max(min(windowBytes, q.Bytes), 1)
 	for at := from; at < end; {
+		if size > 2*most && searched > 1 { // the records are larger than expected
+			t.window = max(min(most/max(size/searched, 1), (end-from)/2), 1)
+			found, searched, size = nil, 0, 0
+			from, lowest = end-t.window, t.at
+			at = from
+		}
 		records, next, err := s.fetch(ctx, q.Topic, id, t, at)
 		if err != nil {
 			return nil, searched, size, err
@@ -247,7 +255,7 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 		t.window = min(t.window*4, maxWindow)
 	}
 	if searched > 0 { // so that a search can end in time
-		t.window = max(min(t.window, windowBytes/max(size/searched, 1)), 1)
+		t.window = max(min(t.window, most/max(size/searched, 1)), 1)
 	}
 	return found, searched, size, nil
 }

@@ -323,6 +323,11 @@ func (s *Cluster) Configure(ctx context.Context, broker, name string, value *str
 		c.Op = kmsg.IncrementalAlterConfigOpDelete
 	}
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+	if len(s.Client.DiscoveredBrokers()) == 0 { // this is the client's first request
+		if _, err := s.Admin.BrokerMetadata(ctx); err != nil {
+			return err
+		}
+	}
 	// Any node takes the request. The client would send it to the broker that it is about, which may be down.
 	for _, b := range s.Client.DiscoveredBrokers() {
 		resp, err := req.RequestWith(ctx, b)

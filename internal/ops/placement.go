@@ -169,14 +169,14 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	}
 	switch {
 	case len(leaderless) > 0:
-		return fmt.Sprintf("%d partitions have no leader: %s", len(leaderless), leaderless), nil, nil
+		return fmt.Sprintf("%s no leader: %s", leaderless.counted("partition has", "partitions have"), leaderless), nil, nil
 	case len(lacking) > 0:
-		return fmt.Sprintf("%d partitions lack a replica: %s", len(lacking), lacking), nil, nil
+		return fmt.Sprintf("%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking), nil, nil
 	case len(o.lagging) > 0 && !slices.Equal(o.lagging, []int32{node}):
 		return fmt.Sprintf("nodes %s lag behind with the cluster's metadata", List(o.lagging)), nil, nil
 	}
 	if len(few) > 0 {
-		remarks = append(remarks, fmt.Sprintf("%d partitions have fewer than three replicas, and can't be written while one of their nodes is down: %s", len(few), few))
+		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))
 	}
 	if n := len(o.quorum); n > 0 && n < 3 && (node < 0 || slices.Contains(o.quorum, node)) {
 		remarks = append(remarks, fmt.Sprintf("%d nodes vote on the cluster's metadata: nothing can be created or changed while one of them is down", n))

@@ -80,6 +80,21 @@ func (n Named) String() string {
 	return strings.Join(n, ", ")
 }
 
+// usersFirst moves the partitions of internal topics to the end, so that a line names those that
+// people know.
+func (n Named) usersFirst() {
+	internal := func(name string) int { return strings.Count(name[:min(len(name), 2)], "__") }
+	slices.SortStableFunc(n, func(a, b string) int { return internal(a) - internal(b) })
+}
+
+// counted returns the number of names, and the words that follow for one or for several.
+func (n Named) counted(one, several string) string {
+	if len(n) == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", len(n), several)
+}
+
 // nearlyFull is from where on a full disk is a fault, in percent. Before that partitions move away, if there is a place for them.
 const nearlyFull = 90
 
@@ -126,16 +141,18 @@ func (o *Overview) Report() *Report {
 			single = append(single, *t.Topic)
 		}
 	}
+	leaderless.usersFirst()
+	lacking.usersFirst()
 	r.Leaderless, r.UnderReplicated = len(leaderless), len(lacking)
 	if len(leaderless) > 0 {
-		j.bad(remedy{advice: "A partition is led while most of its replicas can be reached: bring their nodes back."}, "%d partitions have no leader, and can't be used: %s", len(leaderless), leaderless)
+		j.bad(remedy{advice: "A partition is led while most of its replicas can be reached: bring their nodes back."}, "%s no leader, and can't be used: %s", leaderless.counted("partition has", "partitions have"), leaderless)
 	}
 	if len(lacking) > 0 {
 		do := remedy{advice: "They get their replicas back when those nodes are back."}
 		if len(catchUp) > 0 {
 			do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}}
 		}
-		j.bad(do, "%d partitions lack a replica: %s", len(lacking), lacking)
+		j.bad(do, "%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking)
 	}
 	o.judgeDisks(j)
 	o.judgeVersions(j)
@@ -156,7 +173,7 @@ func (o *Overview) Report() *Report {
 	}
 	if len(single) > 0 {
 		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up))},
-			"%d topics have fewer than %d replicas, and are not available while a node is down: %s", len(single), min(3, up), single)
+			"%s fewer than %d replicas, and can't be used while a node is down: %s", single.counted("topic has", "topics have"), min(3, up), single)
 	}
 	if o.Paused {
 		j.note(remedy{action: resume}, "partitions do not move by themselves")
