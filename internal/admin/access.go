@@ -63,11 +63,12 @@ type guard struct {
 	identities Identities
 	audit      *auth.Audit
 	hosts      []string
+	refuses    Proofs
 	checking   chan struct{} // has an element while a password is being checked: one at a time, since each takes milliseconds of a processor
 }
 
 func newGuard(cfg *Config) *guard {
-	return &guard{identities: cfg.Identities, audit: cfg.Audit, hosts: cfg.Hosts, checking: make(chan struct{}, 1)}
+	return &guard{identities: cfg.Identities, audit: cfg.Audit, hosts: cfg.Hosts, refuses: cfg.ConsoleRefuses, checking: make(chan struct{}, 1)}
 }
 
 // refusal is the answer to a client that may not read something.

@@ -16,6 +16,9 @@ type Console interface {
 	ServeConsole(w http.ResponseWriter, r *http.Request, v *Visitor)
 }
 
+// Proofs are ways in which visitors prove who they are.
+type Proofs struct{ Certificates, Passwords bool }
+
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
 type Visitor struct {
 	// Connection has the address of the browser. Certificate is the name in the certificate or the token that the browser or a proxy has shown, if any.
@@ -29,6 +32,8 @@ type Visitor struct {
 	// Secure reports that no other program can read the connection, so that a password may be sent
 	// over it.
 	Secure bool
+	// NoPasswords is Config.ConsoleRefuses.Passwords.
+	NoPasswords bool
 	// Encrypted says that the browser speaks TLS.
 	Encrypted bool
 	// CheckPassword checks a user's password. Its error may be shown to the visitor.
@@ -46,6 +51,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		secure := secureOf(r)
 		direct := isLocal(r)
 		v := &Visitor{Secure: secure != nil || direct, Encrypted: secure != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
+		v.NoPasswords = g.refuses.Passwords
 		v.Remote, v.Protocol = remoteOf(r), config.Plaintext
 		if c := connOf(r); c != nil {
 			v.Local = c.LocalAddr()
@@ -98,7 +104,7 @@ func (g *guard) proven(v *Visitor, r *http.Request) error {
 		v.Certificate, how = who.Name(), "token"
 		v.Valid = func() bool { return time.Now().Before(ends) }
 	} else {
-		if secure == nil || len(secure.ConnectionState().PeerCertificates) == 0 {
+		if secure == nil || g.refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
 			return nil
 		}
 		shown := secure.ConnectionState().PeerCertificates

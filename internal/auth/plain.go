@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"crypto/subtle"
 	"errors"
 	"strings"
 )
@@ -45,11 +46,7 @@ func splitPlain(token []byte) (as, user, password string, ok bool) {
 // CheckPassword checks the password of a user against the user's credential for either mechanism of SCRAM. It takes milliseconds of CPU
 // time, for unknown users too. The error matches ErrCredentials.
 func CheckPassword(user, password string, users *Users) error {
-	mechanism := SCRAM512
-	c := users.Credential(user, mechanism)
-	if weaker := users.Credential(user, SCRAM256); c == nil && weaker != nil {
-		mechanism, c = SCRAM256, weaker
-	}
+	mechanism, c := users.strongest(user)
 	known := c != nil
 	if !known {
 		c = users.decoy(user, mechanism)
@@ -58,4 +55,33 @@ func CheckPassword(user, password string, users *Users) error {
 		return ErrCredentials
 	}
 	return nil
+}
+
+// strongest returns the credential by which a user's password is checked, nil if there is none.
+func (u *Users) strongest(user string) (Mechanism, *Credential) {
+	c := u.Credential(user, SCRAM512)
+	if weaker := u.Credential(user, SCRAM256); c == nil && weaker != nil {
+		return SCRAM256, weaker
+	}
+	return SCRAM512, c
+}
+
+// ClientKey derives SCRAM's ClientKey from a user's password. Nodes store only the hash of this
+// key. The result is nil if there is no such user. It takes milliseconds of CPU time.
+func (u *Users) ClientKey(user, password string) []byte {
+	m, c := u.strongest(user)
+	if c == nil {
+		return nil
+	}
+	salted, err := m.salted(password, c.Salt, c.Iterations)
+	if err != nil {
+		return nil
+	}
+	return m.mac(salted, "Client Key")
+}
+
+// Proves reports whether a key is the ClientKey of a user's present password.
+func (u *Users) Proves(user string, key []byte) bool {
+	m, c := u.strongest(user)
+	return c != nil && subtle.ConstantTimeCompare(m.sum(key), c.StoredKey) == 1
 }

@@ -277,6 +277,26 @@ func (n *Node) ConsoleFor() string {
 	return ForUsers
 }
 
+// ConsoleTakes reports whether certificates and passwords open the console. Without a setting they
+// do so only if a Kafka listener admits their owners too: a certificate or a password that was
+// issued to read metrics must not begin to read records with an upgrade.
+func (n *Node) ConsoleTakes() (certificates, passwords bool) {
+	if n.ConsoleAccess != "" {
+		return true, true
+	}
+	for _, l := range n.Listeners() {
+		switch {
+		case l.Protocol.SASL():
+			passwords = true
+		case l.ClientAuth == ClientAuthRequired:
+			certificates = certificates || l.CertsDir == n.CertsDir
+		case !l.Local() || n.AdminIsLocal() || n.CertsDir == "": // without TLS, passwords are local
+			return true, true
+		}
+	}
+	return certificates, passwords
+}
+
 // AdminIsLocal reports whether only programs on this machine reach AdminAddr.
 func (n *Node) AdminIsLocal() bool {
 	host, _, err := splitAddr(n.AdminAddr)

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"fmt"
+	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,10 +20,16 @@ type accessPage struct {
 	ACLs  []ops.ACL
 	pager
 	Operations, Kinds []string
-	// The question, and its answer: Yes or No, by Rule.
+	MoreUsers         int // that the page does not list
+	// The question, and its answers. The first answer is for all addresses that no other one names.
 	Who, Op, Kind, Name string
-	Asked, Yes          bool
-	Rule                string
+	Answers             []verdict
+}
+
+// verdict says whether a user has a permission at an address, and by which rule.
+type verdict struct {
+	Yes        bool
+	From, Rule string
 }
 
 var (
@@ -56,31 +64,19 @@ func access(r *request) (view, error) {
 		}
 	}
 	p.ACLs, p.pager = paged(r, acls, func(a ops.ACL) string { return a.Principal + " " + a.Resource })
+	p.Users = slices.DeleteFunc(p.Users, func(u ops.User) bool {
+		return !strings.Contains(strings.ToLower(u.User), strings.ToLower(p.Find))
+	})
+	p.MoreUsers = max(len(p.Users)-perPage, 0)
+	p.Users = slices.Delete(p.Users, len(p.Users)-p.MoreUsers, len(p.Users))
 	return view{Title: "Access", Nav: "Access", Data: p}, nil
 }
 
 // authorizer returns the configs about whether ACLs apply, and to which users.
 func (r *request) authorizer() (map[string]string, error) {
-	brokers, err := r.Owner(r.ctx, "brokers")
+	values, err := r.SecurityConfigs(r.ctx, r.console.node.ID())
 	if err != nil {
 		return nil, err
-	}
-	nodes, err := r.Admin.ListBrokers(r.ctx)
-	if err != nil {
-		return nil, err
-	}
-	if names := ops.BrokerNames(nodes); len(names) > 0 {
-		brokers.Name = names[0] // these configs are the same on all nodes
-	}
-	rows, err := r.Configs(r.ctx, brokers, nil, true)
-	if err != nil {
-		return nil, err
-	}
-	values := map[string]string{}
-	for _, c := range rows {
-		if c.Value != nil && *c.Value != "" {
-			values[c.Name] = *c.Value
-		}
 	}
 	values[config.AuthorizerMode] = ops.AuthorizerMode(values)
 	return values, nil
@@ -142,8 +138,8 @@ func (p *accessPage) answer(acls []ops.ACL, values map[string]string) error {
 	if kind == 0 {
 		return badRequest("%q is no kind of resource: it is one of %s", visible(p.Kind), strings.Join(kinds, ", "))
 	}
-	if p.Asked = true; p.Mode == config.AuthorizerOff {
-		p.Yes, p.Rule = true, "ACLs are off, so every client may do everything"
+	if p.Mode == config.AuthorizerOff {
+		p.Answers = []verdict{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
 		return nil
 	}
 	var list []auth.ACL
@@ -167,7 +163,22 @@ func (p *accessPage) answer(acls []ops.ACL, values map[string]string) error {
 	}
 	policy := auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]), AllowUncovered: values[config.AllowWithoutACL] == "true"}
 	who := ops.Principal(p.Who)
-	p.Yes, p.Rule = policy.Allowed(who, netip.Addr{}, kind, name).Has(op), policy.Rule(who, netip.Addr{}, op, kind, name)
+	at := func(host netip.Addr) verdict {
+		return verdict{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
+	}
+	p.Answers = []verdict{at(netip.IPv4Unspecified())}
+	asked := map[netip.Addr]bool{}
+	for _, a := range list {
+		host, err := netip.ParseAddr(a.Host)
+		if host = host.Unmap(); err != nil || asked[host] || a.Principal != who && a.Principal != auth.Everyone {
+			continue
+		}
+		asked[host] = true
+		if v := at(host); v.Yes != p.Answers[0].Yes {
+			v.From = host.String()
+			p.Answers = append(p.Answers, v)
+		}
+	}
 	return nil
 }
 
@@ -181,7 +192,7 @@ func kindOf(name string) auth.ResourceType {
 	return 0
 }
 
-// createUser makes a user, or changes a user's password.
+// createUser makes a user, or changes a user's password if the form asks for that.
 func createUser(r *request) (string, error) {
 	if !r.visitor.Secure {
 		return "", badRequest("this page is not encrypted, so it takes no passwords: use chronik user create")
@@ -192,6 +203,15 @@ func createUser(r *request) (string, error) {
 	}
 	if len(password) < 8 {
 		return "", badRequest("the password has %d characters, and at least 8 are needed here", len(password))
+	}
+	if r.PostFormValue("replace") == "" {
+		all, err := r.Users(r.ctx)
+		if err != nil {
+			return "", err
+		}
+		if slices.ContainsFunc(all, func(u ops.User) bool { return u.User == user }) {
+			return "", failure{http.StatusConflict, fmt.Errorf("user %s exists already. To give this user a new password, go back and tick the box", visible(user))}
+		}
 	}
 	return "/access", r.SetPassword(r.ctx, user, password)
 }

@@ -268,7 +268,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		_ = e.Encode(v.Data)
 		return
 	}
-	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && c.node.Users().Len() > 0, Notes: r.notes}
+	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes}
 	if f.User == "" {
 		f.User = r.visitor.Certificate
 	}
@@ -321,14 +321,14 @@ var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is
 // fail shows an error with its remedy.
 func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	status := http.StatusInternalServerError
+	p := problem{Error: sentence(err)}
 	var f failure
 	switch {
+	case refused(err):
+		status, p = http.StatusForbidden, r.refusal(err)
 	case errors.As(err, &f):
 		status = f.status
-	case refusedFor(err) != "":
-		status = http.StatusForbidden
 	}
-	p := problem{Error: sentence(err), Help: refusedFor(err)}
 	if errors.Is(r.ctx.Err(), context.DeadlineExceeded) {
 		status, p.Error = http.StatusGatewayTimeout, fmt.Sprintf("The cluster has not answered within %v.", requestTime)
 		p.Help = "A node may hang: the overview says which can't be reached."
@@ -338,6 +338,7 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 
 // problem is the content of an error page.
 type problem struct {
-	Error string `json:"error"`
-	Help  string `json:"help,omitempty"`
+	Error   string `json:"error"`
+	Help    string `json:"help,omitempty"`
+	Command string `json:"command,omitempty"`
 }

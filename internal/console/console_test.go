@@ -34,6 +34,7 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 type site struct {
 	t *testing.T
 	*ops.Cluster
+	node   *node.Node
 	addr   string
 	client http.Client
 }
@@ -50,7 +51,7 @@ func serveOf(t *testing.T, size int, edit ...func(*config.Node)) *site {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
-	s := &site{t: t, Cluster: &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
+	s := &site{t: t, node: n, Cluster: &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
 	jar, _ := cookiejar.New(nil)
 	s.client = http.Client{Jar: jar, Timeout: bound}
 	t.Cleanup(s.client.CloseIdleConnections)

@@ -127,7 +127,7 @@ func (r *request) decoder(ctx context.Context) (*decoder, error) {
 
 // value returns a value as JSON, or as it is.
 func (d *decoder) value(b []byte) []byte {
-	if d.off {
+	if d.off || d.ctx.Err() != nil {
 		return b
 	}
 	out, ok, err := schema.Contained(b)
@@ -154,7 +154,8 @@ func (d *decoder) value(b []byte) []byte {
 	return out
 }
 
-// byID returns the schema of the registry with an id, nil if there is none. The registry is read once for a page.
+// byID returns the schema of the registry with an id, nil if there is none. The registry is read once for a
+// page, which also checks that the person may still read it.
 func (d *decoder) byID(id uint32) (of *schema.Schema, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -162,13 +163,13 @@ func (d *decoder) byID(id uint32) (of *schema.Schema, err error) {
 		return nil, nil
 	}
 	err = d.r.who.registered(func(g *ops.Registry) error {
-		if of, err = g.ByID(id); of != nil || err != nil || d.updated {
-			return err
+		if !d.updated {
+			d.updated = true
+			if refused(d.r.UpdateRegistry(d.ctx, g)) { // values are shown as they are
+				*g = ops.Registry{}
+			}
 		}
-		d.updated = true
-		if d.r.UpdateRegistry(d.r.ctx, g) == nil { // without permission to read the schemas, values are shown as they are
-			of, err = g.ByID(id)
-		}
+		of, err = g.ByID(id)
 		return err
 	})
 	d.unknown[id] = of == nil && err == nil

@@ -26,7 +26,7 @@ func functions(zone *time.Location) template.FuncMap {
 		"day":    func(t time.Time) string { return t.In(zone).Format("2006-01-02") },
 		"clock":  func(t time.Time) string { return t.In(zone).Format("15:04:05.000") },
 		"size64": func(n int) string { return size(int64(n)) },
-		"source": sourceName, "differs": differs,
+		"source": sourceName, "missing": missing,
 		"lines": lines, "lower": strings.ToLower, "state": state,
 		"number": func(head string) bool { return strings.HasSuffix(head, "#") },
 		"label":  func(head string) string { return strings.TrimSuffix(head, "#") },
@@ -142,6 +142,9 @@ func path(to string, pairs ...any) template.URL {
 // sentence returns an error as a sentence.
 func sentence(err error) string {
 	s := err.Error()
+	if code, ok := errors.AsType[*kerr.Error](err); ok { // the words behind Kafka's code say the same
+		s = strings.Replace(s, code.Message+": ", "", 1)
+	}
 	if s == "" {
 		return s
 	}
@@ -152,24 +155,6 @@ func sentence(err error) string {
 		s += "."
 	}
 	return s
-}
-
-// refusedFor says which permission is missing, and the command that gives it. It is empty if an error has another reason.
-func refusedFor(err error) string {
-	for _, of := range []struct {
-		code *kerr.Error
-		what string
-	}{
-		{kerr.TopicAuthorizationFailed, "chronik acl allow USER read,describe --topic TOPIC"},
-		{kerr.GroupAuthorizationFailed, "chronik acl allow USER read,describe --group GROUP"},
-		{kerr.ClusterAuthorizationFailed, "chronik acl allow USER describe,alter --cluster"},
-		{kerr.TransactionalIDAuthorizationFailed, "chronik acl allow USER describe --transactional-id ID"},
-	} {
-		if errors.Is(err, of.code) {
-			return "You lack a permission. An administrator can give it: " + of.what
-		}
-	}
-	return ""
 }
 
 // send sends a body, compressed if the browser takes that.

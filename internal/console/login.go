@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -19,9 +21,10 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// A login is a cookie with the user, its end, and a code that proves to every node that a node of
-// the cluster has made it. The code depends on the user's credential, so a new password or the
-// deletion of the user ends the login. When a person logs out, the cluster remembers that.
+// A login is a cookie with the user, its end, and a key that follows from the password. The cookie
+// is encrypted with the cluster's secret, so every node accepts it. Nodes store only the key's
+// hash, so a reader of a backup can't make a cookie. A new password or the deletion of the user
+// ends the login. When a person logs out, the cluster remembers that.
 
 // loginTime is how long a login lasts.
 const loginTime = 12 * time.Hour
@@ -29,6 +32,7 @@ const loginTime = 12 * time.Hour
 // session is a login of a user.
 type session struct {
 	user string
+	key  []byte // see auth.Users.ClientKey
 	// number is random, so that no two logins are the same.
 	number, ends uint64 // ends is in seconds since 1970
 }
@@ -43,31 +47,19 @@ func (s session) head() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, s.ends), s.number)
 }
 
-// sign returns the code of a login, nil if there is no such user.
-func (s session) sign(users *auth.Users) []byte {
-	var cred *auth.Credential
-	if users != nil && len(users.Secret) > 0 {
-		cred = users.Credential(s.user, auth.SCRAM512)
-		if cred == nil {
-			cred = users.Credential(s.user, auth.SCRAM256)
-		}
-	}
-	if cred == nil {
-		return nil
-	}
+// seal returns the cipher of cookies.
+func seal(users *auth.Users) cipher.AEAD {
 	key := hmac.New(sha256.New, users.Secret)
 	key.Write([]byte("console login"))
-	mac := hmac.New(sha256.New, key.Sum(nil))
-	mac.Write(s.head())
-	mac.Write(binary.BigEndian.AppendUint32(nil, uint32(len(s.user))))
-	mac.Write([]byte(s.user))
-	mac.Write(cred.StoredKey)
-	return mac.Sum(nil)
+	block, _ := aes.NewCipher(key.Sum(nil))        // the key has 32 bytes
+	aead, _ := cipher.NewGCMWithRandomNonce(block) // the cipher is AES
+	return aead
 }
 
 // cookie returns the value of the cookie.
 func (s session) cookie(users *auth.Users) string {
-	return base64.RawURLEncoding.EncodeToString(slices.Concat(s.head(), s.sign(users), []byte(s.user)))
+	plain := slices.Concat(s.head(), []byte{byte(len(s.key))}, s.key, []byte(s.user))
+	return base64.RawURLEncoding.EncodeToString(seal(users).Seal(nil, nil, plain, nil))
 }
 
 // ended returns how the cluster remembers that the person has logged out.
@@ -81,14 +73,21 @@ func (c *Console) session(r *http.Request) (s session, ok bool) {
 	if err != nil {
 		return s, false
 	}
+	users := c.node.Users()
 	b, err := base64.RawURLEncoding.DecodeString(cookie.Value)
-	if err != nil || len(b) <= 16+sha256.Size {
+	if err != nil || users == nil {
 		return s, false
 	}
-	s = session{ends: binary.BigEndian.Uint64(b), number: binary.BigEndian.Uint64(b[8:]), user: string(b[16+sha256.Size:])}
-	users := c.node.Users()
-	want := s.sign(users)
-	return s, want != nil && hmac.Equal(b[16:16+sha256.Size], want) && uint64(time.Now().Unix()) < s.ends && !users.LoginEnded(s.ended())
+	const keyAt = 17 // behind the head and the key's length
+	if b, err = seal(users).Open(nil, nil, b, nil); err != nil || len(b) < keyAt || len(b) < keyAt+int(b[keyAt-1]) {
+		return s, false
+	}
+	userAt := keyAt + int(b[keyAt-1])
+	s = session{ends: binary.BigEndian.Uint64(b), number: binary.BigEndian.Uint64(b[8:]), key: b[keyAt:userAt], user: string(b[userAt:])}
+	if !users.Proves(s.user, s.key) {
+		return s, false
+	}
+	return s, uint64(time.Now().Unix()) < s.ends && !users.LoginEnded(s.ended())
 }
 
 // loggedIn returns the user who makes a request, empty without a valid login.
@@ -124,6 +123,9 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *admin.Vis
 	case !v.Secure:
 		l.Closed = "This page is not encrypted, so it takes no passwords. Give the server certificates (--certs-dir), or open a tunnel to it:"
 		l.Open = "ssh -L 9644:localhost:9644 " + host
+	case v.NoPasswords:
+		l.Closed = "No Kafka listener of this node takes passwords, so the console takes none either. Use a client certificate, or start the server with:"
+		l.Open = "--console-access users"
 	case c.node.Users().Len() == 0:
 		l.Closed = "This cluster has no users who could log in. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"
 		l.Open = "chronik user create ann"
@@ -139,7 +141,7 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *admin.Vis
 func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	v := visitorOf(r)
 	l := login{To: localPath(r.FormValue("to")), User: r.FormValue("user")}
-	if !v.Secure {
+	if !v.Secure || v.NoPasswords {
 		c.loginPage(w, r, v, http.StatusForbidden, l)
 		return
 	}
@@ -151,8 +153,9 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		c.loginPage(w, r, v, status, l)
 		return
 	}
-	s := session{user: l.User, number: rand.Uint64(), ends: uint64(time.Now().Add(loginTime).Unix())}
-	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(c.node.Users()), Path: "/", MaxAge: int(loginTime / time.Second),
+	users := c.node.Users()
+	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(time.Now().Add(loginTime).Unix())}
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), Path: "/", MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
 	http.Redirect(w, r, l.To, http.StatusSeeOther)
 }

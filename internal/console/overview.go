@@ -10,6 +10,9 @@ import (
 // overview lists the problems of the cluster with their remedies, the most urgent first.
 func overview(r *request) (view, error) {
 	o, err := r.Overview(r.ctx)
+	if refused(err) && !wantsJSON(r.Request) { // this is the first page of most users after the login
+		return view{Title: "Overview", Nav: "Overview", Data: overviewPage{Refusal: r.refusal(err)}}, nil
+	}
 	if err != nil {
 		return view{}, err
 	}
@@ -49,6 +52,7 @@ type overviewPage struct {
 	Partitions      int // without those of internal topics, which Report counts
 	Empty           bool
 	Broker          string
+	Refusal         problem // set in place of Report for a person who may not describe the cluster
 }
 
 // finding has a button if the console has a page for what is to be done.

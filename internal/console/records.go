@@ -30,6 +30,10 @@ const (
 	searchBytes = 1 << 30
 	// maxShown is how much of a value a page shows. The rest can be downloaded.
 	maxShown = 1 << 20
+	// neighbourBytes is about how much is read to find the record before the one that a page shows.
+	neighbourBytes = 1 << 20
+	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of each.
+	maxHeaders, maxHeader = 100, 4096
 	// maxAnswer bounds the records in an answer to a program.
 	maxAnswer = 64 << 20
 )
@@ -269,15 +273,23 @@ func record(r *request) (view, error) {
 	if rec.Key != nil {
 		p.KeyText, _ = whole(rec.Key[:min(len(rec.Key), maxShown)], false)
 	}
-	for _, h := range rec.Headers {
-		v, _ := whole(h.Value[:min(len(h.Value), 4096)], false)
-		p.Headers = append(p.Headers, header{h.Key, v})
+	for _, h := range rec.Headers[:min(len(rec.Headers), maxHeaders)] {
+		v, _ := whole(h.Value[:min(len(h.Value), maxHeader)], len(h.Value) > maxHeader)
+		p.Headers = append(p.Headers, header{h.Key[:min(len(h.Key), maxHeader)], v})
+	}
+	if len(rec.Headers) > maxHeaders {
+		r.Note(fmt.Sprintf("These are the first %d of %s headers. chronik consume -o json prints all.", maxHeaders, count(len(rec.Headers))))
 	}
 	at := func(o int64) string {
 		return string(path("/record", "name", rec.Topic, "partition", partition, "offset", o, "schema", p.Schema))
 	}
-	if p.Newer = at(rec.Offset + 1); rec.Offset > 0 {
-		p.Older = at(rec.Offset - 1)
+	// The offset before this one may have no record, because of compaction or a transaction's marker.
+	q := ops.Newest{Topic: rec.Topic, Partitions: []int32{partition}, Before: map[int32]int64{partition: rec.Offset}, Most: 1, Within: time.Second, Bytes: neighbourBytes, Clip: 1}
+	if older, err := r.Newest(r.ctx, q); err == nil && len(older.Records) > 0 {
+		p.Older = at(older.Records[0].Offset)
+	}
+	if newer, err := r.Record(r.ctx, rec.Topic, partition, rec.Offset+1); err == nil {
+		p.Newer = at(newer.Offset)
 	}
 	p.Raw = string(path("/record/value", "name", rec.Topic, "partition", partition, "offset", rec.Offset))
 	return view{Title: fmt.Sprintf("%s %d · %d", visible(rec.Topic), partition, rec.Offset), Nav: "Topics", Data: p}, nil
@@ -333,6 +345,9 @@ func writeRecord(r *request) (string, error) {
 		return "", err
 	}
 	rec := &kgo.Record{Topic: t.Name, Partition: -1, Value: []byte(r.FormValue("value"))}
+	if !wantsJSON(r.Request) { // browsers send each end of a line as CR LF
+		rec.Value = []byte(strings.ReplaceAll(r.FormValue("value"), "\r\n", "\n"))
+	}
 	if r.FormValue("null") != "" {
 		rec.Value = nil
 	}
@@ -478,7 +493,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 
 // final says whether a topic can't be followed any more after an error: the person may not read it, or it was deleted.
 func final(err error) bool {
-	return refusedFor(err) != "" || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
+	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
 }
 
 // still reports whether the person who has made a request is still logged in, or has a certificate

@@ -175,7 +175,7 @@ func trim(r *request) (string, error) {
 	return string(path("/topic/partitions", "name", t.Name)), err
 }
 
-// differs says whether replicas are missing from those in sync.
-func differs(p ops.Partition) bool {
-	return slices.ContainsFunc(p.Replicas, func(id int32) bool { return !slices.Contains(p.ISR, id) })
+// missing returns the replicas that are not in sync.
+func missing(p ops.Partition) []int32 {
+	return slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(p.ISR, id) })
 }

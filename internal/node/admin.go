@@ -26,6 +26,8 @@ func (n *Node) openAdmin() (err error) {
 	}
 	if n.console != nil {
 		cfg.Console = n.console
+		certificates, passwords := n.cfg.ConsoleTakes()
+		cfg.ConsoleRefuses = admin.Proofs{Certificates: !certificates, Passwords: !passwords}
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
 			cfg.ConsoleAccess = admin.Users

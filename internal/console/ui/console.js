@@ -146,6 +146,7 @@ function follow(button) {
 
 // ready shows what works with this script only.
 function ready() {
+  if (!navigator.clipboard) return; // browsers have none for distant pages without TLS
   for (const b of $$("[data-copy][hidden]")) {
     b.hidden = false;
     b.addEventListener("click", async () => {
@@ -166,6 +167,9 @@ document.addEventListener("keydown", (e) => {
     const open = $("details.pop[open]");
     if (open) { open.open = false; $("summary", open).focus(); } else if (typing) e.target.blur();
   }
+});
+document.addEventListener("click", (e) => {
+  for (const menu of $$("details.pop[open]")) if (!menu.contains(e.target)) menu.open = false;
 });
 document.addEventListener("toggle", (e) => {
   if (e.target.matches("details.pop") && e.target.open) $("input:not([type=hidden]), textarea, select", e.target)?.focus();
