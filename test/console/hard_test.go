@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -232,5 +233,64 @@ func TestFollowingATopicThatIsMadeAgain(t *testing.T) {
 	defer fresh.Close()
 	write(t, fresh, &kgo.Record{Topic: "orders", Value: []byte("the new topic")})
 	p.until(t, `document.querySelector("#records").innerText.includes("the new topic") && !document.querySelector("#records").innerText.includes("the old topic")`)
+	quiet(t, p.tab)
+}
+
+// A page that follows a topic goes on when the leader of a partition dies, and shows each record once.
+func TestFollowingWhileANodeDies(t *testing.T) {
+	if !wanted() {
+		return
+	}
+	all := nodes(t, 3)
+	cl, err := kgo.NewClient(kgo.SeedBrokers(all[0].KafkaAddr()), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 3, 3, nil, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	p := startBrowser(t).tab(t, 1440, false, true)
+	p.open(t, "http://"+all[0].AdminAddr()+"/topic?name=orders")
+	writeToAll := func(rows int) {
+		for partition := range int32(3) {
+			write(t, cl, &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("hello")})
+		}
+		p.until(t, fmt.Sprintf(`((keys) => keys.length === %d && new Set(keys).size === keys.length)([...document.querySelectorAll("#records tr")].map((r) => r.dataset.key))`, rows))
+	}
+	writeToAll(3)
+	if err := all[2].Kill(); err != nil {
+		t.Fatal(err)
+	}
+	writeToAll(6)
+	quiet(t, p)
+}
+
+// An operator moves the offsets of a group without a pointer.
+func TestMovingOffsetsByKeyboard(t *testing.T) {
+	if !wanted() {
+		return
+	}
+	p := newSite(t)
+	write(t, p.client, &kgo.Record{Topic: "orders", Value: []byte("hello")})
+	commit(t, p.client, "billing", "orders")
+	tabTo := func(text string) {
+		t.Helper()
+		for range 30 {
+			if p.keys(t, "", "Tab"); p.eval(t, `document.activeElement.textContent`) == text {
+				return
+			}
+		}
+		t.Fatalf("Tab does not reach %q", text)
+	}
+	p.open(t, p.addr+"/group?name=billing")
+	tabTo("Move offsets")
+	p.keys(t, "", "Enter")
+	p.until(t, `document.activeElement.name === "to"`)
+	p.keys(t, "end", "Enter")
+	p.until(t, `document.readyState === "complete" && document.body.innerText.includes("skips 1 record")`)
+	tabTo("Move 1 offset")
+	p.keys(t, "", "Enter")
+	p.until(t, `document.body.innerText.includes("0 records behind")`)
 	quiet(t, p.tab)
 }

@@ -19,7 +19,7 @@ func TestLook(t *testing.T) {
 			name  string
 			width int
 			dark  bool
-		}{{"light", 1440, false}, {"dark", 1440, true}, {"narrow", 360, false}} {
+		}{{"light", 1440, false}, {"dark", 1440, true}, {"narrow", 360, false}, {"narrow-dark", 360, true}} {
 			p := b.tab(t, c.width, c.dark, true)
 			p.open(t, args[0]+path)
 			p.until(t, `document.fonts.status === "loaded"`)
