@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// OS is the operating system's file system. Its zero value is ready to use. Files are created with mode 0644,
-// directories with 0755, both under the process's umask.
+// OS is the operating system's file system. Its zero value is ready to use. Files are created with mode 0640,
+// directories with 0750, both under the process's umask.
 type OS struct{}
 
 var _ FS = OS{}
