@@ -65,6 +65,7 @@ type node struct {
 	c       *cluster
 	id      int
 	fs      *vfs.Mem
+	bad     map[string]int64 // by file, the position of a page that can't be read
 	cp      wal.Checkpoint
 	known   bool
 	removed bool
@@ -119,7 +120,7 @@ func (c *cluster) topic() (*metadata.Topic, *metadata.Partition) {
 
 func (nd *node) tryOpen() error {
 	m, err := NewManager(ManagerConfig{
-		FS: nd.fs, Dir: "/data", Clock: nd.c.clk, Host: nd, Files: segment.NewFiles(nd.fs, 64), Logger: slog.New(slog.DiscardHandler),
+		FS: nd.fs, Dir: "/data", Clock: nd.c.clk, Host: nd, Files: segment.NewFiles(badPages{nd.fs, nd}, 64), Logger: slog.New(slog.DiscardHandler),
 		Configs:  func(string) TopicConfig { return nd.c.cfg },
 		Writable: func(bool) error { return nd.full },
 		OnFatal:  func(err error) { nd.fatal = err },

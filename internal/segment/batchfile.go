@@ -192,18 +192,23 @@ func (l *Log) batchFile(s *segment, size, end int64) *batchFile {
 	return &batchFile{name: s.log.path(), r: slotReader{&s.log}, base: s.base, size: size, end: end, holes: l.CleanPoint().Holes}
 }
 
+// lenient makes f take a page that can't be read for damaged batches, and returns f.
+func (f *batchFile) lenient() *batchFile {
+	f.r = aroundBadPages{f.r}
+	return f
+}
+
 // split is where a segment's batches below an offset end, and where the others begin.
 type split struct {
 	pos, next  int64 // position and offset behind the last sound batch below the offset
 	from, base int64 // position and offset of the first sound batch at or above it, or the segment's ends
 }
 
-// splitAt splits the first size bytes of a segment, which end at the offset end. The bytes between
-// the two parts are damaged.
-func (l *Log) splitAt(s *segment, size, end, offset int64) (x split, err error) {
-	f := l.batchFile(s, size, end)
+// splitAt splits the file at an offset. The bytes between the two parts are damaged.
+func (f *batchFile) splitAt(offset int64) (x split, err error) {
+	size, end := f.size, f.end
 	var buf []byte
-	x = split{next: s.base, from: size, base: end}
+	x = split{next: f.base, from: size, base: end}
 	for at := int64(0); at < size; {
 		h, pos, grown, sound, err := f.next(at, x.next, buf)
 		if errors.Is(err, errNotExist) {

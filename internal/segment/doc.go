@@ -37,6 +37,7 @@
 //   - aborted.go: which transactions were aborted; txnindex.go: the files that say so
 //   - scrub.go: reads everything again and looks for damage; rebuild.go: replaces a damaged segment
 //   - confirm.go: checks bytes without a checksum before they decide anything
+//   - badpage.go: reads that the disk refuses
 //   - verify*.go: what the offline check reports about a directory
 //   - files.go, slot.go: the open files of all logs, of which only so many are open at a time
 package segment

@@ -47,8 +47,8 @@ func (x *indexCheck) readFile(f indexFile) ([]byte, error) {
 	err := f.readAt(b, 0)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		x.bad, err = fmt.Errorf("%s is shorter than it was", f.path()), nil
-	} else if missing := damageOf(err); missing != nil {
-		x.bad, err = missing, nil
+	} else if bad := damageOf(shortRead(f.slot, 0, err)); bad != nil {
+		x.bad, err = bad, nil
 	}
 	return b, err
 }

@@ -284,7 +284,7 @@ func (r *recovery) checkSummaries() error {
 		missing := Lost{From: x.end, To: s.end, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
 		if s.size < x.bytes {
 			missing.File, missing.Reason = s.log.path(), missingAtEnd
-			at, err := l.splitAt(s, s.size, s.end, s.end)
+			at, err := l.batchFile(s, s.size, s.end).splitAt(s.end)
 			if err != nil {
 				return err
 			}

@@ -120,6 +120,8 @@ func (f *txnFile) read(b []byte, at int64) error {
 		return nil
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return &DamageError{File: f.Name(), Offset: at, Reason: "transaction index is shorter than it was", Err: err}
+	case refused(err):
+		return &DamageError{File: f.Name(), Offset: at, Reason: "the disk can't read it", Err: err}
 	default:
 		return ioErr("read", f.Name(), err)
 	}

@@ -26,7 +26,12 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 		off := pos - haveAt
 		if off+record.BatchOverhead > int64(len(have)) {
 			have = buf[:min(walkChunk, size-pos)]
-			if err := s.readAt(have, pos); err != nil {
+			err := s.readAt(have, pos)
+			if badPage(err) { // perhaps behind this header
+				have = have[:min(record.BatchOverhead, len(have))]
+				err = s.readAt(have, pos)
+			}
+			if err != nil {
 				return shortRead(s, pos, err)
 			}
 			haveAt, off = pos, 0
@@ -76,7 +81,11 @@ func misplaced(h record.Header, base, pos, size, next, holes int64) string {
 }
 
 // shortRead returns a *DamageError if err is that of a read beyond the file's end: the file should be longer.
+// It does the same for a bad page.
 func shortRead(s *slot, pos int64, err error) error {
+	if badPage(err) {
+		return &DamageError{File: s.path(), Offset: pos, Reason: "the disk can't read it", Err: err}
+	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return &DamageError{File: s.path(), Offset: pos, Reason: "file is shorter than it was", Err: err}
 	}
