@@ -1,10 +1,14 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -72,5 +76,115 @@ func TestARestoredFileIsServedAgain(t *testing.T) {
 		if d := nd.p.Damage(); len(d) != 1 || d[0].To > 10 {
 			t.Errorf("compacted: %v: %+v", compacted, d)
 		}
+	}
+}
+
+// Both replicas have lost the same record, and the operator restores the file of one of them. That
+// replica must serve the record again, and the other one must fetch it.
+func TestARestoredFileRepairsTheOtherReplica(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	for i := range 60 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.nodes[1].apply()
+	c.flushAll()
+	nd := c.nodes[0]
+	name, _ := nd.position(5)
+	backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	nd.damageAt(5)
+	c.nodes[1].damageAt(5)
+	c.advance(10 * time.Second)
+	nd.restore(name, backup)
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) > 0 {
+			t.Errorf("node %d: %+v", nd.id, d)
+		}
+	}
+}
+
+// restore replaces a file while the node is stopped, and lets the node lead again.
+func (nd *node) restore(name string, content []byte) {
+	nd.down(1, true)
+	if err := vfs.WriteFileAtomic(nd.fs, name, content); err != nil {
+		nd.c.t.Fatal(err)
+	}
+	nd.open()
+	nd.c.elect(nd.id, false)
+	nd.c.advance(2 * time.Minute)
+}
+
+// The operator restores a file from a backup that is older than the last compaction. That pass has
+// joined later segments with the file. Their records must not pass for compacted.
+func TestARestoredFileFromBeforeACompactionIsDamage(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	for i := range 200 {
+		key := "often"
+		if i%20 == 0 {
+			key = fmt.Sprint(i)
+		}
+		c.write(key, fmt.Appendf(nil, "%0100d", i))
+	}
+	c.advance(10 * time.Second)
+	name, _ := nd.position(0)
+	backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		nd.clean()
+		c.advance(10 * time.Second)
+	}
+	if joined, _ := nd.position(60); joined != name {
+		t.Fatalf("offset 60 is in %s", joined)
+	}
+	nd.damageAt(0)
+	nd.restore(name, backup)
+	nd.scrub()
+	for _, at := range []int64{1, 60} { // a record that was replaced, and one that the backup lacks
+		res, err := nd.p.Fetch(FetchRequest{Offset: at, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		if !errors.Is(err, ErrDamaged) {
+			h, _ := record.ParseHeader(res.Records)
+			t.Errorf("a fetch at %d gets offset %d, %v", at, h.BaseOffset, err)
+		}
+	}
+}
+
+// The operator trims the only replica past its damage, as docs/damage.md says. Compaction still
+// meets the damaged batch. The records behind it must stay readable, and the next pass must work.
+func TestTrimmedDamageCostsNothingMore(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	for i := range 100 {
+		c.write(fmt.Sprint(i%2*i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.advance(10 * time.Second)
+	nd.damageAt(6)
+	c.advance(10 * time.Second)
+	nd.startsAt(7)
+	c.advance(2 * time.Minute)
+	want := nd.values()
+	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+	for done := false; !done && err == nil; {
+		done, err = pass.Step(1 << 10)
+	}
+	c.advance(2 * time.Minute)
+	if got := nd.unreadable(); len(got) > 0 || nd.unfit {
+		t.Fatalf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+	nd.crash(1, false)
+	c.elect(0, false)
+	nd.scrub()
+	if got := nd.values(); !maps.Equal(got, want) {
+		t.Errorf("%d of %d records are left", len(got), len(want))
+	}
+	if nd.clean().Records == 0 {
+		t.Error("compaction has removed nothing")
 	}
 }

@@ -290,11 +290,37 @@ func (r *recovery) checkSummaries() error {
 			}
 			missing.Offset, missing.From = at.pos, at.next
 		}
+		if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
+			from, err := summedEnd(s, x)
+			if err != nil {
+				return err
+			}
+			if from < x.end {
+				missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
+			}
+		}
 		if missing.From < missing.To && missing.To > r.logStart {
 			r.noteLost(missing)
 		}
 	}
 	return nil
+}
+
+// summedEnd returns the offset behind the batches that the summary x describes, if the file begins
+// with them, and the segment's base if it does not. Other batches may come from a backup that is
+// older than the last compaction: deleted records would be back, and joined segments missing.
+func summedEnd(s *segment, x summary) (int64, error) {
+	end, read := s.base, tally{}
+	whole, err := eachHeader(s, x.bytes, func(b []byte, _ int64) bool {
+		h, _ := record.ParseHeader(b)
+		read.add(h)
+		end = h.LastOffset() + 1
+		return true
+	})
+	if !whole || read != x.tally {
+		end = s.base
+	}
+	return end, err
 }
 
 // knownLocked returns the expected tally of a segment, untallied if it is not known.
