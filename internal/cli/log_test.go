@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"hash/crc32"
 	"io/fs"
 	"log/slog"
@@ -286,4 +287,35 @@ func TestLogVerifyFindsMissingDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// A copy with which no node can start, or that has lost all of its votes, must not pass the check.
+func TestLogVerifyFindsALostIdentityAndAnEmptyLog(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "orders", "--partitions", "1")
+	must(t, "first\n", "produce", "orders")
+	closeLeft(t, n)
+	damaged := func(how string) {
+		t.Helper()
+		if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "DAMAGED") {
+			t.Errorf("%s: code %d\n%s", how, code, out)
+		}
+	}
+	identity, log := filepath.Join(dir, "node.json"), filepath.Join(dir, "wal")
+	aside := filepath.Join(t.TempDir(), "aside")
+	if err := errors.Join(os.Rename(log, aside), os.Mkdir(log, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	damaged("without the files of the write-ahead log")
+	if err := errors.Join(os.Remove(log), os.Rename(aside, log)); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "", "log", "verify", dir)
+	flip(t, identity, 40)
+	damaged("with a changed identity")
+	if err := os.Remove(identity); err != nil {
+		t.Fatal(err)
+	}
+	damaged("without an identity")
 }

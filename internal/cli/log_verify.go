@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
@@ -50,6 +51,12 @@ func verifyDir(dir string, out io.Writer) error {
 	}
 	if errLog != nil {
 		v.bad("write-ahead log: %v", errLog)
+	}
+	if _, has := v.checkpoints[metadata.MetadataGroup]; v.replayed && !has && len(v.found) > 0 {
+		v.bad("write-ahead log: %s lacks the cluster's metadata, although there are partitions", logDir)
+	}
+	if err := bootstrap.CheckIdentity(vfs.OS{}, dir); err != nil {
+		v.bad("%s: %v", bootstrap.FileName, err)
 	}
 	v.missingPartitions(topics)
 	if v.damaged {

@@ -121,6 +121,15 @@ func Open(o OpenOptions) (*Identity, error) {
 	return id, nil
 }
 
+// CheckIdentity returns an error if the identity of a data directory is missing or can't be read.
+func CheckIdentity(fsys vfs.FS, dir string) error {
+	b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxIdentityBytes)
+	if err == nil {
+		_, err = decodeIdentity(b)
+	}
+	return err
+}
+
 // strangers lists the files in the directory that do not belong into a new one.
 func strangers(o OpenOptions) ([]string, error) {
 	names, err := o.FS.List(o.Dir)
