@@ -65,13 +65,12 @@ func (s *Store) RemoveRetired() error {
 	old := s.retired
 	s.retired = nil
 	s.unusedMu.Unlock()
+	var errs []error
 	for _, g := range old {
 		g.Discard()
-		if err := s.cfg.FS.RemoveAll(s.Path(g.Number)); err != nil {
-			return err
-		}
+		errs = append(errs, s.cfg.FS.RemoveAll(s.Path(g.Number)))
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // Free returns the files that may be written over if the partition is deleted. It must not be called before Close has returned.

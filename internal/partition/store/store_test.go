@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -49,5 +50,20 @@ func TestInstallReplacesTheGenerationInUse(t *testing.T) {
 	}
 	if err := s.With(func(*segment.Log) error { return nil }); !errors.Is(err, multiraft.ErrStopped) {
 		t.Fatalf("after Close: %v", err)
+	}
+}
+
+// A generation that can't be removed does not keep the other retired ones on the disk.
+func TestAllRetiredGenerationsAreTried(t *testing.T) {
+	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
+	s := New(Config{FS: fs, Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), Dir: "/data/t/0.1"})
+	s.Retire(open(t, s, 3))
+	s.Retire(open(t, s, 7))
+	fs.Inject(vfs.Fault{Ops: vfs.OpRemove, Count: 1, Err: syscall.EIO})
+	if err := s.RemoveRetired(); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("the removal returned %v", err)
+	}
+	if numbers, err := s.Numbers(); err != nil || !slices.Equal(numbers, []uint64{3}) {
+		t.Fatalf("generations %v on disk, %v", numbers, err)
 	}
 }
