@@ -17,7 +17,7 @@ var (
 // CutTail removes all batches from offset on, which must not lie within a batch. It is for a log that was just opened, and offset is the end of the
 // partition's last checkpoint. Batches behind it may never have been committed. The committed ones come again from the Raft log or the leader.
 //
-// Usually nothing is synced. If a power cut undoes a removal, the next start repeats it: no checkpoint goes beyond offset before a flush has
+// Usually the cut is not synced. If a power cut undoes a removal, the next start repeats it: no checkpoint goes beyond offset before a flush has
 // made the new content durable. Only a recovery point beyond offset must be replaced first.
 //
 // Damage in what stays is no obstacle: it is found when it is read, like any other.
@@ -70,9 +70,9 @@ func (l *Log) CutTail(offset int64) error {
 		if err := l.flush(true); err != nil {
 			return l.fail(err)
 		}
-		if err := l.point.sync(); err != nil {
-			return l.fail(err)
-		}
+	}
+	if err := l.syncBeforeCut(); err != nil {
+		return l.fail(err)
 	}
 	// No recovery point may name the next segment before a flush has made the new length durable: a restart would not cut this one again.
 	if follows { // the name of the new segment tells a restart where the log ends, and must exist before anything is removed
@@ -96,6 +96,15 @@ func (l *Log) CutTail(offset int64) error {
 	}
 	l.logger.Info("removed what lay behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
 	return nil
+}
+
+// syncBeforeCut makes the names and the recovery point durable before a start removes batches. Both
+// tell a later start where the log ends, and a killed process may have changed them without a sync.
+func (f *flushState) syncBeforeCut() error {
+	if err := syncDir(f.point.files.fs, *f.point.dir); err != nil || !f.pointExists {
+		return err
+	}
+	return f.point.sync()
 }
 
 // cutAt returns the segment and the position at which CutTail cuts. ok is false if the log has nothing from offset on.

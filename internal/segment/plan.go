@@ -73,6 +73,9 @@ func ReadPlan(fsys vfs.FS, dir string, logStart int64) (Plan, error) {
 // planOpening plans how to open the log in dir, which holds files with these names.
 func planOpening(dir string, names []string, logStart int64) Plan {
 	p := newPlanner(dir, names)
+	if slices.ContainsFunc(names, replacesSegments) {
+		p.sync() // a killed process may have renamed the file without a sync of the directory
+	}
 	p.dropUnfinishedCompactions()
 	p.completeRepairs()
 	p.completeSwaps()
@@ -85,6 +88,12 @@ func planOpening(dir string, names []string, logStart int64) Plan {
 	p.dropBelow(logStart)
 	slices.SortFunc(p.plan.Removed, func(a, b Leftover) int { return strings.Compare(a.File, b.File) })
 	return p.plan
+}
+
+// replacesSegments says whether a file with this name takes the place of segments. The name must be
+// durable before these segments are removed.
+func replacesSegments(name string) bool {
+	return strings.HasSuffix(name, swapExt) || strings.HasSuffix(name, repairedExt)
 }
 
 // planner builds a Plan.

@@ -23,6 +23,9 @@ func (r *recovery) noteDamage(file string, off int64, reason string) {
 // cut ends the log in segment i at byte size, and deletes what comes after, which was not known to be on disk.
 func (r *recovery) cut(i int, size int64, why error) error {
 	l := r.l
+	if err := l.syncBeforeCut(); err != nil {
+		return err
+	}
 	s := l.segs[i]
 	var lostBytes int64
 	for j := len(l.segs) - 1; j > i; j-- {
