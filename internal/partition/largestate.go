@@ -119,6 +119,9 @@ func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done fun
 		}
 		target = catchup.Target{Index: st.index, Start: st.start, End: st.end}
 	}
+	p.mu.Lock()
+	target.HasLed = p.lostTerm > 0
+	p.mu.Unlock()
 	p.stager.Begin(target, source, done)
 }
 

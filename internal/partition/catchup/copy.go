@@ -5,9 +5,12 @@ import (
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/probe"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 )
+
+var probeLed = probe.New("a follower went on by a delta after it had led")
 
 // openGeneration makes the empty directory of a new generation.
 func (s *Stager) openGeneration(a *attempt) error {
@@ -165,6 +168,9 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 	}
 	a.verify = false
 	if skip < len(c.Batches) {
+		if a.target.HasLed {
+			probeLed.Reached()
+		}
 		if err := g.AppendDoubtful(c.Batches[skip:]); err != nil {
 			return false, s.inUse("staging into", err)
 		}

@@ -30,6 +30,7 @@ type Target struct {
 	// TakeState gets the fetched state, and returns an error if the state can't be used.
 	StateBytes int64
 	TakeState  func(state []byte) error
+	HasLed     bool // the replica has led in this process; only a probe uses it
 }
 
 // Stager fetches the records that a snapshot describes before raft installs it. There is one attempt at a time.
