@@ -45,6 +45,7 @@ type solo struct {
 	clk    *clock.Sim
 	self   uint64
 	limits wal.Limits
+	small  smallSegments
 	log    *wal.Log
 	m      *Manager
 	p      *Partition
@@ -53,6 +54,12 @@ type solo struct {
 	checked int             // power cuts
 	full    []*vfs.Injected // the partition's disk is full until the reserve is freed
 	history
+}
+
+// smallSegments has limits of segments that a few batches reach. Zero values are the defaults.
+type smallSegments struct {
+	segment.Limits
+	indexInterval int32
 }
 
 // history has the state of the log after each write of the test. All acknowledged writes are in states[acked] and in the later states.
@@ -72,6 +79,10 @@ func (h *history) now() logged { return h.states[len(h.states)-1] }
 
 func newSolo(t testing.TB, seed, self uint64, limits wal.Limits) *solo {
 	s := &solo{t: t, disk: vfs.NewMem(seed), self: self, limits: limits, history: history{states: []logged{{term: 1}}, committed: 1}}
+	if rng := rand.New(rand.NewPCG(seed, 8)); seed%5 > 2 {
+		s.small.Limits = segment.Limits{SpillEntries: 1 + rng.IntN(3), IndexSyncBytes: 1 + rng.Int64N(3000), ScanChunk: record.BatchOverhead + rng.Int64N(2000)}
+		s.small.indexInterval = 1 + rng.Int32N(600)
+	}
 	s.open()
 	if _, err := s.log.Create(otherLog, wal.Checkpoint{Index: 1, Term: 1}, nil); err != nil {
 		t.Fatal(err)
@@ -99,10 +110,11 @@ func (s *solo) tryOpen(stopped func(error)) (err error) {
 	}
 	files := segment.NewFiles(s.disk, 64)
 	files.SetReuse(s.log.Reuse)
+	files.SetLimits(s.small.Limits)
 	s.m, err = NewManager(ManagerConfig{
 		FS: s.disk, Dir: "/topics", Clock: s.clk, Host: soloHost{&host{wal: s.log}, s}, Files: files, Logger: quiet,
 		Configs: func(string) TopicConfig {
-			return defaultTopicConfig(segment.Config{SegmentBytes: 3000, RetentionBytes: -1, RetentionAge: -1})
+			return defaultTopicConfig(segment.Config{SegmentBytes: 3000, IndexIntervalBytes: s.small.indexInterval, RetentionBytes: -1, RetentionAge: -1})
 		},
 		OnFatal: stopped, FreeReserve: s.freeReserve,
 		Limits: Limits{ExtentSegment: 1, MaintenanceInterval: time.Minute, FlushInterval: time.Hour},
@@ -270,7 +282,7 @@ func (l logged) records(start int64, index uint64) (all []byte) {
 // back, and the partition holds the committed records and no others.
 func (s *solo) check(disk *vfs.Mem, where string) {
 	s.t.Helper()
-	r := &solo{t: s.t, disk: disk, self: s.self, history: s.history}
+	r := &solo{t: s.t, disk: disk, self: s.self, small: s.small, history: s.history}
 	defer func() {
 		if s.t.Failed() {
 			s.t.Fatalf("%s", where)
@@ -462,135 +474,13 @@ func (s *solo) tryCuts(rng *rand.Rand, where string) int {
 
 // everyCut runs steps. It calls before, unless that is nil, before each operation of the file system, and returns the sum of the results.
 func everyCut(t *testing.T, seed uint64, length int, before func(s *solo, rng *rand.Rand, where string) int) (total int) {
-	rng := rand.New(rand.NewPCG(seed, 7))
-	var limits wal.Limits
-	if seed%2 == 0 { // a block for each record
-		limits.DirBytes = 1
-	}
-	if seed%4 > 1 {
-		limits = wal.Limits{BlockBytes: 500 + rng.Int64N(4000), DirBytes: 150 + rng.IntN(700), ExtentHistory: 1 + rng.Int64N(5000), History: 1 + rng.Uint64N(40), CacheTicket: 1 + rng.Int64N(1000)}
-	}
-	s := newSolo(t, seed, 100, limits)
+	s, rng := randomSolo(t, seed)
+	steps := s.steps(rng)
 	step, what := 0, ""
 	cut := func(op vfs.Op, name string, _ time.Duration) {
 		if before != nil && op&vfs.OpChanges != 0 {
 			total += before(s, rng, fmt.Sprintf("seed %d, step %d (%s), before operation %b of %s", seed, step, what, op, name))
 		}
-	}
-	batch := func() []byte {
-		return makeBatch(t, batchSpec{records: 1 + rng.IntN(3), value: string(bytes.Repeat([]byte{'a' + byte(rng.IntN(26))}, rng.IntN(900)))})
-	}
-	end := func() uint64 { return uint64(len(s.now().entries)) + 1 }
-	write := func(keep, term uint64, n int) {
-		var all [][]byte
-		for range n {
-			if rng.IntN(3) == 0 {
-				all = append(all, command{kind: commandLogStart}.encode(1))
-				continue
-			}
-			entry := batch()
-			for rng.IntN(4) == 0 {
-				entry = append(entry, batch()...)
-			}
-			all = append(all, entry)
-		}
-		s.write(keep, term, all...)
-	}
-	steps := []struct {
-		name string
-		do   func()
-	}{
-		{"write", func() { write(end(), s.now().term, 1+rng.IntN(4)) }},
-		{"write", func() { write(end(), s.now().term, 1+rng.IntN(4)); s.work() }},
-		{"write, then a new leader replaces some of it in the same group commit", func() {
-			write(end(), s.now().term, 1+rng.IntN(4))
-			keep := s.committed + rng.Uint64N(end()-s.committed+1)
-			write(keep, s.now().term+1, 1+rng.IntN(3))
-			s.work()
-		}},
-		{"a new leader replaces entries", func() {
-			write(s.committed+rng.Uint64N(end()-s.committed+1), s.now().term+1, 1+rng.IntN(3))
-			s.work()
-		}},
-		{"commit", func() { s.work(); s.commit(s.committed + rng.Uint64N(end()-s.committed+1)) }},
-		{"commit all", func() { s.work(); s.commit(end()) }},
-		{"flush", s.flush},
-		{"the disk is full when an extent is written, made or linked", func() {
-			full := s.disk.Inject(vfs.Fault{Ops: vfs.OpWrite | vfs.OpCreate | vfs.OpLink, Match: "*.lane", Skip: rng.IntN(2), Err: syscall.ENOSPC})
-			write(end(), s.now().term, 1+rng.IntN(4))
-			s.work()
-			full.Remove()
-		}},
-		{"the disk is full when records are applied and flushed, until the reserve is freed", func() {
-			write(end(), s.now().term, 1+rng.IntN(4))
-			s.work()
-			s.fill(rng.IntN(6))
-			s.commit(end())
-			s.flush()
-			s.freeReserve()
-		}},
-		{"nothing for a while", func() { s.clk.Advance(3 * time.Second); s.work() }},
-		{"delete records", func() {
-			s.work()
-			s.write(end(), s.now().term, command{kind: commandLogStart, arg: s.now().end(s.applied)}.encode(1))
-			s.work()
-			s.commit(end())
-			s.flush()
-			s.clk.Advance(time.Minute)
-			s.work()
-		}},
-		{"a follower fetches records ahead of its log, and gets their entries then", func() {
-			s.work()
-			s.commit(end())
-			all := [][]byte{batch(), batch(), batch()}
-			g := s.p.store.Acquire()
-			for _, b := range all {
-				b = bytes.Clone(b)
-				record.SetOffset(b, g.EndOffset(), int32(s.now().term))
-				if err := g.AppendDoubtful(b); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if rng.IntN(2) == 0 {
-				if _, err := g.Flush(); err != nil {
-					t.Fatal(err)
-				}
-			}
-			s.p.store.Release()
-			s.write(end(), s.now().term, all...)
-			s.work()
-			s.commit(end())
-		}},
-		{"the process is killed", func() {
-			s.work()
-			s.close()
-			s.disk.Kill()
-			s.open()
-			s.matches("after a kill")
-			s.commit(s.committed)
-			s.holds("after a kill")
-		}},
-		{"the power fails", func() {
-			s.close()
-			s.disk.Crash(rng.Uint64())
-			s.open()
-			s.matches("after a power cut")
-			s.commit(s.committed)
-			s.holds("after a power cut")
-		}},
-		{"a clean stop", func() {
-			s.work()
-			if err := s.p.Close(); err != nil {
-				t.Fatal(err)
-			}
-			s.close()
-			if err := s.log.Close(); err != nil {
-				t.Fatal(err)
-			}
-			s.open()
-			s.matches("after a stop")
-			s.commit(s.committed)
-		}},
 	}
 	s.disk.SetHook(cut)
 	for step = range length {

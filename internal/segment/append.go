@@ -179,7 +179,7 @@ func (l *Log) note(s *segment, batches []byte, cfg Config, inside contents) erro
 	s.size, s.dirty = pos, true
 	l.end = s.end
 	l.bytes += int64(len(batches))
-	full := len(s.indexer.entries) >= spillEntries
+	full := len(s.indexer.entries) >= l.files.limits.SpillEntries
 	l.mu.Unlock()
 	if full {
 		if err := l.spill(s); !DiskFull(err) { // else the entries stay in memory until there is space

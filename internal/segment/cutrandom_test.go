@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -16,13 +17,26 @@ import (
 // The disk becomes full now and then. Each start cuts off what lies behind the checkpoint, and applies the entries again. The live batches, which compaction has not removed, must be there.
 func TestInterruptedCatchUpsLoseNothing(t *testing.T) {
 	for seed := range uint64(300) {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed) }) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed, false) }) {
 			return
 		}
 	}
 }
 
-func interruptedCatchUps(t *testing.T, seed uint64) {
+// The same with small limits, and with starts that a kill or a power cut interrupts.
+func TestInterruptedStartsLoseNothing(t *testing.T) {
+	seeds := []uint64{176, 658} // these need the syncs before recovery cuts the log
+	for seed := range long.Or[uint64](50, 3000) {
+		seeds = append(seeds, seed)
+	}
+	for _, seed := range seeds {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed, true) }) {
+			return
+		}
+	}
+}
+
+func interruptedCatchUps(t *testing.T, seed uint64, startsToo bool) {
 	const batches = 120
 	rng := rand.New(rand.NewPCG(seed, 1))
 	disk := vfs.NewMem(seed)
@@ -57,17 +71,34 @@ func interruptedCatchUps(t *testing.T, seed uint64) {
 			return to(l, batch(i))
 		})
 	}
+	var limits Limits
+	if startsToo {
+		limits = Limits{SpillEntries: 1 + rng.IntN(4), IndexSyncBytes: 1 + rng.Int64N(5000), ScanChunk: record.BatchOverhead + rng.Int64N(2000)}
+	}
+	tryOpen := func() (err error) {
+		files := NewFiles(disk, 64)
+		files.SetLimits(limits)
+		if l, err = Open(files, clock.System{}, "/log", cfg, start, saved, quiet); err != nil || l.EndOffset() <= saved {
+			return err
+		}
+		if l.StartOffset() > saved { // like a partition (cutTail)
+			return l.Reset(saved)
+		}
+		return l.CutTail(saved)
+	}
 	open := func() {
 		t.Helper()
-		do(func() (err error) {
-			if l, err = Open(NewFiles(disk, 64), clock.System{}, "/log", cfg, start, saved, quiet); err != nil || l.EndOffset() <= saved {
-				return err
+		for startsToo && rng.IntN(4) > 0 {
+			killAfter(disk, rng.IntN(30), func() {
+				if err := tryOpen(); err != nil {
+					t.Fatal(err)
+				}
+			})
+			if rng.IntN(3) == 0 {
+				disk.Crash(rng.Uint64())
 			}
-			if l.StartOffset() > saved { // like a partition (cutTail)
-				return l.Reset(saved)
-			}
-			return l.CutTail(saved)
-		})
+		}
+		do(tryOpen)
 	}
 	open()
 	applied := saved
@@ -143,6 +174,11 @@ func interruptedCatchUps(t *testing.T, seed uint64) {
 				start += 2 * rng.Int64N((saved-start)/2+1)
 				l.SetStartOffset(start)
 				do(l.RemoveOld)
+			}
+		}
+		if startsToo && l.pointExists && rng.IntN(4) == 0 {
+			if err := l.point.sync(); err != nil { // the kernel does so after a while
+				t.Fatal(err)
 			}
 		}
 		check(what)

@@ -200,7 +200,7 @@ func (l *Log) separate(committed bool) error {
 	if err != nil {
 		return ioErr("create", name+tmpExt, err)
 	}
-	buf := make([]byte, min(s.size, scanChunk))
+	buf := make([]byte, min(s.size, l.files.limits.ScanChunk))
 	for pos := int64(0); pos < s.size && err == nil; pos += int64(len(buf)) {
 		buf = buf[:min(int64(len(buf)), s.size-pos)]
 		if !committed {

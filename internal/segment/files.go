@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +26,7 @@ type Files struct {
 	maxOpen int                                    // clean files are closed above this
 	take    func(path string, sent time.Time) bool // see SetReuse
 	room    func(bytes int64, canWait bool) error  // see SetRoom
+	limits  Limits
 	marks   marks
 	spans   atomic.Int32 // that were not released
 	hardMax int          // dirty files are closed, too, above this
@@ -41,10 +43,27 @@ type Files struct {
 func NewFiles(fs vfs.FS, maxOpen int) *Files {
 	maxOpen = max(maxOpen, 16)
 	f := &Files{fs: fs, maxOpen: maxOpen, hardMax: maxOpen + maxOpen/4}
+	f.SetLimits(Limits{})
 	f.ready.L = &f.mu
 	f.clean.next, f.clean.prev = &f.clean, &f.clean
 	f.dirty.next, f.dirty.prev = &f.dirty, &f.dirty
 	return f
+}
+
+// Limits are sizes that tests make small, so that a few batches reach them. 0 is the default.
+type Limits struct {
+	SpillEntries   int   // see spillEntries
+	IndexSyncBytes int64 // see indexSyncBytes
+	ScanChunk      int64 // see scanChunk; for recovery and copies of extents, a batch header at least
+}
+
+// SetLimits sets the limits of all logs. Call it before the first log is opened.
+func (f *Files) SetLimits(x Limits) {
+	f.limits = Limits{
+		SpillEntries:   cmp.Or(x.SpillEntries, spillEntries),
+		IndexSyncBytes: cmp.Or(x.IndexSyncBytes, indexSyncBytes),
+		ScanChunk:      cmp.Or(x.ScanChunk, scanChunk),
+	}
 }
 
 // SetRoom sets a function that is asked before bytes are written that no client waits for: copies of segments, and what is fetched from another replica.

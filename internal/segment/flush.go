@@ -209,7 +209,7 @@ func (l *Log) unsyncedLocked(all bool) (work []segmentWork) {
 		active := i == len(l.segs)-1
 		s.ownLocked()
 		w := segmentWork{s: s, log: s.dirty, size: s.size, indexSize: s.index.size, timesSize: s.times.size}
-		w.index = s.indexUnsynced() && (!active || all || s.size-s.syncedAt >= indexSyncBytes)
+		w.index = s.indexUnsynced() && (!active || all || s.size-s.syncedAt >= l.files.limits.IndexSyncBytes)
 		if w.log || w.index {
 			s.dirty = false
 			s.index.nextCRC, s.times.nextCRC = 0, 0

@@ -150,7 +150,7 @@ const scanChunk = 1 << 20
 // the damage.
 func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 	for pos < size && bad == nil {
-		if want := min(scanChunk, size-pos); int64(len(r.buf)) < want {
+		if want := min(r.l.files.limits.ScanChunk, size-pos); int64(len(r.buf)) < want {
 			r.buf = make([]byte, want)
 		}
 		chunk := r.buf[:min(int64(len(r.buf)), size-pos)]
