@@ -24,8 +24,9 @@ const (
 	leastInflateMemory = 20 << 20
 	// connectionMemory is what an idle connection takes: two stacks, a read buffer, its queue.
 	connectionMemory = 40 << 10
-	// leastFrameBytes has room for the largest batch and the rest of its request.
-	leastFrameBytes = MaxBatchBytes + 1<<20
+	// LeastFrameBytes is the smallest limit for requests that a node chooses by itself. It has room
+	// for the largest batch and the rest of its request.
+	LeastFrameBytes = MaxBatchBytes + 1<<20
 	// leastPeerBytes is what replication needs, however little memory there is.
 	leastPeerBytes = 4 << 20
 
@@ -41,6 +42,8 @@ const (
 	leastConnections = 64
 	// mostOpenFiles is how far MaxOpenFiles grows by itself.
 	mostOpenFiles = 32 << 10
+	// leastExtents and mostExtents bound MaxExtents. baseFiles include the least.
+	leastExtents, mostExtents = 32, 4096
 )
 
 // Fit reduces the limits that were not given to what the memory and the file descriptors of the process allow. Where the given limits do not fit, it
@@ -76,7 +79,7 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 		}
 	}
 	fit("request-memory", &l.RequestMemory, total/12)
-	fit("max-request-bytes", &l.MaxFrameBytes, max(total/12, leastFrameBytes))
+	fit("max-request-bytes", &l.MaxFrameBytes, max(total/12, LeastFrameBytes))
 	fit("wal-cache-bytes", &l.WALCacheBytes, total/16)
 	fit("", &l.FetchMemory, total/12)
 	fit("", &l.DecodedMemory, total/20)
@@ -179,6 +182,9 @@ func (n *Node) fitFiles(files int64) (notes []string) {
 		l.MaxOpenFiles = most
 		notes = append(notes, fmt.Sprintf("--max-open-files is reduced to %d, to fit into %d file descriptors (ulimit -n)", most, files))
 	}
+	l.MaxExtents = leastExtents
+	without, _ := n.filesNeeded()
+	l.MaxExtents = int(min(leastExtents+max(files-without, 0)/4, mostExtents)) // a quarter of the spare
 	n.useSpareFiles(files)
 	need, parts := n.filesNeeded()
 	if over := need - files; over > 0 && !n.given["max-connections"] && int64(l.MaxConnections)-over >= leastConnections {
@@ -210,7 +216,7 @@ func (n *Node) useSpareFiles(files int64) {
 func (n *Node) filesNeeded() (total int64, parts string) {
 	l := &n.Limits
 	segments := int64(l.MaxOpenFiles) * 5 / 4 // a quarter more is open while all of them have unflushed data
-	wal := l.WALMaxBytes*3/2/max(l.WALFileBytes, 1) + 4
+	wal := l.WALMaxBytes*3/2/max(l.WALFileBytes, 1) + 4 + int64(l.MaxExtents-leastExtents)
 	peers := int64(0)
 	if len(n.Members()) > 1 || n.RaftAddr != "" {
 		peers = PeerConnections + 2*int64(len(n.Members())-1)

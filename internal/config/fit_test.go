@@ -26,7 +26,7 @@ func fitted(t *testing.T, m Machine, flags ...string) (n *Node, notes []string) 
 func TestRoomyMachinesChangeNothing(t *testing.T) {
 	n, notes := fitted(t, Machine{Memory: 4 << 30, Files: 20_000})
 	want := Default().Limits
-	want.MemoryLimit, want.MaxOpenFiles = 4<<30, n.Limits.MaxOpenFiles // spare descriptors are for segments
+	want.MemoryLimit, want.MaxOpenFiles, want.MaxExtents = 4<<30, n.Limits.MaxOpenFiles, n.Limits.MaxExtents // these get spare descriptors
 	if n.Limits != want || len(notes) != 0 || n.Validate() != nil {
 		t.Errorf("%+v\nnot\n%+v\n%q, %v", n.Limits, want, notes, n.Validate())
 	}
@@ -99,6 +99,14 @@ func TestLimitsFitTheDescriptors(t *testing.T) {
 		}
 		if n.Limits.MaxConnectionsPerAddr > n.Limits.MaxConnections {
 			t.Errorf("%d: %+v", files, n.Limits)
+		}
+	}
+}
+
+func TestExtentsGetSpareDescriptors(t *testing.T) {
+	for files, want := range map[int64]int{1024: leastExtents, 1 << 20: mostExtents} {
+		if n, _ := fitted(t, Machine{Files: files}); n.Limits.MaxExtents != want {
+			t.Errorf("%d descriptors: %d extents", files, n.Limits.MaxExtents)
 		}
 	}
 }

@@ -117,6 +117,8 @@ type Limits struct {
 	WALCacheBytes int64
 	// MaxOpenFiles bounds the open segment files.
 	MaxOpenFiles int
+	// MaxExtents bounds the open files that the write-ahead log has for busy partitions.
+	MaxExtents int
 	// ElectionTimeout is how long followers wait to hear from their leader before they elect another. HeartbeatInterval is how often a leader tells them
 	// that it is alive.
 	ElectionTimeout, HeartbeatInterval time.Duration
@@ -198,7 +200,7 @@ func Default() *Node {
 			FetchMemory: DefaultFetchMemory, ResponseMemory: DefaultResponseMemory, DecodedMemory: DefaultDecodedMemory, InflateMemory: DefaultInflateMemory, GroupMemory: DefaultGroupMemory, ProducerMemory: DefaultProducerMemory, PeerMemory: DefaultPeerMemory,
 			CleanerMemory: DefaultCleanerMemory,
 			WALFileBytes:  DefaultWALFileBytes, WALMaxBytes: DefaultWALMaxBytes, WALCacheBytes: DefaultWALCacheBytes,
-			MaxOpenFiles:    DefaultMaxOpenFiles,
+			MaxOpenFiles: DefaultMaxOpenFiles, MaxExtents: mostExtents,
 			ElectionTimeout: DefaultElectionTimeout, HeartbeatInterval: DefaultHeartbeatInterval,
 		},
 	}

@@ -1,9 +1,11 @@
 package extent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -42,6 +44,9 @@ const (
 	SentFor = 30 * time.Minute
 )
 
+// ErrAllTaken says that as many extents are open as the limit allows.
+var ErrAllTaken = errors.New("all extents are taken")
+
 // Config is what a Pool needs.
 type Config struct {
 	FS    vfs.FS
@@ -52,6 +57,7 @@ type Config struct {
 	// TidyAfter arranges a call of Tidy after d.
 	TidyAfter func(d time.Duration)
 
+	MostOpen   int   // extents that are ready, in use or not removed yet; 0: no limit
 	LeastReuse int64 // smallest old file to write over, in bytes
 	MostReuse  int64 // total size of the old files that wait, at most
 	FreeSpace  int64 // no old file waits while the disk has less free space
@@ -98,15 +104,23 @@ func (p *Pool) Take() (*File, error) {
 	if now.Sub(p.begunAt) >= beginWindow {
 		p.begunAt, p.begun = now, 0
 	}
+	n := min(p.begun+1, maxReady, cmp.Or(p.cfg.MostOpen, math.MaxInt)-p.used-len(p.ready)) // the files that may be opened
+	if n <= 0 && len(p.ready) == 0 {
+		p.mu.Unlock()
+		return nil, ErrAllTaken
+	}
 	p.begun++
-	n := min(p.begun, maxReady)
 	p.mu.Unlock()
-	f, err := p.takeOld()
+	var f *File
+	var err error
+	if n > 0 {
+		f, err = p.takeOld()
+	}
 	if f == nil && err == nil {
 		f = p.takeReady()
 	}
 	if f == nil && err == nil {
-		f, err = p.make(n)
+		f, err = p.make(max(n, 1)) // Tidy may have removed the one that was ready
 	}
 	if err != nil {
 		return nil, err

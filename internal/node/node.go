@@ -218,6 +218,7 @@ func (n *Node) openLog() (err error) {
 	l := n.cfg.Limits
 	n.wal, err = wal.Open(wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log,
 		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, CacheBytes: l.WALCacheBytes, Checksum: record.Checksum,
+		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {
 			n.fail(fmt.Errorf("the log can't be written, and what it holds can't be trusted further: %w", err))
 		},

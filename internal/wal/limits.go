@@ -10,6 +10,7 @@ type Limits struct {
 	Vector        int    // buffers in one write. 1024, which is IOV_MAX
 	AnchorEvery   int64  // bytes of log between two updates of the anchor. 1 MiB
 	ExtentHistory int64  // once a group's extent has this many bytes, the log may release the extent before it. 64 MiB
+	Extents       int    // extents that are open at a time; further busy groups write into the log. 4096
 	History       uint64 // entries below its checkpoint that a group can still read, for followers that are a little behind. 65,536
 
 	SmallCarry int64 // groups with up to this many live bytes are carried forward; larger ones are asked for a checkpoint. 64 KiB
@@ -32,6 +33,7 @@ func (l Limits) withDefaults() Limits {
 	set(&d.Vector, l.Vector)
 	set(&d.AnchorEvery, l.AnchorEvery)
 	set(&d.ExtentHistory, l.ExtentHistory)
+	set(&d.Extents, l.Extents)
 	set(&d.History, l.History)
 	set(&d.SmallCarry, l.SmallCarry)
 	set(&d.CarryBytes, l.CarryBytes)
@@ -54,5 +56,5 @@ func set[T int | int64 | uint64](to *T, v T) {
 var defaultLimits = Limits{
 	BlockBytes: 8 << 20, DirBytes: 4 << 20, SmallBody: 2 << 10, Vector: 1024, AnchorEvery: 1 << 20, ExtentHistory: 64 << 20, History: 1 << 16,
 	SmallCarry: 64 << 10, CarryBytes: 1 << 20, CarryCount: 512, CacheTicket: 256 << 10, CacheSteps: 64, CacheStale: 4096,
-	ReadLeast: 16 << 10, ReadMost: 1 << 20,
+	ReadLeast: 16 << 10, ReadMost: 1 << 20, Extents: 4096,
 }

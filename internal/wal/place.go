@@ -255,6 +255,9 @@ func (l *Log) beginExtent(g *Group) bool {
 		return false
 	}
 	f, err := l.extents.Take()
+	if errors.Is(err, extent.ErrAllTaken) {
+		return false
+	}
 	if err != nil {
 		l.opt.Logger.Warn("a busy group's entries are written twice, because it can't have a file of its own", slog.Uint64("group", g.id), slog.Any("error", err))
 		l.wr.extents.none = now.Add(retryInterval)

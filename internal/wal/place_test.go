@@ -179,6 +179,43 @@ func TestALoadedLogHasMoreExtents(t *testing.T) {
 	}
 }
 
+// Each extent is an open file. A busy group beyond the limit writes into the log until one is free.
+func TestExtentsAreLimitedInNumber(t *testing.T) {
+	disk := vfs.NewMem(1)
+	const most = 4
+	opt := simOptions(disk)
+	opt.Limits.Extents = most
+	l := mustOpen(t, opt)
+	defer l.Close()
+	write := func(group, from, to uint64) {
+		t.Helper()
+		n := 0
+		l.Append(Write{Group: group, Entries: entries(from, to, 1, 1000), Sync: true, Done: ok(t, &n)})
+		drain(l)
+		if n != 1 {
+			t.Fatalf("group %d: not acknowledged", group)
+		}
+	}
+	var last *Group
+	for id := uint64(2); id <= 3*most; id++ {
+		g, err := l.Create(id, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.SetPlacer(allKept(1 << 20))
+		write(id, 2, 5)
+		last = g
+	}
+	if names := extents(t, disk); len(names) != most || placing(last) {
+		t.Fatalf("extents: %q", names)
+	}
+	l.Remove(2, nil)
+	drain(l)
+	if write(last.id, 6, 9); !placing(last) {
+		t.Error("no extent, although one is free")
+	}
+}
+
 // A checkpoint that was written without a sync covers the extent. After a power cut the log may lack that checkpoint.
 func TestAnExtentStaysUntilItsCheckpointIsDurable(t *testing.T) {
 	disk := vfs.NewMem(1)
