@@ -57,19 +57,17 @@ func code(s string) string {
 
 // accepts describes the values of a config, unless the default shows them.
 func accepts(d *Def) string {
-	switch valid := d.Valid(); valid {
-	case "true or false", "at least 0", "at least 1":
+	if d.Type == Boolean && d.check == nil {
 		return ""
-	default:
-		return valid
 	}
+	return d.Valid()
 }
 
 func flagsTable() string {
-	t, n := newDocsTable("flag", "default", "meaning"), Default()
+	t, n := newDocsTable("flag", "default", "accepts", "meaning"), Default()
 	n.NodeID = 1 // without --peers
 	for _, s := range settings() {
-		t.row(code("--"+s.name), code(s.get(n)), strings.TrimSuffix(s.usage, unitsUsage))
+		t.row(code("--"+s.name), code(s.get(n)), s.limits, strings.TrimSuffix(s.usage, unitsUsage))
 	}
 	return t.String()
 }

@@ -11,11 +11,12 @@ import (
 
 // setting is one thing that an operator may set: a flag, a CHRONIK_ variable and a key of the file, all of one name.
 type setting struct {
-	name  string // of the flag and of the file's key
-	kind  string // what a value looks like, for the help; "" for a switch
-	usage string
-	set   func(n *Node, value string) error
-	get   func(n *Node) string
+	name   string // of the flag and of the file's key
+	kind   string // what a value looks like, for the help; "" for a switch
+	usage  string
+	limits string // the accepted numbers, for the reference; "" if the setting has no such limits
+	set    func(n *Node, value string) error
+	get    func(n *Node) string
 	// join returns the value of a flag that is given again; nil if the last one counts.
 	join  func(before, value string) string
 	check func(n *Node) string // says what is wrong with the value in force, or ""; nil accepts every value that set can read
@@ -38,7 +39,7 @@ func settings() []setting {
 func clusterSettings() []setting {
 	return []setting{
 		integer("node-id", "this node's id, from 0; required with --peers", 0, 0, func(n *Node) *int32 { return &n.NodeID }).
-			checked(nil), // Validate knows whether the node needs one
+			checked("", nil), // Validate knows whether the node needs one
 		{name: "peers", kind: "id@host:port,...", usage: "the nodes that form the cluster, for example 1@h1:5001,2@h2:5001,3@h3:5001; this node may be among them",
 			set: func(n *Node, v string) (err error) { n.Peers, err = ParsePeers(v); return err }, get: func(n *Node) string { return n.Peers.String() }},
 		text("raft-addr", "host:port", "the address to listen on for other nodes, for example 0.0.0.0:5001; required with --peers", func(n *Node) *string { return &n.RaftAddr }),
@@ -78,7 +79,7 @@ func limitSettings() []setting {
 		integer("max-connections-per-addr", "the most connections of Kafka clients from one IP address", 1, 0, func(n *Node) *int { return &n.Limits.MaxConnectionsPerAddr }),
 		duration("idle-timeout", "close a Kafka connection after this long without a request; a connection that waits for a response is not idle", time.Second,
 			func(n *Node) *time.Duration { return &n.Limits.IdleTimeout }),
-		{name: "memory-limit", kind: "bytes", usage: "the memory that the process may use; limits that are not set are reduced to fit into it; if unset, the memory of the machine or its control group" + unitsUsage,
+		{name: "memory-limit", kind: "bytes", limits: span(MinMemory, 0, FormatBytes), usage: "the memory that the process may use; limits that are not set are reduced to fit into it; if unset, the memory of the machine or its control group" + unitsUsage,
 			set: func(n *Node, v string) (err error) { n.Limits.MemoryLimit, err = ParseBytes(v); return err },
 			get: func(n *Node) string {
 				if n.Limits.MemoryLimit == 0 {
@@ -90,11 +91,11 @@ func limitSettings() []setting {
 		// A file must have room for the largest entry and the headers of its records.
 		size("wal-file-bytes", "the size of one file of the write-ahead log", 2*MaxBatchBytes, 0, func(n *Node) *int64 { return &n.Limits.WALFileBytes }),
 		size("wal-max-bytes", "the size that the write-ahead log is kept within, unless partitions still need more of it", 0, 0, func(n *Node) *int64 { return &n.Limits.WALMaxBytes }).
-			checked(func(n *Node) string { return checkRange(n.Limits.WALMaxBytes, 2*n.Limits.WALFileBytes, 0) }),
+			checked("at least twice --wal-file-bytes", func(n *Node) string { return checkRange(n.Limits.WALMaxBytes, 2*n.Limits.WALFileBytes, 0) }),
 		size("wal-cache-bytes", "the memory for recent entries of the write-ahead log", 1<<20, 0, func(n *Node) *int64 { return &n.Limits.WALCacheBytes }),
 		integer("max-open-files", "the most segment files open at a time", 16, 0, func(n *Node) *int { return &n.Limits.MaxOpenFiles }),
 		duration("election-timeout", "how long followers wait to hear from their leader before they elect another", 0, func(n *Node) *time.Duration { return &n.Limits.ElectionTimeout }).
-			checked(checkElectionTimeout),
+			checked("at least three times --heartbeat-interval", checkElectionTimeout),
 		duration("heartbeat-interval", "how often a leader tells its followers that it is alive", 10*time.Millisecond, func(n *Node) *time.Duration { return &n.Limits.HeartbeatInterval }),
 	}
 }
@@ -114,8 +115,8 @@ func (s setting) joined(join func(before, value string) string) setting {
 }
 
 // checked returns the setting with another check, for example one that depends on other settings.
-func (s setting) checked(check func(*Node) string) setting {
-	s.check = check
+func (s setting) checked(limits string, check func(*Node) string) setting {
+	s.limits, s.check = limits, check
 	return s
 }
 
@@ -146,7 +147,7 @@ func word(name, kind, usage string, field func(*Node) *string) setting {
 func oneOf(name, kind, usage string, values []string, field func(*Node) *string) setting {
 	last := len(values) - 1
 	accepts := strings.Join(values[:last], ", ") + " or " + values[last]
-	return word(name, kind, usage+": "+accepts, field).checked(func(n *Node) string {
+	return word(name, kind, usage+": "+accepts, field).checked("", func(n *Node) string {
 		if slices.Contains(values, *field(n)) {
 			return ""
 		}
@@ -168,7 +169,8 @@ func boolean(name, usage string, field func(*Node) *bool) setting {
 
 // integer is a whole number of at most 32 bits, from least to most, or from least on if most is 0.
 func integer[T int | int32 | int16](name, usage string, least, most int64, field func(*Node) *T) setting {
-	return setting{name: name, kind: "int", usage: usage, get: func(n *Node) string { return strconv.Itoa(int(*field(n))) },
+	return setting{name: name, kind: "int", usage: usage, limits: span(least, most, func(i int64) string { return strconv.FormatInt(i, 10) }),
+		get:   func(n *Node) string { return strconv.Itoa(int(*field(n))) },
 		check: func(n *Node) string { return checkRange(int64(*field(n)), least, most) },
 		set: func(n *Node, v string) error {
 			i, err := strconv.ParseInt(strings.TrimSpace(v), 10, 32)
@@ -181,7 +183,7 @@ func integer[T int | int32 | int16](name, usage string, least, most int64, field
 }
 
 func duration(name, usage string, least time.Duration, field func(*Node) *time.Duration) setting {
-	return setting{name: name, kind: "duration", usage: usage, get: func(n *Node) string { return field(n).String() },
+	return setting{name: name, kind: "duration", usage: usage, limits: "at least " + least.String(), get: func(n *Node) string { return field(n).String() },
 		check: func(n *Node) string {
 			if *field(n) < least {
 				return fmt.Sprintf("%s is too short: at least %s", *field(n), least)
@@ -201,7 +203,8 @@ const unitsUsage = " (KiB, MiB, GiB, or KB, MB, GB for thousands, may follow the
 
 // size is a number of bytes from least to most, or from least on if most is 0. A unit may follow the number (ParseBytes).
 func size(name, usage string, least, most int64, field func(*Node) *int64) setting {
-	return setting{name: name, kind: "bytes", usage: usage + unitsUsage, get: func(n *Node) string { return FormatBytes(*field(n)) },
+	return setting{name: name, kind: "bytes", usage: usage + unitsUsage, limits: span(least, most, FormatBytes),
+		get:   func(n *Node) string { return FormatBytes(*field(n)) },
 		check: func(n *Node) string { return checkRange(*field(n), least, most) },
 		set: func(n *Node, v string) error {
 			b, err := ParseBytes(v)
@@ -210,6 +213,14 @@ func size(name, usage string, least, most int64, field func(*Node) *int64) setti
 			}
 			return err
 		}}
+}
+
+// span describes the numbers that checkRange accepts.
+func span(least, most int64, format func(int64) string) string {
+	if most == 0 {
+		return "at least " + format(least)
+	}
+	return format(least) + " to " + format(most)
 }
 
 // checkRange accepts numbers from least to most, and from least on if most is 0.
