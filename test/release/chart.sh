@@ -38,6 +38,15 @@ expect alone '"log.retention.ms" = "604800000"'
 render own --set settings.admin-addr=0.0.0.0:9700,settings.metrics-access=users # the image has variables for both
 expect own 'value: "0.0.0.0:9700"'
 expect own 'name: CHRONIK_METRICS_ACCESS'
+expect own 'containerPort: 9700' # or the probes fail, and the pod is restarted again and again
+
+render ports --set 'settings.kafka-addr={[::1]:9093?name=a,0.0.0.0:9094}',settings.rack=a,settings.data-dir=/data/own
+expect ports 'containerPort: 9093'
+expect ports 'svc.cluster.local:9093'
+if grep -q CHRONIK_RACK "$temp/ports"; then echo "the zone overrides settings.rack" >&2; exit 1; fi
+
+if "$helm" template lost "$chart" --set settings.data-dir=/database >"$temp/lost" 2>&1; then echo "the data are in no volume" >&2; exit 1; fi
+expect lost 'must be in /data'
 
 if "$helm" template few "$chart" --set nodes=2 >"$temp/few" 2>&1; then echo "two nodes can't start a cluster of three" >&2; exit 1; fi
 expect few 'the first start needs all founders'

@@ -13,6 +13,7 @@ image:
 imagePullSecrets: []
 
 # Settings of the server, by the names of its flags: num-partitions: 6
+# The chart itself sets node-id, peers, raft-addr and advertised-raft-addr, and certs-dir with tls.
 settings: {}
 
 # Broker configs, by Kafka's names: log.retention.hours: 7d

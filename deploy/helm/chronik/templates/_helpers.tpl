@@ -37,3 +37,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- define "chronik.value" -}}
 {{- if or (kindIs "string" .) (kindIs "slice" .) }}{{ toJson . }}{{ else }}{{ toJson . | quote }}{{ end -}}
 {{- end -}}
+
+{{/* The port in an address, or in the first of several. */}}
+{{- define "chronik.port" -}}
+{{- $first := kindIs "slice" . | ternary (join "," .) (toString .) | splitList "," | first | splitList "?" | first -}}
+{{- $first | trim | regexFind ":[0-9]+$" | trimPrefix ":" | required "kafka-addr and admin-addr in settings need a port" -}}
+{{- end -}}
+
+{{- define "chronik.kafkaPort" -}}
+{{ include "chronik.port" (dig "kafka-addr" ":9092" .Values.settings) }}
+{{- end -}}
+
+{{- define "chronik.adminPort" -}}
+{{ include "chronik.port" (dig "admin-addr" ":9644" .Values.settings) }}
+{{- end -}}

@@ -24,11 +24,11 @@ spec:
   selector: {{- include "chronik.selector" . | nindent 4 }}
   ports:
     - name: kafka
-      port: 9092
+      port: {{ include "chronik.kafkaPort" . }}
       targetPort: kafka
     - name: peers
       port: 5001
       targetPort: peers
     - name: admin
-      port: 9644
+      port: {{ include "chronik.adminPort" . }}
       targetPort: admin

@@ -3,6 +3,9 @@
 {{- fail (printf "the first start needs all founders: founders is %v, so nodes can't be %v" .Values.founders .Values.nodes) }}
 {{- end }}
 {{- if not (has .Values.antiAffinity (list "soft" "hard")) }}{{ fail "antiAffinity is soft or hard" }}{{ end }}
+{{- if not (hasPrefix "/data/" (printf "%s/" (dig "data-dir" "/data" .Values.settings | toString | clean))) }}
+{{- fail "data-dir in settings must be in /data: the pod's volume is there" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,7 +14,7 @@ metadata:
 spec:
   serviceName: {{ include "chronik.name" . }}-nodes
   replicas: {{ .Values.nodes }}
-  # A node's id is the number of its pod, and there is no node 0.
+  # A node's id is the number of its pod.
   ordinals:
     start: 1
   # The first start needs all nodes at once. Updates still replace one pod after the other.
@@ -97,11 +100,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- if not (hasKey .Values.settings "rack") }}
             # Empty before Kubernetes 1.35, which gives pods their zone.
             - name: CHRONIK_RACK
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
             - name: CHRONIK_PEERS
               value: {{ include "chronik.peers" . | quote }}
             - name: CHRONIK_RAFT_ADDR
@@ -110,11 +115,11 @@ spec:
               value: $(POD_NAME).{{ include "chronik.domain" . }}:5001
             {{- if not (hasKey .Values.settings "advertised-kafka-addr") }}
             - name: CHRONIK_ADVERTISED_KAFKA_ADDR
-              value: $(POD_NAME).{{ include "chronik.domain" . }}:9092
+              value: $(POD_NAME).{{ include "chronik.domain" . }}:{{ include "chronik.kafkaPort" . }}
             {{- end }}
             # For the chronik command in the pod.
             - name: CHRONIK_BROKERS
-              value: $(POD_NAME).{{ include "chronik.domain" . }}:9092
+              value: $(POD_NAME).{{ include "chronik.domain" . }}:{{ include "chronik.kafkaPort" . }}
             {{- if .Values.tls.secretName }}
             {{- if not (hasKey .Values.settings "kafka-addr") }}
             - name: CHRONIK_KAFKA_ADDR
@@ -142,11 +147,11 @@ spec:
             {{- end }}
           ports:
             - name: kafka
-              containerPort: 9092
+              containerPort: {{ include "chronik.kafkaPort" . }}
             - name: peers
               containerPort: 5001
             - name: admin
-              containerPort: 9644
+              containerPort: {{ include "chronik.adminPort" . }}
           # An update goes on with the next pod when this one is ready, which it is not before all replicas are in sync again. That may take as long as it
           # takes: the probe never gives up, because a restart would only delay it.
           startupProbe:
