@@ -109,6 +109,18 @@ func TestDescribeTopicPartitionsLimitIsCapped(t *testing.T) {
 	}
 }
 
+// A client reads all topics in many pages. The names are sorted once for all of them.
+func TestDescribeTopicPartitionsSortsOncePerImage(t *testing.T) {
+	c := newAdminCluster()
+	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1) })
+	b := c.broker(t)
+	img := b.cfg.Cluster.Image()
+	first, second := b.describedTopics(topicsAsked(1, nil), img), b.describedTopics(topicsAsked(1, nil), img)
+	if &first[0] != &second[0] {
+		t.Error("each page has a list of its own")
+	}
+}
+
 func TestDescribeTopicPartitionsContent(t *testing.T) {
 	c := newAdminCluster()
 	c.edit(func(img *metadata.Image) {

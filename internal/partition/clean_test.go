@@ -2,7 +2,9 @@ package partition
 
 import (
 	"fmt"
+	"log/slog"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -398,5 +400,21 @@ func TestTombstonesGoSoonAfterAPassThatChangedNothing(t *testing.T) {
 	clean()
 	if got := l.values(); len(got) != 2 {
 		t.Fatalf("the tombstone is still there: %v", got)
+	}
+}
+
+// The cleaner may ask a partition that the manager lists already, and whose log is not open yet.
+func TestALogThatIsNotOpenYetIsNoDamage(t *testing.T) {
+	c := compactedCluster(t)
+	m := c.nodes[0].m
+	p, err := m.add(identity{topic: "t", index: 1, raftGroup: testGroup + 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.drop(p)
+	var said strings.Builder
+	p.logger = slog.New(slog.NewTextHandler(&said, nil))
+	if _, ok := p.CleanState(c.clk.Now()); ok || said.Len() > 0 {
+		t.Errorf("may be compacted: %v; the log has %q", ok, &said)
 	}
 }
