@@ -2,8 +2,11 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The disk is full. The commands say so, and what to do.
@@ -30,5 +33,34 @@ func TestCommandsNameAFullDisk(t *testing.T) {
 	}
 	if out := must(t, "", "consume", "orders", "-e"); !strings.HasPrefix(out, "kept\n") {
 		t.Errorf("consumed %q", out)
+	}
+}
+
+// The reserve is used up, so that coordinators refuse too. The commands for groups name the disk.
+func TestCommandsForGroupsNameAFullDisk(t *testing.T) {
+	long.Test(t)
+	beside(t)
+	disk := single(t)
+	must(t, "a\nb\n", "produce", "orders")
+	must(t, "", "consume", "orders", "-g", "shop", "-n", "1")
+	disk.SetCapacity(disk.Used() + 10<<20)
+	const full = "the disk of node 1 is full ("
+	var errs string
+	eventually(t, func() error { // the node looks at its disk once a second
+		if _, _, errs = chronik(t, "", "group", "seek", "shop", "--to", "start", "--execute", "--timeout", "2s"); !strings.Contains(errs, full) {
+			return fmt.Errorf("seek says %q", errs)
+		}
+		return nil
+	})
+	if strings.Contains(errs, "has members") {
+		t.Errorf("seek says %q", errs)
+	}
+	brokers, _ := found.Load(t)
+	consumer := run(t, "sh", "-c", `exec "$0" consume orders -g shop -n 1 --timeout 3s -b "$1" 2>&1`, bins.chronik, brokers.(string))
+	for !strings.Contains(consumer.line(), "still waiting to join the group shop: "+full) {
+	}
+	disk.SetCapacity(disk.Used() + 1<<30)
+	if code, out, _ := consumer.code(); code != 0 {
+		t.Errorf("with space again: code %d, %s", code, out)
 	}
 }

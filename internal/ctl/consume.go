@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +35,8 @@ type consuming struct {
 	layout     format // nil without --format
 	// uncommitted has the last printed record of each partition whose offset is not committed yet. The client's callbacks change it during polls only.
 	uncommitted map[ops.TopicPartition]*kgo.Record
+	// member is true while the consumer has an assignment of its group.
+	member atomic.Bool
 }
 
 func consumeCommand() *cobra.Command {
@@ -85,6 +89,7 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 	}
 	// This member must not commit offsets of partitions that it has lost: other members read on from the group's offsets there.
 	forget := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+		c.member.Store(false)
 		for topic, partitions := range lost {
 			for _, p := range partitions {
 				delete(c.uncommitted, ops.TopicPartition{Topic: topic, Partition: p})
@@ -92,7 +97,8 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 		}
 	}
 	return []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.topics...), kgo.ConsumeResetOffset(reset), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget)}, nil
+		kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget),
+		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { c.member.Store(true) })}, nil
 }
 
 func (c *consuming) run(cmd *cobra.Command) error {
@@ -150,7 +156,7 @@ func (r *reader) commit(ctx context.Context) error {
 		return nil
 	}
 	if err := r.s.Client.CommitRecords(ctx, slices.Collect(maps.Values(r.c.uncommitted))...); err != nil {
-		return fmt.Errorf("committing: %w", err)
+		return r.s.withFullDisks(ctx, fmt.Errorf("committing: %w", err))
 	}
 	clear(r.c.uncommitted)
 	return nil
@@ -203,6 +209,7 @@ func (r *reader) assign(ctx context.Context) error {
 }
 
 func (r *reader) loop(ctx context.Context) error {
+	outside := time.Now() // since when the consumer has not been in its group
 	for !r.finished() {
 		fetches, err := r.poll(ctx)
 		if ctx.Err() != nil {
@@ -213,6 +220,12 @@ func (r *reader) loop(ctx context.Context) error {
 		}
 		if r.c.untilEnd && fetches.Empty() {
 			r.skipTails(ctx)
+		}
+		if r.c.group == "" || r.c.member.Load() {
+			outside = time.Now()
+		} else if time.Since(outside) >= max(r.c.timeout, time.Second) {
+			r.s.note(fmt.Sprintf("still waiting to join the group %s: %v", r.c.group, cmp.Or(r.s.FullDisks(ctx), errNoCause)))
+			outside = time.Now()
 		}
 		for it := fetches.RecordIter(); !it.Done() && !r.finished(); {
 			rec := it.Next()
@@ -239,11 +252,18 @@ func (r *reader) loop(ctx context.Context) error {
 	return nil
 }
 
-// poll waits for records: with --until-end until none have come for quietFor, otherwise for ever.
+var errNoCause = errors.New("chronik group describe shows its members, and chronik cluster status the cluster's problems")
+
+// poll waits for records: with --until-end until none have come for quietFor, with --group for
+// --timeout, otherwise for ever.
 func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
-	if r.c.untilEnd {
+	if r.c.untilEnd || r.c.group != "" {
+		limit := quietFor
+		if r.c.group != "" {
+			limit = max(r.c.timeout, time.Second)
+		}
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, quietFor)
+		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
 	fetches := r.s.Client.PollRecords(ctx, maxPoll)

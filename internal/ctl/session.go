@@ -15,12 +15,14 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -89,11 +91,15 @@ type session struct {
 	out    io.Writer
 	errs   io.Writer
 	typed  bool // a person typed the command at a terminal
+
+	noting sync.Mutex // produce reads its input in another goroutine
 	told   map[string]bool
 }
 
 // note prints a line to standard error, once.
 func (s *session) note(text string) {
+	s.noting.Lock()
+	defer s.noting.Unlock()
 	if s.told == nil {
 		s.told = map[string]bool{}
 	}
@@ -190,8 +196,17 @@ func (o *options) run(work func(ctx context.Context, s *session, args []string) 
 		if cause := context.Cause(ctx); err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && cause != nil {
 			return cause
 		}
+		return s.withFullDisks(ctx, err)
+	}
+}
+
+// withFullDisks adds the nodes with full disks to a refusal of a coordinator. Kafka's protocol has
+// no error code with which a coordinator could name a full disk.
+func (s *session) withFullDisks(ctx context.Context, err error) error {
+	if !errors.Is(err, kerr.CoordinatorNotAvailable) {
 		return err
 	}
+	return errors.Join(err, s.FullDisks(context.WithoutCancel(ctx)))
 }
 
 // table prints rows below their column names.

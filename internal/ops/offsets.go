@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 type Seek struct {
@@ -84,8 +85,8 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 		}
 	}
-	if len(errs) > 0 {
-		return fmt.Errorf("%w\nthe offsets of a group can't be moved while it has members: stop them first", errors.Join(errs...))
+	if err = errors.Join(errs...); err != nil && !kerr.IsRetriable(err) {
+		return fmt.Errorf("%w\nthe offsets of a group can't be moved while it has members: stop them first", err)
 	}
-	return nil
+	return err
 }
