@@ -16,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // windows returns a text as Windows saves it: in UTF-16 with a byte-order mark.
@@ -189,6 +190,29 @@ func TestATableIsImportedInTwoAttempts(t *testing.T) {
 			t.Errorf("%s is there %d times", want, strings.Count(got, want+"\n"))
 		}
 	}
+}
+
+// The cluster may refuse a record after the whole input has been read.
+func TestAnImportWhoseLastRecordIsRefusedSaysHowFarItCame(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "small", "-p", "1", "-c", "max.message.bytes=2000")
+	code, _, errs := chronik(t, "text\na\nb\n"+strings.Repeat("c", 3000)+"\n", "produce", "small", "--input", "csv")
+	if code != 1 || !strings.Contains(errs, "record 3 was not acknowledged") || !strings.Contains(errs, "--skip 2 goes on") {
+		t.Errorf("code %d, %s", code, errs)
+	}
+}
+
+// A node with little memory takes smaller requests than Kafka's 100 MiB.
+func TestProduceFitsItsRequestsToANodeWithTheLeastMemory(t *testing.T) {
+	long.Test(t)
+	single(t, func(n *config.Node) { n.Limits.MaxFrameBytes = config.LeastFrameBytes })
+	must(t, "", "topic", "create", "wide", "-p", "64")
+	var lines strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&lines, "%d %s\n", i, strings.Repeat("x", 50_000))
+	}
+	must(t, lines.String(), "produce", "wide", "-K", " ")
 }
 
 // Ctrl-C ends a command that waits for input.

@@ -39,6 +39,7 @@ type producing struct {
 	raw            bool
 
 	columns               []string
+	cellSeparator         string
 	keyColumn, timeColumn string
 	encoding              string
 	lineEnds, noBlank     bool
@@ -78,6 +79,7 @@ func produceCommand() *cobra.Command {
 	f.BoolVar(&p.whole, "whole", false, "each file is one record")
 	f.StringVarP(&p.input, "input", "i", inputLines, "what the input is: lines, csv, or json as chronik consume -o json prints it")
 	f.StringSliceVar(&p.columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
+	f.StringVar(&p.cellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
 	f.StringVar(&p.keyColumn, "key-column", "", "with --input csv, the column that has the key")
 	f.StringVar(&p.timeColumn, "time-column", "", "with --input csv, the column that has the time")
 	f.StringVar(&p.encoding, "encoding", encodingAuto, "the encoding of the text: utf-8, windows-1252, or auto, which finds out which of them a table has, and leaves lines as they are")
@@ -101,6 +103,7 @@ var codecs = map[string]kgo.CompressionCodec{
 // check reads the flags, and refuses those that contradict each other.
 func (p *producing) check() error {
 	p.compression, p.input, p.separator, p.encoding = strings.ToLower(p.compression), strings.ToLower(p.input), unescape(p.separator), strings.ToLower(p.encoding)
+	p.cellSeparator = unescape(p.cellSeparator)
 	switch {
 	case p.input != inputLines && p.input != inputJSON && p.input != inputCSV:
 		return fmt.Errorf("--input is lines, csv or json, not %q", p.input)
@@ -110,8 +113,10 @@ func (p *producing) check() error {
 		return errors.New("--encoding is for lines and tables: leave it out with --raw, --whole and --input json")
 	case p.input == inputCSV && (p.separator != "" || p.whole || p.raw):
 		return errors.New("--input csv finds the cells by itself: leave out --key-separator, --whole and --raw, and name the key with --key-column")
-	case p.input != inputCSV && (p.columns != nil || p.keyColumn != "" || p.timeColumn != ""):
-		return errors.New("--columns, --key-column and --time-column need --input csv")
+	case p.input != inputCSV && (p.columns != nil || p.cellSeparator != "" || p.keyColumn != "" || p.timeColumn != ""):
+		return errors.New("--columns, --cell-separator, --key-column and --time-column need --input csv")
+	case len(p.cellSeparator) > 1 || p.cellSeparator >= "\x80" || strings.ContainsAny(p.cellSeparator, "\"\r\n"):
+		return errors.New("--cell-separator is one ASCII character, and no quote or line end")
 	case p.input != inputLines && (p.lineEnds || p.noBlank):
 		return errors.New("--crlf and --skip-blank are for lines")
 	case p.keyColumn != "" && p.key != "":
@@ -135,7 +140,8 @@ func (p *producing) clientOptions() ([]kgo.Opt, error) {
 	if !ok {
 		return nil, fmt.Errorf("--compression is none, gzip, snappy, lz4 or zstd, not %q", p.compression)
 	}
-	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.MaxBufferedBytes(64 << 20)}
+	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.MaxBufferedBytes(64 << 20),
+		kgo.BrokerMaxWriteBytes(config.LeastFrameBytes)} // a node with little memory takes no more
 	if p.partition >= 0 || p.keepPartitions {
 		opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	}
@@ -185,7 +191,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 		err = flushErr
 	}
 	fmt.Fprintf(s.errs, "%d records, %d bytes acknowledged in %v\n", w.acked.Load(), w.bytes.Load(), time.Since(began).Round(time.Millisecond))
-	if err != nil || ctx.Err() != nil {
+	if err != nil || ctx.Err() != nil || w.failure() != nil {
 		s.note(w.howFar())
 	}
 	if stalled := (stallError{}); errors.As(context.Cause(ctx), &stalled) {
@@ -277,6 +283,7 @@ func (w *writer) failure() error {
 }
 
 // send gives a record with its key and value to the client. It waits while the client's buffer is full.
+// The record may be nil if --skip leaves it out.
 func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	if err := w.failure(); err != nil {
 		return err
@@ -317,7 +324,7 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.failed == nil {
-			w.failed = fmt.Errorf("a record was not acknowledged: %w", w.explain(r, err))
+			w.failed = fmt.Errorf("record %d was not acknowledged: %w", number+1, w.explain(r, err))
 		}
 	})
 	return ctx.Err()
@@ -344,7 +351,7 @@ func (w *writer) show(r *kgo.Record) error {
 	return nil
 }
 
-const keyHelp = "give all records one with --key, or each line its own with --key-separator"
+const keyHelp = "give all records one with --key, or each its own with --key-separator or --key-column"
 
 // explain adds what to do to the errors of a producer that have a common cause.
 func (w *writer) explain(r *kgo.Record, err error) error {

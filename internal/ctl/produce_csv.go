@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"encoding/csv"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,13 +18,6 @@ import (
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
-const (
-	// sampleBytes is the most that is read of a table to detect its separator.
-	sampleBytes = 64 << 10
-	// separators of cells, as spreadsheets and databases write them.
-	separators = ",;\t|"
-)
-
 // table turns the rows of a table into records. Each value is a JSON object with the text of the cells, by column. The text stays as it is:
 // numbers keep their leading zeros and decimal commas.
 type table struct {
@@ -38,25 +30,27 @@ type table struct {
 // rows sends a record for each row of a CSV table: RFC 4180, and the variants that spreadsheets write.
 func (w *writer) rows(ctx context.Context, r io.Reader) error {
 	buffered := bufio.NewReaderSize(r, sampleBytes)
-	_, _ = buffered.Peek(1) // fills the buffer; the loop below gets the same error again
-	sample, _ := buffered.Peek(buffered.Buffered())
-	separator, cells := tableForm(sample)
+	sample, err := tableSample(buffered)
+	if err != nil {
+		return err
+	}
+	separator, cells := tableForm(sample, len(w.p.columns))
+	if w.p.cellSeparator != "" {
+		separator = w.p.cellSeparator[0]
+		cells, _, _ = countCells(sample, separator)
+	}
 	t := &table{cells: cells, now: time.Now()}
 	if w.p.columns != nil {
 		if err := t.name(w.p.columns, w.p); err != nil {
 			return err
 		}
 	}
-	in := tableReader(buffered, separator)
+	in := &cellReader{in: buffered, separator: separator, most: maxLine}
 	for {
-		row, err := in.Read()
+		row, line, err := in.row()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
-		if err != nil {
-			return err
-		}
-		line, _ := in.FieldPos(0)
 		filled := 0
 		for _, cell := range row {
 			if strings.TrimSpace(cell) != "" {
@@ -64,7 +58,13 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 			}
 		}
 		switch {
-		case filled == 0:
+		case errors.As(err, new(encodingError)): // it names its line
+			return err
+		case err != nil, filled == 0:
+		case t.columns != nil && w.sent < w.p.skip: // a row that is left out need not be sound
+			if err := w.send(ctx, nil); err != nil {
+				return err
+			}
 		case t.columns != nil:
 			var rec *kgo.Record
 			if rec, err = t.record(row, w); err == nil {
@@ -74,6 +74,8 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 			}
 		case filled == 1 && t.cells > 1:
 			w.s.note(fmt.Sprintf("line %d is taken for a title, and left out: %s", line, strings.TrimSpace(strings.Join(row, " "))))
+		case !slices.ContainsFunc(row, func(cell string) bool { return strings.Trim(cell, "0123456789+-., ") != "" }):
+			err = errors.New("it has numbers instead of the names of the columns: give the names with --columns, or the separator with --cell-separator")
 		default:
 			err = t.name(row, w.p)
 		}
@@ -81,32 +83,6 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 			return fmt.Errorf("line %d: %w", line, err)
 		}
 	}
-}
-
-func tableReader(r io.Reader, separator rune) *csv.Reader {
-	in := csv.NewReader(r)
-	in.Comma, in.FieldsPerRecord, in.LazyQuotes = separator, -1, true
-	return in
-}
-
-// tableForm detects the separator of a table, and the number of cells in most rows, from the beginning of the table. It chooses the
-// separator that occurs most often in rows with the same number of cells.
-func tableForm(sample []byte) (separator rune, cells int) {
-	separator, cells = ',', 1
-	most := 0
-	for _, sep := range separators {
-		rows := map[int]int{} // by number of cells
-		in := tableReader(bytes.NewReader(sample), sep)
-		for row, err := in.Read(); err == nil; row, err = in.Read() { // the sample may end within a row
-			rows[len(row)]++
-		}
-		for n, count := range rows {
-			if score := count * (n - 1); score > most || score == most && sep == separator && n < cells {
-				separator, cells, most = sep, n, score
-			}
-		}
-	}
-	return separator, cells
 }
 
 // name sets the names of the columns, and finds the columns with the key and the time.
@@ -120,7 +96,7 @@ func (t *table) name(columns []string, p *producing) error {
 			t.columns[i] = "column " + strconv.Itoa(i+1)
 		}
 		if slices.Contains(t.columns[:i], t.columns[i]) {
-			return fmt.Errorf("two columns are called %q: give them names with --columns", t.columns[i])
+			return fmt.Errorf("two columns are called %q: name all columns with --columns, and leave out this row with --skip 1", t.columns[i])
 		}
 	}
 	find := func(flag, column string) (int, error) {
@@ -182,14 +158,17 @@ func (t *table) record(row []string, w *writer) (*kgo.Record, error) {
 // cellTime reads a time: a date, a date and a time of day, or seconds or milliseconds since 1970. A time without a zone is in the zone of now.
 func cellTime(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
-		if n < 1e11 { // in milliseconds that would be before 1973
-			return time.Unix(n, 0), nil
-		}
+	// Other numbers are in other units: 20260131, a spreadsheet's days, or microseconds.
+	n, err := strconv.ParseInt(text, 10, 64)
+	switch {
+	case err == nil && n >= 1e8 && n < 1e10: // the years from 1973 to 2286
+		return time.Unix(n, 0), nil
+	case err == nil && n >= 1e11 && n < 1e13:
 		return time.UnixMilli(n), nil
-	}
-	if at, _, ok := ops.ParseTime(text, now); ok && text != "" && text[0] >= '0' && text[0] <= '9' {
-		return at, nil
+	case err != nil && text != "" && text[0] >= '0' && text[0] <= '9':
+		if at, _, ok := ops.ParseTime(text, now); ok {
+			return at, nil
+		}
 	}
 	return time.Time{}, fmt.Errorf("%q is not a time: write 2026-01-31, 2026-01-31 12:00, 2026-01-31T12:00:00Z or milliseconds since 1970", text)
 }

@@ -1,9 +1,13 @@
 package ctl
 
 import (
+	"bufio"
 	"bytes"
 	"context"
+	"encoding/csv"
+	"encoding/json"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -22,11 +26,17 @@ func preview(t *testing.T, input string, edit func(*producing)) (records []strin
 		t.Fatal(err)
 	}
 	w := &writer{p: p, s: &session{options: p.options, out: &out, errs: &errs}}
-	err = w.inputs(context.Background(), strings.NewReader(input))
+	err = w.inputs(context.Background(), pipe(input))
 	for line := range strings.Lines(out.String()) {
 		records = append(records, strings.TrimSuffix(line, "\n"))
 	}
 	return records, errs.String(), err
+}
+
+// pipe returns a text as a pipe may: its first line arrives alone.
+func pipe(text string) io.Reader {
+	n := strings.IndexByte(text, '\n') + 1
+	return io.MultiReader(strings.NewReader(text[:n]), strings.NewReader(text[n:]))
 }
 
 func TestTablesAsPeopleSaveThem(t *testing.T) {
@@ -39,6 +49,7 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 		"byte-order mark":       "\ufeffid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n",
 		"Windows-1252":          "id;name;price\r\n007;\"Zo\xeb, \"\"Z\"\"\";12,50\r\n",
 		"a title row":           "Prices of 2026;;\n;;\nid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n;;\n",
+		"a title alone":         "Prices of 2026\nid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n",
 		"cells behind the last": "id;name;price;;\n007;\"Zoë, \"\"Z\"\"\";12,50;;\n",
 	} {
 		got, notes, err := preview(t, input, nil)
@@ -72,24 +83,110 @@ func TestColumnsBecomeKeyAndTime(t *testing.T) {
 	}
 }
 
-func TestTablesThatAreRefused(t *testing.T) {
-	for input, says := range map[string]string{
-		"a,b\n1,2\n1,2,3\n":        "line 3: it has 3 cells, and there are 2 columns",
-		"a,a\n1,2\n":               `two columns are called "a"`,
-		"id,b\n1,2\n":              `there is no column "at" for --time-column; the columns are id, b`,
-		"at\nlast tuesday\n":       `line 2: column "at": "last tuesday" is not a time`,
-		"at,ä\n1,\xe4\n":           "line 2 is not utf-8",
-		"at,b\n1,\x93a\x94\x81\n":  "line 2 is not windows-1252",
-		"at,b\n2026-01-01,\"a\n1,": "", // a quote that does not end takes the rest of the table
+// Each of these tables has a separator of another kind in its cells.
+func TestTheSeparatorIsTheOneThatAllRowsHave(t *testing.T) {
+	for input, want := range map[string]string{
+		"lat;lon\n52,5;13,4\n48,1;11,6\n":                `{"lat":"52,5","lon":"13,4"}`,
+		"Places, 2026\nlat\tlon\n52,5\t13,4\n1,1\t2,2\n": `{"lat":"52,5","lon":"13,4"}`,
+		"price, net;n\n1,5;2\n":                          `{"price, net":"1,5","n":"2"}`,
+		"id,tags,note\n1,a;b;c;d\n2,a;b;c;d,x\n":         `{"id":"1","tags":"a;b;c;d","note":""}`,
+		"id,text\n1,\"a;b\nc;d\ne;f\"\n":                 `{"id":"1","text":"a;b\nc;d\ne;f"}`,
+		"sep=;\r\nsize;n\r\n5\" disk;1\r\n":              `{"size":"5\" disk","n":"1"}`,
+		"name\tn\n\"Big\" apple\t1\n\"Red\" pear\t2\n":   `{"name":"\"Big\" apple","n":"1"}`,
 	} {
-		_, _, err := preview(t, input, func(p *producing) {
-			if !strings.Contains(input, ",a\n") && !strings.HasPrefix(input, "a,b") {
-				p.timeColumn = "at"
-			}
-		})
-		if says != "" && (err == nil || !strings.Contains(err.Error(), says)) {
-			t.Errorf("%q: %v, want %s", input, err, says)
+		if got, _, err := preview(t, input, nil); err != nil || len(got) == 0 || valueOf(t, got[0]) != want {
+			t.Errorf("%q: %q, %v", input, got, err)
 		}
+	}
+	got, _, err := preview(t, "52,5;13,4\n", func(p *producing) { p.columns = []string{"lat", "lon"} })
+	if err != nil || len(got) != 1 || valueOf(t, got[0]) != `{"lat":"52,5","lon":"13,4"}` {
+		t.Errorf("without a header: %q, %v", got, err)
+	}
+}
+
+func TestTheSeparatorCanBeGiven(t *testing.T) {
+	got, _, err := preview(t, "price\n12,50\n", func(p *producing) { p.cellSeparator = ";" })
+	if err != nil || len(got) != 1 || valueOf(t, got[0]) != `{"price":"12,50"}` {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestAQuoteThatNeverEndsTakesBoundedMemory(t *testing.T) {
+	in := &cellReader{in: bufio.NewReader(strings.NewReader(`"` + strings.Repeat("x\n", 100))), separator: ',', most: 100}
+	if _, _, err := in.row(); err == nil || !strings.Contains(err.Error(), "too long") {
+		t.Error(err)
+	}
+}
+
+// Every table that package csv writes is read as it was.
+func FuzzCellsAreReadAsWritten(f *testing.F) {
+	f.Add("a", `"`, "b,\"c\"\n")
+	f.Add("", `""`, "")
+	f.Add(" x ", "a\r\nb", "\r")
+	f.Fuzz(func(t *testing.T, a, b, c string) {
+		var text bytes.Buffer
+		want := [][]string{{a, b, c}, {c, a}}
+		if err := csv.NewWriter(&text).WriteAll(want); err != nil {
+			t.Fatal(err)
+		}
+		in := &cellReader{in: bufio.NewReader(&text), separator: ',', most: maxLine}
+		for _, cells := range want {
+			if got, _, err := in.row(); err != nil || !slices.Equal(got, cells) {
+				t.Errorf("%q, %v, want %q", got, err, cells)
+			}
+		}
+	})
+}
+
+func TestALineWithABadByteIsNotWrittenInPart(t *testing.T) {
+	got, _, err := preview(t, "a\nb\xe4c\n", func(p *producing) { p.input, p.encoding = inputLines, encodingUTF8 })
+	if err == nil || !strings.Contains(err.Error(), "line 2 is not utf-8") || len(got) != 1 {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func valueOf(t *testing.T, previewed string) string {
+	t.Helper()
+	var r struct{ Value string }
+	if err := json.Unmarshal([]byte(previewed), &r); err != nil {
+		t.Fatal(err)
+	}
+	return r.Value
+}
+
+// A table is refused at its first bad row. The rows before it are read as in a sound table.
+func TestTablesThatAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		input, timeColumn, says string
+		before                  int // the number of records
+	}{
+		{"a,b\n1,2\n1,2,3\n", "", "line 3: it has 3 cells, and there are 2 columns", 1},
+		{"a,a\n1,2\n", "", `two columns are called "a"`, 0},
+		{"id,b\n1,2\n", "at", `there is no column "at" for --time-column; the columns are id, b`, 0},
+		{"at\nlast tuesday\n", "at", `line 2: column "at": "last tuesday" is not a time`, 0},
+		{"at\n20260131\n", "at", `"20260131" is not a time`, 0},
+		{"at\n46053\n", "at", `"46053" is not a time`, 0},
+		{"at\n1769860800000000\n", "at", "is not a time", 0},
+		{"a;b\n1;ä\n2;\xe4\n", "", "line 3 is not utf-8", 1},
+		{"a,b\n1,\x93a\x94\x81\n", "", "line 2 is not windows-1252", 0},
+		{"a,b\n1,2\n3,\"x\n4,y\n", "", "line 3: a quote begins a cell", 1},
+		{"a,b\n1,\"x\n2,\"y\"\n3,z\n", "", "line 2: a quote begins a cell", 0},
+		{"price\n12,50\n13,20\n", "", "line 2: it has numbers instead of the names", 0},
+		{"a,b\r1,2\r", "", "carriage return", 0},
+		{"a\x00,\x00b\x00\n\x001\x00,\x002\x00", "", "not a table in UTF-8", 0},
+	} {
+		got, _, err := preview(t, c.input, func(p *producing) { p.timeColumn = c.timeColumn })
+		if err == nil || !strings.Contains(err.Error(), c.says) || len(got) != c.before || c.before > 0 && !strings.HasPrefix(valueOf(t, got[0]), `{"a":"1",`) {
+			t.Errorf("%.40q: %.80q, %v, want %s", c.input, got, err, c.says)
+		}
+	}
+}
+
+// --skip passes over a row that is refused, such as one with the names of the columns.
+func TestSkippedRowsMayBeBad(t *testing.T) {
+	got, _, err := preview(t, "a,a\n1,2026-01-31\n", func(p *producing) { p.columns, p.timeColumn, p.skip = []string{"a", "at"}, "at", 1 })
+	if err != nil || len(got) != 1 {
+		t.Errorf("%q, %v", got, err)
 	}
 }
 

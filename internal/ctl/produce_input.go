@@ -94,7 +94,9 @@ func (w *writer) orNull(b []byte) []byte {
 func (w *writer) lines(ctx context.Context, r io.Reader) error {
 	in := bufio.NewScanner(r)
 	in.Buffer(make([]byte, 64<<10), maxLine)
-	in.Split(untilNewline)
+	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		return untilNewline(data, atEOF && in.Err() == nil) // a line that an error cuts short is no record
+	})
 	for n := 1; in.Scan(); n++ {
 		line := bytes.Clone(in.Bytes())
 		if n == 1 {

@@ -28,7 +28,17 @@ type decoder struct {
 	buf  []byte // read, and not decoded yet
 	out  []byte // decoded, and not returned yet
 	line int    // of the text, from 1
-	err  error  // from in
+	err  error  // from in, or an encodingError
+}
+
+// encodingError names the line with a byte that the text's encoding does not have.
+type encodingError struct {
+	line     int
+	encoding string
+}
+
+func (e encodingError) Error() string {
+	return fmt.Sprintf("line %d is not %s: save the file as UTF-8, or name its encoding with --encoding", e.line, e.encoding)
 }
 
 func newDecoder(in io.Reader, encoding string, chosen func(string)) *decoder {
@@ -46,8 +56,8 @@ func (d *decoder) Read(p []byte) (int, error) {
 			n, err := d.in.Read(chunk)
 			d.buf, d.err = append(d.buf, chunk[:n]...), err
 		}
-		if err := d.decode(); err != nil {
-			return 0, err
+		if err := d.decode(); err != nil { // the text before the bad byte is returned first
+			d.buf, d.err = nil, err
 		}
 	}
 	n := copy(p, d.out)
@@ -86,7 +96,7 @@ func (d *decoder) decode() error {
 			sound = r != utf8.RuneError
 		}
 		if !sound {
-			return fmt.Errorf("line %d is not %s: save the file as UTF-8, or name its encoding with --encoding", d.line, d.encoding)
+			return encodingError{d.line, d.encoding}
 		}
 		d.out, d.buf = utf8.AppendRune(d.out, r), d.buf[size:]
 	}

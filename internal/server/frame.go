@@ -35,7 +35,8 @@ func frameSize(prefix [4]byte, limit int) (int, error) {
 		return 0, fmt.Errorf("%w: its size is given as %d bytes, which are too few for a request", ErrFrame, n)
 	}
 	if int(n) > limit {
-		return 0, fmt.Errorf("%w: its size is given as %d bytes, and at most %d are allowed", ErrFrame, n, limit)
+		return 0, fmt.Errorf("%w: its size is given as %d bytes, and at most %d are allowed: have the client send smaller requests, or raise --max-request-bytes",
+			ErrFrame, n, limit)
 	}
 	return int(n), nil
 }
