@@ -277,8 +277,12 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	began := b.cfg.Clock.Now()
 	if local != nil {
 		produce(local, s.to.Epoch, c.transaction(s.header[:]), s.records, func(r ProduceResult) {
+			o := b.outcomeOf(r, c.img, c.rc.Mode, raftGroup)
+			if o.BreaksRoute { // before the next batch gets the capacity
+				c.routes().Break(raftGroup, s.incarnation, !o.Resendable())
+			}
 			held.Release(b.cfg.Clock.Now().Sub(began), r.Err == nil)
-			c.complete(i, b.outcomeOf(r, c.img, c.rc.Mode, raftGroup))
+			c.complete(i, o)
 		})
 		return
 	}
@@ -411,6 +415,11 @@ func (b *Broker) written(raftGroup uint64, s proxy.Sequence) bool {
 // complete records the outcome of a batch. It may be called from any goroutine.
 func (c *produceCall) complete(i int, o proxy.Outcome) {
 	s := &c.slots[i]
+	if o.Err == kerr.OutOfOrderSequenceNumber && c.routes().Broken(s.part.Group, s.incarnation) {
+		// The missing batch may be sent again from here and succeed. The client would then see
+		// no reason for this error, and give up.
+		o = c.notLeader(s.part, "an earlier batch on this connection failed")
+	}
 	if o.BreaksRoute && s.part != nil {
 		c.routes().Break(s.part.Group, s.incarnation, !o.Resendable())
 	}

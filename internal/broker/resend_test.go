@@ -10,6 +10,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -174,5 +176,57 @@ func TestBatchesWaitAgainOnceTheLeaderHasTakenOne(t *testing.T) {
 		if p.ErrorCode != step.want {
 			t.Errorf("with %d failures: error %d, want %d", step.failures, p.ErrorCode, step.want)
 		}
+	}
+}
+
+// A partition refuses a batch late, for example because the coordinator of its transaction does not
+// answer. The next batch has waited for capacity, and reaches the partition before the first one is
+// sent again. A client that is told of one success and then of a wrong sequence gives up.
+func TestABatchBehindOneThatIsSentAgainIsNotOutOfOrder(t *testing.T) {
+	for name, node := range map[string]int32{"local": 1, "forwarded": 2} {
+		t.Run(name, func(t *testing.T) {
+			clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+			f := newFleet(t, 2, func(_ int32, c *Config) {
+				if c.Clock = clk; node == 1 {
+					c.ProduceBytes = 2 * batchOverhead
+				}
+			})
+			topic := f.topic("t", 1, 1)
+			late := make(chan func(error), 2)
+			var attempts atomic.Int64
+			f.part("t", 0).intercept = func(_ record.Header, reject func(error)) bool {
+				if attempts.Add(1) > 2 {
+					return false
+				}
+				late <- reject
+				return true
+			}
+			request := func(sequence int32) *kmsg.ProduceRequest {
+				b := record.NewBuilder()
+				b.ProducerID, b.ProducerEpoch, b.BaseSequence = 7, 0, sequence
+				b.Add(1000, nil, []byte("x"))
+				records, err := b.Build()
+				if err != nil {
+					t.Fatal(err)
+				}
+				return produceReq(topic, 0, records, -1)
+			}
+			c := f.nodes[node].dial(t, "one")
+			one, two := request(0), request(1)
+			a, b := c.send(9, one), c.send(9, two)
+			rejectFirst := <-late
+			until(t, "the second batch waits for capacity, or is in the partition", func() bool {
+				return node == 1 && clk.Pending() == 2 || attempts.Load() == 2
+			})
+			rejectFirst(multiraft.ErrOverloaded)
+			(<-late)(partition.ErrOutOfOrderSequence)
+			until(t, "both are sent again", func() bool { clk.Advance(time.Millisecond); return attempts.Load() == 4 })
+			if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 0 || p.BaseOffset != 0 {
+				t.Errorf("first batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
+			}
+			if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 0 || p.BaseOffset != 1 {
+				t.Errorf("second batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
+			}
+		})
 	}
 }

@@ -33,6 +33,9 @@ type partData struct {
 	unreadable     error     // the answer to a fetch
 	diverging      *EpochEnd // the answer to a fetch with a last fetched epoch
 	file           vfs.File  // if it is not nil, large records are answered as a part of it
+
+	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any time.
+	intercept func(h record.Header, reject func(error)) bool
 }
 
 // fire wakes the polls that are due. mu must be held.
@@ -89,6 +92,9 @@ func (p *fakePart) Produce(b []byte, done func(ProduceResult)) {
 	if h.BaseOffset != 0 || h.Attributes&8 != 0 {
 		res.Err = partition.ErrInvalidRecord
 		done(res)
+		return
+	}
+	if d.intercept != nil && d.intercept(h, func(err error) { res.Err = err; done(res) }) {
 		return
 	}
 	d.mu.Lock()

@@ -111,7 +111,7 @@ func (rs *Routes) EnterLate(raftGroup uint64) (incarnation uint32) {
 func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	rs.forwarding.Lock()
 	defer rs.forwarding.Unlock()
-	if rs.isBroken(batch.RaftGroup, batch.Incarnation) {
+	if rs.Broken(batch.RaftGroup, batch.Incarnation) {
 		o := Refused(kerr.NotLeaderForPartition)
 		o.Message, o.BreaksRoute = "an earlier batch on this connection failed", true
 		done(o)
@@ -132,7 +132,8 @@ func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outc
 	})
 }
 
-func (rs *Routes) isBroken(raftGroup uint64, incarnation uint32) bool {
+// Broken says whether a batch of this incarnation of the route did not get through.
+func (rs *Routes) Broken(raftGroup uint64, incarnation uint32) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r := rs.routes[raftGroup]
