@@ -171,7 +171,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	case g == nil:
 		c.job.Abort()
 		return false, multiraft.ErrStopped
-	case g != c.gen || p.health.Unfit():
+	case g != c.gen || p.health.Unfit() || !p.m.topicConfig(p.topic).Compaction.Enabled:
 		c.job.Abort()
 		return false, segment.ErrReplaced
 	}

@@ -418,3 +418,20 @@ func TestALogThatIsNotOpenYetIsNoDamage(t *testing.T) {
 		t.Errorf("may be compacted: %v; the log has %q", ok, &said)
 	}
 }
+
+// A topic loses the policy compact while a pass is under way. The pass removes no more records.
+func TestAPassEndsWithThePolicy(t *testing.T) {
+	c := compactedCluster(t)
+	c.fill(80)
+	c.advance(10 * time.Second)
+	nd := c.nodes[0]
+	before := len(nd.values())
+	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+	c.cfg.Compaction = Compaction{}
+	for done := false; !done && err == nil; {
+		done, err = pass.Step(1 << 10)
+	}
+	if left := len(nd.values()); left != before {
+		t.Errorf("%d of %d records are left, %v", left, before, err)
+	}
+}
