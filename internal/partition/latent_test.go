@@ -3,10 +3,12 @@ package partition
 import (
 	"fmt"
 	"path"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -132,6 +134,118 @@ func TestAChangedOffsetIsNotCopiedToAnotherReplica(t *testing.T) {
 			if off >= 15 && got[off] != v { // the follower has not compacted its own records
 				t.Errorf("node %d has %.12q at offset %d, not %.12q", nd.id, got[off], off, v)
 			}
+		}
+	}
+}
+
+// keepsRecords restarts the leader after damage, and lets retention run with an age of one day.
+func (c *cluster) keepsRecords(damage func(fs *vfs.Mem, segment string)) {
+	c.t.Helper()
+	c.flushAll()
+	nd := c.nodes[0]
+	segment := path.Join(nd.p.current().Dir(), "00000000000000000000")
+	nd.down(1, true)
+	damage(nd.fs, segment)
+	c.cfg.Segment.RetentionAge = 24 * time.Hour
+	nd.open()
+	c.elect(0, false)
+	for range 6 {
+		c.clk.Advance(time.Minute)
+		c.settle()
+		c.flow()
+	}
+	if start := c.nodes[1].p.LogStart(); start != 0 {
+		c.t.Errorf("the other replica has deleted the records below %d", start)
+	}
+}
+
+// The time index has lost the entries of young records, and the segment ends with old ones.
+func TestACutTimeIndexDeletesNoRecordsBetweenOldOnes(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.IndexIntervalBytes = 200 })
+	c.elect(0, false)
+	for i := range 100 {
+		at := c.clk.Now()
+		if i < 10 || i >= 20 {
+			at = at.Add(-48 * time.Hour)
+		}
+		c.send(batchSpec{ts: at.UnixMilli()})
+		c.flow()
+	}
+	c.keepsRecords(func(fs *vfs.Mem, segment string) {
+		b, err := vfs.ReadFile(fs, segment+".timeindex", 1<<20)
+		if err != nil || len(b) != 24 {
+			t.Fatal(len(b), err)
+		}
+		if err := vfs.WriteFileAtomic(fs, segment+".timeindex", b[:12]); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// The time in the header of a segment's only young batch has changed. The sound time index must
+// not be rebuilt from that header.
+func TestAChangedTimeInAHeaderDeletesNoRecords(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.TimestampType = LogAppendTime })
+	c.elect(0, false)
+	c.send(batchSpec{})
+	c.flow()
+	c.clk.Advance(48 * time.Hour)
+	c.settle()
+	c.send(batchSpec{})
+	c.flow()
+	c.send(batchSpec{value: strings.Repeat("x", 4<<10)}) // begins the next segment
+	c.flow()
+	_, at := c.nodes[0].position(1)
+	c.keepsRecords(func(fs *vfs.Mem, segment string) {
+		if err := fs.FlipBit(segment+".log", at+37, 0); err != nil { // 35 years earlier
+			t.Fatal(err)
+		}
+	})
+}
+
+// A marker has lost the bit that makes it a control batch. Its transaction must stay aborted,
+// whether its segment has a transaction index or not.
+func TestADamagedMarkerCommitsNothing(t *testing.T) {
+	for _, around := range []int{0, 30} {
+		x := &coordinator{number: 1}
+		c := newCluster(t, 1, func(c *cluster) {
+			c.join = x.join
+			c.cfg.Compaction = Compaction{Enabled: true, Only: true}
+		})
+		c.elect(0, false)
+		nd := c.nodes[0]
+		b := record.NewBuilder()
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 5, 0, 0, true
+		batch, err := b.Add(1_700_000_000_000, []byte("key"), []byte("aborted")).Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		nd.p.ProduceTransactional(0, Transaction{ID: "id"}, batch, nil)
+		c.flow()
+		fill := func() {
+			for i := range around {
+				c.write(fmt.Sprint("stays", i), fmt.Appendf(nil, "%0200d", i))
+			}
+		}
+		fill()
+		if _, err := c.end(Ending{ProducerID: 5, Number: 1, CoordinatorEpoch: 1}); err != nil {
+			t.Fatal(err)
+		}
+		fill()
+		c.advance(10 * time.Second)
+		name, at := nd.position(int64(1 + around))
+		if err := nd.fs.FlipBit(name, at+22, 5); err != nil {
+			t.Fatal(err)
+		}
+		nd.crash(1, true)
+		c.elect(0, false)
+		if pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now()); err == nil {
+			_, _ = pass.Step(1 << 20) // finds the damage in a sealed segment
+			pass.Abort()
+		}
+		res, err := nd.p.Fetch(FetchRequest{MaxBytes: 1 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
+		if err == nil && len(res.Records) > 0 && len(res.Aborted) == 0 {
+			t.Errorf("%d batches around the marker: a consumer gets the aborted record", around)
 		}
 	}
 }

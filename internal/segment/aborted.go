@@ -214,7 +214,7 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 			}
 		}
 		next = h.LastOffset() + 1
-		if !h.IsControl() {
+		if !mayBeMarker(h) {
 			return false, nil
 		}
 		b, err := s.batchAt(h, at)
@@ -230,4 +230,10 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 		err = &DamageError{File: s.log.path(), Offset: x.unread, Reason: missingAtEnd} // a marker may be among them
 	}
 	return found, since, err
+}
+
+// mayBeMarker reports whether a header whose CRC was not checked may be that of a marker. Two signs
+// count, because damage may have changed one: a marker also has a producer and no sequence.
+func mayBeMarker(h record.Header) bool {
+	return h.IsControl() || h.ProducerID >= 0 && h.BaseSequence == record.NoSequence
 }

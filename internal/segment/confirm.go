@@ -16,31 +16,29 @@ import (
 // can't be undone by then, so the functions of this file confirm these bytes before their use.
 
 // confirmMaxTs compares the largest timestamp that was read from a sealed segment's time index with
-// the batch that the entry names. It also reads the segment's last batches, which show that entries
-// are missing at the end of the index. A wrong index is rebuilt.
+// the batch that the entry names. It also reads all headers behind that batch, which show whether
+// entries are missing at the end of the index. A wrong index is rebuilt.
 func confirmMaxTs(l *Log, s *segment) error {
 	l.mu.RLock()
-	maxTs, maxOff, size, end := s.indexer.maxTs, s.indexer.maxOff, s.size, s.end
+	maxTs, maxOff, size := s.indexer.maxTs, s.indexer.maxOff, s.size
 	due := s.maxTsRead && !l.unsureLocked(s) // CheckTimes reads all records of an unsure segment
 	l.mu.RUnlock()
 	if !due {
 		return nil
 	}
 	latest := record.NoTimestamp
-	readTo := func(offset int64) error {
-		pos, _, err := l.floorPos(s, offset)
-		if err != nil {
-			return err
-		}
-		return walk(&s.log, pos, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
-			ts, err := l.batchMaxTsAt(s, h, pos)
-			latest = max(latest, ts)
-			return h.LastOffset() >= offset, err
-		})
-	}
-	err := readTo(maxOff)
+	pos, _, err := l.floorPos(s, maxOff)
 	if err == nil {
-		err = readTo(end - 1)
+		err = walk(&s.log, pos, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
+			ts, err := l.batchMaxTsAt(s, h, pos)
+			if err == nil && h.LastOffset() == maxOff && ts != maxTs {
+				if _, bad := s.batchAt(h, pos); damageOf(bad) != nil {
+					ts = maxTs // the header has changed, not the index
+				}
+			}
+			latest = max(latest, ts)
+			return false, err
+		})
 	}
 	if err == nil && latest != maxTs {
 		err = &DamageError{File: l.file(fileName(s.base, timeExt)), Reason: "time index does not match the log"}
