@@ -55,7 +55,17 @@ func (p *peers) verify(peer transport.PeerInfo) error {
 		return err
 	}
 	if peer.Checked {
-		m.Learn(peer.NodeID, peer.Mark)
+		m.Learn(peer.NodeID, peer.Mark, p.registered(peer))
 	}
 	return nil
+}
+
+// registered reports whether this node's metadata give the id of a peer to the peer's directory.
+func (p *peers) registered(peer transport.PeerInfo) bool {
+	c := p.node.core.Load()
+	if c == nil {
+		return false
+	}
+	n := c.metadata.Image().Nodes[peer.NodeID]
+	return n != nil && n.Dir == peer.Dir
 }

@@ -206,13 +206,19 @@ func (m *Marks) Of(node int32) string {
 }
 
 // Learn replaces the known mark of another node. That node must have checked the previous one (Check). Save makes the new mark durable.
-func (m *Marks) Learn(node int32, latest string) {
+//
+// registered says that the metadata give the node's id to the directory of latest. Otherwise a mark
+// of another directory stays. An empty directory that is started under a known id is refused, and
+// must not erase the mark by which an old copy of the real directory is noticed.
+func (m *Marks) Learn(node int32, latest string, registered bool) {
 	if latest == "" || len(latest) > 100 {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.state.Peers[node] != latest {
+	known := m.state.Peers[node]
+	dir, _, _ := strings.Cut(latest, "/")
+	if known != latest && (registered || known == "" || strings.HasPrefix(known, dir+"/")) {
 		m.state.Peers[node], m.due = latest, true
 	}
 }

@@ -88,7 +88,7 @@ func TestMarksAreKept(t *testing.T) {
 	d := newMarkedDir(t)
 	m := d.start()
 	first := m.Latest()
-	m.Learn(3, "a/b/1/c")
+	m.Learn(3, "a/b/1/c", false)
 	m.Save()
 	if m = d.start(); m.Of(3) != "a/b/1/c" {
 		t.Errorf("remembers %q of node 3", m.Of(3))
@@ -102,6 +102,25 @@ func TestMarksAreKept(t *testing.T) {
 	for _, known := range []string{first, m.Latest()} {
 		if err := m.Check(2, known); err != nil {
 			t.Error(err)
+		}
+	}
+}
+
+// The id of a removed node may be used again. Only the registered directory takes the id over.
+func TestOnlyARegisteredDirectoryReplacesTheMarkOfAnother(t *testing.T) {
+	m := newMarkedDir(t).start()
+	for _, step := range []struct {
+		mark       string
+		registered bool
+		want       string
+	}{
+		{"a/l/1/x", false, "a/l/1/x"},
+		{"a/l/2/x", false, "a/l/2/x"},
+		{"b/l/1/x", false, "a/l/2/x"},
+		{"b/l/1/x", true, "b/l/1/x"},
+	} {
+		if m.Learn(3, step.mark, step.registered); m.Of(3) != step.want {
+			t.Errorf("after %+v the mark is %q", step, m.Of(3))
 		}
 	}
 }
@@ -130,7 +149,7 @@ func TestMarksThatCouldNotBeWrittenAreWrittenLater(t *testing.T) {
 	m := d.start()
 	before := m.Latest()
 	full := d.disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Count: -1, Err: syscall.ENOSPC})
-	m.Learn(3, "a/b/1/c")
+	m.Learn(3, "a/b/1/c", false)
 	m.Save()
 	m.Add()
 	m.Save()
