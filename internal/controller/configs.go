@@ -84,6 +84,10 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		if err := r.checkBrokerConfigs(u.Node, ch); err != nil {
 			return nil, err
 		}
+	} else if configBytes(want) > configBytes(have) {
+		if err := r.noRoom(); err != nil {
+			return nil, err
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if old, ok := have[name]; !ok || old != want[name] {
@@ -96,6 +100,13 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		}
 	}
 	return u, nil
+}
+
+func configBytes(configs map[string]string) (n int) {
+	for name, value := range configs {
+		n += len(name) + len(value)
+	}
+	return n
 }
 
 // checkBrokerConfigs refuses configs that must be the same on all nodes if they are set for one, and those that a node of an older release would ignore.

@@ -133,6 +133,17 @@ func newRound(c *Controller, img *metadata.Image) *round {
 // full reports whether the batch is as large as it should get.
 func (r *round) full() bool { return r.bytes >= r.c.cfg.Limits.CommandBytes }
 
+// noRoom refuses an addition to an image that has reached Limits.ImageBytes. A larger image could
+// not be sent, so no node could join or catch up.
+func (r *round) noRoom() *Error {
+	most := r.c.cfg.Limits.ImageBytes
+	if !r.c.machine.exceeds(most) {
+		return nil
+	}
+	return refuse(ErrPolicy, "the cluster's metadata have reached their limit of %d MiB: "+
+		"delete topics, configs, ACLs, users or quotas first", most>>20)
+}
+
 // take decides as many items of d as fit into the batch, but at least one.
 func (r *round) take(d *decision) {
 	var cmd *controllerpb.Command

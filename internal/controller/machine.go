@@ -59,6 +59,8 @@ type StateMachine struct {
 		img   *metadata.Image
 		bytes []byte // img, encoded
 	}
+	// size estimates the bytes of the encoded image: the last encoding, and the entries since.
+	size atomic.Int64
 	// Entries and bytes applied since the last checkpoint. Only the applier adds to them; CheckpointNow resets them.
 	sinceEntries, sinceBytes atomic.Int64
 	checkpoints              atomic.Pointer[Checkpointer]
@@ -110,6 +112,7 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 			return nil, &CorruptError{What: "image", Index: index, Reason: fmt.Sprintf("the checkpoint's image is of index %d, later than the checkpoint", img.Index)}
 		}
 	}
+	s.size.Store(int64(len(state)))
 	s.state.Store(&applied{index: index, term: term, img: img})
 	return s, nil
 }
@@ -211,6 +214,7 @@ func (s *StateMachine) Apply(entries []raftpb.Entry) error {
 				return err
 			}
 			s.sinceBytes.Add(int64(len(e.Data)))
+			s.size.Add(int64(len(e.Data)))
 		}
 		s.sinceEntries.Add(1)
 		next.index, next.term = e.Index, e.Term
@@ -267,12 +271,24 @@ func (s *StateMachine) encoded(img *metadata.Image) ([]byte, error) {
 	if s.encode.img == img {
 		return s.encode.bytes, nil
 	}
+	before := s.size.Load()
 	b, err := EncodeImage(img)
 	if err != nil {
 		return nil, err
 	}
+	s.size.Add(int64(len(b)) - before)
 	s.encode.img, s.encode.bytes = img, b
 	return b, nil
+}
+
+// exceeds reports whether the encoded image has more than limit bytes. It encodes the image only if
+// the estimate is above the limit.
+func (s *StateMachine) exceeds(limit int) bool {
+	if s.size.Load() <= int64(limit) {
+		return false
+	}
+	b, _ := s.encoded(s.Image()) // CheckpointNow reports an error
+	return len(b) > limit
 }
 
 // Stage implements multiraft.StateMachine. There is nothing to fetch, because the snapshot contains the whole image. Stage checks it, while it can still be
@@ -294,6 +310,7 @@ func (s *StateMachine) Install(snap raftpb.Snapshot) error {
 	}
 	s.sinceEntries.Store(0)
 	s.sinceBytes.Store(0)
+	s.size.Store(int64(len(snap.Data)))
 	s.publish(&applied{index: snap.Metadata.Index, term: snap.Metadata.Term, img: img})
 	return nil
 }

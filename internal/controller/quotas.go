@@ -46,6 +46,9 @@ func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas,
 				continue // there is nothing to remove
 			}
 			if have.Of(ch.Entity) == (quota.Values{}) {
+				if err := r.noRoom(); err != nil {
+					return nil, 0, err
+				}
 				added[ch.Entity] = true
 			}
 			if len(added) > 0 && have.Len()+len(added) > r.c.cfg.Limits.Quotas {

@@ -157,6 +157,9 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 			if users >= r.c.cfg.Limits.Users {
 				return nil, 0, refuse(ErrPolicy, "there are %d users, which is the most that a cluster takes", users)
 			}
+			if err := r.noRoom(); err != nil {
+				return nil, 0, err
+			}
 			users++
 			seen[c.User] = true
 		}
@@ -221,6 +224,9 @@ func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, mark metadata
 			return nil, 0, nil
 		case r.b.ACLs().Len()+len(op.Add) >= r.c.cfg.Limits.ACLs:
 			return nil, 0, refuse(ErrPolicy, "there are %d ACLs, which is the most that a cluster takes: use prefixes, or delete others first", r.c.cfg.Limits.ACLs)
+		}
+		if err := r.noRoom(); err != nil {
+			return nil, 0, err
 		}
 		op.Add = append(op.Add, asked[i])
 		return nil, proto.Size(asked[i]) + 4, nil

@@ -122,6 +122,9 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if err := config.ValidateTopic(configsFromProto(t.Configs), r.configLayers()); err != nil {
 		return nil, configError(ResourceTopic, err)
 	}
+	if err := r.noRoom(); err != nil && !metadata.IsInternal(t.Name) {
+		return nil, err
+	}
 	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs}
 	if len(t.Assignments) > 0 {
 		if t.Partitions != -1 || t.ReplicationFactor != -1 {
