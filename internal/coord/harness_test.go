@@ -346,3 +346,5 @@ func (r *replica) Read(offset int64, maxBytes int, _ []byte) (out []byte, err er
 func (r *replica) Bounds() (start, end int64) { return r.log.start, r.log.end }
 
 func name(i int) string { return fmt.Sprint("name", i) }
+
+func (r *replica) PauseCompaction() (resume func()) { return func() {} }

@@ -15,6 +15,9 @@ type load struct {
 	next int64 // the offset to read next; -1 before the first read
 	end  int64 // the high watermark when the load began; the load ends there
 	buf  []byte
+	// resume ends the pause of compaction. Without the pause, a load could read a record and miss
+	// its tombstone or marker.
+	resume func()
 }
 
 // loadPause is how long a load waits after an error before it continues.
@@ -51,6 +54,7 @@ func (s *Shard) loadChunk() (more bool) {
 		return true
 	}
 	s.run.load = nil
+	l.resume()
 	s.run.state.Loaded(l.end)
 	return false
 }

@@ -24,6 +24,9 @@ type Log interface {
 	Read(offset int64, maxBytes int, buf []byte) (batches []byte, err error)
 	// Bounds returns the offsets of the first record and after the last committed one.
 	Bounds() (start, end int64)
+	// PauseCompaction keeps the tombstone or marker of every record that Read returns from now on,
+	// until resume is called, once. Neither call blocks.
+	PauseCompaction() (resume func())
 }
 
 // PartitionLog returns a partition as a Log.
@@ -60,3 +63,6 @@ func (l partitionLog) Read(offset int64, maxBytes int, buf []byte) ([]byte, erro
 
 // Bounds implements Log.
 func (l partitionLog) Bounds() (start, end int64) { return l.p.LogStart(), l.p.HighWatermark() }
+
+// PauseCompaction implements Log.
+func (l partitionLog) PauseCompaction() (resume func()) { return l.p.PauseCompaction() }

@@ -133,7 +133,7 @@ func (s *Shard) checkLeadership() {
 	}
 	s.unload()
 	if term != 0 {
-		s.run = &run{term: term, log: log, load: &load{next: -1}}
+		s.run = &run{term: term, log: log, load: &load{next: -1, resume: log.PauseCompaction()}}
 		s.run.state = s.runtime.cfg.New(s)
 		s.runtime.scheduleLoad(s)
 	}
@@ -162,6 +162,9 @@ func (s *Shard) unload() {
 	old := s.run
 	if old == nil {
 		return
+	}
+	if old.load != nil {
+		old.load.resume()
 	}
 	old.state.Unloaded()
 	s.run = nil

@@ -38,6 +38,7 @@ type memLog struct {
 	slow      bool  // what has ended is reported in deliver
 	reports   []func()
 	reads     int
+	paused    int                // pauses of compaction that have not ended
 	committed func(batch []byte) // called with each committed batch; may be nil
 }
 
@@ -200,6 +201,11 @@ func (r *replica) Read(offset int64, maxBytes int, _ []byte) (out []byte, err er
 }
 
 func (r *replica) Bounds() (int64, int64) { return 0, r.log.end }
+
+func (r *replica) PauseCompaction() (resume func()) {
+	r.log.paused++
+	return func() { r.log.paused-- }
+}
 
 // batchOf returns a batch of records with a timestamp in ms since 1970.
 func batchOf(t testing.TB, now int64, records ...coord.Record) []byte {

@@ -76,11 +76,22 @@ func (u *upkeep) saveSealed() {
 	})
 }
 
+// PauseCompaction lets no pass begin on this replica until resume is called, once. A pass that is
+// under way goes on. One pass never removes both a record and its tombstone or marker. So a reader
+// that began during the pause finds these, however short delete.retention.ms is.
+func (p *Partition) PauseCompaction() (resume func()) {
+	p.upkeep.compactionPauses.Add(1)
+	return func() { p.upkeep.compactionPauses.Add(-1) }
+}
+
 // CleanState says what there is to compact. ok is false if the topic is not compacted, or if the partition can't be at the
-// moment: damage is repaired first.
+// moment: damage is repaired first, or compaction is paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction
 	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil || len(p.Damage()) > 0 {
+		return st, false
+	}
+	if p.upkeep.compactionPauses.Load() > 0 {
 		return st, false
 	}
 	err := p.store.With(func(l *segment.Log) (err error) {
@@ -139,7 +150,7 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 	c.job, err = c.gen.Clean(compact.Options{
 		Limit: p.upkeep.cleanLimit(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
 		KeepTombstones: p.prover.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
-		KeepBatch: p.lastOfProducer,
+		KeepBatch: p.upkeep.lastOfProducer,
 		Removing:  p.producerSnapshots.noteRemoval,
 	})
 	p.store.Release()
@@ -151,10 +162,11 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 
 // lastOfProducer says whether a batch is the last one of a known producer. Compaction keeps such a batch, without records if none
 // survives, so that producers' sequences can be restored from the log.
-func (p *Partition) lastOfProducer(h record.Header) bool {
+func (u *upkeep) lastOfProducer(h record.Header) bool {
 	if h.ProducerID < 0 {
 		return false
 	}
+	p := u.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.st.producers.get(h.ProducerID)

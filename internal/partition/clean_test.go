@@ -87,6 +87,22 @@ func (nd *node) values() map[int64]string {
 	return out
 }
 
+func TestNoPassIsDueWhileCompactionIsPaused(t *testing.T) {
+	c := compactedCluster(t)
+	c.fill(80)
+	c.advance(10 * time.Second)
+	p := c.nodes[0].p
+	for _, resume := range []func(){p.PauseCompaction(), p.PauseCompaction()} {
+		if st, ok := p.CleanState(c.clk.Now()); ok {
+			t.Fatalf("during a pause: %+v", st)
+		}
+		resume()
+	}
+	if st, ok := p.CleanState(c.clk.Now()); !ok || !st.Due {
+		t.Fatalf("after the pauses: %+v, %v", st, ok)
+	}
+}
+
 // The leader has compacted records that the follower lacks. The follower fetches what is left, at the same offsets, and then
 // continues with the log. Both replicas are readable at every offset, and know the same producers.
 func TestReplicaCatchesUpFromACompactedOne(t *testing.T) {
@@ -160,7 +176,7 @@ func (nd *node) cleanAlone() (done compact.Progress) {
 	log := nd.p.current()
 	pass, err := log.Clean(compact.Options{
 		Limit: nd.p.upkeep.cleanLimit(), Now: nd.c.clk.Now(), KeepTombstones: math.MaxInt64,
-		Map: compact.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.lastOfProducer,
+		Map: compact.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.upkeep.lastOfProducer,
 	})
 	for ok := false; !ok && err == nil; done = pass.Progress() {
 		ok, err = pass.Step(1 << 10)

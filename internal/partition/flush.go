@@ -19,6 +19,7 @@ type upkeep struct {
 	saveWanted           atomic.Bool // the write-ahead log waits for a checkpoint
 	olderEntries         olderEntries
 	tombstonesWait       atomic.Int64 // compact.Progress.Waits of the last compaction
+	compactionPauses     atomic.Int32 // calls of PauseCompaction that are in force
 
 	// The manager's step alone uses these.
 	savedAt      time.Time // of the last checkpoint given to the write-ahead log

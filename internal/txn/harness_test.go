@@ -238,3 +238,5 @@ func (r *replica) Read(offset int64, _ int, _ []byte) (out []byte, err error) {
 }
 
 func (r *replica) Bounds() (start, end int64) { return 0, r.end }
+
+func (r *replica) PauseCompaction() (resume func()) { return func() {} }

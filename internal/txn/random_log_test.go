@@ -88,3 +88,5 @@ func (l *randomLog) release(err error) {
 		f(err)
 	}
 }
+
+func (r *randomReplica) PauseCompaction() (resume func()) { return func() {} }
