@@ -291,6 +291,7 @@ func interrupt(t *testing.T, disk *vfs.Mem, at int, seed uint64) (left *vfs.Mem,
 
 // TestAnInterruptedFirstStartLosesNothing kills a server of the previous release while it writes, and starts this build on its data directory. The power fails
 // at some moment of this start, and the next one must serve everything that was acknowledged: compacted topics, transactions, offsets of groups.
+// The short form cuts the power before 12 of the start's operations, and a long run before each one.
 func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 	needsBuilds(t)
 	nodes, err := harness.New(older.server, t.TempDir(), 1, "--wal-file-bytes", "32MiB", "--wal-max-bytes", "128MiB", "--kafka-config", "log.cleaner.backoff.ms=200",
@@ -312,17 +313,24 @@ func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 
 	_, all := interrupt(t, disk, 0, 0)
 	rng := mathrand.New(mathrand.NewPCG(uint64(number(t, envSeed, 1)), 0))
-	for range 12 {
-		left, _ := interrupt(t, disk, 1+rng.IntN(all), rng.Uint64())
-		if left == nil {
-			continue
-		}
-		again := startHere(t, left)
-		l.addr = again.KafkaAddr()
-		l.check(ctx)
-		if err := again.Close(ctx); err != nil {
-			t.Fatal(err)
-		}
+	cuts := rng.Perm(all)
+	if number(t, envMinutes, 0) == 0 { // all of them take minutes
+		cuts = cuts[:min(all, 12)]
 	}
 	t.Logf("the start has %d operations that change the disk", all)
+	for _, i := range cuts {
+		seed := rng.Uint64()
+		t.Run(fmt.Sprint("before operation ", i+1), func(t *testing.T) {
+			left, _ := interrupt(t, disk, i+1, seed)
+			if left == nil {
+				t.Skip("this start has needed fewer operations")
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), bound)
+			defer cancel()
+			again, l := startHere(t, left), *l
+			defer func() { l.must(again.Close(ctx)) }()
+			l.t, l.addr = t, again.KafkaAddr()
+			l.check(ctx)
+		})
+	}
 }
