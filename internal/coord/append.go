@@ -38,6 +38,15 @@ func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
 	return b.Build()
 }
 
+// Fits reports whether the batch that Append makes of r has at most limit bytes.
+func Fits(r Record, limit int) bool {
+	if record.BatchOverhead+r.size() <= limit && r.size() < compressedBytes {
+		return true
+	}
+	batch, err := encodeBatch(0, []Record{r}, nil)
+	return err == nil && len(batch) <= limit
+}
+
 // BatchBytes is about how large the batches of Split get, in bytes. It is far below any sensible max.message.bytes of the topic.
 const BatchBytes = 256 << 10
 

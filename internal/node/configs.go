@@ -146,5 +146,15 @@ func (c *configs) number(name string) int64 {
 	return layers(c.cfg, c.static, c.source.Image()).BrokerNumber(name)
 }
 
+// messageBytes returns the configured max.message.bytes, which topic overrides for coordinators.
+func (c *configs) messageBytes(topic string) int {
+	img := c.source.Image()
+	var set map[string]string
+	if t := img.Topics.At(topic); t != nil {
+		set = t.Configs
+	}
+	return int(layers(c.cfg, c.static, img).Topic(set).Int("max.message.bytes"))
+}
+
 // replication returns the replication factor of a topic that is created with -1.
 func (c *configs) replication() int16 { return c.cfg.Replication(len(c.source.Image().Nodes)) }

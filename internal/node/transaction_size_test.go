@@ -44,6 +44,9 @@ func TestTheLongestTransactionCanEnd(t *testing.T) {
 		if added.Topics[0].Partitions[0].ErrorCode != 0 {
 			continue
 		}
+		if length == limit {
+			t.Fatal("a transaction above message.max.bytes has begun, which earlier releases can't end")
+		}
 		end := kmsg.NewPtrEndTxnRequest()
 		end.TransactionalID, end.ProducerID, end.ProducerEpoch = id, p.ProducerID, p.ProducerEpoch
 		ended, err := end.RequestWith(ctx, c)

@@ -14,7 +14,8 @@ func (c *Core) openTransactions() (err error) {
 	ms := func(name string) time.Duration { return span(c.brokerInt(name), time.Millisecond) }
 	c.transactions, err = txn.New(tuned(c.tune.Transactions, txn.Config{
 		Clock: c.env.Clock, Logger: c.log, Partitions: c.partitionsOf(txn.Topic), Log: c.logOf(txn.Topic),
-		End: func(p txn.Partition, e partition.Ending, done func(error)) { c.broker.EndTransaction(p, e, done) },
+		End:             func(p txn.Partition, e partition.Ending, done func(error)) { c.broker.EndTransaction(p, e, done) },
+		MaxMessageBytes: func() int { return c.configs.messageBytes(txn.Topic) },
 		Settings: txn.Settings{
 			MaxTimeout: ms("transaction.max.timeout.ms"), Expiration: ms("transactional.id.expiration.ms"),
 			ExpireInterval: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),

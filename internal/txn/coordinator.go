@@ -44,6 +44,9 @@ type Config struct {
 	// IDsPerShard is the largest number of transactional ids in one partition of __transaction_state; default 100,000. Requests that
 	// would create more get ErrNotAvailable.
 	IDsPerShard int
+	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. An ongoing
+	// transaction stays within it, because a coordinator of an earlier release can't end a larger one.
+	MaxMessageBytes func() int
 }
 
 // Coordinator coordinates the transactional ids whose partitions this node leads. It is safe for concurrent use.

@@ -2,8 +2,10 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -202,4 +204,74 @@ func (l *ledger) check() {
 			})
 		}
 	}
+}
+
+// A coordinator of the previous release writes no record above message.max.bytes. It must be able to
+// end the largest transaction that a coordinator of this build has let begin.
+func TestThePreviousReleaseEndsTheLargestTransaction(t *testing.T) {
+	needsBuilds(t)
+	if older.first {
+		t.Skip("the first release has no transactions")
+	}
+	c := newCluster(t, older, "--kafka-config", "message.max.bytes=1000",
+		"--kafka-config", "transaction.state.log.num.partitions=3")
+	upgraded := c.Nodes[0]
+	c.runs[upgraded.ID] = newer
+	c.startAll()
+	var topics []string
+	for i := range 6 {
+		topics = append(topics, fmt.Sprint(strings.Repeat("t", 240), i))
+	}
+	c.within("topics are created", func(ctx context.Context) error {
+		created, err := c.admin.CreateTopics(ctx, 1, 3, nil, topics...)
+		return errors.Join(err, created.Error())
+	})
+	id, tries := "", 0
+	c.eventually("this build coordinates an id", func(ctx context.Context) error {
+		tries++
+		id = fmt.Sprint("id-", tries)
+		if found := c.admin.FindTxnCoordinators(ctx, id)[id]; int(found.NodeID) != upgraded.ID {
+			return fmt.Errorf("%+v", found)
+		}
+		return nil
+	})
+	var p *kmsg.InitProducerIDResponse
+	c.eventually("the producer has an id", func(ctx context.Context) (err error) {
+		req := kmsg.NewPtrInitProducerIDRequest()
+		req.TransactionalID, req.TransactionTimeoutMillis = &id, 600_000
+		if p, err = req.RequestWith(ctx, c.client); err != nil {
+			return err
+		}
+		return kerr.ErrorForCode(p.ErrorCode)
+	})
+	for i, topic := range topics {
+		c.eventually("a partition is added or refused", func(ctx context.Context) error {
+			req := kmsg.NewPtrAddPartitionsToTxnRequest()
+			req.TransactionalID, req.ProducerID, req.ProducerEpoch = id, p.ProducerID, p.ProducerEpoch
+			req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: topic, Partitions: []int32{0}}}
+			res, err := req.RequestWith(ctx, c.client)
+			if err != nil {
+				return err
+			}
+			err = kerr.ErrorForCode(res.Topics[0].Partitions[0].ErrorCode)
+			if i > 0 && errors.Is(err, kerr.UnknownServerError) {
+				return nil // the transaction is too large
+			}
+			return err
+		})
+	}
+	c.stop(upgraded, false)
+	c.eventually("the previous release commits the transaction", func(ctx context.Context) error {
+		req := kmsg.NewPtrEndTxnRequest()
+		req.TransactionalID, req.ProducerID, req.ProducerEpoch = id, p.ProducerID, p.ProducerEpoch
+		req.Commit = true
+		res, err := req.RequestWith(ctx, c.client)
+		if err != nil {
+			return err
+		}
+		if err = kerr.ErrorForCode(res.ErrorCode); errors.Is(err, kerr.UnknownServerError) {
+			t.Fatalf("the previous release can't commit the transaction: %v", err)
+		}
+		return err
+	})
 }
