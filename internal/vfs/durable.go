@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"path/filepath"
+	"syscall"
 )
 
 // ReadFile returns the content of a file. It returns an error if the file is longer than limit bytes.
@@ -51,43 +52,35 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	return fsys.SyncDir(filepath.Dir(name))
 }
 
-// MkdirAllSync creates dir and its missing parents, and makes their names durable. It does that for dir also if it
-// exists, because a crash may have interrupted an earlier call before that.
+// MkdirAllSync creates dir and its missing parents, and makes their names durable. Each name is
+// durable before the next directory is made. So an interrupted call leaves at most one name that is
+// not durable: that of the deepest directory that exists. Each call syncs this name first.
 func MkdirAllSync(fsys FS, dir string) error {
 	dir = filepath.Clean(dir)
-	top := dir // the topmost directory that is created, or dir itself
-	existed := false
-	for p := dir; ; p = filepath.Dir(p) {
-		_, err := fsys.Stat(p)
-		if err == nil {
-			existed = p == dir
-			break
-		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		top = p
-		if filepath.Dir(p) == p {
-			break
-		}
+	parent := filepath.Dir(dir)
+	if parent == dir {
+		return nil
 	}
-	if err := fsys.MkdirAll(dir); err != nil {
+	_, err := fsys.Stat(dir)
+	existed := err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		err = MkdirAllSync(fsys, parent)
+	}
+	if err != nil {
 		return err
 	}
-	// From the bottom up, so that the whole new tree is durable once its topmost name is.
-	for p := dir; ; p = filepath.Dir(p) {
-		parent := filepath.Dir(p)
-		if parent == p {
-			return nil
-		}
-		if err := fsys.SyncDir(parent); err != nil {
-			if existed && errors.Is(err, fs.ErrPermission) {
-				return nil // an administrator has created dir where this process may not read, and has to make it durable
-			}
-			return err
-		}
-		if p == top {
-			return nil
-		}
+	if err := fsys.MkdirAll(dir); err != nil { // it refuses a file of this name
+		return err
 	}
+	if err := fsys.SyncDir(parent); !existed || !cannotSync(err) {
+		return err
+	}
+	return nil // an administrator has created dir, and has to make it durable
+}
+
+// cannotSync says whether a directory was not synced because this process may not read it, or
+// because its file system is read-only or has no syncs of directories.
+func cannotSync(err error) bool {
+	return errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) ||
+		errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.EROFS)
 }

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -94,4 +95,34 @@ func TestMkdirAllSyncMakesTheWholePathDurable(t *testing.T) {
 		t.Error("made a directory below a file")
 	}
 	check(t, MkdirAllSync(OS{}, filepath.Join(t.TempDir(), "x/y")))
+}
+
+// A first start makes a data directory and its parents, and ends at any operation. The next start
+// finds some of the directories. A power cut after that start must remove none of them.
+func TestMkdirAllSyncCompletesAnInterruptedCall(t *testing.T) {
+	for ops, failed := 0, true; failed; ops++ {
+		m := NewMem(1)
+		fault := m.Inject(Fault{Ops: OpChanges, Skip: ops, Count: -1})
+		_ = MkdirAllSync(m, "/a/b/data") // it may fail
+		failed = fault.Fired() > 0
+		fault.Remove()
+		m.Kill()
+		check(t, MkdirAllSync(m, "/a/b/data"))
+		if _, err := m.CrashCloneWith(LoseUnsynced()).Stat("/a/b/data"); err != nil {
+			t.Errorf("interrupted after %d operations: %v", ops, err)
+		}
+	}
+}
+
+// The process may be unable to sync a directory in which it has made nothing.
+func TestMkdirAllSyncBelowADirectoryThatCannotBeSynced(t *testing.T) {
+	for _, refusal := range []error{syscall.EACCES, syscall.EINVAL, syscall.EROFS} {
+		m := NewMem(1)
+		check(t, MkdirAllSync(m, "/mnt/volume"))
+		m.Inject(Fault{Ops: OpSyncDir, Match: "/mnt", Count: -1, Err: refusal})
+		check(t, MkdirAllSync(m, "/mnt/volume/data"))
+		if err := MkdirAllSync(m, "/mnt/other"); !errors.Is(err, refusal) {
+			t.Errorf("a new directory whose name is not durable: %v", err)
+		}
+	}
 }
