@@ -104,7 +104,7 @@ func (f *flushState) syncBeforeCut() error {
 	if err := syncDir(f.point.files.fs, *f.point.dir); err != nil || !f.pointExists {
 		return err
 	}
-	return f.point.sync()
+	return f.syncPoint()
 }
 
 // cutAt returns the segment and the position at which CutTail cuts. ok is false if the log has nothing from offset on.

@@ -330,9 +330,27 @@ func (l *Log) syncPointBeyond(end int64) error {
 	if l.pointSynced >= end {
 		return nil
 	}
-	if err := l.point.sync(); err != nil {
+	if err := l.syncPoint(); err != nil {
 		return l.fail(err)
 	}
 	l.pointSynced = base
 	return nil
+}
+
+// syncPoint makes the recovery point durable, also one that an earlier process has written. A sync
+// alone is not enough if that process stopped after a failed sync (see recovery.writeBack). The
+// caller holds flushMu.
+func (f *flushState) syncPoint() error {
+	size, err := f.point.fileSize()
+	if err != nil {
+		return err
+	}
+	b := make([]byte, min(size, pointBytes))
+	if err := f.point.readAt(b, 0); err != nil {
+		return err
+	}
+	if err := f.point.write(false, b, 0); err != nil {
+		return err
+	}
+	return f.point.sync()
 }

@@ -105,6 +105,30 @@ func TestThePowerMayFailWhileAKilledReplacementIsCompleted(t *testing.T) {
 // gets the entries, which compaction has not touched. After a power cut the recovery point must not
 // be the one that describes the fetched batches.
 func TestACutThatWasKilledLeavesNoOldRecoveryPoint(t *testing.T) {
+	interruptCut(t, func(disk *vfs.Mem, ops int, start func() error) bool {
+		return killAfter(disk, ops, func() {
+			if err := start(); err != nil {
+				t.Fatal(err)
+			}
+		})
+	})
+}
+
+// The same if an operation fails. After a failed sync the next process reads the new recovery
+// point, and a sync alone does not write it.
+func TestACutThatHasFailedLeavesNoOldRecoveryPoint(t *testing.T) {
+	interruptCut(t, func(disk *vfs.Mem, ops int, start func() error) bool {
+		fault := disk.Inject(vfs.Fault{Ops: vfs.OpChanges, Skip: ops})
+		defer fault.Remove()
+		_ = start() // it may fail
+		disk.Kill()
+		return fault.Fired() > 0
+	})
+}
+
+// interruptCut has interrupt end the first start after more and more operations, until it returns
+// false.
+func interruptCut(t *testing.T, interrupt func(disk *vfs.Mem, ops int, start func() error) bool) {
 	all := []int64{0, 1, 2, 3, 4}
 	for ops, dead := 0, true; dead; ops++ {
 		disk := vfs.NewMem(1)
@@ -115,14 +139,16 @@ func TestACutThatWasKilledLeavesNoOldRecoveryPoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		disk.Kill()
-		start := func() {
-			l = o.reopen(disk, 1)
-			if err := l.CutTail(1); err != nil {
-				t.Fatal(err)
+		start := func() (err error) {
+			if l, err = Open(NewFiles(disk, 64), clock.System{}, o.dir, o.cfg, 0, 1, quiet); err != nil {
+				return err
 			}
+			return l.CutTail(1)
 		}
-		dead = killAfter(disk, ops, start)
-		start()
+		dead = interrupt(disk, ops, start)
+		if err := start(); err != nil {
+			t.Fatal(err)
+		}
 		for _, b := range batchesAt(t, all[1:]...) {
 			if err := l.Append(b); err != nil {
 				t.Fatal(err)
@@ -135,8 +161,37 @@ func TestACutThatWasKilledLeavesNoOldRecoveryPoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := fmt.Sprint(offsetsOf(t, l), l.Lost()); got != fmt.Sprint(all, []Lost{}) {
-			t.Fatalf("killed after %d operations: batches and lost ranges are %s, want %v", ops, got, all)
+			t.Fatalf("interrupted after %d operations: batches and lost ranges are %s, want %v", ops, got, all)
 		}
 		closeLog(t, l)
+	}
+}
+
+// The sync of the recovery point fails before a compaction, and the next process compacts. After a
+// power cut the recovery point must not name a byte of the file that was replaced.
+func TestACompactionAfterAFailedSyncLeavesNoOldRecoveryPoint(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := opener{t: t, fs: disk, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20}}
+	l, m := compacted(t, o, "a", "b", "b", "b", "c")
+	end := flush(t, l)
+	old := recoveryPoint{pos: l.segs[0].size, offset: end, since: -1, epochSum: -1, abortsFrom: -1, tally: untallied}
+	current, err := readFile(disk, l.file(pointFile), pointBytes)
+	err = errors.Join(err, l.point.write(false, old.encode(), 0), l.point.sync(), l.point.write(false, current, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.Inject(vfs.Fault{Ops: vfs.OpSync, Match: pointFile})
+	if l.syncPointBeyond(end) == nil {
+		t.Fatal("the sync did not fail")
+	}
+	disk.Kill()
+	l = o.reopen(disk, end)
+	clean(t, l, m.options(time.UnixMilli(t0), compact.NewOffsetMap(1<<10)))
+	want := offsetsOf(t, l)
+	disk.CrashWith(vfs.LoseUnsynced())
+	l = o.reopen(disk, end)
+	defer closeLog(t, l)
+	if got := offsetsOf(t, l); !slices.Equal(got, want) || l.Damage() != nil {
+		t.Fatalf("batches at %v, want %v; damage: %v", got, want, l.Damage())
 	}
 }
