@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
@@ -14,6 +15,7 @@ import (
 type Receiver struct {
 	queues   queues
 	failures failures
+	arrivals atomic.Uint64 // numbers the batches
 }
 
 // routeKey names a route of another node.
@@ -44,11 +46,11 @@ func (r *Receiver) Receive(from int32, method uint16, body []byte, reply func(bo
 		reply(nil, err)
 		return
 	}
-	key := routeKey{from, b.Conn, b.RaftGroup}
+	key, arrival := routeKey{from, b.Conn, b.RaftGroup}, r.arrivals.Add(1)
 	r.queues.run(key, !compressed(b.Records), func() {
 		produce(&b, r.failures.has(key, b.Incarnation), func(o Outcome) {
 			if o.BreaksRoute {
-				r.failures.add(key, b.Incarnation)
+				r.failures.add(key, failure{b.Incarnation, arrival})
 			}
 			reply(o.encode(), nil)
 		})
@@ -63,41 +65,47 @@ func compressed(records []byte) bool {
 // Close waits for every batch that was received. What comes afterwards is produced at once.
 func (r *Receiver) Close() { r.queues.close() }
 
-// failures remembers the routes of other nodes on which a batch failed: batches of the same incarnation that are still
-// on the stream must fail too. Their number is bounded. When the oldest is forgotten, no batch of its incarnation is on
-// the stream any more.
+// failures remembers the routes of other nodes on which a batch failed: batches of the same
+// incarnation that are still on the stream must fail too. A route is remembered until at least
+// maxFailures other routes have failed after it.
 type failures struct {
-	mu    sync.Mutex
-	m     map[routeKey]uint32 // incarnations
-	order []routeKey          // ring
-	next  int
+	mu            sync.Mutex
+	recent, older map[routeKey]failure // recent replaces older when it is full
+}
+
+// failure is the failed batch of a route that arrived last. A batch can outlast its incarnation and
+// fail later than one of the next. The numbers of incarnations give no order across a restart.
+type failure struct {
+	incarnation uint32
+	arrival     uint64
 }
 
 const maxFailures = 8192
 
-func (f *failures) add(k routeKey, incarnation uint32) {
+func (f *failures) add(k routeKey, failed failure) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.m == nil {
-		f.m = map[routeKey]uint32{}
+	if known, ok := f.getLocked(k); ok && known.arrival > failed.arrival {
+		return
 	}
-	if _, ok := f.m[k]; !ok {
-		if len(f.order) < maxFailures {
-			f.order = append(f.order, k)
-		} else {
-			delete(f.m, f.order[f.next])
-			f.order[f.next] = k
-			f.next = (f.next + 1) % maxFailures
-		}
+	if f.recent == nil || len(f.recent) > maxFailures {
+		f.recent, f.older = map[routeKey]failure{}, f.recent
 	}
-	f.m[k] = incarnation
+	f.recent[k] = failed
 }
 
 func (f *failures) has(k routeKey, incarnation uint32) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	got, ok := f.m[k]
-	return ok && got == incarnation
+	known, ok := f.getLocked(k)
+	return ok && known.incarnation == incarnation
+}
+
+func (f *failures) getLocked(k routeKey) (known failure, ok bool) {
+	if known, ok = f.recent[k]; !ok {
+		known, ok = f.older[k]
+	}
+	return known, ok
 }
 
 // queues runs functions: those of one key one after the other, and those of different keys at the same time. What waits

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
@@ -53,5 +55,56 @@ func TestQueuesKeepTheirOrderAndHoldUpNoOther(t *testing.T) {
 	l.run(slow, false, func() { late.Store(true) })
 	if !late.Load() {
 		t.Error("what comes after the end does not run")
+	}
+}
+
+// receiveOn gives a receiver a batch of a route. It returns whether the batch follows a failure,
+// and a function that fails the batch.
+func receiveOn(r *Receiver, conn uint64, incarnation uint32) (followsFailure bool, fail func()) {
+	body := (&Batch{RaftGroup: 2, Conn: conn, Incarnation: incarnation}).encode()
+	r.Receive(1, MethodProduce, body, func([]byte, error) {}, func(_ *Batch, follows bool, done func(Outcome)) {
+		followsFailure = follows
+		fail = func() { done(Outcome{Err: kerr.NotEnoughReplicas, BreaksRoute: true}) }
+	})
+	return followsFailure, fail
+}
+
+// A batch stays in its partition beyond its request's timeout, and fails after a batch of the next
+// incarnation. The numbers of incarnations begin again when the forwarding node restarts.
+func TestALateFailureHidesNoNewerOne(t *testing.T) {
+	for _, next := range []uint32{8, 1} {
+		r := NewReceiver(clock.System{})
+		_, failOld := receiveOn(r, 1, 7)
+		_, failNew := receiveOn(r, 1, next)
+		failNew()
+		failOld()
+		if follows, _ := receiveOn(r, 1, next); !follows {
+			t.Errorf("a batch of incarnation %d overtakes the failed one", next)
+		}
+		r.Close()
+	}
+}
+
+// A route that failed long ago fails again, together with others. Its failure counts as a new one.
+func TestARepeatedFailureIsNotForgottenFirst(t *testing.T) {
+	r := NewReceiver(clock.System{})
+	defer r.Close()
+	failOn := func(conn uint64, incarnation uint32) {
+		_, fail := receiveOn(r, conn, incarnation)
+		fail()
+	}
+	for conn := range uint64(maxFailures) {
+		failOn(conn, 1)
+	}
+	failOn(0, 2)
+	failOn(maxFailures, 1)
+	if follows, _ := receiveOn(r, 0, 2); !follows {
+		t.Error("a batch overtakes the failed one")
+	}
+	for conn := range uint64(3 * maxFailures) {
+		failOn(1+conn, 3)
+	}
+	if follows, _ := receiveOn(r, 0, 2); follows {
+		t.Error("the failure is never forgotten")
 	}
 }
