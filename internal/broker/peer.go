@@ -106,7 +106,9 @@ func (b *Broker) HandleForward(from int32, method uint16, body []byte, reply fun
 func (b *Broker) produceForwarded(f *proxy.Batch, followsFailure bool, done func(proxy.Outcome)) {
 	img := b.cfg.Cluster.Image()
 	if _, ok := img.Groups.Get(f.RaftGroup); !ok {
-		done(proxy.Refused(kerr.UnknownTopicOrPartition))
+		o := proxy.Refused(kerr.UnknownTopicOrPartition)
+		o.BreaksRoute = true // after a restart the metadata may lack a topic that exists
+		done(o)
 		return
 	}
 	notLeader := func(message string) {

@@ -230,3 +230,37 @@ func TestABatchBehindOneThatIsSentAgainIsNotOutOfOrder(t *testing.T) {
 		})
 	}
 }
+
+// The leader's node has restarted, and its metadata lacks a new topic for a moment. It refuses a
+// forwarded batch with an error that clients retry. The next batch must not be written first.
+func TestABatchOvertakesNoneWhoseTopicTheLeaderDidNotKnow(t *testing.T) {
+	f := newFleet(t, 2)
+	before := f.nodes[1].Image()
+	topic := f.topic("t", 1, 1)
+	deliveries := make(chan func(), 2)
+	var forwards atomic.Int64
+	f.edit(func() {
+		f.intercept = func(_ int32, deliver func(), _ func(error)) bool {
+			if forwards.Add(1) > 2 {
+				return false
+			}
+			deliveries <- deliver
+			return true
+		}
+	})
+	c := f.nodes[2].dial(t, "one")
+	one, two := produceReq(topic, 0, batch(t, "one", 1), -1), produceReq(topic, 0, batch(t, "two", 1), -1)
+	a, b := c.send(9, one), c.send(9, two)
+	first, second := <-deliveries, <-deliveries
+	f.nodes[1].keep(before)
+	first()
+	f.nodes[1].keep(nil)
+	f.lead(f.part("t", 0), 1, 4)
+	second()
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 3 {
+		t.Errorf("first batch: error %d", p.ErrorCode)
+	}
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 6 {
+		t.Errorf("second batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
+	}
+}
