@@ -32,6 +32,8 @@ type Node struct {
 	Leaving bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
+	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
+	Incoming int64
 }
 
 // Partition is a partition as it is placed, or as it will be once its current change has ended.
@@ -42,6 +44,8 @@ type Partition struct {
 	Nodes []int32
 	// Changing says that the replicas are being changed. Then they stay as they are, unless one is to be on a node that is gone.
 	Changing bool
+	// Gaining are the nodes that fill a new replica in that change.
+	Gaining []int32
 	// Losing are the nodes that lose their replica in that change. It is still there.
 	Losing []int32
 	// Shrinks says that the partition may lose a replica if there are too few nodes for all.

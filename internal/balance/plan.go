@@ -100,6 +100,25 @@ func (s *State) Hangs(part *Partition) bool {
 	})
 }
 
+// Waits says whether the change of a partition's replicas is held up by a node. The previous
+// replicas need a majority, and each new one needs a node that can be reached and has space.
+func (s *State) Waits(part *Partition) bool {
+	before, up := 0, 0
+	for _, n := range s.Nodes {
+		switch {
+		case slices.Contains(part.Gaining, n.ID):
+			if !n.Up || n.Full() > evacuationMark {
+				return true
+			}
+		case slices.Contains(part.Nodes, n.ID), slices.Contains(part.Losing, n.ID):
+			if before++; n.Up {
+				up++
+			}
+		}
+	}
+	return up <= before/2
+}
+
 func (p *planner) node(id int32) *load {
 	i, ok := slices.BinarySearchFunc(p.nodes, id, func(n *load, id int32) int { return cmp.Compare(n.ID, id) })
 	if !ok {
@@ -113,7 +132,8 @@ func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 
 // takes says whether a node may get a replica of so many bytes, with its disk at most at mark afterwards.
 func (n *load) takes(bytes int64, mark int64) bool {
-	return n.Up && !n.Leaving && (n.DiskSize <= 0 || (n.DiskSize-n.DiskFree+bytes)*100 <= n.DiskSize*mark)
+	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
+	return n.Up && !n.Leaving && (n.DiskSize <= 0 || used*100 <= n.DiskSize*mark)
 }
 
 // change gives a partition other nodes. The caller has checked that nothing else changes it.

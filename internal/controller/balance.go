@@ -68,7 +68,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	}
 	changing := 0
 	for i := range state.Partitions {
-		if p := &state.Partitions[i]; p.Changing && !state.Hangs(p) {
+		if p := &state.Partitions[i]; p.Changing && !state.Hangs(p) && !state.Waits(p) {
 			changing++
 		}
 	}
@@ -186,15 +186,23 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 		s.Nodes = append(s.Nodes, balance.Node{ID: id, Rack: img.Nodes[id].Rack, Up: slices.Contains(live, id), Leaving: Drains(img.BrokerConfigs[id]),
 			DiskSize: disk.Size, DiskFree: disk.Free})
 	}
+	incoming := map[int32]int64{}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
 		for _, p := range img.Topics.At(name).Partitions {
 			part := balance.Partition{Topic: name, Index: p.Index, Changing: p.Change != nil, Shrinks: metadata.IsInternal(name), Bytes: use.Bytes[p.Group], Rate: use.Rate[p.Group]}
 			_, part.Losing = p.Moves()
 			for _, r := range p.Target() {
 				part.Nodes = append(part.Nodes, r.Node)
+				incoming[r.Node] += part.Bytes - use.held[r.Node][p.Group]
+				if !slices.Contains(p.Replicas, r) {
+					part.Gaining = append(part.Gaining, r.Node)
+				}
 			}
 			s.Partitions = append(s.Partitions, part)
 		}
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].Incoming = incoming[s.Nodes[i].ID]
 	}
 	return s
 }

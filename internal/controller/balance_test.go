@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
 )
@@ -213,5 +214,103 @@ func TestDrainedNodeGivesItsVoteAway(t *testing.T) {
 	var g growth
 	if got := g.voters(img, []int32{1, 3, 4}, time.Now()); !slices.Equal(got, []int32{1, 3, 4}) {
 		t.Errorf("voters %v", got)
+	}
+}
+
+// step starts the next moves, and ends none.
+func (b *balanced) step(use Usage) {
+	b.t.Helper()
+	if err := b.c.Grow(testContext(b.t), nil); err != nil {
+		b.t.Fatal(err)
+	}
+	if _, err := b.c.Balance(testContext(b.t), use); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// placed is a topic whose partitions are all on the same nodes.
+func placed(name string, partitions int, nodes ...int32) NewTopic {
+	all := slices.Repeat([][]int32{nodes}, partitions)
+	return NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, Assignments: all}
+}
+
+// A node dies while it is drained. Its partitions with one replica can't move any more. The other
+// partitions must still get their third replica back.
+func TestMovesWithoutAMajorityHoldUpNoOthers(t *testing.T) {
+	b := newBalanced(t, 4, placed("a", movesAtOnce, 4), placed("b", 1, 1, 2, 4))
+	wantErr(t, "draining", b.configure("4", set(config.Drain, "true")), nil)
+	b.step(Usage{})
+	b.live = []int32{1, 2, 3}
+	b.step(Usage{})
+	if p := b.c.machine.Image().Topics.At("b").Partitions[0]; p.Change == nil {
+		t.Errorf("b-0 stays on the nodes %v", p.Nodes())
+	}
+}
+
+// While the balance is paused, a dead node is never given up. Moves to it must not stop a drain.
+func TestMovesToAnAbsentNodeHoldUpNoDrain(t *testing.T) {
+	b := newBalanced(t, 4, placed("a", movesAtOnce, 1), placed("b", 1, 3))
+	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
+	for i := range int32(movesAtOnce) {
+		move := []Reassignment{{Topic: "a", Partition: i, Nodes: []int32{4}}}
+		wantErr(t, "moving", b.c.Reassign(testContext(t), move, true)[0].Err, nil)
+	}
+	b.live = []int32{1, 2, 3}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	b.step(Usage{})
+	if p := b.c.machine.Image().Topics.At("b").Partitions[0]; p.Change == nil {
+		t.Errorf("b-0 stays on the nodes %v", p.Nodes())
+	}
+}
+
+// A report of a disk does not show the bytes that are still to be copied to it.
+func TestMovesUnderWayCountForTheirDisk(t *testing.T) {
+	b := newBalanced(t, 2, placed("t", 8, 2))
+	reports := map[int32]*cluster.Report{
+		1: {DiskSize: 1000, DiskFree: 500},
+		2: {DiskSize: 1000, DiskFree: 200},
+	}
+	parts := func() []*metadata.Partition { return b.c.machine.Image().Topics.At("t").Partitions }
+	for _, p := range parts() {
+		r := cluster.ReplicaReport{RaftGroup: p.Group, Bytes: 100}
+		reports[2].Replicas = append(reports[2].Replicas, r)
+	}
+	var use Usage
+	use.Add(b.clk.Now(), reports)
+	plans := func(when string) {
+		t.Helper()
+		for range 8 {
+			b.clk.ahead.Add(int64(restInterval))
+			b.step(use)
+		}
+		if n := b.held()[1]; n != 2 {
+			t.Fatalf("%s, node 1 gets %d partitions, and has space for 2", when, n)
+		}
+	}
+	plans("before a move has ended")
+	for _, p := range parts() {
+		if c := p.Change; c != nil {
+			wantErr(t, "ending", b.c.EndChange(testContext(t), p.Group, c.Number, c.Target), nil)
+		}
+	}
+	plans("before the next report")
+}
+
+// Moves to a full disk can't end. They must not stop the moves that relieve it.
+func TestMovesToAFullDiskHoldUpNoRelief(t *testing.T) {
+	b := newBalanced(t, 3, placed("a", movesAtOnce, 1), placed("b", 1, 3))
+	for i := range int32(movesAtOnce) {
+		move := []Reassignment{{Topic: "a", Partition: i, Nodes: []int32{3}}}
+		wantErr(t, "moving", b.c.Reassign(testContext(t), move, true)[0].Err, nil)
+	}
+	large := func() *metadata.Partition { return b.c.machine.Image().Topics.At("b").Partitions[0] }
+	var use Usage
+	use.Add(b.clk.Now(), map[int32]*cluster.Report{
+		3: {DiskSize: 1000, Replicas: []cluster.ReplicaReport{{RaftGroup: large().Group, Bytes: 500}}},
+	})
+	b.step(use)
+	b.clk.ahead.Add(int64(time.Hour))
+	if b.step(use); large().Change == nil {
+		t.Error("b-0 stays on the full disk")
 	}
 }

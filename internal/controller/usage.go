@@ -14,7 +14,8 @@ type Usage struct {
 	// Bytes is the size of a partition's replica, and Rate the bytes a second that are written to it, by Raft group.
 	Bytes, Rate map[uint64]int64
 
-	written map[uint64]uint64 // by Raft group, from the replica with the highest figure
+	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
+	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 }
 
 // Disk is the disk of a node, in bytes.
@@ -23,9 +24,12 @@ type Disk struct{ Size, Free int64 }
 // Add replaces what is known by the nodes' reports of now. The rates follow from the difference to the reports before.
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
+	next.held = map[int32]map[uint64]int64{}
 	for id, r := range reports {
+		next.held[id] = make(map[uint64]int64, len(r.Replicas))
 		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
 		for _, x := range r.Replicas {
+			next.held[id][x.RaftGroup] = int64(x.Bytes)
 			next.Bytes[x.RaftGroup] = max(next.Bytes[x.RaftGroup], int64(x.Bytes))
 			next.written[x.RaftGroup] = max(next.written[x.RaftGroup], x.Written)
 		}
