@@ -22,7 +22,7 @@ type subscriber struct {
 	id       string
 	instance string
 	topics   []int      // indexes into problem.topics, in order
-	had      Assignment // its previous target
+	had      Assignment // its previous target; one from a classic leader may have any index
 	// has are those of them that it has already. It keeps these rather than the others, which it would only have got.
 	has Assignment
 }
@@ -136,7 +136,7 @@ func assignEqual(p *problem) []Assignment {
 	taken := make(map[Partition]bool, len(all))
 	for i := range p.members {
 		for _, q := range slices.Concat(p.members[i].has, p.members[i].had) {
-			if q.Index >= partitions[q.Topic] || taken[q] {
+			if q.Index < 0 || q.Index >= partitions[q.Topic] || taken[q] {
 				continue
 			}
 			switch {

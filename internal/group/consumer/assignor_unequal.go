@@ -80,7 +80,8 @@ func (u *unequal) keepPrevious() {
 			byID[u.p.topics[t].ID] = t
 		}
 		for _, q := range slices.Concat(s.has, s.had) { // balance takes the last ones first
-			if t, ok := byID[q.Topic]; ok && int(q.Index) < len(u.owner[t]) && u.owner[t][q.Index] < 0 {
+			t, ok := byID[q.Topic]
+			if ok && q.Index >= 0 && int(q.Index) < len(u.owner[t]) && u.owner[t][q.Index] < 0 {
 				u.give(m, t, q.Index)
 			}
 		}

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -155,5 +156,25 @@ func TestClassicStaticMemberTakesItsOldLifesPlace(t *testing.T) {
 	j.Instance = &other
 	if _, err := w.joinClassic(j); !errors.Is(err, ErrUnknownMember) {
 		t.Errorf("%v", err)
+	}
+}
+
+// The leader of a classic group may assign any numbers. They are the first targets of the group.
+func TestUpgradeWithPartitionsThatDoNotExist(t *testing.T) {
+	for name, topics := range map[string][]string{"equal": {"t1"}, "unequal": {"t1", "t2"}} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, topic(1, 4), topic(2, 0))
+			ch := &Change{}
+			if err := w.g.Upgrade(ch, w.env, 7, []ClassicMember{formerMember("a", -1, 0, 9)}); err != nil {
+				t.Fatal(err)
+			}
+			w.write(ch)
+			w.reload()
+			w.ok(joinOf("b", topics...))
+			all := NewAssignment(slices.Concat(w.g.target["a"], w.g.target["b"]))
+			if !all.Equal(parts(1, 0, 1, 2, 3)) {
+				t.Errorf("the targets are %v", w.g.target)
+			}
+		})
 	}
 }
