@@ -27,6 +27,8 @@ type Group struct {
 	bytes   int                  // size of the members' subscriptions
 	classic int                  // number of members by the classic protocol
 
+	matched map[string]match // by regular expression
+
 	topicsVersion uint64 // the Topics.Version with which subscriptions were last compared
 	needsEpoch    bool   // members or subscriptions have changed, or records may be missing in the log: there must be a new epoch
 }
@@ -101,7 +103,8 @@ var justJoined = &Current{Epoch: 0, Previous: -1}
 // New returns an empty group.
 func New(id string) *Group {
 	return &Group{ID: id, epoch: 1, members: map[string]*Member{}, target: map[string]Assignment{}, current: map[string]*Current{},
-		resolved: map[string]*Resolved{}, statics: map[string]string{}, owners: map[Partition]string{}}
+		resolved: map[string]*Resolved{}, statics: map[string]string{}, owners: map[Partition]string{},
+		matched: map[string]match{}}
 }
 
 // Size returns the number of members.
@@ -198,6 +201,7 @@ func (g *Group) setCurrent(id string, c *Current) {
 func (g *Group) setResolved(expression string, r *Resolved) {
 	if r == nil {
 		delete(g.resolved, expression)
+		delete(g.matched, expression)
 		return
 	}
 	g.resolved[expression] = r

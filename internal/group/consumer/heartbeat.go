@@ -132,6 +132,7 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if err := g.update(ch, env, hb, m); err != nil {
 		return nil, err
 	}
+	ch.match(g, env, g.members[id].Regex)
 	return func(ch *Change) (Answer, error) {
 		if g.members[id] == nil { // Another request has removed it since.
 			return Answer{}, fmt.Errorf("%w: %s", ErrUnknownMember, id)
@@ -323,7 +324,8 @@ func (g *Group) resolve(ch *Change, env *Env) {
 	}
 	for _, expression := range sortedKeys(used) {
 		old := g.resolved[expression]
-		if old != nil && g.topicsVersion == env.Topics.Version {
+		v := env.Topics.Version
+		if old != nil && (g.topicsVersion == v || g.matched[expression].version == v) {
 			continue
 		}
 		re, err := CompileRegex(expression)
@@ -341,16 +343,14 @@ func (g *Group) resolve(ch *Change, env *Env) {
 	}
 }
 
-// visible leaves out topics that the member may not know of. old has the topics that the expression matched before.
+// visible leaves out new topics while some topics are hidden. old has the topics that the
+// expression matched before. A heartbeat of a member with that expression adds the others (match).
 func (env *Env) visible(names []string, old *Resolved) []string {
 	if env.Sees == nil && !env.NoNewTopics {
 		return names
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
-		if env.NoNewTopics {
-			return old == nil || !slices.Contains(old.Topics, name)
-		}
-		return !env.Sees(name)
+		return old == nil || !slices.Contains(old.Topics, name)
 	})
 }
 
