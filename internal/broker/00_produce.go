@@ -116,7 +116,11 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 	call := &produceCall{
 		b: b, rc: rc, req: req, done: make(chan struct{}), slots: make([]produceSlot, n), left: n,
 	}
-	call.img = b.imageWith(ctx, rc, call.hasTopics)
+	var outdated bool
+	if call.img, outdated = b.imageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
+		// An error of the first stage would drop the answers to earlier requests.
+		return func(context.Context) (kmsg.Response, error) { return nil, errUnheard }, nil
+	}
 	if n == 0 {
 		close(call.done)
 	}

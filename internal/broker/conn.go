@@ -39,6 +39,8 @@ type conn struct {
 	again           *loginState // nil unless the client is logging in again
 	refused         error       // why the client, which has been answered, may make no further request
 
+	unheard unheard // of produced batches without a route
+
 	routes proxy.Routes // of produced batches
 	pause  pause        // because of quotas
 	isNew  quota.Limit  // the quota for new connections from the client's address; zero once this connection is counted

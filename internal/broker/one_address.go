@@ -67,18 +67,19 @@ func (b *Broker) elsewhere(rc *RequestContext, raftGroup uint64) (node int32, kn
 
 // imageWith returns this node's metadata. In one-address mode the client may have learnt of a new topic from another node earlier than
 // this node. So if has says that the metadata lacks something that the request names, imageWith waits for the latest metadata.
-func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*metadata.Image) bool) *metadata.Image {
-	img := b.cfg.Cluster.Image()
+// outdated says that the wait has failed.
+func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*metadata.Image) bool) (img *metadata.Image, outdated bool) {
+	img = b.cfg.Cluster.Image()
 	if !rc.Mode.OneAddress || has(img) {
-		return img
+		return img, false
 	}
 	defer rc.rest(rc.begin())
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
 	defer cancel()
 	if present, err := b.cfg.Controller.Read(ctx); err == nil {
-		return present
+		return present, false
 	}
-	return img
+	return b.cfg.Cluster.Image(), true
 }
 
 // nodeNamed returns the node that a request about the configs of a broker is for. In one-address mode frontID stands for frontNode.
