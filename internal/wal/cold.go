@@ -1,11 +1,13 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"log/slog"
 	"slices"
+	"syscall"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -168,6 +170,10 @@ func (g *Group) readFile(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
 	for _, s := range spans {
 		buf := make([]byte, s.end-s.off)
 		if _, err := s.from.ReadAt(buf, s.off); err != nil && err != io.EOF {
+			first := lo + uint64(len(out))
+			if errors.Is(err, syscall.EIO) && g.giveUp(s.name, first, first+uint64(len(s.locs))-1) {
+				return nil, raft.ErrCompacted
+			}
 			return nil, fmt.Errorf("wal: read %s at %d: %w", s.name, s.off, err)
 		}
 		for _, c := range s.locs {
@@ -221,6 +227,24 @@ func (g *Group) spans(lo uint64, locs []loc) []span {
 		out = append(out, s)
 	}
 	return out
+}
+
+// giveUp is called when the disk has refused to read the entries from first to last. It makes those
+// unreadable that a checkpoint covers, so that a follower gets a snapshot in their place. It returns
+// false if there are none. Live entries stay, because the next read may succeed.
+func (g *Group) giveUp(file string, first, last uint64) bool {
+	g.mu.Lock()
+	last = min(last, g.cp.Index, g.w.cpIndex)
+	if first <= last {
+		g.trimLocs(last + 1)
+	}
+	g.mu.Unlock()
+	if first > last {
+		return false
+	}
+	g.log.opt.Logger.Error("a log file is damaged", slog.Uint64("group", g.id), slog.String("file", file),
+		slog.String("reason", fmt.Sprintf("the disk can't read the entries from %d on", first)))
+	return true
 }
 
 // entryDamaged records that the data of an entry is damaged, and returns the error for its reader. If the entry is live, the

@@ -130,16 +130,10 @@ func (l *Log) planCarry() []carried {
 	for _, g := range l.pinning(oldest.seq) {
 		g.mu.Lock()
 		live := g.liveBytes(most)
-		hint, hinted := g.lastIn(oldest.seq), g.w.hinted
 		large := live > lim.SmallCarry && g.damage == nil
-		if large {
-			g.w.hinted = oldest.seq
-		}
 		g.mu.Unlock()
 		if large {
-			if hinted != oldest.seq {
-				l.opt.OnPinned(g.id, hint)
-			}
+			g.hintPinned(oldest.seq)
 			if live > most {
 				continue
 			}
@@ -151,12 +145,25 @@ func (l *Log) planCarry() []carried {
 		if c, ok := l.readLive(g); ok {
 			plan = append(plan, c)
 			bytes += live
+		} else {
+			g.hintPinned(oldest.seq) // a checkpoint frees the file without a read
 		}
 	}
 	if !rest {
 		l.wr.scanned = l.wr.end
 	}
 	return plan
+}
+
+// hintPinned asks for a checkpoint that makes file seq unneeded, once for each file.
+func (g *Group) hintPinned(seq uint32) {
+	g.mu.Lock()
+	index, hinted := g.lastIn(seq), g.w.hinted
+	g.w.hinted = seq
+	g.mu.Unlock()
+	if hinted != seq {
+		g.log.opt.OnPinned(g.id, index)
+	}
 }
 
 // pinning returns the groups for which seq is the oldest file needed, in the order of their ids.
