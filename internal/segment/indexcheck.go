@@ -49,6 +49,9 @@ func (x *indexCheck) readFile(f indexFile) ([]byte, error) {
 		x.bad, err = fmt.Errorf("%s is shorter than it was", f.path()), nil
 	} else if bad := damageOf(shortRead(f.slot, 0, err)); bad != nil {
 		x.bad, err = bad, nil
+	} else if errors.Is(err, errNotExist) { // it was replaced, and the next pass compares the new one
+		x.on = false
+		return nil, nil
 	}
 	return b, err
 }
@@ -69,7 +72,7 @@ func (x *indexCheck) batch(h record.Header, b []byte, pos, base int64) error {
 		return nil
 	}
 	if !x.begun {
-		if err := x.load(); err != nil || x.bad != nil {
+		if err := x.load(); err != nil || !x.on || x.bad != nil {
 			return err
 		}
 	}

@@ -30,6 +30,7 @@ type slot struct {
 	sent atomic.Pointer[time.Time]
 
 	// dirty: bytes were written since the last sync. Only who has acquired the slot sets it.
+	// It is set after the write, because a sync that begins during the write does not cover it.
 	dirty atomic.Bool
 }
 
@@ -182,8 +183,9 @@ func (s *slot) write(create bool, b []byte, off int64) error {
 	if len(b) == 0 {
 		return nil
 	}
+	_, err = f.WriteAt(b, off)
 	s.dirty.Store(true)
-	if _, err := f.WriteAt(b, off); err != nil {
+	if err != nil {
 		return ioErr("write", s.path(), err)
 	}
 	return nil
@@ -200,8 +202,9 @@ func (s *slot) truncate(n int64) error {
 	if err != nil || size <= n {
 		return ioErr("stat", s.path(), err)
 	}
+	err = f.Truncate(n)
 	s.dirty.Store(true)
-	return ioErr("truncate", s.path(), f.Truncate(n))
+	return ioErr("truncate", s.path(), err)
 }
 
 func (s *slot) fileSize() (int64, error) {
