@@ -63,7 +63,7 @@ type guard struct {
 	identities Identities
 	audit      *auth.Audit
 	hosts      []string
-	refuses    Proofs
+	refuses    func() Proofs
 	checking   chan struct{} // has an element while a password is being checked: one at a time, since each takes milliseconds of a processor
 }
 

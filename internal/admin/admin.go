@@ -42,8 +42,8 @@ type Config struct {
 	// Everyone, Users, or AdminsOrLocal for users and programs on the node's machine.
 	Console       Console
 	ConsoleAccess Access
-	// ConsoleRefuses has the proofs that count for metrics and profiles only.
-	ConsoleRefuses Proofs
+	// ConsoleRefuses returns the proofs that count for metrics and profiles only. It may be nil.
+	ConsoleRefuses func() Proofs
 	// Identities and Audit are needed unless both are for everyone.
 	Identities Identities
 	Audit      *auth.Audit

@@ -32,7 +32,7 @@ type Visitor struct {
 	// Secure reports that no other program can read the connection, so that a password may be sent
 	// over it.
 	Secure bool
-	// NoPasswords is Config.ConsoleRefuses.Passwords.
+	// NoPasswords says that Config.ConsoleRefuses names passwords.
 	NoPasswords bool
 	// Encrypted says that the browser speaks TLS.
 	Encrypted bool
@@ -51,7 +51,11 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		secure := secureOf(r)
 		direct := isLocal(r)
 		v := &Visitor{Secure: secure != nil || direct, Encrypted: secure != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
-		v.NoPasswords = g.refuses.Passwords
+		var refuses Proofs
+		if g.refuses != nil {
+			refuses = g.refuses()
+		}
+		v.NoPasswords = refuses.Passwords
 		v.Remote, v.Protocol = remoteOf(r), config.Plaintext
 		if c := connOf(r); c != nil {
 			v.Local = c.LocalAddr()
@@ -59,7 +63,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		if secure != nil {
 			v.Protocol = config.SSL
 		}
-		if err := g.proven(v, r); err != nil {
+		if err := g.proven(v, r, refuses); err != nil {
 			g.audit.LoginRefused(g.attempt("", r), err.Error())
 			said := refusalOf(err)
 			http.Error(w, said.text, said.status)
@@ -88,7 +92,7 @@ var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
 
 // proven identifies the visitor by a token or a certificate. A proxy that logs users in passes on
 // their tokens, and has a certificate of its own.
-func (g *guard) proven(v *Visitor, r *http.Request) error {
+func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
 	how, secure := "certificate", secureOf(r)
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
 		if secure == nil && !overLoopback(r) {
@@ -104,7 +108,7 @@ func (g *guard) proven(v *Visitor, r *http.Request) error {
 		v.Certificate, how = who.Name(), "token"
 		v.Valid = func() bool { return time.Now().Before(ends) }
 	} else {
-		if secure == nil || g.refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
+		if secure == nil || refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
 			return nil
 		}
 		shown := secure.ConnectionState().PeerCertificates

@@ -279,18 +279,20 @@ func (n *Node) ConsoleFor() string {
 
 // ConsoleTakes reports whether certificates and passwords open the console. Without a setting they
 // do so only if a Kafka listener admits their owners too: a certificate or a password that was
-// issued to read metrics must not begin to read records with an upgrade.
-func (n *Node) ConsoleTakes() (certificates, passwords bool) {
+// issued to read metrics must not begin to read records with an upgrade. saslPasswords says whether
+// a mechanism with passwords is enabled.
+func (n *Node) ConsoleTakes(saslPasswords bool) (certificates, passwords bool) {
 	if n.ConsoleAccess != "" {
 		return true, true
 	}
 	for _, l := range n.Listeners() {
 		switch {
+		case l.Local() && !n.AdminIsLocal() && n.CertsDir != "": // without TLS, passwords are local
 		case l.Protocol.SASL():
-			passwords = true
+			passwords = passwords || saslPasswords && l.ClientAuth != ClientAuthRequired
 		case l.ClientAuth == ClientAuthRequired:
 			certificates = certificates || l.CertsDir == n.CertsDir
-		case !l.Local() || n.AdminIsLocal() || n.CertsDir == "": // without TLS, passwords are local
+		default:
 			return true, true
 		}
 	}

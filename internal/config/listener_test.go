@@ -104,3 +104,27 @@ func TestAnUpgradeOpensNoConsole(t *testing.T) {
 		}
 	}
 }
+
+// A password or a certificate opens the console only if it alone opens a listener from there too.
+func TestTheConsoleTakesNoWeakerProofThanTheListeners(t *testing.T) {
+	for _, c := range []struct {
+		listeners               string
+		certificates, passwords bool
+	}{
+		{"sasl_ssl://h:1", false, true},
+		{"sasl_ssl://h:1?client-auth=required", false, false},
+		{"ssl://h:1,sasl_plaintext://localhost:2", true, false},
+		{"sasl_ssl://h:1,ssl://localhost:2", false, true},
+		{"sasl_ssl://h:1,ssl://h:2", true, true},
+	} {
+		n := Default()
+		n.CertsDir, n.AdminAddr, n.KafkaAddr = "/c", "0.0.0.0:9644", c.listeners
+		certificates, passwords := n.ConsoleTakes(true)
+		if certificates != c.certificates || passwords != c.passwords {
+			t.Errorf("%+v: certificates %v, passwords %v", c, certificates, passwords)
+		}
+		if _, passwords = n.ConsoleTakes(false); passwords {
+			t.Errorf("%s: passwords are taken although the listeners take tokens only", c.listeners)
+		}
+	}
+}

@@ -92,7 +92,7 @@ func (c *Console) session(r *http.Request) (s session, ok bool) {
 
 // loggedIn returns the user who makes a request, empty without a valid login.
 func (c *Console) loggedIn(r *http.Request) string {
-	if s, ok := c.session(r); ok {
+	if s, ok := c.session(r); ok && !visitorOf(r).NoPasswords {
 		return s.user
 	}
 	return ""
@@ -124,7 +124,7 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *admin.Vis
 		l.Closed = "This page is not encrypted, so it takes no passwords. Give the server certificates (--certs-dir), or open a tunnel to it:"
 		l.Open = "ssh -L 9644:localhost:9644 " + host
 	case v.NoPasswords:
-		l.Closed = "No Kafka listener of this node takes passwords, so the console takes none either. Use a client certificate, or start the server with:"
+		l.Closed = "No Kafka listener of this node admits you by a password alone, so the console takes no passwords. To open it for passwords and certificates, start the server with:"
 		l.Open = "--console-access users"
 	case c.node.Users().Len() == 0:
 		l.Closed = "This cluster has no users who could log in. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"

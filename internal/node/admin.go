@@ -26,8 +26,10 @@ func (n *Node) openAdmin() (err error) {
 	}
 	if n.console != nil {
 		cfg.Console = n.console
-		certificates, passwords := n.cfg.ConsoleTakes()
-		cfg.ConsoleRefuses = admin.Proofs{Certificates: !certificates, Passwords: !passwords}
+		cfg.ConsoleRefuses = func() admin.Proofs {
+			certificates, passwords := n.cfg.ConsoleTakes(!identities{n}.tokensOnly())
+			return admin.Proofs{Certificates: !certificates, Passwords: !passwords}
+		}
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
 			cfg.ConsoleAccess = admin.Users
@@ -99,6 +101,17 @@ func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, 
 	}
 	user, ends, err := b.CheckToken(ctx, token)
 	return auth.User(user), ends, err
+}
+
+// tokensOnly reports whether SASL listeners have no mechanism with passwords.
+func (i identities) tokensOnly() bool {
+	if i.broker() == nil {
+		return false
+	}
+	n := i.n
+	img := n.core.Load().metadata.Image()
+	enabled := config.SplitList(layers(n.cfg, n.cfg.Static(), img).BrokerValue(config.SASLMechanisms))
+	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer })
 }
 
 // Super implements admin.Identities. Until the node is ready, only those that it was started with are super users.
