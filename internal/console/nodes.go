@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -15,7 +16,8 @@ type nodesPage struct {
 
 type nodeRow struct {
 	*ops.Node
-	Why string // why it should not be stopped now, empty if it may be
+	Why     string // why it should not be stopped now, empty if it may be
+	Unknown bool   // the person may not see enough for an answer
 }
 
 // nodes lists the nodes, and says which may be stopped now.
@@ -31,13 +33,16 @@ func nodes(r *request) (view, error) {
 	p := nodesPage{}
 	for _, n := range all {
 		why, remarks, err := o.Stoppable(n.ID)
-		if err != nil {
+		unknown := errors.Is(err, ops.ErrPartial)
+		if unknown {
+			remarks = []string{err.Error()}
+		} else if err != nil {
 			return view{}, err
 		}
 		if len(remarks) > 0 {
 			p.Remarks = remarks
 		}
-		p.Nodes = append(p.Nodes, nodeRow{n, why})
+		p.Nodes = append(p.Nodes, nodeRow{n, why, unknown})
 	}
 	return view{Title: "Nodes", Nav: "Nodes", Live: true, Data: p}, nil
 }

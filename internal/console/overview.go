@@ -20,9 +20,9 @@ func overview(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: report}, nil
 	}
-	p := overviewPage{Report: report, Up: up(report.Nodes)}
+	p := overviewPage{Report: report, Up: up(report.Nodes), Partial: o.Partial}
 	p.Topics, p.Partitions = o.Topics()
-	p.Empty = p.Topics == 0
+	p.Empty = p.Topics == 0 && !o.Partial
 	if len(report.Nodes) > 0 {
 		p.Broker = kafkaAddress(report.Nodes)
 	}
@@ -50,7 +50,7 @@ type overviewPage struct {
 	Faults, Remarks int
 	Topics, Up      int
 	Partitions      int // without those of internal topics, which Report counts
-	Empty           bool
+	Empty, Partial  bool
 	Broker          string
 	Refusal         problem // set in place of Report for a person who may not describe the cluster
 }

@@ -60,10 +60,11 @@ type recordsPage struct {
 // row is a record in a list.
 type row struct {
 	ops.Clipped
-	Topic  string
-	Text   string // of the value, on one line
-	Kind   string // text, hex or null
-	Schema string // the parameter schema of the page
+	Topic    string
+	Text     string // of the value, on one line
+	Kind     string // text, hex or null
+	Schema   string // the parameter schema of the page
+	Withheld string // see ops.Withheld
 }
 
 func newRow(r ops.Clipped, schema string) row {
@@ -173,8 +174,13 @@ func records(r *request) (view, error) {
 		}
 		return view{Data: out}, nil
 	}
+	var shown []*kgo.Record
 	for _, rec := range found.Records {
-		p.Records = append(p.Records, newRow(rec, p.Schema))
+		p.Records, shown = append(p.Records, newRow(rec, p.Schema)), append(shown, rec.Record)
+	}
+	withheld := r.withheld(shown...)
+	for i, rec := range shown {
+		p.Records[i].Withheld = withheld[rec]
 	}
 	r.Note(d.remark())
 	p.Searched, p.Back, p.Spent = found.Searched, found.Back, found.Spent
@@ -193,6 +199,16 @@ func records(r *request) (view, error) {
 		}
 	}
 	return view{Title: visible(t.Name), Nav: "Topics", Data: p}, nil
+}
+
+// withheld returns the marks for records of transactions. A page is shown without them if the
+// cluster does not answer.
+func (r *request) withheld(records ...*kgo.Record) map[*kgo.Record]string {
+	marks, err := ops.Withheld(r.ctx, r.Cluster, records)
+	if err != nil {
+		r.Note("Records of aborted transactions are not marked: " + sentence(err))
+	}
+	return marks
 }
 
 // before writes where a search goes on: <0:123,1:45.
@@ -243,7 +259,7 @@ type recordPage struct {
 	Headers           []header
 	Newer, Older, Raw string
 	Asked             int64
-	Schema            string
+	Schema, Withheld  string
 }
 
 type header struct{ Name, Value string }
@@ -269,6 +285,7 @@ func record(r *request) (view, error) {
 		return view{Data: ops.NewRecord(rec)}, nil
 	}
 	p := recordPage{Topic: rec.Topic, Record: ops.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset, Cut: len(rec.Value) > maxShown, Schema: r.FormValue("schema")}
+	p.Withheld = r.withheld(rec)[rec]
 	p.Value, p.Kind = whole(rec.Value[:min(len(rec.Value), maxShown)], p.Cut)
 	if rec.Key != nil {
 		p.KeyText, _ = whole(rec.Key[:min(len(rec.Key), maxShown)], false)

@@ -76,12 +76,13 @@ func TestTheConsoleAdmitsOnlyTheClientsOfListeners(t *testing.T) {
 		listener, access      string
 		certificate, password int
 	}{
-		{"sasl_ssl", "", http.StatusUnauthorized, http.StatusOK},
-		{"ssl", "", http.StatusOK, http.StatusForbidden},
-		{"sasl_ssl", config.ForUsers, http.StatusOK, http.StatusOK},
+		{"sasl_ssl://127.0.0.1:0", "", http.StatusUnauthorized, http.StatusOK},
+		{"sasl_ssl://127.0.0.1:0?client-auth=required", "", http.StatusUnauthorized, http.StatusForbidden},
+		{"ssl://127.0.0.1:0", "", http.StatusOK, http.StatusForbidden},
+		{"sasl_ssl://127.0.0.1:0", config.ForUsers, http.StatusOK, http.StatusOK},
 	} {
 		s := serve(t, func(n *config.Node) {
-			n.CertsDir, n.KafkaAddr, n.BootstrapUserFile, n.ConsoleAccess = ca.Dir(1), c.listener+"://127.0.0.1:0", admins, c.access
+			n.CertsDir, n.KafkaAddr, n.BootstrapUserFile, n.ConsoleAccess = ca.Dir(1), c.listener, admins, c.access
 		})
 		s.addr = "https://" + s.node.AdminAddr()
 		show := func(name string) {
@@ -343,6 +344,54 @@ func TestStepsLeadToRecords(t *testing.T) {
 		all := step.FindAllStringSubmatch(s.page("/record?name=t&partition=0&offset="+offset), -1)
 		if len(all) != 1 || all[0][2]+" "+all[0][1] != want {
 			t.Errorf("offset %s leads to %q, want %s", offset, all, want)
+		}
+	}
+}
+
+// A person who may not see all topics is not told that a node may be stopped, or that all is well.
+func TestHiddenTopicsPreventAYes(t *testing.T) {
+	s := serve(t, enforced)
+	s.topic("covert", 2)
+	s.write(&kgo.Record{Topic: "covert"}, &kgo.Record{Topic: "covert", Partition: 1})
+	s.permit(auth.Allow, auth.Describe, auth.Cluster, auth.ClusterName, "*")
+	s.logIn("ann")
+	body := s.page("/nodes")
+	if strings.Contains(body, ">Yes") || strings.Contains(body, `"replicas">0<`) || strings.Contains(body, "covert") {
+		t.Errorf("the nodes:\n%s", body)
+	}
+	body = s.page("/")
+	if strings.Contains(body, "All is well") || !strings.Contains(body, "may not describe") || strings.Contains(body, "covert") {
+		t.Errorf("the overview:\n%s", body)
+	}
+	s.permit(auth.Allow, auth.Describe, auth.Topic, "*", "*")
+	if !strings.Contains(s.page("/nodes"), ">Yes") || !strings.Contains(s.page("/"), "All is well") {
+		t.Error("ann gets no answer with the permission to describe all topics")
+	}
+}
+
+// Records that a consumer with read_committed does not get are marked.
+func TestAbortedRecordsAreMarked(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.node.KafkaAddr()), kgo.TransactionalID("x"))
+	s.must(err)
+	defer cl.Close()
+	for _, value := range []string{"kept", "undone", "open"} { // at the offsets 0, 2 and 4
+		s.must(cl.BeginTransaction())
+		s.must(cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte(value)}).FirstErr())
+		if value != "open" {
+			s.must(cl.EndTransaction(t.Context(), value == "kept"))
+		}
+	}
+	list := s.page("/topic?name=t")
+	for _, want := range []string{`"value">kept`, "aborted</b> undone", "pending</b> open"} {
+		if !strings.Contains(list, want) {
+			t.Errorf("the list lacks %s", want)
+		}
+	}
+	for offset, want := range map[string]bool{"0": false, "2": true} {
+		if strings.Contains(s.page("/record?name=t&partition=0&offset="+offset), "aborted") != want {
+			t.Errorf("the page of offset %s: aborted is not %v", offset, want)
 		}
 	}
 }

@@ -99,6 +99,12 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 			}
 		}
 		if left == 0 {
+			if o, err = s.Overview(ctx); err == nil && o.Partial {
+				err = ops.ErrPartial
+			}
+			if err != nil {
+				return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+			}
 			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d\n", id, id)
 			return nil
 		}

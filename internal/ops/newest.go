@@ -68,6 +68,7 @@ type tail struct {
 	start, next       int64 // the lowest offset there is, and the lowest that was read
 	window            int64
 	at                int64 // the lowest time so far, in milliseconds
+	committed         bool  // fetches have the isolation level read_committed
 }
 
 const (
@@ -275,6 +276,10 @@ func ClipRecord(r *kgo.Record, size, most int) Clipped {
 func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *tail, at int64) ([]*kgo.Record, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, fetchBytes
+	level := kgo.ReadUncommitted()
+	if t.committed {
+		level, req.IsolationLevel = kgo.ReadCommitted(), 1
+	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = t.partition, at, fetchBytes
 	topic := kmsg.NewFetchRequestTopic()
@@ -288,7 +293,7 @@ func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *ta
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
 		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, cmp.Or(kerr.ErrorForCode(fetched.ErrorCode), errors.New("the broker's answer says nothing about it")))
 	}
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: name, Partition: t.partition, IsolationLevel: kgo.ReadUncommitted()},
+	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: name, Partition: t.partition, IsolationLevel: level},
 		&fetched.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
 	if got.Err != nil {
 		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, got.Err)
@@ -328,4 +333,37 @@ func first(records []*kgo.Record) *kgo.Record {
 		return nil
 	}
 	return records[0]
+}
+
+// Withheld says why consumers with read_committed do not get some of these records of one topic. A
+// record is "aborted", or "pending" while its transaction or an earlier one is open.
+func Withheld(ctx context.Context, s *Cluster, records []*kgo.Record) (map[*kgo.Record]string, error) {
+	records = slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return !r.Attrs.IsTransactional() })
+	if len(records) == 0 {
+		return nil, nil
+	}
+	slices.SortFunc(records, func(a, b *kgo.Record) int {
+		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+	})
+	topics, err := s.Admin.ListTopicsWithInternal(ctx, records[0].Topic)
+	if err != nil {
+		return nil, err
+	}
+	t, out := topics[records[0].Topic], map[*kgo.Record]string{}
+	var committed []*kgo.Record
+	var next int64
+	for i, r := range records {
+		if i == 0 || r.Partition != records[i-1].Partition || r.Offset >= next {
+			from := &tail{partition: r.Partition, leader: t.Partitions[r.Partition].Leader, committed: true}
+			if committed, next, err = s.fetch(ctx, r.Topic, t.ID, from, r.Offset); err != nil {
+				return nil, err
+			}
+		}
+		if r.Offset >= next {
+			out[r] = "pending"
+		} else if !slices.ContainsFunc(committed, func(c *kgo.Record) bool { return c.Offset == r.Offset }) {
+			out[r] = "aborted"
+		}
+	}
+	return out, nil
 }

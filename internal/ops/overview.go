@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -38,7 +39,11 @@ type Overview struct {
 	bytes           map[TopicPartition]int64 // the size of a partition's largest replica
 	Moving          []Move
 	changing        map[TopicPartition][]int32 // the nodes that get a replica
-	Paused          bool                       // partitions do not move by themselves
+	// held has the replicas on the disk of each node, also those of topics that are hidden.
+	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
+	// Partial says that the cluster has topics that the user may not describe.
+	Partial bool
+	Paused  bool // partitions do not move by themselves
 }
 
 // Node is a node of the cluster.
@@ -141,7 +146,55 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	}
 	s.listDisks(ctx, o)
 	s.listNodeConfigs(ctx, o)
+	if err := o.findHidden(ctx, s.Client); err != nil {
+		return nil, err
+	}
 	return o, nil
+}
+
+// ErrPartial refuses a verdict that depends on all topics.
+var ErrPartial = errors.New("the answer depends on topics that you may not describe. " +
+	"An administrator can allow that: chronik acl allow USER describe --topic '*'")
+
+// topic returns a topic that the user may describe, nil if there is none of that name.
+func (o *Overview) topic(name string) *kmsg.MetadataResponseTopic {
+	i, ok := slices.BinarySearchFunc(o.topics, name, func(t kmsg.MetadataResponseTopic, name string) int {
+		return strings.Compare(*t.Topic, name)
+	})
+	if !ok {
+		return nil
+	}
+	return &o.topics[i]
+}
+
+// findHidden finds out whether the disks hold topics that the user may not describe, and counts
+// their replicas. A topic that the list lacks may also have been created or deleted meanwhile.
+func (o *Overview) findHidden(ctx context.Context, cl *kgo.Client) error {
+	replicas, unlisted := map[int32]int{}, map[string]int32{}
+	for id, topics := range o.held {
+		for _, t := range topics {
+			if o.topic(t.Topic) == nil {
+				replicas[id] += len(t.Partitions)
+				unlisted[t.Topic] = id
+			}
+		}
+	}
+	for name, holder := range unlisted { // one at a time, because the node logs each refusal
+		req := kmsg.NewPtrMetadataRequest()
+		req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
+		resp, err := req.RequestWith(ctx, cl.Broker(int(holder))) // the client would remember a refusal
+		if err != nil {
+			return err
+		}
+		if len(resp.Topics) == 1 && resp.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
+			o.Partial = true
+			for _, n := range o.nodes {
+				n.Replicas += replicas[n.ID]
+			}
+			break
+		}
+	}
+	return nil
 }
 
 // Nodes lists the nodes with their addresses, and nothing else of them.
@@ -234,6 +287,7 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 const quorumLag = 10
 
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
+	o.held = map[int32][]kmsg.DescribeLogDirsResponseDirTopic{}
 	for _, shard := range s.Client.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
 		resp, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		n := o.node(shard.Meta.NodeID)
@@ -242,6 +296,7 @@ func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 		}
 		for _, d := range resp.Dirs {
 			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
+			o.held[n.ID] = append(o.held[n.ID], d.Topics...)
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
 					key := TopicPartition{t.Topic, p.Partition}

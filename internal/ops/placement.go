@@ -135,7 +135,8 @@ func (o *Overview) Stuck(replicas []int32) bool {
 }
 
 // Stoppable returns the reason for which a node, or any node if it is -1, should not be stopped
-// now. remarks are about problems that do not end by waiting.
+// now. remarks are about problems that do not end by waiting. The error is ErrPartial in place
+// of a yes that hidden topics could make wrong.
 func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err error) {
 	if node >= 0 && o.node(node) == nil {
 		return "", nil, fmt.Errorf("the cluster has no node %d", node)
@@ -174,6 +175,8 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		return fmt.Sprintf("%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking), nil, nil
 	case len(o.lagging) > 0 && !slices.Equal(o.lagging, []int32{node}):
 		return fmt.Sprintf("nodes %s lag behind with the cluster's metadata", List(o.lagging)), nil, nil
+	case o.Partial:
+		return "", nil, ErrPartial
 	}
 	if len(few) > 0 {
 		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))

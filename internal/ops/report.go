@@ -175,6 +175,9 @@ func (o *Overview) Report() *Report {
 		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up))},
 			"%s fewer than %d replicas, and can't be used while a node is down: %s", single.counted("topic has", "topics have"), min(3, up), single)
 	}
+	if o.Partial {
+		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
+	}
 	if o.Paused {
 		j.note(remedy{action: resume}, "partitions do not move by themselves")
 	}
