@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
@@ -142,26 +140,12 @@ func (p *accessPage) answer(acls []ops.ACL, values map[string]string) error {
 		p.Answers = []verdict{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
 		return nil
 	}
-	var list []auth.ACL
-	for _, a := range acls {
-		o, err := auth.ParseOperation(a.Operation)
-		if err != nil {
-			continue
-		}
-		permission, pattern := auth.Allow, auth.Literal
-		if a.Permission == auth.Deny.String() {
-			permission = auth.Deny
-		}
-		if a.Pattern == auth.Prefixed.String() {
-			pattern = auth.Prefixed
-		}
-		list = append(list, auth.ACL{Resource: auth.Resource{Type: kindOf(a.Type), Name: a.Name, Pattern: pattern}, Principal: auth.Principal(a.Principal), Host: a.Host, Operation: o, Permission: permission})
-	}
+	list := parsedACLs(acls)
 	name := p.Name
 	if kind == auth.Cluster {
 		name = auth.ClusterName
 	}
-	policy := auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]), AllowUncovered: values[config.AllowWithoutACL] == "true"}
+	policy := policyOf(list, values)
 	who := ops.Principal(p.Who)
 	at := func(host netip.Addr) verdict {
 		return verdict{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
@@ -180,6 +164,31 @@ func (p *accessPage) answer(acls []ops.ACL, values map[string]string) error {
 		}
 	}
 	return nil
+}
+
+// parsedACLs returns listed ACLs in the form of package auth.
+func parsedACLs(acls []ops.ACL) []auth.ACL {
+	var list []auth.ACL
+	for _, a := range acls {
+		o, err := auth.ParseOperation(a.Operation)
+		if err != nil {
+			continue
+		}
+		permission, pattern := auth.Allow, auth.Literal
+		if a.Permission == auth.Deny.String() {
+			permission = auth.Deny
+		}
+		if a.Pattern == auth.Prefixed.String() {
+			pattern = auth.Prefixed
+		}
+		list = append(list, auth.ACL{Resource: auth.Resource{Type: kindOf(a.Type), Name: a.Name, Pattern: pattern}, Principal: auth.Principal(a.Principal), Host: a.Host, Operation: o, Permission: permission})
+	}
+	return list
+}
+
+// policyOf returns the policy of a node with these ACLs and configs.
+func policyOf(list []auth.ACL, values map[string]string) auth.Policy {
+	return auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]), AllowUncovered: values[config.AllowWithoutACL] == "true"}
 }
 
 // kindOf returns the type of resource with a name, 0 if there is none.
@@ -228,67 +237,4 @@ func deleteUser(r *request) (string, error) {
 		return "", err
 	}
 	return "/access", r.DeleteUsers(r.ctx, []string{user})
-}
-
-// aclOf reads an ACL from a form. A name that ends in * stands for all that begin so.
-func aclOf(r *request) (auth.ACL, error) {
-	a := auth.ACL{Principal: ops.Principal(strings.TrimSpace(r.FormValue("who"))), Host: auth.Wildcard, Permission: auth.Allow,
-		Resource: auth.Resource{Type: kindOf(r.FormValue("kind")), Name: strings.TrimSpace(r.FormValue("name")), Pattern: auth.Literal}}
-	if r.FormValue("permission") == auth.Deny.String() {
-		a.Permission = auth.Deny
-	}
-	if prefix, ok := strings.CutSuffix(a.Resource.Name, "*"); ok && prefix != "" {
-		a.Resource.Name, a.Resource.Pattern = prefix, auth.Prefixed
-	}
-	if a.Resource.Type == auth.Cluster {
-		a.Resource.Name = auth.ClusterName
-	}
-	var err error
-	if a.Operation, err = auth.ParseOperation(r.FormValue("op")); err == nil {
-		err = a.Check()
-	}
-	if err != nil {
-		return a, failure{400, err}
-	}
-	return a, nil
-}
-
-func addACL(r *request) (string, error) {
-	a, err := aclOf(r)
-	if err != nil {
-		return "", err
-	}
-	return "/access", r.CreateACLs(r.ctx, []auth.ACL{a})
-}
-
-// removeACL removes the ACL whose parts are in the form, as the list has shown them.
-func removeACL(r *request) (string, error) {
-	op, err := auth.ParseOperation(r.PostFormValue("op"))
-	if err != nil {
-		return "", failure{400, err}
-	}
-	permission, pattern := auth.Allow, auth.Literal
-	if r.PostFormValue("permission") == auth.Deny.String() {
-		permission = auth.Deny
-	}
-	if r.PostFormValue("pattern") == auth.Prefixed.String() {
-		pattern = auth.Prefixed
-	}
-	who, name, host := r.PostFormValue("who"), r.PostFormValue("name"), r.PostFormValue("host")
-	req := kmsg.NewPtrDeleteACLsRequest()
-	req.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: kmsg.ACLResourceType(kindOf(r.PostFormValue("kind"))), ResourceName: &name, ResourcePatternType: kmsg.ACLResourcePatternType(pattern),
-		Principal: &who, Host: &host, Operation: kmsg.ACLOperation(op), PermissionType: kmsg.ACLPermissionType(permission)}}
-	resp, err := req.RequestWith(r.ctx, r.Client)
-	if err != nil {
-		return "", err
-	}
-	for _, x := range resp.Results {
-		if err := ops.Answer(x.ErrorCode, x.ErrorMessage); err != nil {
-			return "", err
-		}
-		if len(x.MatchingACLs) == 0 {
-			return "", errChanged
-		}
-	}
-	return "/access", nil
 }

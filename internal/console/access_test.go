@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,15 +25,8 @@ func TestOnlyTheACLOfTheButtonIsRemoved(t *testing.T) {
 		return auth.ACL{Resource: auth.Resource{Type: auth.Group, Name: name, Pattern: pattern}, Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Deny}
 	}
 	s.must(s.CreateACLs(t.Context(), []auth.ACL{acl("jobs*", auth.Literal), acl("jobs", auth.Prefixed)}))
-	form := url.Values{}
-	for _, f := range strings.Split(s.page("/access"), `action="/access/remove"`)[1:] {
-		f, _, _ = strings.Cut(f, "</form>")
-		if strings.Contains(f, `value="jobs*"`) && strings.Contains(f, `value="Literal"`) {
-			for _, m := range regexp.MustCompile(`name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(f, -1) {
-				form.Set(m[1], html.UnescapeString(m[2]))
-			}
-		}
-	}
+	link := regexp.MustCompile(`/access/remove\?[^"]*pattern=Literal[^"]*`).FindString(s.page("/access"))
+	form := s.fields(s.page(html.UnescapeString(link)), "/access/remove")
 	for _, want := range []int{http.StatusOK, http.StatusConflict} {
 		if status, body := s.ask("POST", "/access/remove", form); status != want {
 			t.Errorf("%v: %d instead of %d\n%s", form, status, want, body)

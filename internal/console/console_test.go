@@ -211,7 +211,7 @@ func TestUsersTextStaysText(t *testing.T) {
 	rate := 1.0
 	s.must(s.SetQuotas(t.Context(), ops.Entity{"client-id": new(evil)}, map[string]*float64{"producer_byte_rate": &rate}))
 	for _, path := range []string{"/groups", "/topic?name=t", "/record?name=t&partition=0&offset=0", "/topic?" + url.Values{"name": {"t"}, "find": {evil}}.Encode(), "/group/delete?" + url.Values{"name": {evil}}.Encode(),
-		"/quotas", "/quota?" + url.Values{"client-id": {evil}}.Encode(), "/quota/change?" + url.Values{"client-id": {evil}, "fetch": {"1"}}.Encode(), "/user/delete?" + url.Values{"user": {evil}}.Encode()} {
+		"/find?q=img", "/quotas", "/quota?" + url.Values{"client-id": {evil}}.Encode(), "/quota/change?" + url.Values{"client-id": {evil}, "fetch": {"1"}}.Encode(), "/user/delete?" + url.Values{"user": {evil}}.Encode()} {
 		body := s.page(path)
 		if shown := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(body, ""); strings.Contains(body, "<img src=x") || strings.Contains(shown, "\u202e") || !strings.Contains(shown, "&lt;img src=x") {
 			t.Errorf("%s:\n%s", path, body)

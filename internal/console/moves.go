@@ -1,6 +1,7 @@
 package console
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -99,6 +100,60 @@ func cancelMoves(r *request) (string, error) {
 	var req kadm.AlterPartitionAssignmentsReq
 	for _, m := range rows {
 		req.CancelAssign(m.Topic, m.Partition)
+	}
+	return "/moves", r.Reassign(r.ctx, req)
+}
+
+// moreReplicas returns the moves that give a request's topic more replicas, and their mark.
+func moreReplicas(r *request) (rows []ops.PlannedMove, mark string, err error) {
+	t, err := r.oneTopic()
+	if err != nil {
+		return nil, "", err
+	}
+	o, err := r.Overview(r.ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	id, rows := o.MoreReplicas(t.Name)
+	state := []any{id}
+	for _, m := range rows { // without the sizes, which change with each record
+		state = append(state, m.Partition, m.From, m.To)
+	}
+	return rows, seen(state), nil
+}
+
+func planReplicas(r *request) (view, error) {
+	rows, mark, err := moreReplicas(r)
+	if err != nil {
+		return view{}, err
+	}
+	name := r.FormValue("name")
+	p := plan{Head: []string{"Partition#", "Is on", "Will be on"}, Button: "Add the replicas", Back: "/",
+		Fields: [][2]string{{"name", name}, {"seen", mark}}}
+	var bytes int64
+	for i, m := range rows {
+		if bytes += m.Bytes; i < perPage {
+			p.Rows = append(p.Rows, []string{count(m.Partition), ops.List(m.From), ops.List(m.To)})
+		}
+	}
+	p.What = fmt.Sprintf("Topic %s gets more replicas for %s. That copies %s to other nodes.", name, times(len(rows), "partition", "partitions"), size(bytes))
+	if len(rows) == 0 {
+		p.Blocked = "Each partition has three replicas, is moving, or has no other node to go to."
+	}
+	return confirmView("Add replicas", "Topics", p), nil
+}
+
+func addReplicas(r *request) (string, error) {
+	rows, mark, err := moreReplicas(r)
+	if err != nil {
+		return "", err
+	}
+	if len(rows) == 0 || mark != r.PostFormValue("seen") {
+		return "", errChanged
+	}
+	var req kadm.AlterPartitionAssignmentsReq
+	for _, m := range rows {
+		req.Assign(m.Topic, m.Partition, m.To)
 	}
 	return "/moves", r.Reassign(r.ctx, req)
 }

@@ -1,9 +1,6 @@
 package console
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
@@ -27,19 +24,12 @@ func overview(r *request) (view, error) {
 		p.Broker = kafkaAddress(report.Nodes)
 	}
 	for _, f := range report.Findings {
-		b := finding{Finding: f}
-		switch command := strings.Join(f.Action, " "); {
-		case strings.HasPrefix(command, "cluster remove "):
-			b.Button, b.To = fmt.Sprintf("Remove node %s…", f.Action[2]), string(path("/node/remove", "node", f.Action[2]))
-		case command == "cluster balance --resume":
-			b.Button, b.To = "Let partitions move", "/moves"
-		}
 		if f.Bad {
 			p.Faults++
 		} else {
 			p.Remarks++
 		}
-		p.Findings = append(p.Findings, b)
+		p.Findings = append(p.Findings, withButton(f))
 	}
 	return view{Title: "Overview", Nav: "Overview", Live: true, Data: p}, nil
 }
@@ -59,6 +49,30 @@ type overviewPage struct {
 type finding struct {
 	ops.Finding
 	Button, To string
+}
+
+// withButton gives a finding the button for its step. Buttons are links: a page shows each change first.
+func withButton(f ops.Finding) finding {
+	to := func(button, page string, pairs ...any) finding {
+		return finding{f, button, string(path(page, pairs...))}
+	}
+	switch f.Step {
+	case ops.RemoveNode:
+		return to("Remove node "+f.Of+"…", "/node/remove", "node", f.Of)
+	case ops.ResumeMoves:
+		return to("Let partitions move", "/moves")
+	case ops.AddReplicas:
+		return to("Add replicas to "+f.Of+"…", "/topic/replicas", "name", f.Of)
+	case ops.LowerRetention:
+		return to("Lower the retention of "+f.Of+"…", "/setting", "of", "topic:"+f.Of, "config", "retention.ms")
+	case ops.ShowPartitions:
+		return to("Show the partitions of "+f.Of, "/topic/partitions", "name", f.Of)
+	case ops.ShowNodes:
+		return to("Show the nodes", "/nodes")
+	case ops.ShowMoves:
+		return to("Show the moves", "/moves")
+	}
+	return finding{Finding: f}
 }
 
 func up(nodes []*ops.Node) (n int) {

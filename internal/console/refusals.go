@@ -39,9 +39,9 @@ var (
 		"/group/offsets":  {topic: "read", group: "read"}, "/group/delete": {group: "delete"},
 		"/moves": {cluster: "alter-configs"}, "/moves/throttle": {topic: "alter-configs", cluster: "describe,alter-configs"},
 		"/moves/cancel": {cluster: "alter"}, "/node/drain": {cluster: "describe,alter-configs"}, "/node/remove": {cluster: "alter"},
-		"/access/user": {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter"},
-		"/access/remove": {cluster: "alter"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
-		"/transaction/abort": {transaction: "write"},
+		"/access/user": {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter,describe-configs"},
+		"/access/remove": {cluster: "alter,describe-configs"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
+		"/transaction/abort": {transaction: "write"}, "/topic/replicas": {cluster: "alter"},
 	}
 )
 

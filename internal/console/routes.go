@@ -30,12 +30,12 @@ func (c *Console) routes() {
 		{"/access", "access", access}, {"/quotas", "quotas", quotas}, {"/transactions", "transactions", transactions}, {"/settings", "settings", settings},
 		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions}, {"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
+		{"/find", "find", find},
 	} {
 		c.show(p.path, p.template, p.page)
 	}
 	for path, f := range map[string]change{
 		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves, "/moves/throttle": throttle, "/access/user": createUser,
-		"/access/add": addACL, "/access/remove": removeACL,
 	} {
 		c.do(path, f)
 	}
@@ -47,7 +47,8 @@ func (c *Console) routes() {
 		{"/topic/grow", planGrow, grow}, {"/topic/trim", planTrim, trim}, {"/topic/delete", planDeleteTopic, deleteTopic}, {"/setting/change", planSet, set},
 		{"/moves/cancel", planCancel, cancelMoves}, {"/transaction/abort", planAbort, abort}, {"/access/mode", planMode, setMode}, {"/user/delete", planDeleteUser, deleteUser},
 		{"/quota/change", planQuota, setQuota}, {"/group/offsets", planOffsets, moveOffsets}, {"/group/delete", planDeleteGroup, deleteGroup},
-		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode},
+		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode}, {"/topic/replicas", planReplicas, addReplicas},
+		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL},
 	} {
 		c.show(x.path, "confirm", x.plan)
 		c.do(x.path, x.do)

@@ -290,7 +290,7 @@ func TestNoPageNamesHiddenThings(t *testing.T) {
 	s.permit(auth.Allow, auth.Read, auth.Group, "hers", "*")
 	pages := strings.Fields(`/ /topics?internal=1 /topic?name=hers /topic/partitions?name=hers /topic/groups?name=hers /topic/settings?name=hers
 		/groups /group?name=hers /group/offsets?name=hers&to=start /group/delete?name=hers /nodes /moves /moves/cancel /access /quotas
-		/transactions?all=1 /settings /topic?name=__consumer_offsets`)
+		/find?q=cov /transactions?all=1 /settings /topic?name=__consumer_offsets`)
 	naming := func() (out []string) {
 		for _, path := range pages {
 			for _, accept := range []string{"text/html", "application/json"} {

@@ -19,16 +19,27 @@ type Finding struct {
 	// Advice is Do without the command, and Action is that command. Both may be empty.
 	Advice string `json:"-"`
 	Action Action `json:"-"`
+	// Step is the next thing to do or to look at, and Of is its node or topic. Both may be empty.
+	Step Step   `json:"-"`
+	Of   string `json:"-"`
 }
 
-// Action is a subcommand of chronik with its arguments. The console has buttons for some.
-type Action []string
+// Step is a response to a finding for which the console has a page.
+type Step string
 
-// Actions for which the console has a page. Their arguments follow.
-var (
-	removeNode = Action{"cluster", "remove"}
-	resume     = Action{"cluster", "balance", "--resume"}
+// The values of Step.
+const (
+	RemoveNode     Step = "remove node"
+	ResumeMoves    Step = "resume"
+	AddReplicas    Step = "replicas"
+	LowerRetention Step = "retention"
+	ShowPartitions Step = "partitions"
+	ShowNodes      Step = "nodes"
+	ShowMoves      Step = "moves"
 )
+
+// Action is a subcommand of chronik with its arguments.
+type Action []string
 
 // String returns the action as a command for a terminal.
 func (a Action) String() string {
@@ -49,13 +60,29 @@ func (j *judge) note(do remedy, what string, args ...any) {
 
 func (j *judge) add(bad bool, do remedy, what string) {
 	text := strings.TrimSpace(do.advice + " " + do.action.String())
-	j.found = append(j.found, Finding{Bad: bad, What: what, Do: text, Advice: do.advice, Action: do.action})
+	j.found = append(j.found, Finding{Bad: bad, What: what, Do: text, Advice: do.advice, Action: do.action, Step: do.step, Of: do.of})
 }
 
 // remedy is an action or an advice that solves the problem of a finding.
 type remedy struct {
 	advice string
 	action Action
+	step   Step
+	of     string
+}
+
+// forPartitions returns an advice that leads to the topic of the first of some partitions.
+func forPartitions(advice string, partitions Named) remedy {
+	topic := partitions[0][:strings.LastIndexByte(partitions[0], '-')]
+	return remedy{advice: advice, step: ShowPartitions, of: topic}
+}
+
+// forDisk returns an advice that leads to the retention of the largest topic on a node's disk.
+func (o *Overview) forDisk(advice string, node int32) remedy {
+	if topic := o.largest(node); topic != "" {
+		return remedy{advice: advice, step: LowerRetention, of: topic}
+	}
+	return remedy{advice: advice, step: ShowNodes}
 }
 
 // Report is the answer of chronik cluster status.
@@ -111,7 +138,8 @@ func (o *Overview) Report() *Report {
 			up++
 			continue
 		}
-		j.bad(remedy{"Start it again. If it is gone for good, its replicas are made anew on other nodes after 15 minutes; then run:", slices.Concat(removeNode, Action{fmt.Sprint(n.ID)})},
+		j.bad(remedy{"Start it again. If it is gone for good, its replicas are made anew on other nodes after 15 minutes; then run:",
+			Action{"cluster", "remove", fmt.Sprint(n.ID)}, RemoveNode, fmt.Sprint(n.ID)},
 			"node %d (%s) can't be reached", n.ID, n.Address)
 	}
 	var leaderless, lacking, single Named
@@ -145,12 +173,12 @@ func (o *Overview) Report() *Report {
 	lacking.usersFirst()
 	r.Leaderless, r.UnderReplicated = len(leaderless), len(lacking)
 	if len(leaderless) > 0 {
-		j.bad(remedy{advice: "A partition is led while most of its replicas can be reached: bring their nodes back."}, "%s no leader, and can't be used: %s", leaderless.counted("partition has", "partitions have"), leaderless)
+		j.bad(forPartitions("A partition is led while most of its replicas can be reached: bring their nodes back.", leaderless), "%s no leader, and can't be used: %s", leaderless.counted("partition has", "partitions have"), leaderless)
 	}
 	if len(lacking) > 0 {
-		do := remedy{advice: "They get their replicas back when those nodes are back."}
+		do := forPartitions("They get their replicas back when those nodes are back.", lacking)
 		if len(catchUp) > 0 {
-			do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}}
+			do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}, ShowNodes, ""}
 		}
 		j.bad(do, "%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking)
 	}
@@ -161,7 +189,7 @@ func (o *Overview) Report() *Report {
 		j.note(remedy{advice: "Add nodes: the third one makes it three by itself."}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
 	}
 	if o.headless {
-		j.bad(remedy{advice: "Bring back most of the nodes that vote on it."}, "the cluster's metadata has no leader, and nothing can be created or changed")
+		j.bad(remedy{advice: "Bring back most of the nodes that vote on it.", step: ShowNodes}, "the cluster's metadata has no leader, and nothing can be created or changed")
 	}
 	for _, n := range o.nodes {
 		if changes := o.undecided[n.ID]; changes != "" {
@@ -172,18 +200,19 @@ func (o *Overview) Report() *Report {
 		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(o.lagging))
 	}
 	if len(single) > 0 {
-		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up))},
+		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up)),
+			step: AddReplicas, of: single[0]},
 			"%s fewer than %d replicas, and can't be used while a node is down: %s", single.counted("topic has", "topics have"), min(3, up), single)
 	}
 	if o.Partial {
 		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
 	}
 	if o.Paused {
-		j.note(remedy{action: resume}, "partitions do not move by themselves")
+		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
 	}
 	if slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Draining }) {
 		if stuck := balance.Stuck(o.BalanceState()); len(stuck) > 0 {
-			j.bad(remedy{advice: "Add a node, or give the topics fewer replicas."}, "a node can't be emptied: %s", stuck[0])
+			j.bad(remedy{advice: "Add a node, or give the topics fewer replicas.", step: ShowMoves}, "a node can't be emptied: %s", stuck[0])
 		}
 	}
 	r.Findings = j.found
@@ -202,7 +231,7 @@ func (n *Node) full() string {
 func (o *Overview) judgeDisks(j *judge) {
 	for _, n := range o.nodes {
 		if what := n.full(); what != "" {
-			j.bad(remedy{advice: freeSpace}, "%s", what)
+			j.bad(o.forDisk(freeSpace, n.ID), "%s", what)
 			continue
 		}
 		full := (&balance.Node{DiskSize: n.DiskSize, DiskFree: n.DiskFree}).Full()
@@ -213,7 +242,7 @@ func (o *Overview) judgeDisks(j *judge) {
 		if full >= nearlyFull {
 			say = j.bad
 		}
-		say(remedy{advice: "Partitions move to other nodes if those have space. Otherwise add nodes or disk space, or lower the retention of topics."}, "the disk of node %d is %d%% full", n.ID, full)
+		say(o.forDisk("Partitions move to other nodes if those have space. Otherwise add nodes or disk space, or lower the retention of topics.", n.ID), "the disk of node %d is %d%% full", n.ID, full)
 	}
 }
 
@@ -226,7 +255,7 @@ func (o *Overview) judgeRacks(j *judge) {
 		}
 	}
 	if len(without) > 0 && slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Rack != "" }) {
-		j.note(remedy{advice: "Start them with --rack, or all nodes without."}, "nodes %s have no rack, and others do", List(without))
+		j.note(remedy{advice: "Start them with --rack, or all nodes without.", step: ShowNodes}, "nodes %s have no rack, and others do", List(without))
 	}
 }
 
@@ -241,6 +270,6 @@ func (o *Overview) judgeVersions(j *judge) {
 		for i := range versions {
 			versions[i] = OrDash(versions[i])
 		}
-		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release."}, "the nodes run different versions: %s", strings.Join(versions, ", "))
+		j.note(remedy{advice: "Finish the upgrade: new features wait until all nodes run the same release.", step: ShowNodes}, "the nodes run different versions: %s", strings.Join(versions, ", "))
 	}
 }

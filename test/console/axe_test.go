@@ -18,7 +18,8 @@ import (
 func everyPage(name string) []string {
 	pages := strings.Fields(`/ /topics /topic?name=NAME /topic/partitions?name=NAME /topic/groups?name=NAME /topic/settings?name=NAME /record?name=NAME&partition=0&offset=0
 		/topic/delete?name=NAME /topic/grow?name=NAME&partitions=50 /groups /group?name=NAME /group/offsets?name=NAME&to=end /nodes /node/drain?node=1 /moves /access
-		/access/mode?mode=trial /quotas /quota?user=ann /transactions?all=1 /settings /setting?of=brokers&config=log.retention.ms /nothing`)
+		/access/mode?mode=trial /quotas /quota?user=ann /transactions?all=1 /settings /setting?of=brokers&config=log.retention.ms /nothing
+		/find?q=NAME /topic/replicas?name=NAME`)
 	for i := range pages {
 		pages[i] = strings.ReplaceAll(pages[i], "NAME", name)
 	}

@@ -117,7 +117,7 @@ func TestNothingInARecordRuns(t *testing.T) {
 	}
 	p := startBrowser(t).tab(t, 360, false, true)
 	for _, path := range []string{"/", "/topics", "/topic?name=t", "/topic/partitions?name=t", "/topic/settings?name=t", "/record?name=t&partition=0&offset=0", "/groups", "/group?name=" + url.QueryEscape(evil),
-		"/group/offsets?to=end&name=" + url.QueryEscape(evil), "/nodes", "/moves", "/access", "/transactions?all=1", "/settings"} {
+		"/group/offsets?to=end&name=" + url.QueryEscape(evil), "/nodes", "/moves", "/access", "/transactions?all=1", "/settings", "/find?q=img"} {
 		p.open(t, "http://"+n.AdminAddr()+path)
 		p.until(t, `document.querySelector("main") !== null`)
 		if w := p.eval(t, `document.documentElement.scrollWidth`); w != 360.0 {

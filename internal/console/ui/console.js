@@ -159,9 +159,10 @@ function ready() {
 
 document.addEventListener("keydown", (e) => {
   const typing = e.target.matches("input, textarea, select");
-  if (e.key === "/" && !typing && !e.ctrlKey && !e.metaKey && !e.altKey && $("[data-find]")) {
+  const field = $("[data-find]") || $(".seek input");
+  if (e.key === "/" && !typing && !e.ctrlKey && !e.metaKey && !e.altKey && field) {
     e.preventDefault();
-    $("[data-find]").select();
+    field.select();
   }
   if (e.key === "Escape") {
     const open = $("details.pop[open]");

@@ -1,0 +1,49 @@
+package ops
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// troubled returns a cluster of five nodes with many problems.
+func troubled() *Overview {
+	topic := func(name string, leader int32, replicas, isr []int32) kmsg.MetadataResponseTopic {
+		return kmsg.MetadataResponseTopic{Topic: &name,
+			Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: leader, Replicas: replicas, ISR: isr}}}
+	}
+	held := func(name string, size int64) kmsg.DescribeLogDirsResponseDirTopic {
+		return kmsg.DescribeLogDirsResponseDirTopic{Topic: name,
+			Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Size: size}}}
+	}
+	return &Overview{
+		nodes: []*Node{{ID: 1, Up: true, Rack: "a", DiskSize: 100 << 30, DiskFree: 5 << 30}, {ID: 2, Up: true, Rack: "a"},
+			{ID: 3, Up: true, Rack: "b", Replicas: 9}, {ID: 4, Up: true, Rack: "b", Version: "2"}, {ID: 5}},
+		topics: []kmsg.MetadataResponseTopic{topic("dead-1", -1, []int32{5, 1, 2}, []int32{5, 1, 2}),
+			topic("short", 1, []int32{1, 2, 5}, []int32{1, 2}), topic("single", 1, []int32{1}, []int32{1})},
+		held:   map[int32][]kmsg.DescribeLogDirsResponseDirTopic{1: {held("hidden", 9), held("short", 5), held("single", 1)}},
+		Paused: true,
+	}
+}
+
+func TestFindingsNameTheirNextStep(t *testing.T) {
+	var got []string
+	for _, f := range troubled().Report().Findings {
+		got = append(got, fmt.Sprint(f.Step, ":", f.Of))
+	}
+	want := "[remove node:5 partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
+	if fmt.Sprint(got) != want {
+		t.Errorf("the steps are\n%v, want\n%s", got, want)
+	}
+}
+
+func TestMoreReplicasGoToOtherRacksAndEmptierNodes(t *testing.T) {
+	o := troubled()
+	if _, rows := o.MoreReplicas("single"); len(rows) != 1 || List(rows[0].To) != List([]int32{1, 4, 2}) {
+		t.Errorf("%+v", rows)
+	}
+	if _, rows := o.MoreReplicas("short"); len(rows) != 0 {
+		t.Errorf("a topic with three replicas gets %+v", rows)
+	}
+}
