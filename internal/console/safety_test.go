@@ -19,6 +19,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
+	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
 )
@@ -393,5 +394,26 @@ func TestAbortedRecordsAreMarked(t *testing.T) {
 		if strings.Contains(s.page("/record?name=t&partition=0&offset="+offset), "aborted") != want {
 			t.Errorf("the page of offset %s: aborted is not %v", offset, want)
 		}
+	}
+}
+
+// Passwords and their cookies stop working when the listeners begin to take tokens only.
+func TestPasswordsEndWithTheirMechanisms(t *testing.T) {
+	admins := filepath.Join(t.TempDir(), "admins")
+	if err := os.WriteFile(admins, []byte("root:secret-root\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	keys := tokenstest.New(t).File()
+	s := serve(t, func(n *config.Node) {
+		n.KafkaAddr, n.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", admins
+		n.Kafka = map[string]string{config.OAuthKeys: keys, config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience}
+	})
+	login := url.Values{"user": {"root"}, "password": {"secret-root"}, "to": {"/topics"}}
+	s.ask("POST", "/login", login)
+	form := s.fields(s.page("/setting/change?of=brokers&value=OAUTHBEARER&config="+config.SASLMechanisms), "/setting/change")
+	s.ask("POST", "/setting/change", form)
+	cookie, _ := s.ask("GET", "/topics", nil)
+	if password, _ := s.ask("POST", "/login", login); cookie != http.StatusUnauthorized || password != http.StatusForbidden {
+		t.Errorf("the cookie: %d, the password: %d", cookie, password)
 	}
 }
