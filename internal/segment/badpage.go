@@ -14,6 +14,8 @@ const (
 	pageBytes = 4 << 10
 	// noData stands for a byte that can't be read. It makes an offset or a length negative.
 	noData = 0xa5
+	// unreadablePage is the reason of such damage.
+	unreadablePage = "the disk can't read it"
 )
 
 // badPage reports whether err is that of a read which the disk has refused.

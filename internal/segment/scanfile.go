@@ -40,7 +40,7 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	if at.hasPoint() && at.point.base == base && at.point.offset >= flushed {
 		searched = min(size, at.point.pos) // behind it a reused file may have another log's records (flushWork.syncPoint)
 	}
-	w := &window{r: file, keep: true}
+	w := &window{r: aroundBadPages{file}, keep: true}
 	defer w.done()
 	// The reader accepts any gap, because fn also gets the batch behind one. The loop reports gaps that are damage.
 	f := &batchFile{name: name, r: w, ahead: true, base: base, size: size, end: end, holes: math.MaxInt64, check: check}
@@ -50,6 +50,11 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 		h, b, grown, err := f.batch(pos, next, buf)
 		buf = grown
 		if d := damageOf(err); d != nil {
+			raw := *f
+			raw.r = file
+			if _, _, _, err := raw.batch(pos, next, buf); badPage(err) {
+				d = &DamageError{File: name, Offset: pos, Reason: unreadablePage, Err: err}
+			}
 			if err := fn(record.Header{}, nil, pos, d); err != nil {
 				return err
 			}

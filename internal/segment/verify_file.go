@@ -43,7 +43,7 @@ func (c *dirCheck) file(r *FileReport) error {
 // damage notes a damaged place. If nothing there is known to have been on disk, a power cut has torn the file, and the
 // scan ends.
 func (f *fileCheck) damage(pos int64, bad *DamageError) error {
-	if f.next >= f.flushed {
+	if f.next >= f.flushed && !badPage(bad.Err) {
 		f.report.Torn = pos
 		return errTorn
 	}

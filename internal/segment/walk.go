@@ -84,7 +84,7 @@ func misplaced(h record.Header, base, pos, size, next, holes int64) string {
 // It does the same for a bad page.
 func shortRead(s *slot, pos int64, err error) error {
 	if badPage(err) {
-		return &DamageError{File: s.path(), Offset: pos, Reason: "the disk can't read it", Err: err}
+		return &DamageError{File: s.path(), Offset: pos, Reason: unreadablePage, Err: err}
 	}
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return &DamageError{File: s.path(), Offset: pos, Reason: "file is shorter than it was", Err: err}
