@@ -100,6 +100,30 @@ func (s *segment) batchAt(h record.Header, pos int64) ([]byte, error) {
 	return b, nil
 }
 
+// crcCheck checks the batches whose headers a walk passes. It reads ahead. Call done at the end.
+type crcCheck struct {
+	window
+	s   *segment
+	buf []byte
+}
+
+func newCRCCheck(s *segment) *crcCheck {
+	return &crcCheck{window: window{r: aroundBadPages{slotReader{&s.log}}, keep: true}, s: s}
+}
+
+// batch checks the batch with the header h at pos. Errors: *DamageError, *IOError.
+func (c *crcCheck) batch(h record.Header, pos int64) (err error) {
+	f := batchFile{name: c.s.log.path(), r: &c.window, ahead: true, base: c.s.base, size: pos + int64(h.Size()), end: -1}
+	_, _, c.buf, err = f.batch(pos, -1, c.buf)
+	return err
+}
+
+// damagedTime returns the time that counts for a damaged batch of s: that of the file's last write.
+func damagedTime(l *Log, s *segment) (int64, error) {
+	info, err := l.files.fs.Stat(s.log.path())
+	return info.ModTime.UnixMilli(), ioErr("stat", s.log.path(), err)
+}
+
 // maxOpaque bounds how many batches with unreadable records are logged.
 const maxOpaque = 100
 

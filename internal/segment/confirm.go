@@ -118,14 +118,14 @@ type confirmation struct {
 // ConfirmOffsets prepares a read at offset for another replica. In a compacted segment only the sum
 // of all headers shows a changed offset, and the other replica would keep such an offset for good.
 // A call reads a part of the headers, and mends a changed field. The caller repeats it until done.
-// One caller at a time may use it.
-func ConfirmOffsets(l *Log, offset int64) (done bool, err error) {
+// suspect gets a segment whose headers can't be mended. One caller at a time may use it.
+func ConfirmOffsets(l *Log, offset int64, suspect func(Lost)) (done bool, err error) {
 	segs, _, _, holes := l.view()
 	for i, s := range segs[segmentAt(segs, offset):] {
 		if s.base >= holes {
 			break
 		}
-		size, done, err := confirmHeaders(l, s)
+		size, done, err := confirmHeaders(l, s, suspect)
 		if errors.Is(err, errNotExist) {
 			return true, nil // the read finds the segment's replacement, or reports the missing file
 		}
@@ -137,10 +137,10 @@ func ConfirmOffsets(l *Log, offset int64) (done bool, err error) {
 }
 
 // confirmHeaders is ConfirmOffsets for one segment, which has size bytes.
-func confirmHeaders(l *Log, s *segment) (size int64, done bool, err error) {
+func confirmHeaders(l *Log, s *segment, suspect func(Lost)) (size int64, done bool, err error) {
 	now := l.clk.Now()
 	l.mu.RLock()
-	c, want, size := s.confirmation, s.knownLocked(), s.size
+	c, want, size, end := s.confirmation, s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
 	if now.Sub(c.used) >= confirmLife {
 		c = confirmation{}
@@ -151,10 +151,14 @@ func confirmHeaders(l *Log, s *segment) (size int64, done bool, err error) {
 			c.pos = pos + int64(h.Size())
 			return c.pos-from >= confirmBytes, nil
 		})
-		if damageOf(err) != nil || err == nil && c.pos == size && c.read != want {
+		if wrong := err == nil && c.pos == size && c.read != want; wrong || damageOf(err) != nil {
 			c.pos, c.read = size, want
-			if _, err = l.mend(s); damageOf(err) != nil {
+			var found mended
+			if found, err = l.mend(s); damageOf(err) != nil {
 				err = nil // other damage is found by the read, and the sound batches stay readable
+			}
+			if wrong && found == mendUnsure && err == nil {
+				suspect(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
 			}
 		}
 	}

@@ -141,8 +141,8 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 	return nil
 }
 
-// indexed returns the index entries of a segment, and how many of its bytes they index. It reads the headers of the
-// batches, and their records where the headers can't be believed about time.
+// indexed returns the index entries of a segment, and how many of its bytes they index. It checks the CRCs, because
+// retention would delete young records by a changed time in a header.
 func (l *Log) indexed(s *segment, sealed bool) (x indexer, size int64, err error) {
 	l.mu.RLock()
 	size = s.size
@@ -150,11 +150,18 @@ func (l *Log) indexed(s *segment, sealed bool) (x indexer, size int64, err error
 	holes, interval := l.cleaned.Holes, l.cfg.IndexIntervalBytes
 	l.mu.RUnlock()
 	x = newIndexer(s.base)
+	crc := newCRCCheck(s)
+	defer crc.done()
 	err = walk(&s.log, 0, size, s.base, holes, func(h record.Header, pos int64) (bool, error) {
 		if err := checkEnd(&s.log, h, pos, end); err != nil {
 			return true, err
 		}
 		latest, err := l.batchMaxTsAt(s, h, pos)
+		if err == nil {
+			if err = crc.batch(h, pos); damageOf(err) != nil {
+				latest, err = damagedTime(l, s)
+			}
+		}
 		if err == nil {
 			x.add(h, pos, interval, latest)
 		}

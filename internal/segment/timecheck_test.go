@@ -393,3 +393,31 @@ func TestAStartReadsNoRecordsForTheirTimes(t *testing.T) {
 		t.Fatalf("%d reads of %d segments, older release: %v", reads, l.Segments(), l.OlderRelease())
 	}
 }
+
+// The only young batch of an older release's segment is damaged. The time index that is made from
+// the other batches must not let retention delete it.
+func TestADamagedBatchCountsInACheckOfTimes(t *testing.T) {
+	now := time.Now()
+	o := onDisk(t, Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 300})
+	l := o.open()
+	for i, age := range []time.Duration{50 * time.Hour, time.Hour, 50 * time.Hour} {
+		if err := l.Append(claims(spread(t, 3*int64(i), now.Add(-age).UnixMilli(), record.None), 1000)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	size := l.Size()
+	closeLog(t, l)
+	oldRelease(t, o)
+	l = o.open()
+	defer closeLog(t, l)
+	second := size/3 + record.BatchOverhead + 2
+	overwrite(t, o.fs, filepath.Join(o.dir, fileName(0, logExt)), second, []byte{0xa5, 0xa5})
+	c, err := l.CheckTimes(0)
+	for out := (Scrubbed{}); err == nil && !out.Done; {
+		out, err = c.Step(1 << 20)
+	}
+	start, unsure := l.RetentionStart(now, Config{RetentionBytes: -1, RetentionAge: 24 * time.Hour})
+	if err != nil || start != 0 || unsure >= 0 {
+		t.Errorf("the log starts at %d, unsure at %d, %v", start, unsure, err)
+	}
+}

@@ -59,12 +59,17 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 	if err != nil {
 		return offset, timestamp, epoch, err
 	}
+	crc := newCRCCheck(s)
+	defer crc.done()
 	err = walk(&s.log, from, size, -1, holes, func(h record.Header, pos int64) (bool, error) {
 		if h.BaseOffset >= limit {
 			return true, nil
 		}
-		if h.LastOffset() < start || h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.uncheckedBelow.Load()) {
+		if h.LastOffset() < start {
 			return false, nil
+		}
+		if h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.uncheckedBelow.Load()) {
+			return false, crc.batch(h, pos)
 		}
 		off, t, err := l.firstRecord(s, h, pos, func(off, t int64) bool { return t >= ts && off >= start && off < limit })
 		if off >= 0 {

@@ -25,6 +25,8 @@ type Partition interface {
 	HighWatermark() int64
 	// ReadSound reads committed batches from offset on, below limit, whose CRCs are right.
 	ReadSound(offset, limit int64, maxBytes int) ([]byte, error)
+	// Suspect reports damage somewhere in x. ReadSound refuses x until the damage is located.
+	Suspect(x segment.Lost)
 	// SegmentConfig returns the topic's configuration of segments as it is at the moment.
 	SegmentConfig() segment.Config
 	// TakeSlot takes one of the node's slots for catching up. If it returns false, Stage is scheduled once one is free.

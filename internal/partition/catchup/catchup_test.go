@@ -71,6 +71,7 @@ func (r *replica) log() *store.Generation {
 
 func (r *replica) LogStart() int64      { return r.start }
 func (r *replica) HighWatermark() int64 { return r.log().EndOffset() }
+func (r *replica) Suspect(segment.Lost) {}
 
 func (r *replica) ReadSound(offset, limit int64, maxBytes int) (b []byte, err error) {
 	err = r.store.With(func(l *segment.Log) (err error) {

@@ -150,7 +150,7 @@ func (s *Server) confirmed(r *Request) (done bool) {
 		return true
 	}
 	err := s.cfg.Store.With(func(l *segment.Log) (err error) {
-		done, err = segment.ConfirmOffsets(l, r.From)
+		done, err = segment.ConfirmOffsets(l, r.From, s.cfg.Partition.Suspect)
 		return err
 	})
 	return done || err != nil // the read reports a failing disk
