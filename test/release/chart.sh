@@ -40,13 +40,29 @@ expect own 'value: "0.0.0.0:9700"'
 expect own 'name: CHRONIK_METRICS_ACCESS'
 expect own 'containerPort: 9700' # or the probes fail, and the pod is restarted again and again
 
-render ports --set 'settings.kafka-addr={[::1]:9093?name=a,0.0.0.0:9094}',settings.rack=a,settings.data-dir=/data/own
+render ports --set 'settings.kafka-addr={[::1]:9093?name=a,0.0.0.0:9094}',settings.rack=a
 expect ports 'containerPort: 9093'
 expect ports 'svc.cluster.local:9093'
 if grep -q CHRONIK_RACK "$temp/ports"; then echo "the zone overrides settings.rack" >&2; exit 1; fi
 
-if "$helm" template lost "$chart" --set settings.data-dir=/database >"$temp/lost" 2>&1; then echo "the data are in no volume" >&2; exit 1; fi
-expect lost 'must be in /data'
+# Values that the chart of release e197422 has accepted.
+for dir in /data/own /var/lib/chronik; do # its nodes have their data in /data all the same
+  render stays --set settings.data-dir=$dir
+  if grep -q CHRONIK_DATA_DIR "$temp/stays"; then echo "nodes lose their data" >&2; exit 1; fi
+done
+render encrypted --set tls.secretName=certs,settings.kafka-addr=0.0.0.0:9092
+expect encrypted 'value: "ssl://0.0.0.0:9092"'
+render reused --set networkPolicy=null # helm upgrade --reuse-values adds no new defaults
+expect reused 'kind: NetworkPolicy'
+render unset --set settings=null # "settings:" with only comments below it
+render empty --set settings.admin-addr=,settings.kafka-addr=,tls.secretName=certs
+expect empty 'containerPort: 9644'
+expect empty 'value: "ssl://0.0.0.0:9092"'
+
+render open --set networkPolicy.enabled=false,tls.secretName=certs \
+  --set 'settings.kafka-addr={0.0.0.0:9092,plaintext://0.0.0.0:9093}'
+expect open 'value: "ssl://0.0.0.0:9092,plaintext://0.0.0.0:9093"'
+if grep -q NetworkPolicy "$temp/open"; then echo "the policy can't be turned off" >&2; exit 1; fi
 
 if "$helm" template few "$chart" --set nodes=2 >"$temp/few" 2>&1; then echo "two nodes can't start a cluster of three" >&2; exit 1; fi
 expect few 'the first start needs all founders'

@@ -13,7 +13,8 @@ image:
 imagePullSecrets: []
 
 # Settings of the server, by the names of its flags: num-partitions: 6
-# The chart itself sets node-id, peers, raft-addr and advertised-raft-addr, and certs-dir with tls.
+# The chart itself sets node-id, data-dir, peers, raft-addr and advertised-raft-addr. With tls it
+# sets certs-dir, and puts ssl:// before a kafka-addr without a protocol.
 settings: {}
 
 # Broker configs, by Kafka's names: log.retention.hours: 7d

@@ -38,16 +38,32 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- if or (kindIs "string" .) (kindIs "slice" .) }}{{ toJson . }}{{ else }}{{ toJson . | quote }}{{ end -}}
 {{- end -}}
 
+{{/* The text of a setting, or nothing. The argument is a list of the values and its name. */}}
+{{- define "chronik.setting" -}}
+{{- $value := get (default dict (first .).settings) (last .) | default "" -}}
+{{- kindIs "slice" $value | ternary (join "," $value) (toString $value) -}}
+{{- end -}}
+
+{{/* The listeners for Kafka clients. With tls, an address without a protocol gets TLS. */}}
+{{- define "chronik.kafkaAddr" -}}
+{{- $given := include "chronik.setting" (list .Values "kafka-addr") | default "0.0.0.0:9092" -}}
+{{- range $i, $addr := splitList "," $given -}}
+{{- if $i }},{{ end -}}
+{{- if and $.Values.tls.secretName (not (contains "://" $addr)) }}ssl://{{ end -}}
+{{- trim $addr -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The port in an address, or in the first of several. */}}
 {{- define "chronik.port" -}}
-{{- $first := kindIs "slice" . | ternary (join "," .) (toString .) | splitList "," | first | splitList "?" | first -}}
+{{- $first := splitList "," . | first | splitList "?" | first -}}
 {{- $first | trim | regexFind ":[0-9]+$" | trimPrefix ":" | required "kafka-addr and admin-addr in settings need a port" -}}
 {{- end -}}
 
 {{- define "chronik.kafkaPort" -}}
-{{ include "chronik.port" (dig "kafka-addr" ":9092" .Values.settings) }}
+{{ include "chronik.kafkaAddr" . | include "chronik.port" }}
 {{- end -}}
 
 {{- define "chronik.adminPort" -}}
-{{ include "chronik.port" (dig "admin-addr" ":9644" .Values.settings) }}
+{{ include "chronik.setting" (list .Values "admin-addr") | default ":9644" | include "chronik.port" }}
 {{- end -}}

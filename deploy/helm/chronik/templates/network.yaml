@@ -1,4 +1,6 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- /* Values that are reused from release e197422 have no networkPolicy. */}}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if dig "enabled" true $policy }}
 # Only nodes reach the port for nodes. You decide which programs may use the other ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -17,14 +19,14 @@ spec:
             matchLabels: {{- include "chronik.selector" . | nindent 14 }}
     - ports:
         - port: kafka
-      {{- with .Values.networkPolicy.clients }}
+      {{- with $policy.clients }}
       from: {{- toYaml . | nindent 8 }}
         - podSelector:
             matchLabels: {{- include "chronik.selector" $ | nindent 14 }}
       {{- end }}
     - ports:
         - port: admin
-      {{- with .Values.networkPolicy.monitoring }}
+      {{- with $policy.monitoring }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
 {{- end }}

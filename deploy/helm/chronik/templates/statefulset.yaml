@@ -3,9 +3,6 @@
 {{- fail (printf "the first start needs all founders: founders is %v, so nodes can't be %v" .Values.founders .Values.nodes) }}
 {{- end }}
 {{- if not (has .Values.antiAffinity (list "soft" "hard")) }}{{ fail "antiAffinity is soft or hard" }}{{ end }}
-{{- if not (hasPrefix "/data/" (printf "%s/" (dig "data-dir" "/data" .Values.settings | toString | clean))) }}
-{{- fail "data-dir in settings must be in /data: the pod's volume is there" }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -100,7 +97,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-            {{- if not (hasKey .Values.settings "rack") }}
+            {{- if not (include "chronik.setting" (list .Values "rack")) }}
             # Empty before Kubernetes 1.35, which gives pods their zone.
             - name: CHRONIK_RACK
               valueFrom:
@@ -113,33 +110,33 @@ spec:
               value: 0.0.0.0:5001
             - name: CHRONIK_ADVERTISED_RAFT_ADDR
               value: $(POD_NAME).{{ include "chronik.domain" . }}:5001
-            {{- if not (hasKey .Values.settings "advertised-kafka-addr") }}
+            {{- if not (include "chronik.setting" (list .Values "advertised-kafka-addr")) }}
             - name: CHRONIK_ADVERTISED_KAFKA_ADDR
               value: $(POD_NAME).{{ include "chronik.domain" . }}:{{ include "chronik.kafkaPort" . }}
             {{- end }}
             # For the chronik command in the pod.
             - name: CHRONIK_BROKERS
               value: $(POD_NAME).{{ include "chronik.domain" . }}:{{ include "chronik.kafkaPort" . }}
-            {{- if .Values.tls.secretName }}
-            {{- if not (hasKey .Values.settings "kafka-addr") }}
+            {{- if or .Values.tls.secretName (include "chronik.setting" (list .Values "kafka-addr")) }}
             - name: CHRONIK_KAFKA_ADDR
-              value: ssl://0.0.0.0:9092
+              value: {{ include "chronik.kafkaAddr" . | quote }}
             {{- end }}
+            {{- if .Values.tls.secretName }}
             - name: CHRONIK_CERTS_DIR
               value: /etc/chronik-certs/node
             - name: CHRONIK_CLIENT_CERTS_DIR
               value: /etc/chronik-certs/client
             {{- end }}
-            {{- if and .Values.podMonitor.enabled (not .Values.tls.secretName) (not (hasKey .Values.settings "metrics-access")) }}
+            {{- if and .Values.podMonitor.enabled (not .Values.tls.secretName) (not (include "chronik.setting" (list .Values "metrics-access"))) }}
             - name: CHRONIK_METRICS_ACCESS
               value: everyone
             {{- end }}
             # The image has variables for these settings, which would override the file.
-            {{- range $name := list "admin-addr" "advertised-kafka-addr" "data-dir" "kafka-addr" "metrics-access" }}
-            {{- if hasKey $.Values.settings $name }}
-            {{- $value := index $.Values.settings $name }}
+            # Its variable for data-dir stays: another directory would be empty after an update.
+            {{- range $name := list "admin-addr" "advertised-kafka-addr" "metrics-access" }}
+            {{- with include "chronik.setting" (list $.Values $name) }}
             - name: CHRONIK_{{ $name | upper | replace "-" "_" }}
-              value: {{ kindIs "slice" $value | ternary (join "," $value) (toString $value) | quote }}
+              value: {{ quote . }}
             {{- end }}
             {{- end }}
             {{- with .Values.extraEnv }}
