@@ -34,6 +34,8 @@ type Node struct {
 	DiskSize, DiskFree int64
 	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
 	Incoming int64
+	// MostReplicas is how many replicas the node has memory for. 0 sets no bound.
+	MostReplicas int
 }
 
 // Partition is a partition as it is placed, or as it will be once its current change has ended.

@@ -3,6 +3,7 @@ package balance
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 )
 
@@ -26,9 +27,16 @@ type load struct {
 
 // Stuck returns, in words, the partitions of leaving nodes for which there is no other node.
 func Stuck(s State) []string {
-	p := newPlanner(s, len(s.Partitions)+1)
-	p.empty()
-	return p.plan.Stuck
+	p := newPlanner(s, math.MaxInt)
+	for { // a pass takes each partition off one node
+		p.plan = Plan{}
+		if p.empty(); len(p.plan.Moves) == 0 {
+			return p.plan.Stuck
+		}
+		for k := range p.parts {
+			p.parts[k].Changing = s.Partitions[k].Changing
+		}
+	}
 }
 
 // Make returns the next moves, about so many at most. Each one for an even load takes a look at all partitions.
@@ -93,18 +101,22 @@ func (p *planner) stays(part *Partition) bool {
 	return part.Changing || up <= len(part.Nodes)/2
 }
 
-// Hangs says whether the change of a partition's replicas can't end, because one is to be on a node that is gone for good.
-func (s *State) Hangs(part *Partition) bool {
+// hangs says whether the target of a partition's change has a node that is gone for good.
+func (s *State) hangs(part *Partition) bool {
 	return part.Changing && slices.ContainsFunc(part.Nodes, func(id int32) bool {
 		return slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.ID == id && n.Leaving && !n.Up })
 	})
 }
 
 // Waits says whether the change of a partition's replicas is held up by a node. The previous
-// replicas need a majority, and each new one needs a node that can be reached and has space.
+// replicas and the target need a majority each. A new replica needs a node that can be reached and
+// has space.
 func (s *State) Waits(part *Partition) bool {
-	before, up := 0, 0
+	before, up, upAfter := 0, 0, 0
 	for _, n := range s.Nodes {
+		if n.Up && slices.Contains(part.Nodes, n.ID) {
+			upAfter++
+		}
 		switch {
 		case slices.Contains(part.Gaining, n.ID):
 			if !n.Up || n.Full() > evacuationMark {
@@ -116,7 +128,7 @@ func (s *State) Waits(part *Partition) bool {
 			}
 		}
 	}
-	return up <= before/2
+	return up <= before/2 || upAfter <= len(part.Nodes)/2
 }
 
 func (p *planner) node(id int32) *load {
@@ -133,7 +145,8 @@ func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 // takes says whether a node may get a replica of so many bytes, with its disk at most at mark afterwards.
 func (n *load) takes(bytes int64, mark int64) bool {
 	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
-	return n.Up && !n.Leaving && (n.DiskSize <= 0 || used*100 <= n.DiskSize*mark)
+	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
+	return n.Up && !n.Leaving && memory && (n.DiskSize <= 0 || used*100 <= n.DiskSize*mark)
 }
 
 // change gives a partition other nodes. The caller has checked that nothing else changes it.
@@ -212,8 +225,8 @@ func (p *planner) empty() {
 	}
 	for k := range p.parts {
 		part := &p.parts[k]
-		i := slices.IndexFunc(part.Nodes, func(id int32) bool { n := p.node(id); return n != nil && n.Leaving })
-		if i < 0 || p.stays(part) && !p.Hangs(part) {
+		i := p.firstToLeave(part)
+		if i < 0 || p.stays(part) && !p.hangs(part) {
 			continue
 		}
 		leaving := part.Nodes[i]
@@ -232,6 +245,22 @@ func (p *planner) empty() {
 			p.plan.Stuck = append(p.plan.Stuck, fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
 		}
 	}
+}
+
+// firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be
+// reached comes first, because the partition lacks that replica already.
+func (p *planner) firstToLeave(part *Partition) int {
+	first := -1
+	for i, id := range part.Nodes {
+		switch n := p.node(id); {
+		case n == nil || !n.Leaving:
+		case !n.Up:
+			return i
+		case first < 0:
+			first = i
+		}
+	}
+	return first
 }
 
 // leadByRest keeps a new replica in the i-th place from being the preferred leader where another node could be, since the leadership would only move back later.

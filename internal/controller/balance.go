@@ -65,10 +65,11 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	state := BalanceState(img, live, use)
 	for i := range state.Nodes {
 		state.Nodes[i].Leaving = slices.Contains(leaving, state.Nodes[i].ID)
+		state.Nodes[i].MostReplicas = c.cfg.MostReplicas
 	}
 	changing := 0
 	for i := range state.Partitions {
-		if p := &state.Partitions[i]; p.Changing && !state.Hangs(p) && !state.Waits(p) {
+		if p := &state.Partitions[i]; p.Changing && !state.Waits(p) {
 			changing++
 		}
 	}
@@ -207,8 +208,9 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 	return s
 }
 
-// checkDrain refuses to empty a node if its replicas have nowhere to go.
-func (r *round) checkDrain(node int32) *Error {
+// checkDrain refuses to empty a node if its replicas have nowhere to go. The same request drains
+// the nodes in others.
+func (r *round) checkDrain(node int32, others []int32) *Error {
 	live := []int32{}
 	for _, s := range r.placer().nodes {
 		if s.live {
@@ -217,9 +219,12 @@ func (r *round) checkDrain(node int32) *Error {
 	}
 	state := BalanceState(r.b.Build(), live, Usage{})
 	for i := range state.Nodes {
-		if state.Nodes[i].ID == node {
-			state.Nodes[i].Leaving = true
-		}
+		n := &state.Nodes[i]
+		n.Leaving = n.Leaving || n.ID == node || slices.Contains(others, n.ID)
+		n.MostReplicas = r.c.cfg.MostReplicas
+	}
+	for i := range state.Partitions {
+		state.Partitions[i].Changing = false // the drain goes on from the target of a change
 	}
 	if stuck := balance.Stuck(state); len(stuck) > 0 {
 		return refuse(ErrPolicy, "node %d can't be emptied: %s%s. Add a node first, or give the topics fewer replicas (chronik reassign plan TOPIC -r N)", node, stuck[0], andMore(len(stuck)-1))

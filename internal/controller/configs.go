@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -17,6 +16,7 @@ import (
 func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	op := &controllerpb.SetConfigs{}
 	groups, most := r.b.ConfiguredGroups(), r.c.cfg.Limits.ConfiguredGroups
+	var drained []int32 // by this command, which the builder does not have yet
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		ch := asked[i]
 		if already {
@@ -31,6 +31,13 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 				return nil, 0, refuse(ErrPolicy, "%d groups have configurations of their own, which is the most there may be: take back those of others first", most)
 			}
 			groups++
+		}
+		broker := ResourceType(ch.Type) == ResourceBroker
+		if broker && Drains(updated(nil, u)) && !Drains(r.b.BrokerConfigs(u.Node)) {
+			if err := r.checkDrain(u.Node, drained); err != nil {
+				return nil, 0, err
+			}
+			drained = append(drained, u.Node)
 		}
 		op.Updates = append(op.Updates, u)
 		return nil, proto.Size(u) + 4, nil
@@ -117,11 +124,6 @@ func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_
 		case op.Name == config.Drain && op.Kind != int32(config.OpDelete):
 			if node == -1 {
 				return refuse(ErrInvalidRequest, "%s is for a single node: if all were empty, the records would be nowhere", op.Name)
-			}
-			if op.Value != nil && strings.EqualFold(*op.Value, "true") && !Drains(r.b.BrokerConfigs(node)) {
-				if err := r.checkDrain(node); err != nil {
-					return err
-				}
 			}
 		case !ok || !d.ForAll || op.Kind == int32(config.OpDelete):
 		case node != -1:

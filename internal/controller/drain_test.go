@@ -1,0 +1,92 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Node 1 has the fewest replicas of topic b, and no memory for more. The controller refuses a move
+// to it, so a plan must choose node 2.
+func TestADrainAvoidsANodeWithoutMemory(t *testing.T) {
+	b := newBalanced(t, 3, placed("a", 4, 1), placed("b", 2, 3))
+	b.c.cfg.MostReplicas = 4
+	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	if b.run(); b.held()[2] != 2 {
+		t.Errorf("replicas by node: %v", b.held())
+	}
+}
+
+func TestADrainThatCannotEndIsRefused(t *testing.T) {
+	drain := func(node string) ConfigChange {
+		ops := []config.Op{set(config.Drain, "true")}
+		return ConfigChange{Resource: Resource{Type: ResourceBroker, Name: node}, Ops: ops}
+	}
+	for _, c := range []struct {
+		name  string
+		nodes int
+		want  error
+	}{{"one spare node", 4, ErrPolicy}, {"two spare nodes", 5, nil}} {
+		for _, when := range []string{"in one request", "before the moves", "during the moves"} {
+			t.Run(c.name+" "+when, func(t *testing.T) {
+				b := newBalanced(t, c.nodes, placed("t", 2, 1, 2, 3))
+				changes := []ConfigChange{drain("2"), drain("3")}
+				if when != "in one request" {
+					wantErr(t, "first", b.c.AlterConfigs(testContext(t), changes[:1], false)[0].Err, nil)
+					changes = changes[1:]
+				}
+				if when == "during the moves" {
+					b.step(Usage{})
+				}
+				results := b.c.AlterConfigs(testContext(t), changes, false)
+				wantErr(t, "second", results[len(results)-1].Err, c.want)
+			})
+		}
+	}
+	t.Run("no memory", func(t *testing.T) {
+		b := newBalanced(t, 2, placed("a", 3, 1), placed("b", 2, 2))
+		b.c.cfg.MostReplicas = 4
+		wantErr(t, "draining", b.configure("2", set(config.Drain, "true")), ErrPolicy)
+	})
+}
+
+// Node 1 is drained, node 2 dies, and only node 4 can take a replica. That must be the dead one, or
+// the partition is left with two replicas that run.
+func TestADeadReplicaIsRebuiltBeforeADrainedOne(t *testing.T) {
+	b := newBalanced(t, 4, placed("t", 3*movesAtOnce, 1, 2, 3))
+	wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
+	b.live = []int32{1, 3, 4}
+	if err := b.c.Grow(testContext(t), nil); err != nil {
+		t.Fatal(err)
+	}
+	b.clk.ahead.Add(int64(VoterAbsence / 2))
+	for range 4 {
+		b.step(Usage{})
+	}
+	moving, dead := 0, 0
+	for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+		if _, removing := p.Moves(); p.Change != nil {
+			if moving++; !slices.Contains(removing, 2) {
+				dead++
+			}
+		}
+	}
+	if moving != movesAtOnce || dead > 0 {
+		t.Errorf("%d partitions move, and %d of them keep the dead node", moving, dead)
+	}
+}
+
+// A partition with five replicas keeps one of two dead nodes. Its move runs, so it counts.
+func TestMovesThatKeepADeadNodeCountForTheLimit(t *testing.T) {
+	b := newBalanced(t, 6, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b.live = []int32{1, 2, 3, 6}
+	for range 4 {
+		b.step(Usage{})
+		b.clk.ahead.Add(int64(VoterAbsence / 4))
+	}
+	if n := b.held()[6]; n != movesAtOnce {
+		t.Errorf("%d partitions move at a time", n)
+	}
+}
