@@ -148,6 +148,7 @@ func (c *Controller) complete(p *pending) {
 		case !r.decision.commit(img.Index):
 			again = append(again, r)
 		default:
+			c.answers.add(r.decision)
 			r.finish(r.decision.answer(), nil)
 		}
 	}
@@ -217,6 +218,10 @@ func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request)
 		c.mu.Unlock()
 		if abandoned {
 			req.finish(nil, context.Canceled)
+			continue
+		}
+		if ans := c.answers.to(req.decision.id); ans != nil {
+			req.finish(ans, nil)
 			continue
 		}
 		if d := req.decision; d.again && d.committed == 0 && !d.repeatable() && r.b.MayHaveForgotten(d.id) {
