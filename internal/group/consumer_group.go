@@ -157,36 +157,49 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 			s.changeCommitted(g, c, w)
 		}
 	}
-	dropped := func(err error) { s.changeDropped(w, err) }
-
-	if len(batches) == 1 {
-		s.Append(batches[0], func(_ int64, err error) { ended(err) }, dropped)
-		return
+	// A batch is written after the one before is committed. The log could otherwise refuse a batch and
+	// take the next one.
+	var write func(i int)
+	write = func(i int) {
+		last := i == len(batches)-1
+		s.Append(batches[i], func(_ int64, err error) {
+			switch {
+			case err == nil && !last:
+				write(i + 1)
+			case err == nil || i == 0:
+				ended(err)
+			default:
+				// The log has a group that a coordinator can load (Change.EpochFirst). It is not the
+				// group in memory, neither with the change nor without it.
+				s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
+				s.Reload()
+				s.changeDropped(w, ErrNotCoordinator)
+			}
+		}, func(err error) {
+			if !last {
+				err = ErrNotCoordinator
+			}
+			s.changeDropped(w, err)
+		})
 	}
-	// If only some of several batches are committed, the log still has a group that a coordinator can load (Change.EpochFirst). But
-	// it is not the group in memory, neither with the change nor without it.
-	s.AppendAll(batches, func(int, int, int64) {}, func(err error) {
-		if err == nil {
-			ended(nil)
-			return
-		}
-		s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
-		s.Reload()
-		dropped(ErrNotCoordinator)
-	}, dropped)
+	write(0)
 }
 
 // changeRecords returns what is written for a change. The first change of a group that was a classic one also removes the classic
-// group's record.
+// group's record. If that has members, the tombstone comes last and completes the upgrade (dropUnfinishedUpgrade).
 func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	records := make([]coord.Record, 0, len(ch.Records)+1)
-	if g.consumer.replacesClassic && g.classic.hasRecord() {
-		records = append(records, coord.Record{Key: groupKey(g.id)})
-	}
 	for _, r := range ch.Records {
 		records = append(records, coord.Record(r))
 	}
-	return records
+	if !g.consumer.replacesClassic || !g.classic.hasRecord() {
+		return records
+	}
+	at := 0 // The change may have a new record of an empty classic group.
+	if len(g.classic.members) > 0 {
+		at = len(records)
+	}
+	return slices.Insert(records, at, coord.Record{Key: groupKey(g.id)})
 }
 
 // changeCommitted answers the operations of a change that is in the log, and runs those that have arrived meanwhile.

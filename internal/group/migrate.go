@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 
+	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
@@ -95,6 +96,23 @@ func (s *shard) revertToClassic(g *group) {
 	}
 	g.classic.state = Stable // From any state a new rebalance must begin.
 	s.rebalance(g)
+}
+
+// dropUnfinishedUpgrade deletes the consumer group of a group that was loaded with the members of
+// its classic group. The last batch of the upgrade is missing, so no client knows of the upgrade.
+func (g *group) dropUnfinishedUpgrade(s *shard) {
+	ch := &consumer.Change{}
+	g.consumer.state.Tombstones(ch)
+	g.consumer = nil
+	records := make([]coord.Record, len(ch.Records))
+	for i, r := range ch.Records {
+		records[i] = coord.Record(r)
+	}
+	s.AppendAll(coord.Split(records), func(int, int, int64) {}, func(err error) {
+		if err != nil {
+			s.log.Warn("the records of an unfinished upgrade could not be deleted", "group", g.id, "error", err)
+		}
+	}, func(error) {})
 }
 
 // mayDowngrade reports whether a consumer group should become a classic group, because no member uses the consumer protocol any more.

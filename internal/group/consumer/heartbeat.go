@@ -210,6 +210,9 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 	cur, target := *g.Current(old), g.target[old]
 	m.ID = id
 	cur.Epoch, cur.Previous = 0, 0
+	if id != old && g.members[id] != nil {
+		ch.needEpoch(g) // The client chose the id of another member, whose target is replaced.
+	}
 	ch.remove(g, old)
 	ch.member(g, id, &m)
 	ch.target(g, id, target, true)
@@ -302,16 +305,32 @@ func (g *Group) updateEpoch(ch *Change, env *Env) {
 		return
 	}
 	g.resolve(ch, env)
-	hash := env.Topics.hash(g.subscribed())
+	subscribed := g.subscribed()
+	hash := env.Topics.hash(subscribed)
 	if seen := g.topicsVersion; seen != env.Topics.Version && !env.NoNewTopics {
 		g.topicsVersion = env.Topics.Version
 		ch.undo = append(ch.undo, func() { g.topicsVersion = seen })
 	}
-	if g.needsEpoch || hash != g.hash {
-		ch.epoch(g, g.epoch+1, hash)
+	if g.needsEpoch || hash != g.hash || g.targetHasGaps(env.Topics, subscribed) {
+		ch.epoch(g, max(g.epoch, g.targetEpoch)+1, hash)
 	} else if !g.written {
 		ch.epoch(g, g.epoch, hash)
 	}
+}
+
+// targetHasGaps reports whether the present target leaves out partitions of the subscribed topics.
+// A group can be loaded like that if only the first batches of a change are in the log.
+func (g *Group) targetHasGaps(topics *Topics, subscribed []string) bool {
+	left := 0
+	for _, name := range subscribed {
+		if t := topics.Named(name); t != nil {
+			left += int(t.Partitions)
+		}
+	}
+	for _, id := range g.ids {
+		left -= len(g.target[id])
+	}
+	return left > 0 && g.targetEpoch >= g.epoch
 }
 
 // resolve determines the topics that the members' regular expressions match, and removes expressions that no member uses any more.

@@ -1,0 +1,135 @@
+package group
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/group/consumer"
+	"github.com/chronik-go/chronik/internal/multiraft"
+)
+
+// longSubscription returns "t" and so many other names that a member's record has its own batch.
+func longSubscription() []string {
+	topics := []string{"t"}
+	for i := range coord.BatchBytes / 200 {
+		topics = append(topics, fmt.Sprintf("%0240d", i))
+	}
+	return topics
+}
+
+// eachCut runs a scenario once for each batch of its change. The scenario calls cut with a request
+// that causes the change. That batch is refused, or the coordinator changes before it.
+func eachCut(t *testing.T, scenario func(w *world, cut func(request func()))) {
+	for _, fault := range []string{"moved", "refused"} {
+		for n, reached := 0, true; reached; n++ {
+			reached = false
+			t.Run(fmt.Sprint(fault, n), func(t *testing.T) {
+				w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
+				scenario(w, func(request func()) {
+					w.log.hold = true
+					request()
+					for i := 0; len(w.log.held) > 0; i++ {
+						reached = reached || i == n
+						if i == n && fault == "moved" {
+							w.move(1)
+							break
+						}
+						var err error
+						if i == n {
+							err = multiraft.ErrOverloaded
+						}
+						next := w.log.held[0]
+						w.log.held = w.log.held[1:]
+						next(err)
+					}
+					w.log.hold = false
+					w.settle()
+				})
+			})
+		}
+	}
+}
+
+// outlast lets a member send heartbeats until the sessions of all others have ended. It must have
+// all partitions then.
+func (w *world) outlast(id string, a ConsumerAnswer) {
+	w.t.Helper()
+	for range 12 {
+		w.clock.Advance(5 * time.Second)
+		a = w.consume(staying(id, a)).ok()
+	}
+	if len(a.Assignment) != 4 {
+		w.t.Errorf("the only live member has %d of 4 partitions", len(a.Assignment))
+	}
+}
+
+func TestUnfinishedJoinLeavesNoPartitionWithoutOwner(t *testing.T) {
+	eachCut(t, func(w *world, cut func(func())) {
+		a := w.consume(joining("a", "t")).ok()
+		cut(func() { w.consume(joining("b", longSubscription()...)) })
+		w.outlast("a", a)
+	})
+}
+
+// staticPair returns a member "a", and the join of a static member "b" that has left for a while.
+func staticPair(w *world, topics ...string) (a ConsumerAnswer, join consumer.Heartbeat) {
+	join = joining("b", topics...)
+	join.Instance = ptr("i")
+	w.consume(join).ok()
+	a = w.consume(joining("a", "t")).ok()
+	w.consume(consumer.Heartbeat{Version: 1, Group: "g", Member: "b", Instance: join.Instance, Epoch: -2}).ok()
+	return a, join
+}
+
+func TestUnfinishedReturnOfAStaticMemberLeavesNoPartitionWithoutOwner(t *testing.T) {
+	eachCut(t, func(w *world, cut func(func())) {
+		a, join := staticPair(w, longSubscription()...)
+		join.Member = "b2"
+		cut(func() { w.consume(join) })
+		w.outlast("a", a)
+	})
+}
+
+func TestStaticMemberReturnsWithTheIDOfAnotherMember(t *testing.T) {
+	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+	_, join := staticPair(w, "t")
+	join.Member = "a"
+	w.outlast("a", w.consume(join).ok())
+}
+
+func TestUnfinishedUpgradeGivesNoPartitionTwoOwners(t *testing.T) {
+	eachCut(t, func(w *world, cut func(func())) {
+		join := w.join(subscribes("", nil, longSubscription()...))
+		w.clock.Advance(3 * time.Second)
+		r := join.ok()
+		all := []Assignment{{r.Member, assignment(0, 1, 2, 3)}}
+		w.sync(SyncRequest{Group: "g", Generation: r.Generation, Member: r.Member, Assignments: all}).ok()
+		cut(func() { w.consume(joining("new", "t")) })
+		if n := w.consume(joining("new", "t")).ok(); len(n.Assignment) > 0 {
+			w.t.Errorf("the new member gets %d partitions of the classic member", len(n.Assignment))
+		}
+		commit := CommitRequest{Generation: r.Generation, Member: r.Member, Version: 8, Partitions: at("t", 0, 7)}
+		if _, err := w.commit(commit).get(); err != nil {
+			w.t.Errorf("a commit of the classic member: %v", err)
+		}
+	})
+}
+
+// The records of an unfinished upgrade must not become members when the classic group is empty.
+func TestUnfinishedUpgradeLeavesNoRecords(t *testing.T) {
+	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
+	ids, _ := classicPair(w)
+	w.log.hold = true
+	w.consume(joining("new", longSubscription()...))
+	first := w.log.held[0]
+	w.log.held = w.log.held[1:]
+	first(nil)
+	w.move(1)
+	w.leave(LeaveMember{Member: ids[0]}, LeaveMember{Member: ids[1]})
+	w.move(0)
+	if list, err := w.list(nil, []string{TypeConsumer}); err != nil || len(list) > 0 {
+		t.Errorf("consumer groups: %v, %v", list, err)
+	}
+}
