@@ -217,13 +217,8 @@ func (op *fetchOp) read(ctx context.Context) {
 	op.free(false)
 	op.checkAgain(ctx)
 	op.bytes, op.buffers, op.more = 0, 0, false
-	held := op.b.fetchHeld
-	if op.starved = op.spent || !held.Acquire(ctx, minFetchBytes, memoryTimeout, op.b.draining.ch); !op.starved {
-		// This memory is reserved during the read only. The records that were read are counted by hold.
-		extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - minFetchBytes)
-		op.maxBytes = min(op.wanted, minFetchBytes+int(extra))
-		defer held.Release(minFetchBytes + extra)
-	}
+	// This memory is reserved during the read only. The records that were read are counted by hold.
+	defer op.b.fetchHeld.Release(op.reserve(ctx))
 	began := op.rc.begin()
 	for i := range op.reads {
 		r := &op.reads[i]
@@ -241,6 +236,22 @@ func (op *fetchOp) read(ctx context.Context) {
 	}
 	op.rc.work(began)
 	op.judge()
+}
+
+// reserve waits for memory, sets maxBytes or starved, and returns the bytes to release. A fetch
+// that holds records of other nodes does not wait, because such fetches would wait for each other.
+func (op *fetchOp) reserve(ctx context.Context) int64 {
+	held := op.b.fetchHeld
+	switch {
+	case op.holdsRemote():
+		held.Add(minFetchBytes)
+	case op.starved, op.spent, !held.Acquire(ctx, minFetchBytes, memoryTimeout, op.b.draining.ch):
+		op.starved = true
+		return 0
+	}
+	extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - minFetchBytes)
+	op.maxBytes = min(op.wanted, minFetchBytes+int(extra))
+	return minFetchBytes + extra
 }
 
 // partsBytes returns how much the client wants at most from all partitions together.

@@ -42,13 +42,17 @@ func (rf *remoteFetch) add(node int32, i int) {
 
 // askAll asks every node for the records that it has, and waits for all answers.
 func (rf *remoteFetch) askAll(ctx context.Context) {
+	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
+	// would stop all fetches, and two nodes could wait for each other's memory.
+	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
 	ctx, cancel := clock.WithTimeout(ctx, rf.op.b.cfg.Clock, remoteGrace)
 	defer cancel()
 	answers := make([]*kmsg.FetchResponse, len(rf.nodes))
 	errs := make([]error, len(rf.nodes))
 	g := clock.Group{Clock: rf.op.b.cfg.Clock}
 	for n, node := range rf.nodes {
-		g.Go(func() { answers[n], errs[n] = rf.ask(ctx, node, 0, 0) })
+		req, may := rf.request(node, 0, 0)
+		g.Go(func() { answers[n], errs[n] = rf.ask(ctx, may, node, req) })
 	}
 	g.Wait()
 	for n, node := range rf.nodes {
@@ -72,8 +76,9 @@ func (rf *remoteFetch) longPoll(ctx context.Context, wait time.Duration, minByte
 	signal := make(chan struct{}, len(rf.nodes)) // beside answers, because clock.Select takes no other type of channel
 	g := clock.Group{Clock: clk}
 	for _, node := range rf.nodes {
+		req, may := rf.request(node, wait, minBytes)
 		g.Go(func() {
-			resp, err := rf.ask(ctx, node, wait, minBytes)
+			resp, err := rf.ask(ctx, may, node, req)
 			rf.answers <- peerAnswer{node, resp, err}
 			signal <- struct{}{}
 		})
@@ -87,12 +92,17 @@ func (rf *remoteFetch) takeArrived() {
 	rf.take(a.node, a.resp, a.err)
 }
 
-func (rf *remoteFetch) ask(ctx context.Context, node int32, wait time.Duration, minBytes int) (*kmsg.FetchResponse, error) {
+// request returns the request for a node. It must run on the goroutine of the fetch, which changes
+// op during a long poll.
+func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (kmsg.Request, permit) {
 	op := rf.op
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(peerFetchVersion)
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait/time.Millisecond), int32(minBytes), int32(op.maxBytes)
 	req.IsolationLevel, req.SessionEpoch = op.req.IsolationLevel, epochNoSession
+	if op.starved {
+		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
+	}
 	may := permit{}
 	for _, i := range rf.parts[node] {
 		r := &op.reads[i]
@@ -112,7 +122,11 @@ func (rf *remoteFetch) ask(ctx context.Context, node int32, wait time.Duration, 
 		p.CurrentLeaderEpoch, p.LastFetchedEpoch = r.part.currentEpoch, r.part.lastFetchedEpoch
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
 	}
-	resp, err := op.b.askPeer(ctx, may, node, req)
+	return req, may
+}
+
+func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req kmsg.Request) (*kmsg.FetchResponse, error) {
+	resp, err := rf.op.b.askPeer(ctx, may, node, req)
 	if err != nil {
 		return nil, err
 	}
@@ -146,6 +160,9 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 				end = p.LastStableOffset
 			}
 			r.res.More = fetchedEnd(r.res.Records) < end && len(r.res.Records) > 0
+			if rf.op.starved { // A node sends its first batch whatever the limit.
+				r.res.Records, r.res.Aborted = nil, nil
+			}
 			rf.op.holdRemote(r)
 		}
 	}

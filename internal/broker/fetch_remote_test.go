@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/quota"
 )
 
 // behind is the cluster as a node sees it whose metadata is out of date.
@@ -28,5 +29,76 @@ func TestOneAddressNamesADeletedTopicAsTheClientDoes(t *testing.T) {
 		if p := firstFetched(t, ask[*kmsg.FetchResponse](f.nodes[1].dial(t, "one"), version, fetchReq(topic, 0, 0))); p.ErrorCode != want {
 			t.Errorf("v%d: error %d, want %d", version, p.ErrorCode, want)
 		}
+	}
+}
+
+// remoteRecords returns a node with 12 MiB for records, and a topic whose 3 MB are on another node.
+func remoteRecords(t *testing.T) (*fleetNode, *metadata.Topic) {
+	f := newFleet(t, 2, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = 12 << 20 })
+	topic := f.topic("t", 3, 2)
+	for i := range int32(3) {
+		fillPart(t, f, topic, i, 10, 100_000)
+	}
+	f.nodes[1].hosted = func(string, int32) bool { return false }
+	return f.nodes[1], topic
+}
+
+// The records of other nodes take this node's memory too.
+func TestAForwardedFetchKeepsToTheMemoryThatIsLeft(t *testing.T) {
+	n, topic := remoteRecords(t)
+	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
+	const others = 12<<20 - minFetchBytes
+	n.b.fetchHeld.Add(others + minFetchBytes)
+	corr := c.send(12, req)
+	until(t, "it waits", func() bool { return n.b.fetchHeld.Waiting() == 1 })
+	if more := n.b.fetchHeld.InUse() - 12<<20; more != 0 {
+		t.Fatalf("a fetch that waits for memory holds %d bytes beyond the limit", more)
+	}
+	n.b.fetchHeld.Release(minFetchBytes)
+	got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
+	if all := got[0] + got[1] + got[2]; all == 0 || all > minFetchBytes {
+		t.Errorf("%d bytes with nearly all memory held by others", all)
+	}
+	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
+
+	n.b.fetchHeld.Add(minFetchBytes)
+	n.b.Drain() // ends the wait for memory
+	for _, p := range ask[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions {
+		if p.ErrorCode != 0 || p.HighWatermark != 10 || len(p.RecordBatches) > 0 {
+			t.Errorf("without memory: error %d, end %d, %d bytes",
+				p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
+		}
+	}
+}
+
+// Fetches whose records fill the memory would wait for each other until their time is over.
+func TestAForwardedFetchDoesNotWaitForTheMemoryThatItHolds(t *testing.T) {
+	n, topic := remoteRecords(t)
+	n.b.fetchHeld.Add(9 << 20)
+	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
+	answered := func() bool { return n.counter(t, "chronik_broker_fetched_bytes_total") > 0 }
+	corr := c.send(12, req)
+	until(t, "it ends or waits", func() bool { return answered() || n.b.fetchHeld.Waiting() > 0 })
+	if !answered() {
+		t.Fatal("the fetch has its records, and waits for memory")
+	}
+	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[2] == 0 {
+		t.Errorf("bytes of the partitions: %d", got)
+	}
+}
+
+func TestAForwardedFetchKeepsToTheQuota(t *testing.T) {
+	n, topic := remoteRecords(t)
+	n.f.editImage(func(img *metadata.Image) {
+		all := quota.Entity{Client: quota.Default}
+		img.Quotas = img.Quotas.With(quota.Change{Entity: all, Kind: quota.FetchRate, Value: 1000})
+	})
+	c, other, req := n.dial(t, "one"), n.dial(t, "one"), fetchReq(topic, 0, 0)
+	if got := sizes(ask[*kmsg.FetchResponse](c, 12, req)); got[0] == 0 {
+		t.Fatal("no records within the quota")
+	}
+	p := firstFetched(t, ask[*kmsg.FetchResponse](other, 12, req))
+	if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
+		t.Errorf("above the quota: error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
 	}
 }

@@ -58,6 +58,16 @@ func (op *fetchOp) holdRemote(r *fetchRead) {
 	r.held = n
 }
 
+// holdsRemote says whether the fetch holds records of another node.
+func (op *fetchOp) holdsRemote() bool {
+	for i := range op.reads {
+		if r := &op.reads[i]; r.local == nil && r.held > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // free releases the records of the last local read, or all records.
 func (op *fetchOp) free(all bool) {
 	for i := range op.reads {
