@@ -81,3 +81,19 @@ func TestUnreadableEntriesDoNotKeepTheLogFromShrinking(t *testing.T) {
 		t.Fatalf("the log has %d bytes, its limit is %d", s.Bytes, s.MaxBytes)
 	}
 }
+
+// The metadata's group stores a checkpoint only after many entries, or when the log asks for one. In
+// a quiet cluster a follower would get neither the entry nor a snapshot.
+func TestAnUnreadableLiveEntryDoesNotStallAFollower(t *testing.T) {
+	var l *Log
+	l, g := withBadPage(t, func(group, _ uint64) {
+		l.Checkpoint(group, Checkpoint{Index: 20, Term: 1}, nil)
+	})
+	for range 10 { // one read for each heartbeat
+		g.Prefetch(10, 1<<20, nil)
+		drain(l)
+	}
+	if _, err := g.Entries(10, 21, 1<<20); err != raft.ErrCompacted {
+		t.Fatalf("first index %d: %v", g.FirstIndex(), err)
+	}
+}

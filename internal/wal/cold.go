@@ -97,6 +97,9 @@ func (p *prefetch) run(l *Log) {
 		return
 	}
 	es, err := g.readFile(lo, hi, p.maxBytes)
+	if errors.Is(err, syscall.EIO) {
+		l.opt.OnPinned(g.id, lo) // the entries are live; after a checkpoint the next read gives them up
+	}
 	if err != nil || len(es) == 0 {
 		return
 	}

@@ -19,7 +19,8 @@ import (
 // Log is a node's write-ahead log. Methods are safe for concurrent use.
 //
 // Lock order: stepMu, mu, a Group's mu, fileSet.mu. Done callbacks, OnFatal and OnPinned are called with only stepMu held.
-// They may call any method of the log except Step and Close.
+// For a Prefetch, OnPinned is called with only background.stepMu held. The callbacks may call any
+// method of the log except Step, StepBackground and Close.
 type Log struct {
 	opt  Options
 	lock io.Closer
