@@ -1,8 +1,10 @@
 package consumer
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
+	"sort"
 )
 
 // Names of the assignors.
@@ -29,7 +31,7 @@ type subscriber struct {
 
 // problem returns the group's problem, with the members in order of ids.
 func (g *Group) problem(topics *Topics) *problem {
-	p := &problem{}
+	p := &problem{members: make([]subscriber, len(g.ids))}
 	at := map[string]int{}
 	for _, name := range g.subscribed() {
 		if t := topics.Named(name); t != nil {
@@ -37,23 +39,29 @@ func (g *Group) problem(topics *Topics) *problem {
 			p.topics = append(p.topics, *t)
 		}
 	}
-	for _, id := range g.ids {
-		m := g.members[id]
-		s := subscriber{id: id, had: g.target[id], has: g.target[id].intersect(g.Current(id).Assigned)}
-		if m.Instance != nil {
-			s.instance = *m.Instance
+	for i, id := range g.ids {
+		r, s := &g.rows[i], &p.members[i]
+		s.id, s.had, s.has = id, r.target, r.target
+		if !r.target.Equal(r.assigned) {
+			s.has = r.target.intersect(r.assigned)
 		}
-		for _, name := range g.topicsOf(m) {
-			if i, ok := at[name]; ok {
-				s.topics = append(s.topics, i)
+		if r.member.Instance != nil {
+			s.instance = *r.member.Instance
+		}
+		if g.subscribesAsPrevious(i) {
+			s.topics = p.members[i-1].topics
+			continue
+		}
+		for _, name := range g.topicsOf(r.member) {
+			if t, ok := at[name]; ok {
+				s.topics = append(s.topics, t)
 			}
 		}
-		p.members = append(p.members, s)
 	}
 	return p
 }
 
-// assign returns the target of each member.
+// assign returns the target of each member. The targets may be parts of one array.
 func assign(assignor string, p *problem) []Assignment {
 	if assignor == Range {
 		return assignRange(p)
@@ -120,54 +128,88 @@ func assignEqual(p *problem) []Assignment {
 	if len(p.members) == 0 {
 		return out
 	}
-	var all Assignment
-	for _, t := range p.members[0].topics {
-		for i := range p.topics[t].Partitions {
-			all = append(all, Partition{p.topics[t].ID, i})
-		}
-	}
-	all = NewAssignment(all)
+	all := numberPartitions(p.topics, p.members[0].topics)
 	// Each member gets the least number of partitions, and some members get one more.
-	least, more := len(all)/len(out), len(all)%len(out)
-	partitions := make(map[TopicID]int32, len(p.topics))
-	for _, t := range p.members[0].topics {
-		partitions[p.topics[t].ID] = p.topics[t].Partitions
-	}
-	taken := make(map[Partition]bool, len(all))
+	least, more := all.total/len(out), all.total%len(out)
+	room := make(Assignment, len(out)*(least+1))
+	taken := make([]bool, all.total)
 	for i := range p.members {
-		for _, q := range slices.Concat(p.members[i].has, p.members[i].had) {
-			if q.Index < 0 || q.Index >= partitions[q.Topic] || taken[q] {
-				continue
+		out[i], room = room[:0:least+1], room[least+1:]
+		for _, previous := range [...]Assignment{p.members[i].has, p.members[i].had} {
+			for _, q := range previous {
+				n, exists := all.number(q)
+				if !exists || taken[n] {
+					continue
+				}
+				switch {
+				case len(out[i]) < least:
+				case len(out[i]) == least && more > 0:
+					more--
+				default:
+					continue
+				}
+				taken[n] = true
+				out[i] = append(out[i], q)
 			}
-			switch {
-			case len(out[i]) < least:
-			case len(out[i]) == least && more > 0:
-				more--
-			default:
-				continue
-			}
-			taken[q] = true
-			out[i] = append(out[i], q)
 		}
 	}
 	// The other partitions are given to one member after the other, so that each topic is spread over the members.
 	hasCapacity := func(i int) bool { return len(out[i]) < least || len(out[i]) == least && more > 0 }
 	at := 0
-	for _, q := range all {
-		if taken[q] {
-			continue
-		}
-		for !hasCapacity(at) {
+	for _, t := range all.topics {
+		for i := range t.Partitions {
+			if taken[t.first+int(i)] {
+				continue
+			}
+			for !hasCapacity(at) {
+				at = (at + 1) % len(out)
+			}
+			if len(out[at]) == least {
+				more--
+			}
+			out[at] = append(out[at], Partition{t.ID, i})
 			at = (at + 1) % len(out)
 		}
-		if len(out[at]) == least {
-			more--
-		}
-		out[at] = append(out[at], q)
-		at = (at + 1) % len(out)
 	}
 	for i := range out {
 		out[i] = NewAssignment(out[i])
 	}
 	return out
+}
+
+// numbering numbers the partitions of some topics from 0 on, in the order of an Assignment.
+type numbering struct {
+	topics []numberedTopic // in order of ids
+	total  int
+}
+
+// numberedTopic is a topic with the number of its first partition.
+type numberedTopic struct {
+	*Topic
+	first int
+}
+
+// numberPartitions numbers the partitions of the topics with the given indexes.
+func numberPartitions(topics []Topic, indexes []int) (n numbering) {
+	for _, t := range indexes {
+		n.topics = append(n.topics, numberedTopic{Topic: &topics[t]})
+	}
+	slices.SortFunc(n.topics, func(a, b numberedTopic) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+	for i := range n.topics {
+		n.topics[i].first = n.total
+		n.total += int(n.topics[i].Partitions)
+	}
+	return n
+}
+
+// number returns the number of a partition, and whether the topics have this partition.
+func (n *numbering) number(p Partition) (int, bool) {
+	at := sort.Search(len(n.topics), func(i int) bool {
+		return bytes.Compare(n.topics[i].ID[:], p.Topic[:]) >= 0
+	})
+	if at == len(n.topics) {
+		return 0, false
+	}
+	t := n.topics[at]
+	return t.first + int(p.Index), t.ID == p.Topic && p.Index >= 0 && p.Index < t.Partitions
 }

@@ -22,6 +22,7 @@ type Group struct {
 
 	// The rest is derived from the state above.
 	ids     []string             // of the members, sorted
+	rows    []row                // in the order of ids
 	statics map[string]string    // member ids by group.instance.id
 	owners  map[Partition]string // the members that have a partition, or have not given it up yet
 	bytes   int                  // size of the members' subscriptions
@@ -31,6 +32,23 @@ type Group struct {
 
 	topicsVersion uint64 // the Topics.Version with which subscriptions were last compared
 	needsEpoch    bool   // members or subscriptions have changed, or records may be missing in the log: there must be a new epoch
+}
+
+// row has a member's entries of the group's maps. Each join reads those of all members, and lookups
+// by id would take most of its time.
+type row struct {
+	member    *Member
+	target    Assignment
+	hasTarget bool
+	assigned  Assignment // of its Current
+}
+
+// updateRow copies a member's entries into its row. It does nothing for an id without a member.
+func (g *Group) updateRow(id string) {
+	if at, ok := slices.BinarySearch(g.ids, id); ok {
+		target, hasTarget := g.target[id]
+		g.rows[at] = row{g.members[id], target, hasTarget, g.Current(id).Assigned}
+	}
 }
 
 // Member is what a member says of itself. It is immutable.
@@ -147,15 +165,16 @@ func (g *Group) setMember(id string, m *Member) {
 	at, known := slices.BinarySearch(g.ids, id)
 	if m == nil {
 		if known {
-			g.ids = slices.Delete(g.ids, at, at+1)
+			g.ids, g.rows = slices.Delete(g.ids, at, at+1), slices.Delete(g.rows, at, at+1)
 		}
 		delete(g.members, id)
 		return
 	}
 	if !known {
-		g.ids = slices.Insert(g.ids, at, id)
+		g.ids, g.rows = slices.Insert(g.ids, at, id), slices.Insert(g.rows, at, row{})
 	}
 	g.members[id] = m
+	g.updateRow(id)
 	g.bytes += m.size()
 	if m.Classic != nil {
 		g.classic++
@@ -172,10 +191,12 @@ func (g *Group) setTarget(id string, a Assignment, known bool) {
 	} else {
 		delete(g.target, id)
 	}
+	g.updateRow(id)
 }
 
 // setCurrent sets what a member has at present, or removes it if c is nil.
 func (g *Group) setCurrent(id string, c *Current) {
+	defer g.updateRow(id)
 	if old := g.current[id]; old != nil {
 		for _, list := range []Assignment{old.Assigned, old.Revoking} {
 			for _, p := range list {
@@ -291,11 +312,20 @@ func (g *Group) Subscribes(topic string) bool {
 	return false
 }
 
+// subscribesAsPrevious reports whether the member of a row has the same subscription as that of the
+// row before. In most groups all members have the same.
+func (g *Group) subscribesAsPrevious(i int) bool {
+	return i > 0 && g.rows[i].member.sameSubscription(g.rows[i-1].member)
+}
+
 // subscribed returns all topics to which members subscribe, sorted.
 func (g *Group) subscribed() []string {
 	all := map[string]bool{}
-	for _, id := range g.ids {
-		for _, t := range g.topicsOf(g.members[id]) {
+	for i := range g.rows {
+		if g.subscribesAsPrevious(i) {
+			continue
+		}
+		for _, t := range g.topicsOf(g.rows[i].member) {
 			all[t] = true
 		}
 	}

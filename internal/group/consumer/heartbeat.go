@@ -336,8 +336,8 @@ func (g *Group) targetHasGaps(topics *Topics, subscribed []string) bool {
 // resolve determines the topics that the members' regular expressions match, and removes expressions that no member uses any more.
 func (g *Group) resolve(ch *Change, env *Env) {
 	used := map[string]bool{}
-	for _, id := range g.ids {
-		if expression := g.members[id].Regex; expression != "" {
+	for i := range g.rows {
+		if expression := g.rows[i].member.Regex; expression != "" {
 			used[expression] = true
 		}
 	}
@@ -380,7 +380,10 @@ func (g *Group) updateTarget(ch *Change, env *Env) {
 	}
 	target := assign(g.Assignor(env.Assignors), g.problem(env.Topics))
 	for i, id := range g.ids {
-		ch.target(g, id, target[i], true)
+		if r := &g.rows[i]; !r.hasTarget || !r.target.Equal(target[i]) {
+			// The copy does not keep the array of all targets in memory.
+			ch.target(g, id, append(Assignment(nil), target[i]...), true)
+		}
 	}
 	ch.targetEpoch(g, g.epoch, env.Now)
 }
@@ -389,8 +392,8 @@ func (g *Group) updateTarget(ch *Change, env *Env) {
 // first in assignors. The first is also the default.
 func (g *Group) Assignor(assignors []string) string {
 	votes := map[string]int{}
-	for _, id := range g.ids {
-		if a := g.members[id].Assignor; a != nil {
+	for i := range g.rows {
+		if a := g.rows[i].member.Assignor; a != nil {
 			votes[*a]++
 		}
 	}

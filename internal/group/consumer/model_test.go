@@ -164,8 +164,12 @@ func (m *model) subscribe(c *client) {
 // state returns the part of the group's state that the log must have.
 func (m *model) state() string {
 	out := fmt.Sprint(m.g.epoch, m.g.hash, m.g.targetEpoch, m.g.bytes, m.g.statics, sortedKeys(m.g.resolved), m.g.ids)
-	for _, id := range m.g.ids {
-		cur := m.g.Current(id)
+	for i, id := range m.g.ids {
+		cur, r := m.g.Current(id), m.g.rows[i]
+		if target, has := m.g.target[id]; r.member != m.g.members[id] || r.hasTarget != has ||
+			!r.target.Equal(target) || !r.assigned.Equal(cur.Assigned) {
+			m.t.Fatalf("the row of %s differs from the maps: %+v", id, r)
+		}
 		out += fmt.Sprintf("\n%s %s %v %v %+v", id, m.g.members[id].Regex, m.g.members[id].Topics, m.g.target[id], *cur)
 	}
 	owners := make([]string, 0, len(m.g.owners))

@@ -47,3 +47,21 @@ func TestUnequalAssignmentsMemory(t *testing.T) {
 		}
 	}
 }
+
+// A join computes the whole target, but it must not allocate for members whose target stays the same.
+func TestJoinAllocatesForChangesOnly(t *testing.T) {
+	allocations := func(members int) float64 {
+		w := newWorld(t, topic(1, int32(2*members)))
+		for i := range members {
+			w.ok(joinOf(fmt.Sprint("m", i), "t1"))
+		}
+		next := members
+		return testing.AllocsPerRun(5, func() {
+			w.ok(joinOf(fmt.Sprint("m", next), "t1"))
+			next++
+		})
+	}
+	if few, many := allocations(30), allocations(300); many > 2*few {
+		t.Errorf("a join allocates %v times with 30 members, and %v times with 300", few, many)
+	}
+}
