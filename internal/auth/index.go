@@ -3,6 +3,7 @@ package auth
 import (
 	"net/netip"
 	"slices"
+	"sort"
 
 	"github.com/chronik-go/chronik/internal/cow"
 )
@@ -11,7 +12,7 @@ import (
 // one for the name, one for all names, and one for each length that a prefix has. The nil set is empty.
 type ACLs struct {
 	n     int
-	rules cow.Map[Resource, *rules]
+	rules cow.Map[Resource, rules]
 	// lengths has, by resource type, the lengths that prefixes have.
 	lengths [UserResource + 1][]prefixLength
 }
@@ -19,8 +20,15 @@ type ACLs struct {
 // prefixLength says how many patterns have a prefix of that many bytes.
 type prefixLength struct{ bytes, patterns int }
 
-// rules are the ACLs of one resource pattern.
-type rules struct {
+// rules are the ACLs of one resource pattern, in order. They are divided into runs, so that a change
+// copies few of them. No run is empty, and all ACLs of a principal are in one run.
+type rules []*run
+
+// runACLs is the usual number of ACLs in a run. A run is divided when it has twice as many.
+const runACLs = 64
+
+// run has the ACLs of a pattern for some principals.
+type run struct {
 	acls []ACL // sorted
 	by   map[Principal]grants
 }
@@ -68,7 +76,7 @@ func (s *ACLs) Has(a ACL) bool {
 	}
 	r, ok := s.rules.Get(a.Resource)
 	if ok {
-		_, ok = slices.BinarySearchFunc(r.acls, a, ACL.Compare)
+		_, ok = slices.BinarySearchFunc(r.runOf(a.Principal).acls, a, ACL.Compare)
 	}
 	return ok
 }
@@ -86,9 +94,11 @@ func (s *ACLs) List(f Filter) []ACL {
 		return out
 	}
 	for _, r := range s.rules.All() {
-		for _, a := range r.acls {
-			if f.Matches(a) {
-				out = append(out, a)
+		for _, part := range r {
+			for _, a := range part.acls {
+				if f.Matches(a) {
+					out = append(out, a)
+				}
 			}
 		}
 	}
@@ -97,56 +107,44 @@ func (s *ACLs) List(f Filter) []ACL {
 }
 
 // With returns the set without the ACLs in remove and with those in add: s if that changes nothing, and nil if none is
-// left. Only the rules of the resources that are named are built anew.
+// left. Only the runs that change are built anew.
 func (s *ACLs) With(add, remove []ACL) *ACLs {
-	touched := map[Resource][]ACL{}
-	acls := func(r Resource) []ACL {
-		if _, ok := touched[r]; !ok && s != nil {
-			if have, ok := s.rules.Get(r); ok {
-				touched[r] = slices.Clone(have.acls)
-			}
-		}
-		return touched[r]
-	}
-	changed := 0
-	for _, a := range remove {
-		have := acls(a.Resource)
-		if i, ok := slices.BinarySearchFunc(have, a, ACL.Compare); ok {
-			touched[a.Resource] = slices.Delete(have, i, i+1)
-			changed++
-		}
-	}
+	type edit struct{ add, remove []ACL }
+	edits := map[Resource]edit{}
 	for _, a := range add {
-		have := acls(a.Resource)
-		if i, ok := slices.BinarySearchFunc(have, a, ACL.Compare); !ok {
-			touched[a.Resource] = slices.Insert(have, i, a)
-			changed++
-		}
+		e := edits[a.Resource]
+		edits[a.Resource] = edit{append(e.add, a), e.remove}
 	}
-	if changed == 0 {
-		return s
+	for _, a := range remove {
+		e := edits[a.Resource]
+		edits[a.Resource] = edit{e.add, append(e.remove, a)}
 	}
 	next := &ACLs{}
 	if s != nil {
 		*next = *s
 	}
-	rules := next.rules.Edit()
-	for r, acls := range touched {
-		old, _ := rules.Get(r)
-		if old != nil {
-			next.n -= len(old.acls)
+	rules, changed := next.rules.Edit(), false
+	for r, e := range edits {
+		old := rules.At(r)
+		now := old.with(e.add, e.remove)
+		if slices.Equal(now, old) {
+			continue
 		}
-		next.n += len(acls)
-		if len(acls) > 0 {
-			rules.Put(r, newRules(acls))
+		changed = true
+		next.n += now.len() - old.len()
+		if len(now) > 0 {
+			rules.Put(r, now)
 		} else {
 			rules.Delete(r)
 		}
-		if r.Pattern == Prefixed && old == nil && len(acls) > 0 {
+		if r.Pattern == Prefixed && len(old) == 0 {
 			next.lengths[r.Type] = countPrefix(next.lengths[r.Type], len(r.Name), 1)
-		} else if r.Pattern == Prefixed && old != nil && len(acls) == 0 {
+		} else if r.Pattern == Prefixed && len(now) == 0 {
 			next.lengths[r.Type] = countPrefix(next.lengths[r.Type], len(r.Name), -1)
 		}
+	}
+	if !changed {
+		return s
 	}
 	if next.n == 0 {
 		return nil
@@ -168,8 +166,74 @@ func countPrefix(lengths []prefixLength, bytes, n int) []prefixLength {
 	return lengths
 }
 
-func newRules(acls []ACL) *rules {
-	r := &rules{acls: acls, by: map[Principal]grants{}}
+// len returns the number of ACLs.
+func (r rules) len() (n int) {
+	for _, part := range r {
+		n += len(part.acls)
+	}
+	return n
+}
+
+// runOf returns the only run that may have ACLs of a principal. r must not be empty.
+func (r rules) runOf(p Principal) *run {
+	return r[sort.Search(len(r)-1, func(i int) bool { return r[i+1].acls[0].Principal > p })]
+}
+
+// with returns the rules without the ACLs in remove and with those in add. It sorts both lists. Runs
+// that do not change are shared with r.
+func (r rules) with(add, remove []ACL) (next rules) {
+	slices.SortFunc(add, ACL.Compare)
+	slices.SortFunc(remove, ACL.Compare)
+	if len(r) == 0 {
+		return appendRuns(nil, slices.Compact(add))
+	}
+	for i, old := range r {
+		// cut divides a list into the ACLs for this run and those for later runs.
+		cut := func(list []ACL) (here, later []ACL) {
+			n := sort.Search(len(list), func(k int) bool {
+				return i+1 < len(r) && list[k].Principal >= r[i+1].acls[0].Principal
+			})
+			return list[:n], list[n:]
+		}
+		var added, removed []ACL
+		added, add = cut(add)
+		removed, remove = cut(remove)
+		if len(added)+len(removed) == 0 {
+			next = append(next, old)
+			continue
+		}
+		acls := slices.DeleteFunc(slices.Clone(old.acls), func(a ACL) bool {
+			_, found := slices.BinarySearchFunc(removed, a, ACL.Compare)
+			return found
+		})
+		acls = append(acls, added...)
+		slices.SortFunc(acls, ACL.Compare)
+		if acls = slices.Compact(acls); slices.Equal(acls, old.acls) {
+			next = append(next, old)
+		} else {
+			next = appendRuns(next, acls)
+		}
+	}
+	return next
+}
+
+// appendRuns appends runs with copies of the ACLs, which are sorted.
+func appendRuns(r rules, acls []ACL) rules {
+	for len(acls) > 0 {
+		n := len(acls)
+		if n >= 2*runACLs {
+			n = runACLs
+		}
+		for n < len(acls) && acls[n].Principal == acls[n-1].Principal {
+			n++
+		}
+		r, acls = append(r, newRun(slices.Clone(acls[:n]))), acls[n:]
+	}
+	return r
+}
+
+func newRun(acls []ACL) *run {
+	r := &run{acls: acls, by: map[Principal]grants{}}
 	for _, a := range acls {
 		v := verdict{allow: a.granted()}
 		if a.Permission == Deny {
@@ -190,10 +254,10 @@ func newRules(acls []ACL) *rules {
 }
 
 // of returns what the rules say to a principal at a host.
-func (r *rules) of(p Principal, host netip.Addr) verdict {
+func (r rules) of(p Principal, host netip.Addr) verdict {
 	var v verdict
 	for _, who := range [...]Principal{p, Everyone} {
-		g, ok := r.by[who]
+		g, ok := r.runOf(who).by[who]
 		if !ok {
 			continue
 		}
@@ -207,14 +271,14 @@ func (r *rules) of(p Principal, host netip.Addr) verdict {
 
 // find returns what all ACLs say about a resource, and whether one covers it, whoever it is for.
 func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v verdict, covered bool) {
-	s.each(kind, name, func(r *rules) {
+	s.each(kind, name, func(r rules) {
 		v, covered = v.and(r.of(p, host)), true
 	})
 	return v, covered
 }
 
 // each calls fn with the rules of every pattern that applies to a resource.
-func (s *ACLs) each(kind ResourceType, name string, fn func(*rules)) {
+func (s *ACLs) each(kind ResourceType, name string, fn func(rules)) {
 	if s == nil || kind < 0 || int(kind) >= len(s.lengths) {
 		return
 	}

@@ -82,14 +82,18 @@ func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind
 
 // explicit says whether an ACL names the operation, or all operations, with this permission: what only follows from
 // another operation does not count.
-func (r *rules) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
+func (r rules) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
+	return r.runOf(who).explicit(who, host, op, permission) ||
+		r.runOf(Everyone).explicit(Everyone, host, op, permission)
+}
+
+// explicit is rules.explicit for the ACLs of exactly one principal.
+func (r *run) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
 	if _, mine := r.by[who]; !mine {
-		if _, all := r.by[Everyone]; !all {
-			return false
-		}
+		return false
 	}
 	for _, a := range r.acls {
-		if a.Permission == permission && (a.Operation == op || a.Operation == All) && (a.Principal == who || a.Principal == Everyone) &&
+		if a.Permission == permission && (a.Operation == op || a.Operation == All) && a.Principal == who &&
 			(a.Host == Wildcard || hostOf(a.Host) == host) {
 			return true
 		}
@@ -122,11 +126,14 @@ func (p *Policy) Rule(who Principal, host netip.Addr, op Operation, kind Resourc
 	}
 	covered := false
 	var found [Allow + 1]*ACL
-	p.ACLs.each(kind, name, func(r *rules) {
+	p.ACLs.each(kind, name, func(r rules) {
 		covered = true
-		for i, a := range r.acls {
-			if a.granted().Has(op) && (a.Principal == who || a.Principal == Everyone) && (a.Host == Wildcard || hostOf(a.Host) == host) {
-				found[a.Permission] = &r.acls[i]
+		for _, p := range [...]Principal{min(who, Everyone), max(who, Everyone)} {
+			acls := r.runOf(p).acls
+			for i, a := range acls {
+				if a.Principal == p && a.granted().Has(op) && (a.Host == Wildcard || hostOf(a.Host) == host) {
+					found[a.Permission] = &acls[i]
+				}
 			}
 		}
 	})
