@@ -121,9 +121,10 @@ type round struct {
 	batch      *controllerpb.Batch
 	bytes      int
 	partitions int // in the cluster
-	// These are computed when they are first needed, and set to nil when they are outdated.
+	// places is computed when it is first needed, and set to nil when it is outdated.
 	places *placer
-	folded map[string]string // the name of each topic, by what fold makes of it
+	// folded has the new topics of the current request, which are not in b yet, by metadata.Fold.
+	folded map[string]string
 }
 
 func newRound(c *Controller, img *metadata.Image) *round {

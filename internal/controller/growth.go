@@ -137,7 +137,7 @@ func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (
 	if t == nil {
 		return nil
 	}
-	var places *placer // costs a look at all partitions, and is rarely needed
+	var places *placer // rarely needed
 	for _, p := range t.Partitions {
 		if p.Change != nil || len(p.Replicas) >= want {
 			continue

@@ -38,7 +38,9 @@ func (r *round) placer() *placer {
 	}
 	p := &placer{}
 	r.b.EachNode(func(n *metadata.Node) {
-		p.nodes = append(p.nodes, &spot{id: n.ID, rack: n.Rack, live: r.c.cfg.Live == nil, drains: Drains(r.b.BrokerConfigs(n.ID))})
+		load := r.b.Load(n.ID)
+		p.nodes = append(p.nodes, &spot{id: n.ID, rack: n.Rack, live: r.c.cfg.Live == nil, drains: Drains(r.b.BrokerConfigs(n.ID)),
+			replicas: load.Replicas, leaders: load.Leaders})
 	})
 	slices.SortFunc(p.nodes, func(a, b *spot) int { return int(a.id) - int(b.id) })
 	if r.c.cfg.Live != nil {
@@ -53,13 +55,6 @@ func (r *round) placer() *placer {
 			p.live++
 		}
 	}
-	r.b.EachTopic(func(t *metadata.Topic) {
-		for _, part := range t.Partitions {
-			for i, rep := range part.Target() {
-				p.add(rep.Node, i == 0, 1)
-			}
-		}
-	})
 	r.places = p
 	return p
 }

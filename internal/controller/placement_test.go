@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 )
 
 // holdings counts the replicas and preferred leaders on each node, of one topic or of all.
@@ -251,5 +252,42 @@ func TestANodeIsNotMovedMoreThanItCanOpen(t *testing.T) {
 	}
 	if refused != 8 {
 		t.Errorf("%d of 20 partitions may not move to node 2, which can open 12; want 8", refused)
+	}
+}
+
+// The decision about a new topic must not read the other topics: each request would cost as much as
+// the cluster is large.
+func TestNewTopicIsDecidedWithoutTheOthers(t *testing.T) {
+	fc := newFakeCluster(t, testImage(3), 1)
+	c := fc.ctl(1)
+	mustCreate(t, c, NewTopic{Name: "a.b", Partitions: 7, ReplicationFactor: 1},
+		NewTopic{Name: "gone.b", Partitions: 5, ReplicationFactor: 1})
+	img := *fc.nodes[0].machine.Image()
+	b, gone := metadata.NewBuilder(&img), img.Topics.At("gone.b")
+	b.DeleteTopic(gone)
+	b.DeleteTopic(gone)
+	img = *b.Build()
+	moving := *img.Topics.At("a.b")
+	first := *moving.Partitions[0]
+	added := metadata.Replica{ID: 1000, Node: first.Replicas[0].Node%3 + 1}
+	first.Change = &metadata.Change{Adding: []metadata.Replica{added}, Target: []uint64{added.ID}}
+	moving.Partitions = append([]*metadata.Partition{&first}, moving.Partitions[1:]...)
+	metadatatest.Put(&img, &moving)
+	want := map[int32]int{}
+	for _, p := range moving.Partitions {
+		want[p.Target()[0].Node]++
+	}
+
+	img.Topics = metadata.Empty().Topics // A look at all topics finds none.
+	r := newRound(c, &img)
+	for _, s := range r.placer().nodes {
+		if s.replicas != want[s.id] || s.leaders != want[s.id] {
+			t.Errorf("node %d has %d replicas and %d leaders, want %d", s.id, s.replicas, s.leaders, want[s.id])
+		}
+	}
+	for name, want := range map[string]string{"a_b": "a.b", "a.b": "", "gone_b": ""} {
+		if got := r.collision(name); got != want {
+			t.Errorf("%q collides with %q, want %q", name, got, want)
+		}
 	}
 }

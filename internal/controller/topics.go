@@ -1,8 +1,8 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
@@ -41,23 +41,10 @@ func checkTopicName(name string) *Error {
 	return nil
 }
 
-// fold returns the same text for all topic names that collide. In the names of Kafka's metrics, '.' becomes '_'.
-func fold(name string) string { return strings.ReplaceAll(name, ".", "_") }
-
 // collision returns the topic that name collides with, or "".
 func (r *round) collision(name string) string {
-	if !strings.ContainsAny(name, "._") {
-		return ""
-	}
-	if r.folded == nil {
-		r.folded = map[string]string{}
-		r.b.EachTopic(func(t *metadata.Topic) {
-			if strings.ContainsAny(t.Name, "._") {
-				r.folded[fold(t.Name)] = t.Name
-			}
-		})
-	}
-	if other := r.folded[fold(name)]; other != name {
+	folded := metadata.Fold(name)
+	if other := cmp.Or(r.folded[folded], r.b.Folded(folded)); other != name {
 		return other
 	}
 	return ""
@@ -65,6 +52,7 @@ func (r *round) collision(name string) string {
 
 func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_Topic, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	before := r.partitions
+	r.folded = map[string]string{}
 	op := &controllerpb.CreateTopics{FirstGroup: r.b.NextGroup(), FirstReplica: r.b.NextReplica()}
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		t := asked[i]
@@ -80,9 +68,7 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 			return itemf(t.Name), 0, err
 		}
 		r.partitions += len(made.Partitions)
-		if strings.ContainsAny(t.Name, "._") {
-			r.folded[fold(t.Name)] = t.Name
-		}
+		r.folded[metadata.Fold(t.Name)] = t.Name
 		op.Topics = append(op.Topics, made)
 		return &controllerpb.Item{Name: t.Name, Id: id[:], Partitions: int32(len(made.Partitions)),
 			ReplicationFactor: int32(len(made.Partitions[0].Nodes))}, proto.Size(made) + 4, nil
@@ -91,7 +77,7 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 		return nil
 	}
 	if d.ask.ValidateOnly {
-		r.places, r.folded, r.partitions = nil, nil, before
+		r.places, r.partitions = nil, before
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_CreateTopics{CreateTopics: op}}
@@ -233,7 +219,7 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 	if len(op.Ids) == 0 {
 		return nil
 	}
-	r.places, r.folded = nil, nil // they still have the deleted topics
+	r.places = nil // it still has the deleted topics
 	return &controllerpb.Command{Op: &controllerpb.Command_DeleteTopics{DeleteTopics: op}}
 }
 

@@ -36,6 +36,8 @@ type Builder struct {
 	topicsByID   *cow.Editor[uuid.UUID, *Topic]
 	groups       *cow.Editor[uint64, PartitionRef]
 	groupConfigs *cow.Editor[string, map[string]string]
+	dotted       *cow.Editor[string, string]
+	loads        map[int32]Load // nil: those of the base
 	changed      bool
 }
 
@@ -47,6 +49,7 @@ func NewBuilder(base *Image) *Builder {
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
 		topics: base.Topics.Edit(), topicsByID: base.TopicsByID.Edit(), groups: base.Groups.Edit(), groupConfigs: base.GroupConfigs.Edit(),
+		dotted: base.dotted.Edit(),
 	}
 }
 
@@ -145,6 +148,39 @@ func (b *Builder) EachTopic(fn func(*Topic)) {
 	}
 }
 
+// Folded returns the name of the topic for which Fold returns folded, or "".
+func (b *Builder) Folded(folded string) string {
+	if b.Topic(folded) != nil {
+		return folded
+	}
+	return b.dotted.At(folded)
+}
+
+// Load returns the load of a node.
+func (b *Builder) Load(node int32) Load {
+	if b.loads == nil {
+		return b.base.loads[node]
+	}
+	return b.loads[node]
+}
+
+// addLoad adds n to the load of a node for each replica of a topic. n is 1 or -1.
+func (b *Builder) addLoad(t *Topic, n int) {
+	if b.loads == nil {
+		b.loads = cloned(b.base.loads)
+	}
+	for _, p := range t.Partitions {
+		for i, r := range p.Target() {
+			l := b.loads[r.Node]
+			l.Replicas += n
+			if i == 0 {
+				l.Leaders += n
+			}
+			b.loads[r.Node] = l
+		}
+	}
+}
+
 // PutTopic adds a topic, or replaces the one of that name.
 func (b *Builder) PutTopic(t *Topic) {
 	if old := b.Topic(t.Name); old != nil {
@@ -152,6 +188,10 @@ func (b *Builder) PutTopic(t *Topic) {
 	}
 	b.topics.Put(t.Name, t)
 	b.topicsByID.Put(t.ID, t)
+	if folded := Fold(t.Name); folded != t.Name {
+		b.dotted.Put(folded, t.Name)
+	}
+	b.addLoad(t, 1)
 	for _, p := range t.Partitions {
 		b.groups.Put(p.Group, PartitionRef{Topic: t, Partition: p})
 	}
@@ -160,8 +200,13 @@ func (b *Builder) PutTopic(t *Topic) {
 
 // DeleteTopic removes a topic. The ids of its Raft groups are never used again.
 func (b *Builder) DeleteTopic(t *Topic) {
+	if b.Topic(t.Name) == nil {
+		return // A command may name a topic twice.
+	}
 	b.topics.Delete(t.Name)
 	b.topicsByID.Delete(t.ID)
+	b.dotted.Delete(Fold(t.Name))
+	b.addLoad(t, -1)
 	for _, p := range t.Partitions {
 		b.groups.Delete(p.Group)
 	}
@@ -231,6 +276,13 @@ func (b *Builder) Build() *Image {
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID,
 		Requests: b.requests, Retired: b.retired, Users: b.users, ACLs: b.acls, Quotas: b.quotas, HasFirstUsers: b.hasFirstUsers,
+		dotted: b.dotted.Map(), loads: b.base.loads,
+	}
+	if b.loads != nil {
+		maps.DeleteFunc(b.loads, func(_ int32, l Load) bool { return l == Load{} })
+		if img.loads = b.loads; len(b.loads) == 0 {
+			img.loads = nil
+		}
 	}
 	if len(b.nodes) > 0 {
 		img.Nodes = cloned(b.base.Nodes)

@@ -7,6 +7,7 @@ package metadata
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -28,6 +29,10 @@ const OffsetsTopic = "__consumer_offsets"
 
 // IsInternal says whether only coordinators write to a topic.
 func IsInternal(topic string) bool { return topic == OffsetsTopic || topic == TransactionTopic }
+
+// Fold returns the same text for all topic names that collide. In the names of Kafka's metrics, '.'
+// becomes '_'.
+func Fold(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
 // MetadataGroup is the id of the metadata log's Raft group. Those of partitions are higher.
 const MetadataGroup uint64 = 1
@@ -121,6 +126,10 @@ type PartitionRef struct {
 	Partition *Partition
 }
 
+// Load is how many replicas a node has once all changes of replicas are complete, and how many of them
+// are preferred leaders.
+type Load struct{ Replicas, Leaders int }
+
 // Image is the cluster's metadata at one index of the metadata log. The maps and what they point to are read-only.
 type Image struct {
 	ClusterID string
@@ -131,6 +140,10 @@ type Image struct {
 	// TopicsByID and Groups are indexes of the same topics, by id and by Raft group.
 	TopicsByID cow.Map[uuid.UUID, *Topic]
 	Groups     cow.Map[uint64, PartitionRef]
+	// dotted has the names of the topics with a '.', by their folded names.
+	dotted cow.Map[string, string]
+	// loads has the nodes with replicas. It is nil if there are none.
+	loads map[int32]Load
 	// BrokerConfigs holds the configs that are set at run time, by node and name. Node -1 stands for all nodes.
 	BrokerConfigs map[int32]map[string]string
 	// GroupConfigs holds the configs that are set on consumer groups, by group and name.
