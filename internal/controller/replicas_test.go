@@ -1,11 +1,13 @@
 package controller
 
 import (
+	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
@@ -243,4 +245,32 @@ func TestRemoveNode(t *testing.T) {
 	_, err = fc.ctl(1).Register(testContext(t), old)
 	wantErr(t, "its id, emptied", err, nil)
 	fc.encodedAll(t)
+}
+
+// A reassignment of many partitions of a topic must copy the topic once, not once for each of them.
+func TestReassignmentCopiesItsTopicOnce(t *testing.T) {
+	const partitions = 1000
+	fc := newFakeCluster(t, testImage(2), 1)
+	mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: partitions, ReplicationFactor: 1})
+	img := fc.nodes[0].machine.Image()
+	op := &controllerpb.ChangeReplicas{FirstGroup: img.NextGroup, FirstReplica: img.NextReplica}
+	for _, p := range img.Topics.At("a").Partitions {
+		op.Partitions = append(op.Partitions, &controllerpb.ChangeReplicas_Partition{Group: p.Group,
+			Target: []*controllerpb.ChangeReplicas_Slot{{Node: 3 - p.Replicas[0].Node}}})
+	}
+	b := metadata.NewBuilder(img)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	if refusal, damage := applyChangeReplicas(b, op); refusal != nil || damage != nil {
+		t.Fatal(refusal, damage)
+	}
+	runtime.ReadMemStats(&after)
+	if n := (after.TotalAlloc - before.TotalAlloc) / partitions; n > 3000 {
+		t.Errorf("%d bytes are allocated for each partition", n)
+	}
+	for i, p := range b.Topic("a").Partitions {
+		if old := img.Topics.At("a").Partitions[i]; p.Change == nil || old.Change != nil {
+			t.Fatalf("partition %d has the change %v, and %v in the image before", i, p.Change, old.Change)
+		}
+	}
 }
