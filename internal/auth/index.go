@@ -54,11 +54,11 @@ func (a ACL) granted() Operations {
 		return allOperations
 	case a.Permission == Deny:
 	case a.Operation == Read, a.Operation == Write, a.Operation == Delete, a.Operation == Alter:
-		return SetOf(a.Operation, Describe)
+		return setOf(a.Operation, Describe)
 	case a.Operation == AlterConfigs:
-		return SetOf(AlterConfigs, DescribeConfigs)
+		return setOf(AlterConfigs, DescribeConfigs)
 	}
-	return SetOf(a.Operation)
+	return setOf(a.Operation)
 }
 
 // Len returns the number of ACLs.

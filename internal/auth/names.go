@@ -144,8 +144,8 @@ const allOperations = Operations(1<<(TwoPhaseCommit+1) - 1<<Read)
 // Has says whether the set has an operation.
 func (s Operations) Has(o Operation) bool { return s&o.bit() != 0 }
 
-// SetOf returns a set of operations.
-func SetOf(all ...Operation) (s Operations) {
+// setOf returns a set of operations.
+func setOf(all ...Operation) (s Operations) {
 	for _, o := range all {
 		s |= o.bit()
 	}

@@ -225,7 +225,7 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 		missing.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	case errors.Is(err, controller.ErrInvalidTopic), errors.Is(err, controller.ErrInvalidReplicationFactor), errors.Is(err, controller.ErrPolicy),
 		errors.Is(err, controller.ErrInvalidPartitions), errors.Is(err, controller.ErrInvalidConfig), errors.Is(err, controller.ErrInvalidRequest):
-		missing.ErrorCode = CodeOf(err) // a retry would fail too
+		missing.ErrorCode = codeOf(err) // a retry would fail too
 	default:
 		missing.ErrorCode = kerr.LeaderNotAvailable.Code // it will exist soon
 	}

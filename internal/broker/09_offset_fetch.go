@@ -242,7 +242,7 @@ func (b *Broker) withholdOffsets(rc *RequestContext, rg *kmsg.OffsetFetchRequest
 }
 
 func offsetOf(o *group.FetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartition {
-	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: CodeOf(o.Err)}
+	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: codeOf(o.Err)}
 }
 
 // allOffsets groups the offsets of a group by topic; got is in the order of topics. A version with topic ids can't name

@@ -32,7 +32,7 @@ type Poll interface {
 	Cancel()
 }
 
-// Partition is one topic partition; internal/partition implements it. CodeOf maps its errors to Kafka's.
+// Partition is one topic partition; internal/partition implements it. codeOf maps its errors to Kafka's.
 type Partition interface {
 	// ProduceIn validates and enqueues exactly one record batch. It owns records from the call on, and changes them in
 	// place. Calls take effect in order, in the given Raft term or not at all. It does not block; done is called

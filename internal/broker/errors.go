@@ -148,8 +148,8 @@ func ErrorOf(err error) *kerr.Error {
 	return kerr.UnknownServerError
 }
 
-// CodeOf returns the code of ErrorOf, 0 for nil.
-func CodeOf(err error) int16 {
+// codeOf returns the code of ErrorOf, 0 for nil.
+func codeOf(err error) int16 {
 	if k := ErrorOf(err); k != nil {
 		return k.Code
 	}
@@ -159,8 +159,8 @@ func CodeOf(err error) int16 {
 // maxMessage bounds the message of an error, which may contain text that a client has sent.
 const maxMessage = 4 << 10
 
-// MessageOf returns the message for people that goes with CodeOf, nil for nil.
-func MessageOf(err error) *string {
+// messageOf returns the message for people that goes with codeOf, nil for nil.
+func messageOf(err error) *string {
 	if err == nil {
 		return nil
 	}

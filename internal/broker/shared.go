@@ -213,7 +213,7 @@ func (b *Broker) refusal(rc *RequestContext, err error) (code int16, message *st
 	}
 	b.leaveUnanswered(rc, err)
 	b.metrics.refusal(rc.Key, ErrorOf(err))
-	return CodeOf(err), MessageOf(err)
+	return codeOf(err), messageOf(err)
 }
 
 // perImage caches a value computed from a metadata image. A request with another image replaces it.

@@ -374,7 +374,7 @@ func TestStringsAreAsLongAsKafkas(t *testing.T) {
 
 // The message of an error is a string too, and may contain text of the client.
 func TestMessagesOfErrorsAreBounded(t *testing.T) {
-	m := MessageOf(errors.New(strings.Repeat("é", wire.MaxString)))
+	m := messageOf(errors.New(strings.Repeat("é", wire.MaxString)))
 	if len(*m) > wire.MaxString || !utf8.ValidString(*m) {
 		t.Errorf("%d bytes", len(*m))
 	}

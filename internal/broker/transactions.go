@@ -164,7 +164,7 @@ func (b *Broker) handleJoin(ctx context.Context, body []byte) ([]byte, error) {
 		return nil, errors.Join(err, errRequest)
 	}
 	number, err := b.joinHere(ctx, &req)
-	return proxy.EncodeJoined(number, CodeOf(err)), nil
+	return proxy.EncodeJoined(number, codeOf(err)), nil
 }
 
 // partitionOfTransaction returns a partition to which a transaction has written, nil if the image does not have it. A topic that was
@@ -315,7 +315,7 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 	codes := make([]int16, len(all))
 	for i := range outcomes {
 		_, err := outcomes[i].await(b, ctx, callTimeout)
-		codes[i] = CodeOf(err)
+		codes[i] = codeOf(err)
 	}
 	return proxy.EncodeEnded(codes), nil
 }

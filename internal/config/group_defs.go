@@ -47,12 +47,12 @@ func AlterGroup(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	if err != nil {
 		return nil, err
 	}
-	return next, ValidateGroup(next, l)
+	return next, validateGroup(next, l)
 }
 
-// ValidateGroup checks all configs of a group: names, values, the bounds that the broker configs set, and that the session timeout is longer than the
+// validateGroup checks all configs of a group: names, values, the bounds that the broker configs set, and that the session timeout is longer than the
 // heartbeat interval.
-func ValidateGroup(set map[string]string, l Layers) error {
+func validateGroup(set map[string]string, l Layers) error {
 	v := l.Group(set)
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if err := Groups.Validate(name, set[name]); err != nil {

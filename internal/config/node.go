@@ -53,7 +53,7 @@ type Peer struct {
 // Peers lists the nodes that form a cluster. It may or may not contain the node itself.
 type Peers []Peer
 
-// String is the form that ParsePeers reads: 1@h1:5001,2@h2:5001.
+// String is the form that parsePeers reads: 1@h1:5001,2@h2:5001.
 func (p Peers) String() string {
 	parts := make([]string, len(p))
 	for i, peer := range p {
@@ -62,9 +62,9 @@ func (p Peers) String() string {
 	return strings.Join(parts, ",")
 }
 
-// ParsePeers reads "1@h1:5001,2@h2:5001". It ignores white space around elements and empty elements. The error names every element that is wrong.
+// parsePeers reads "1@h1:5001,2@h2:5001". It ignores white space around elements and empty elements. The error names every element that is wrong.
 // Node.Validate finds duplicates.
-func ParsePeers(s string) (Peers, error) {
+func parsePeers(s string) (Peers, error) {
 	var peers Peers
 	var bad []string
 	for _, part := range strings.Split(s, ",") {

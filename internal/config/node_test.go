@@ -251,7 +251,7 @@ func FuzzParsePeers(f *testing.F) {
 	f.Add("1@h1:5001,2@h2:5001")
 	f.Add("1@[::1]:5001,,x")
 	f.Fuzz(func(t *testing.T, s string) {
-		peers, err := ParsePeers(s)
+		peers, err := parsePeers(s)
 		if err != nil {
 			return
 		}
@@ -260,7 +260,7 @@ func FuzzParsePeers(f *testing.F) {
 		if n.Validate() != nil {
 			return
 		}
-		again, err := ParsePeers(peers.String())
+		again, err := parsePeers(peers.String())
 		if err != nil || !slices.Equal(again, peers) {
 			t.Errorf("%q: %v becomes %v (%v)", s, peers, again, err)
 		}

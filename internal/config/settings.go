@@ -41,7 +41,7 @@ func clusterSettings() []setting {
 		integer("node-id", "this node's id, from 0; required with --peers", 0, 0, func(n *Node) *int32 { return &n.NodeID }).
 			checked("", nil), // Validate knows whether the node needs one
 		{name: "peers", kind: "id@host:port,...", usage: "the nodes that form the cluster, for example 1@h1:5001,2@h2:5001,3@h3:5001; this node may be among them",
-			set: func(n *Node, v string) (err error) { n.Peers, err = ParsePeers(v); return err }, get: func(n *Node) string { return n.Peers.String() }},
+			set: func(n *Node, v string) (err error) { n.Peers, err = parsePeers(v); return err }, get: func(n *Node) string { return n.Peers.String() }},
 		text("raft-addr", "host:port", "the address to listen on for other nodes, for example 0.0.0.0:5001; required with --peers", func(n *Node) *string { return &n.RaftAddr }),
 		text("advertised-raft-addr", "host:port", "the address at which other nodes reach this one; if unset, its address in --peers, else --raft-addr", func(n *Node) *string { return &n.AdvertisedRaftAddr }),
 		text("kafka-addr", "host:port", "the address to listen on for Kafka clients: host:port, or ssl://host:port for TLS, or sasl_ssl://host:port for users who log in; may be repeated for several listeners, with options such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
@@ -51,7 +51,7 @@ func clusterSettings() []setting {
 		text("certs-dir", "dir", "the directory of the node's certificates (chronik cert makes them); with it, connections between nodes and the default --kafka-addr need certificates", func(n *Node) *string { return &n.CertsDir }),
 		word("peer-tls", "value", "whether connections between nodes need certificates: off, optional or required; if unset, required with --certs-dir", func(n *Node) *string { return &n.PeerTLS }),
 		{name: "peer-names", kind: "id@name,...", usage: "the names in the nodes' certificates, for certificates that chronik cert has not made",
-			set: func(n *Node, v string) (err error) { n.PeerNames, err = ParsePeers(v); return err }, get: func(n *Node) string { return n.PeerNames.String() }},
+			set: func(n *Node, v string) (err error) { n.PeerNames, err = parsePeers(v); return err }, get: func(n *Node) string { return n.PeerNames.String() }},
 		text("certificate-names", "rules", "how the subject of a client's certificate becomes the client's name: rules as in Kafka's ssl.principal.mapping.rules; if unset, it is the subject", func(n *Node) *string { return &n.CertificateNames }),
 		text("admin-addr", "host:port", "the address that serves metrics, health and readiness over HTTP; empty turns them off", func(n *Node) *string { return &n.AdminAddr }),
 		word("metrics-access", "who", "who may read metrics: everyone, users, admins, or local for users and programs on this machine; if unset, users with --certs-dir and an --admin-addr that others reach, else everyone", func(n *Node) *string { return &n.MetricsAccess }),

@@ -61,7 +61,7 @@ func TestADeadReplicaIsRebuiltBeforeADrainedOne(t *testing.T) {
 	if err := b.c.Grow(testContext(t), nil); err != nil {
 		t.Fatal(err)
 	}
-	b.clk.ahead.Add(int64(VoterAbsence / 2))
+	b.clk.ahead.Add(int64(voterAbsence / 2))
 	for range 4 {
 		b.step(Usage{})
 	}
@@ -84,7 +84,7 @@ func TestMovesThatKeepADeadNodeCountForTheLimit(t *testing.T) {
 	b.live = []int32{1, 2, 3, 6}
 	for range 4 {
 		b.step(Usage{})
-		b.clk.ahead.Add(int64(VoterAbsence / 4))
+		b.clk.ahead.Add(int64(voterAbsence / 4))
 	}
 	if n := b.held()[6]; n != movesAtOnce {
 		t.Errorf("%d partitions move at a time", n)

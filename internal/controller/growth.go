@@ -17,8 +17,8 @@ import (
 // A cluster that one node has founded must not depend on that node for ever. So once others have joined, the leader gives them votes on the metadata, and
 // replicas of the topics that consumer groups and transactions need. A voter that stays away gives its vote to a node without one.
 
-// VoterAbsence is how long a voter may be away until another node gets its vote.
-const VoterAbsence = 5 * time.Minute
+// voterAbsence is how long a voter may be away until another node gets its vote.
+const voterAbsence = 5 * time.Minute
 
 // Voters returns how many of a cluster's nodes vote on the metadata: enough to survive failures, and few enough for fast commits.
 func Voters(nodes int) int {
@@ -92,7 +92,7 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	if len(keep) >= most && len(others) > 0 {
 		gone := slices.IndexFunc(keep, func(n *metadata.Node) bool {
 			since, away := g.away[n.ID]
-			return away && now.Sub(since) >= VoterAbsence || Drains(img.BrokerConfigs[n.ID])
+			return away && now.Sub(since) >= voterAbsence || Drains(img.BrokerConfigs[n.ID])
 		})
 		if gone >= 0 {
 			keep = slices.Delete(keep, gone, gone+1)

@@ -27,9 +27,9 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		{name: "four need no fourth", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
 		{name: "five", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4, 5}, want: []int32{1, 2, 3, 4, 5}},
 		{name: "five, one away", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
-		{name: "a voter is away for a short time", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: VoterAbsence / 2},
-		{name: "a voter stays away", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: VoterAbsence, want: []int32{1, 3, 4}},
-		{name: "a voter stays away, and nobody can take its vote", nodes: []int32{1, 2, 3}, voters: []int32{1, 2, 3}, live: []int32{1, 3}, away: VoterAbsence},
+		{name: "a voter is away for a short time", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: voterAbsence / 2},
+		{name: "a voter stays away", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: voterAbsence, want: []int32{1, 3, 4}},
+		{name: "a voter stays away, and nobody can take its vote", nodes: []int32{1, 2, 3}, voters: []int32{1, 2, 3}, live: []int32{1, 3}, away: voterAbsence},
 		{name: "racks", nodes: []int32{1, 2, 3, 4}, voters: []int32{1}, live: []int32{1, 2, 3, 4}, racks: map[int32]string{1: "a", 2: "a", 3: "b", 4: "c"},
 			want: []int32{1, 3, 4}},
 	} {

@@ -42,9 +42,9 @@ const (
 
 const defaultBrokers = "localhost:9092"
 
-// CertsVariable is the environment variable that gives --certs-dir its default. It is not that of the server, so that both can be
+// certsVariable is the environment variable that gives --certs-dir its default. It is not that of the server, so that both can be
 // started in one shell.
-const CertsVariable = "CHRONIK_CLIENT_CERTS_DIR"
+const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
 // Commands returns the commands that talk to a cluster.
 func Commands() []*cobra.Command {
@@ -73,7 +73,7 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	}
 	f := cmd.PersistentFlags()
 	f.StringVarP(&o.brokers, "brokers", "b", brokers, "bootstrap servers, host:port separated by commas; "+BrokersVariable+" sets the default")
-	f.StringVar(&o.certs, "certs-dir", os.Getenv(CertsVariable), "connect with TLS: the directory of ca.crt, and of client.crt and client.key (chronik cert client makes it); "+CertsVariable+" sets the default")
+	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable), "connect with TLS: the directory of ca.crt, and of client.crt and client.key (chronik cert client makes it); "+certsVariable+" sets the default")
 	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "log in as this user; "+UserVariable+" sets the default")
 	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+PasswordVariable+" sets the default")
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")

@@ -135,9 +135,9 @@ type Core struct {
 	unwatch func() // stops watching the metadata; nil before Start
 }
 
-// OpenCore opens the parts, each after those that it needs. A node that joins a cluster first asks it for its place, for as
+// openCore opens the parts, each after those that it needs. A node that joins a cluster first asks it for its place, for as
 // long as ctx lives. After an error the process must end, because parts may be left open.
-func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
+func openCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c := &Core{env: env, cfg: env.Config, log: env.Logger, tasks: clock.Group{Clock: env.Clock}}
 	if env.Tune != nil {
 		c.tune = *env.Tune

@@ -49,8 +49,8 @@ func (s *Cluster) Owner(ctx context.Context, text string) (Owner, error) {
 		return of, err
 	}
 	brokers, err := s.Admin.ListBrokers(ctx)
-	if err == nil && !slices.Contains(BrokerNames(brokers), of.Name) {
-		err = fmt.Errorf("there is no broker %s, or it is down: the brokers are %s", of.Name, strings.Join(BrokerNames(brokers), ", "))
+	if err == nil && !slices.Contains(brokerNames(brokers), of.Name) {
+		err = fmt.Errorf("there is no broker %s, or it is down: the brokers are %s", of.Name, strings.Join(brokerNames(brokers), ", "))
 	}
 	return of, err
 }
@@ -173,7 +173,7 @@ func Setting(name, value string) kadm.AlterConfig {
 	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
 }
 
-func BrokerNames(brokers kadm.BrokerDetails) (names []string) {
+func brokerNames(brokers kadm.BrokerDetails) (names []string) {
 	for _, id := range brokers.NodeIDs() {
 		names = append(names, strconv.Itoa(int(id)))
 	}

@@ -44,7 +44,7 @@ func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []
 // Lookup is resolve without the check for positions beyond the end of a log. An offset that can't be looked up is an error.
 func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
 	now := s.now()
-	pos, err := ParsePosition(text, now)
+	pos, err := parsePosition(text, now)
 	if err != nil {
 		return Places{}, err
 	}

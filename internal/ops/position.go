@@ -72,8 +72,8 @@ const (
 	atTime
 )
 
-// ParsePosition reads a position as PositionHelp describes it.
-func ParsePosition(text string, now time.Time) (Position, error) {
+// parsePosition reads a position as PositionHelp describes it.
+func parsePosition(text string, now time.Time) (Position, error) {
 	switch text {
 	case "start", "earliest", "beginning":
 		return Position{kind: atStart}, nil

@@ -66,7 +66,7 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	}
 	value := strconv.FormatInt(rate, 10)
 	// Set the rates first: without them, the lists of replicas have no effect.
-	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, BrokerNames(brokers), Setting(config.LeaderThrottledRate, value), Setting(config.FollowerThrottledRate, value))
+	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, brokerNames(brokers), Setting(config.LeaderThrottledRate, value), Setting(config.FollowerThrottledRate, value))
 	for _, topic := range slices.Sorted(maps.Keys(pairs)) {
 		if err != nil {
 			break
@@ -102,7 +102,7 @@ func (s *Cluster) Unthrottle(ctx context.Context) error {
 	// Remove the rates first: that ends the throttle at once.
 	none := func(name string) kadm.AlterConfig { return kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name} }
 	rates := []kadm.AlterConfig{none(config.LeaderThrottledRate), none(config.FollowerThrottledRate)}
-	if err := s.Alter(ctx, kmsg.ConfigResourceTypeBroker, append(BrokerNames(brokers), ""), rates...); err != nil {
+	if err := s.Alter(ctx, kmsg.ConfigResourceTypeBroker, append(brokerNames(brokers), ""), rates...); err != nil {
 		return err
 	}
 	set, err := s.Admin.DescribeTopicConfigs(ctx, topics.Names()...)

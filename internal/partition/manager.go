@@ -156,7 +156,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.integrity.FS, m.integrity.Clock, m.integrity.Sessions = cfg.FS, cfg.Clock, &m.sessions
 	m.integrity.PeerVersion = cfg.PeerVersion
 	m.integrity.ChunkBytes, m.integrity.SourceTimeout = cfg.Limits.DeltaChunkBytes, cfg.Limits.StageTimeout/3
-	m.traffic.most, m.traffic.topics = MaxCountedTopics, map[string]*topicCounters{}
+	m.traffic.most, m.traffic.topics = maxCountedTopics, map[string]*topicCounters{}
 	m.catchup = catchup.Node{
 		FS: cfg.FS, Clock: cfg.Clock, ChunkBytes: cfg.Limits.DeltaChunkBytes, Timeout: cfg.Limits.StageTimeout,
 		Rate: throttle.NewLimit(func() int64 { return cfg.Limits.DeltaBytesPerSecond }), Throttle: cfg.Throttle, Sessions: &m.sessions,

@@ -9,12 +9,12 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// MaxCountedTopics is how many topics of a node have counters of their own. Clients choose how many topics there are, and monitoring
+// maxCountedTopics is how many topics of a node have counters of their own. Clients choose how many topics there are, and monitoring
 // pays for each series. Topics beyond these are counted together.
-const MaxCountedTopics = 1000
+const maxCountedTopics = 1000
 
-// OtherTopics stands for the topics without counters of their own. No topic can have this name.
-const OtherTopics = "(others)"
+// otherTopics stands for the topics without counters of their own. No topic can have this name.
+const otherTopics = "(others)"
 
 // Traffic is what was written to and read from the partitions of a topic on this node, since the node's start or the topic's first
 // record after it. What is written counts where the partition is led, so that the sum over all nodes is that of the cluster.
@@ -97,7 +97,7 @@ func countRecords(batches []record.Header) (n int) {
 	return n
 }
 
-// Traffic returns the figures of this moment, by topic: at most MaxCountedTopics, and OtherTopics if there are more.
+// Traffic returns the figures of this moment, by topic: at most maxCountedTopics, and otherTopics if there are more.
 func (m *Manager) Traffic() []Traffic {
 	t := &m.traffic
 	t.mu.Lock()
@@ -110,7 +110,7 @@ func (m *Manager) Traffic() []Traffic {
 		add(name, t.topics[name])
 	}
 	if t.others.produced.Load()+t.others.fetched.Load() > 0 {
-		add(OtherTopics, &t.others)
+		add(otherTopics, &t.others)
 	}
 	return out
 }

@@ -22,7 +22,7 @@ func TestTrafficIsCountedByTopicUpToALimit(t *testing.T) {
 			all = append(all, p)
 		}
 	}
-	if want := []Traffic{{OtherTopics, 400, 8, 40}, {"t0", 200, 4, 20}, {"t1", 200, 4, 20}, {"t2", 200, 4, 20}}; !equalTraffic(m, want) {
+	if want := []Traffic{{otherTopics, 400, 8, 40}, {"t0", 200, 4, 20}, {"t1", 200, 4, 20}, {"t2", 200, 4, 20}}; !equalTraffic(m, want) {
 		t.Errorf("five topics: %+v, want %+v", m.Traffic(), want)
 	}
 	// A topic that has left this node makes room for the next.
@@ -32,7 +32,7 @@ func TestTrafficIsCountedByTopicUpToALimit(t *testing.T) {
 	}
 	m.traffic.leave(all[1])
 	open("t9", 0).noteProduced(1, 1)
-	if want := []Traffic{{OtherTopics, 400, 8, 40}, {"t1", 200, 4, 20}, {"t2", 200, 4, 20}, {"t9", 1, 1, 0}}; !equalTraffic(m, want) {
+	if want := []Traffic{{otherTopics, 400, 8, 40}, {"t1", 200, 4, 20}, {"t2", 200, 4, 20}, {"t9", 1, 1, 0}}; !equalTraffic(m, want) {
 		t.Errorf("after another topic: %+v, want %+v", m.Traffic(), want)
 	}
 }

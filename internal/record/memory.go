@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// DefaultMemory is how many bytes decompression takes at most unless SetMemory is called: enough for the largest zstd
+// defaultMemory is how many bytes decompression takes at most unless SetMemory is called: enough for the largest zstd
 // window and some smaller ones.
-const DefaultMemory = 160 << 20
+const defaultMemory = 160 << 20
 
 // SetMemory bounds the memory, in bytes, that all decompression in the process takes at a time. A batch that needs more
 // than that can't be read; the error is ErrTooLarge.
@@ -16,7 +16,7 @@ func SetMemory(n int64) { memory.resize(n) }
 
 // memory is the budget for all decompression in the process. How much a batch needs is known from its headers before
 // any memory is allocated.
-var memory = budget{size: DefaultMemory, free: DefaultMemory}
+var memory = budget{size: defaultMemory, free: defaultMemory}
 
 // budget gives out memory in the order in which it was asked for, so that large requests are not overtaken by small
 // ones forever.

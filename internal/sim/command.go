@@ -85,7 +85,7 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 func simOne(o simOptions, out io.Writer) error {
 	opt := Options{Seed: o.seed, Power: o.power, Brief: o.brief}
 	if o.faults != "" {
-		only, err := ParseFaults(o.faults)
+		only, err := parseFaults(o.faults)
 		if err != nil {
 			return fmt.Errorf("--faults %w", err)
 		}

@@ -84,13 +84,13 @@ func Replay(o Options, keep []int, planned int) string {
 	}
 	command += fmt.Sprintf(" --seed %d", o.Seed)
 	if len(keep) < planned {
-		command += " --faults " + FormatFaults(keep)
+		command += " --faults " + formatFaults(keep)
 	}
 	return command + " --trace"
 }
 
-// FormatFaults returns fault numbers in the format of ParseFaults.
-func FormatFaults(keep []int) string {
+// formatFaults returns fault numbers in the format of parseFaults.
+func formatFaults(keep []int) string {
 	if len(keep) == 0 {
 		return "none"
 	}
@@ -101,8 +101,8 @@ func FormatFaults(keep []int) string {
 	return strings.Join(names, ",")
 }
 
-// ParseFaults parses "3,17,40", or "none".
-func ParseFaults(s string) ([]int, error) {
+// parseFaults parses "3,17,40", or "none".
+func parseFaults(s string) ([]int, error) {
 	keep := []int{}
 	if s == "none" {
 		return keep, nil

@@ -7,13 +7,13 @@ import (
 
 func TestFaultNumbersAreReadAsWritten(t *testing.T) {
 	for _, keep := range [][]int{{}, {0}, {3, 17, 40}} {
-		got, err := ParseFaults(FormatFaults(keep))
+		got, err := parseFaults(formatFaults(keep))
 		if err != nil || !slices.Equal(got, keep) {
 			t.Errorf("%v became %v, %v", keep, got, err)
 		}
 	}
 	for _, bad := range []string{"", "x", "1,,2", "-1"} {
-		if got, err := ParseFaults(bad); err == nil {
+		if got, err := parseFaults(bad); err == nil {
 			t.Errorf("%q was read as %v", bad, got)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // Unlimited is the rate without a bound. It is Kafka's default.
 const Unlimited = math.MaxInt64
 
-// MaxWait is the longest time that Limit.Wait returns. Senders ask again after it, so a raised rate takes effect at once.
-const MaxWait = 500 * time.Millisecond
+// maxWait is the longest time that Limit.Wait returns. Senders ask again after it, so a raised rate takes effect at once.
+const maxWait = 500 * time.Millisecond
 
 // Limit is a budget of bytes a second: a token bucket that holds one second's bytes. It may go into debt, so a piece of any
 // size can be sent.
@@ -37,15 +37,15 @@ type Limit struct {
 // NewLimit makes a budget. rate returns its bytes a second and is called at each use. A rate of 0 lets nothing pass.
 func NewLimit(rate func() int64) *Limit { return &Limit{rate: rate, perSecond: Unlimited} }
 
-// Wait returns how long to wait before the next piece is sent, at most MaxWait. 0 means that it may be sent now.
+// Wait returns how long to wait before the next piece is sent, at most maxWait. 0 means that it may be sent now.
 func (l *Limit) Wait(now time.Time) time.Duration {
 	rate := max(0, l.rate())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refill(rate, now)
 	if !l.denied.IsZero() {
-		// Count no more than twice MaxWait: a sender that asks later than that had nothing to send meanwhile.
-		l.waited += max(0, min(now.Sub(l.denied), 2*MaxWait))
+		// Count no more than twice maxWait: a sender that asks later than that had nothing to send meanwhile.
+		l.waited += max(0, min(now.Sub(l.denied), 2*maxWait))
 		l.denied = time.Time{}
 	}
 	if l.perSecond == Unlimited || l.tokens > 0 {
@@ -53,11 +53,11 @@ func (l *Limit) Wait(now time.Time) time.Duration {
 	}
 	l.denied = now
 	if l.perSecond == 0 {
-		return MaxWait
+		return maxWait
 	}
 	seconds := -l.tokens / float64(l.perSecond)
-	if seconds >= MaxWait.Seconds() {
-		return MaxWait
+	if seconds >= maxWait.Seconds() {
+		return maxWait
 	}
 	return max(time.Millisecond, time.Duration(seconds*float64(time.Second)))
 }

@@ -52,20 +52,20 @@ func TestLimitChangesAtOnce(t *testing.T) {
 		t.Fatalf("bytes sent before there was a rate count against it: wait %v", w)
 	}
 	l.Spend(10_000)
-	if w := l.Wait(now); w != MaxWait {
+	if w := l.Wait(now); w != maxWait {
 		t.Fatalf("in debt for 1,000 s: wait %v", w)
 	}
 	rate = 1_000_000
-	if w := l.Wait(now.Add(MaxWait)); w <= 0 || w > 20*time.Millisecond {
+	if w := l.Wait(now.Add(maxWait)); w <= 0 || w > 20*time.Millisecond {
 		t.Fatalf("after the rate was raised: wait %v, want the time that the debt takes at the new rate", w)
 	}
 	rate = 0
-	if w := l.Wait(now.Add(time.Hour)); w != 0 && w != MaxWait {
+	if w := l.Wait(now.Add(time.Hour)); w != 0 && w != maxWait {
 		t.Fatalf("wait %v", w)
 	}
 	l.Spend(1)
 	for _, d := range []time.Duration{2 * time.Hour, 200 * time.Hour} {
-		if w := l.Wait(now.Add(d)); w != MaxWait {
+		if w := l.Wait(now.Add(d)); w != maxWait {
 			t.Fatalf("rate 0 lets something pass: wait %v", w)
 		}
 	}

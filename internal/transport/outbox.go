@@ -68,8 +68,8 @@ type dropReport struct {
 // even if the message was behind a frame of the largest size.
 const inFlightFor = 90 * time.Second
 
-// NewOutbox returns an empty Outbox with no stream.
-func NewOutbox(cfg OutboxConfig) *Outbox {
+// newOutbox returns an empty Outbox with no stream.
+func newOutbox(cfg OutboxConfig) *Outbox {
 	if cfg.FrameCount <= 0 {
 		cfg.FrameCount = 4096
 	}

@@ -27,7 +27,7 @@ type boxTest struct {
 
 func newBoxTest(maxBytes int, inFlight bool) *boxTest {
 	b := &boxTest{clock: &fakeClock{now: time.Unix(1000, 0)}}
-	b.Outbox = NewOutbox(OutboxConfig{MaxBytes: maxBytes, DownBytes: maxBytes, FrameBytes: 1000, FrameCount: 5,
+	b.Outbox = newOutbox(OutboxConfig{MaxBytes: maxBytes, DownBytes: maxBytes, FrameBytes: 1000, FrameCount: 5,
 		TrackInFlight: inFlight, Clock: b.clock,
 		Dropped: func(group, to uint64, snapshot bool) { b.drops = append(b.drops, drop{0, group, to, snapshot}) }})
 	return b

@@ -76,10 +76,10 @@ func newPeer(pl *pool, id int32, addr string) *peer {
 		done: make(chan struct{}), tried: make(chan struct{}), wake: make(chan struct{}, 1)}
 	p.ctx, p.cancel = context.WithCancel(pl.ctx)
 	dropped := func(group, to uint64, snapshot bool) { pl.dropped(id, group, to, snapshot) }
-	p.control = NewOutbox(OutboxConfig{
+	p.control = newOutbox(OutboxConfig{
 		MaxBytes: pl.cfg.ControlBytes, DownBytes: min(pl.cfg.ControlBytes, 1<<20), FrameBytes: min(pl.cfg.FrameBytes, 256<<10),
 		Clock: pl.cfg.Clock, Dropped: dropped})
-	p.bulk = NewOutbox(OutboxConfig{
+	p.bulk = newOutbox(OutboxConfig{
 		MaxBytes: pl.cfg.BulkBytes, DownBytes: min(pl.cfg.BulkBytes, 4<<20), FrameBytes: pl.cfg.FrameBytes,
 		TrackInFlight: true, Clock: pl.cfg.Clock, Dropped: dropped})
 	p.forward = newForwardClient(&pl.cfg, id)

@@ -14,8 +14,8 @@ import (
 // Topic is the internal topic that has the state of all transactional ids.
 const Topic = metadata.TransactionTopic
 
-// HoldTime is how long a request waits for the end of the transaction before it.
-const HoldTime = time.Second
+// holdTime is how long a request waits for the end of the transaction before it.
+const holdTime = time.Second
 
 // Settings are Kafka's broker configs for transactions.
 type Settings struct {
@@ -24,8 +24,8 @@ type Settings struct {
 	ExpireInterval time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
 }
 
-// DefaultSettings are Kafka's defaults.
-func DefaultSettings() Settings {
+// defaultSettings are Kafka's defaults.
+func defaultSettings() Settings {
 	return Settings{MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, ExpireInterval: time.Hour}
 }
 
@@ -40,7 +40,7 @@ type Config struct {
 	// End has a partition end a transaction. done is called once, on any goroutine, with nil once the partition has the marker, or
 	// has been deleted. After another error End is called again.
 	End      func(p Partition, e partition.Ending, done func(error))
-	Settings Settings // its fields have no defaults; see DefaultSettings
+	Settings Settings // its fields have no defaults; see defaultSettings
 	// IDsPerShard is the largest number of transactional ids in one partition of __transaction_state; default 100,000. Requests that
 	// would create more get ErrNotAvailable.
 	IDsPerShard int

@@ -20,6 +20,6 @@
 // go on: it aborts (version 2), or asks for its new epoch (InitProducerId with the old one). Producers of transaction version 2 (KIP-890)
 // get a new epoch with the end of each transaction.
 //
-// While a transaction ends, the next request of its producer waits, for HoldTime at most. Kafka refuses it, and clients then sleep, or
+// While a transaction ends, the next request of its producer waits, for holdTime at most. Kafka refuses it, and clients then sleep, or
 // fail for good.
 package txn

@@ -14,7 +14,7 @@ var (
 	ErrLoading = coord.ErrLoading
 	// ErrNotAvailable: there is no quorum, or a limit is reached. The client should retry (COORDINATOR_NOT_AVAILABLE).
 	ErrNotAvailable = coord.ErrNotAvailable
-	// ErrConcurrent: the transaction before has not ended within HoldTime (CONCURRENT_TRANSACTIONS).
+	// ErrConcurrent: the transaction before has not ended within holdTime (CONCURRENT_TRANSACTIONS).
 	ErrConcurrent = errors.New("the producer's last transaction is still being completed")
 	// ErrUnknownProducer: the transactional id has expired, or belongs to another producer id (INVALID_PRODUCER_ID_MAPPING).
 	ErrUnknownProducer = errors.New("the transactional id has no such producer id")

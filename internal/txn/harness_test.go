@@ -56,7 +56,7 @@ func newWorld(t *testing.T, nodes int) *world {
 		}
 		c, err := New(Config{
 			Clock: clk, Partitions: func() int32 { return 1 }, Log: func(int32) (coord.Log, bool) { return replica, true },
-			End: w.end, Settings: DefaultSettings(),
+			End: w.end, Settings: defaultSettings(),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -65,12 +65,12 @@ func TestAnAbortWaitsForTheTransactionBefore(t *testing.T) {
 	w.away = true
 	next := w.finish("a", p, true, true).ok()
 	late := w.finish("a", next, false, true)
-	w.clock.Advance(HoldTime)
+	w.clock.Advance(holdTime)
 	late.is(ErrConcurrent)
 	abort := w.finish("a", next, false, true)
 	abort.waits()
 	w.away = false
-	w.clock.Advance(HoldTime - time.Millisecond)
+	w.clock.Advance(holdTime - time.Millisecond)
 	if last := abort.ok(); last != (who{p.id, next.epoch + 1}) {
 		t.Errorf("%v goes on as %v", next, last)
 	}
@@ -203,7 +203,7 @@ func TestRequestsWaitOnlyForAWhile(t *testing.T) {
 	w.away = true
 	w.finish("a", p, false, false).ok()
 	join, next := w.join("a", p, false, 1), w.init("a", anew)
-	w.clock.Advance(HoldTime - time.Millisecond)
+	w.clock.Advance(holdTime - time.Millisecond)
 	join.waits()
 	w.clock.Advance(time.Millisecond)
 	join.is(ErrConcurrent)
@@ -290,9 +290,9 @@ func TestUsedUpEpochsLeadToANewProducerID(t *testing.T) {
 func TestUnusedIDsExpire(t *testing.T) {
 	w := newWorld(t, 2)
 	idle, busy := w.init("idle", anew).ok(), w.init("busy", anew).ok()
-	w.clock.Advance(DefaultSettings().Expiration - time.Minute)
+	w.clock.Advance(defaultSettings().Expiration - time.Minute)
 	w.init("busy", busy).ok()
-	w.clock.Advance(2 * DefaultSettings().ExpireInterval)
+	w.clock.Advance(2 * defaultSettings().ExpireInterval)
 	w.join("idle", idle, false, 1).is(ErrUnknownProducer)
 	w.stateIs("busy", Empty)
 	w.lead(1)
@@ -304,7 +304,7 @@ func TestUnusedIDsExpire(t *testing.T) {
 
 func TestTimeoutsOutOfRange(t *testing.T) {
 	w := newWorld(t, 1)
-	for _, ms := range []int32{0, -1, int32(DefaultSettings().MaxTimeout/time.Millisecond) + 1} {
+	for _, ms := range []int32{0, -1, int32(defaultSettings().MaxTimeout/time.Millisecond) + 1} {
 		a := &answered[who]{t: t}
 		w.nodes[0].Init(InitRequest{ID: "a", TimeoutMs: ms, ProducerID: -1, Epoch: -1, NewProducerID: 1}, func(id int64, epoch int16, err error) { a.set(who{id, epoch}, err) })
 		a.is(ErrTimeout)

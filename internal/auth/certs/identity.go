@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// NodeURI is the name in a node's certificate that has the node's id: chronik://node/3.
-func NodeURI(id int32) *url.URL {
+// nodeURI is the name in a node's certificate that has the node's id: chronik://node/3.
+func nodeURI(id int32) *url.URL {
 	return &url.URL{Scheme: "chronik", Host: "node", Path: "/" + strconv.Itoa(int(id))}
 }
 
@@ -48,7 +48,7 @@ func (n Names) Node(c *x509.Certificate) (int32, error) {
 			continue
 		}
 		id, err := strconv.ParseInt(u.Path[1:], 10, 32)
-		if err != nil || id < 0 || u.String() != NodeURI(int32(id)).String() {
+		if err != nil || id < 0 || u.String() != nodeURI(int32(id)).String() {
 			return 0, fmt.Errorf("the certificate has the name %s, which is no node's", u)
 		}
 		if err := add(int32(id)); err != nil {
@@ -63,7 +63,7 @@ func (n Names) Node(c *x509.Certificate) (int32, error) {
 		}
 	}
 	if found < 0 {
-		return 0, fmt.Errorf("the certificate of %q is no node's: it has no name such as %s (chronik cert node), and --peer-names does not list it", c.Subject.CommonName, NodeURI(1))
+		return 0, fmt.Errorf("the certificate of %q is no node's: it has no name such as %s (chronik cert node), and --peer-names does not list it", c.Subject.CommonName, nodeURI(1))
 	}
 	return found, nil
 }

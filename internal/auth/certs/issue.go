@@ -100,7 +100,7 @@ func (a *Authority) Node(id int32, hosts []string, valid time.Duration) (PEM, er
 	if err != nil {
 		return PEM{}, err
 	}
-	t.URIs = []*url.URL{NodeURI(id)}
+	t.URIs = []*url.URL{nodeURI(id)}
 	if a.Cluster != "" {
 		t.URIs = append(t.URIs, clusterURI(a.Cluster))
 	}

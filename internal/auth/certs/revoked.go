@@ -20,8 +20,8 @@ const RevokedFile = "revoked"
 // Revocations say for each subject until when its certificates must have been issued to be refused.
 type Revocations map[string]time.Time
 
-// ParseRevocations reads the content of a RevokedFile.
-func ParseRevocations(text []byte) (Revocations, error) {
+// parseRevocations reads the content of a RevokedFile.
+func parseRevocations(text []byte) (Revocations, error) {
 	r, line := Revocations{}, 0
 	for l := range strings.Lines(string(text)) {
 		line++
@@ -48,7 +48,7 @@ func Revoke(dir, name string) error {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if _, err := ParseRevocations(text); err != nil {
+	if _, err := parseRevocations(text); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if len(text) > 0 && text[len(text)-1] != '\n' {

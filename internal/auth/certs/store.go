@@ -116,7 +116,7 @@ func (s *Store) parse(files [4][]byte) (*Pair, error) {
 	if err := verify(p.Roots, p.Certificate.Leaf, p.chain(), time.Now()); err != nil {
 		return nil, fmt.Errorf("%s: %w", path(NodeFile), Explain(err))
 	}
-	if p.revoked, err = ParseRevocations(files[3]); err != nil {
+	if p.revoked, err = parseRevocations(files[3]); err != nil {
 		return nil, fmt.Errorf("%s: %w", path(RevokedFile), err)
 	}
 	p.Expires = p.Certificate.Leaf.NotAfter

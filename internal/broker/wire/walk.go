@@ -18,13 +18,13 @@ import (
 // there, and its end as the next fields.
 const MaxString = 1<<15 - 1
 
-// MaxElements bounds the array elements and tagged fields of one request, of all levels together. Decoded they take
+// maxElements bounds the array elements and tagged fields of one request, of all levels together. Decoded they take
 // about 50 MB. 2,000 topics with all their configs fit, and so does a fetch of 100,000 partitions.
-const MaxElements = 250_000
+const maxElements = 250_000
 
 var (
 	errShort    = errors.New("it ends too early")
-	errElements = fmt.Errorf("it holds more than %d array elements and tagged fields", MaxElements)
+	errElements = fmt.Errorf("it holds more than %d array elements and tagged fields", maxElements)
 	errString   = fmt.Errorf("it holds a string of more than %d bytes", MaxString)
 )
 
@@ -34,9 +34,9 @@ func (sh *Shape) Walk(version int16, flexible bool, body []byte) (rest []byte, e
 	if sh == nil {
 		return nil, 0, errors.New("its shape is not known")
 	}
-	s := scanner{src: body, version: version, flexible: flexible, elements: MaxElements}
+	s := scanner{src: body, version: version, flexible: flexible, elements: maxElements}
 	s.fields(sh)
-	return s.src, MaxElements - s.elements, s.err
+	return s.src, maxElements - s.elements, s.err
 }
 
 // ClientID reads the part of a request's header that follows the correlation id: the client id, whose length has two
@@ -55,7 +55,7 @@ func ClientID(header []byte, flexible bool) (clientID *string, body []byte, err 
 		clientID, body = &id, body[n:]
 	}
 	if flexible {
-		s := scanner{src: body, flexible: true, elements: MaxElements}
+		s := scanner{src: body, flexible: true, elements: maxElements}
 		s.tags(nil)
 		if s.err != nil {
 			return nil, nil, s.err

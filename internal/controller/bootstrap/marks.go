@@ -28,8 +28,8 @@ import (
 //
 // The marks are a safeguard against a mistake, no part of the protocol: a directory without them, or whose marks are damaged, begins with new ones.
 
-// MarksName is the file in the data directory with the node's marks, and with the latest mark of each other node.
-const MarksName = "marks.json"
+// marksName is the file in the data directory with the node's marks, and with the latest mark of each other node.
+const marksName = "marks.json"
 
 const (
 	markBytes = 4
@@ -79,7 +79,7 @@ type marksFile struct {
 
 // OpenMarks reads the marks of the data directory with identity id, and adds one, unless the directory is known to be an old copy.
 func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.Logger) *Marks {
-	m := &Marks{fs: fsys, name: filepath.Join(dir, MarksName), dir: id, rand: rand, log: log}
+	m := &Marks{fs: fsys, name: filepath.Join(dir, marksName), dir: id, rand: rand, log: log}
 	if err := m.read(); err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
 			log.Warn("the marks by which an old copy of the data directory is noticed can't be read: the node begins new ones", "file", m.name, "error", err)

@@ -35,13 +35,13 @@ func (d *markedDir) start() *Marks {
 
 func (d *markedDir) copied() (restore func()) {
 	d.t.Helper()
-	b, err := vfs.ReadFile(d.disk, "/d/"+MarksName, maxMarksBytes)
+	b, err := vfs.ReadFile(d.disk, "/d/"+marksName, maxMarksBytes)
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	return func() {
 		d.t.Helper()
-		if err := vfs.WriteFileAtomic(d.disk, "/d/"+MarksName, b); err != nil {
+		if err := vfs.WriteFileAtomic(d.disk, "/d/"+marksName, b); err != nil {
 			d.t.Fatal(err)
 		}
 	}
@@ -135,7 +135,7 @@ func TestANodeWithoutMarksStarts(t *testing.T) {
 		t.Error("tells others a mark that is not durable")
 	}
 	full.Remove()
-	if err := d.disk.FlipBit("/d/"+MarksName, 30, 1); err != nil {
+	if err := d.disk.FlipBit("/d/"+marksName, 30, 1); err != nil {
 		t.Fatal(err)
 	}
 	if err := d.start().Check(2, latest); err != nil {

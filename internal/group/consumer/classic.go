@@ -243,7 +243,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 			}
 			var assigned partitionSet
 			if b := members[i].Assignment; len(b) > 0 {
-				if err := ReadAssignment(b, func(name string, p int32) { assigned.add(env.Topics, name, p) }); err != nil {
+				if err := readAssignment(b, func(name string, p int32) { assigned.add(env.Topics, name, p) }); err != nil {
 					return fmt.Errorf("%w: its assignment can't be read: %w", ErrInconsistentProtocol, err)
 				}
 			}

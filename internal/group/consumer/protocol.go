@@ -45,9 +45,9 @@ func ReadSubscription(b []byte, topic func(name string), owned func(name string,
 	return rack, r.Complete()
 }
 
-// ReadAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's ConsumerProtocolAssignment. It
+// readAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's ConsumerProtocolAssignment. It
 // works like ReadSubscription.
-func ReadAssignment(b []byte, assigned func(name string, partition int32)) error {
+func readAssignment(b []byte, assigned func(name string, partition int32)) error {
 	r := kbin.Reader{Src: b}
 	r.Int16() // version
 	readNamed(&r, assigned)

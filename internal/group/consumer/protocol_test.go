@@ -54,7 +54,7 @@ func TestHostileSubscriptionAllocatesNothing(t *testing.T) {
 		t.Errorf("one partition again and again: %d bytes for %d", n, size)
 	}
 	b := claims(2, size/6-100)
-	if n := allocated(func() { _ = ReadAssignment(b, func(string, int32) {}) }); n > 64<<10 {
+	if n := allocated(func() { _ = readAssignment(b, func(string, int32) {}) }); n > 64<<10 {
 		t.Errorf("an assignment: %d bytes for %d", n, size)
 	}
 	// With different names the number of topics is limited.
@@ -112,7 +112,7 @@ func FuzzSubscription(f *testing.F) {
 				t.Fatalf("%q %v %v, kmsg: %+v", topics, owned, rack, want)
 			}
 		}
-		err = ReadAssignment(b, func(name string, p int32) { assigned = append(assigned, named{name, p}) })
+		err = readAssignment(b, func(name string, p int32) { assigned = append(assigned, named{name, p}) })
 		var wantA kmsg.ConsumerMemberAssignment
 		if wantErr := wantA.ReadFrom(b); (err == nil) != (wantErr == nil) {
 			t.Fatalf("assignment: %v, kmsg: %v", err, wantErr)

@@ -48,8 +48,8 @@ func (t *Topics) WithID(id TopicID) *Topic { return t.byID[id] }
 // between them is within the limit.
 const maxRegexSteps = 5_000
 
-// CompileRegex compiles a regular expression so that it matches whole names of topics. The syntax is RE2's.
-func CompileRegex(expression string) (*regexp.Regexp, error) {
+// compileRegex compiles a regular expression so that it matches whole names of topics. The syntax is RE2's.
+func compileRegex(expression string) (*regexp.Regexp, error) {
 	// The expression is parsed on its own first. "a)(b" is invalid, but would be valid between the parentheses added below.
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err == nil && regexSteps(parsed) > maxRegexSteps {

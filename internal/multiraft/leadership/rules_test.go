@@ -171,7 +171,7 @@ func TestWhatEventsDo(t *testing.T) {
 
 		{"a follower has no leadership to give", nil, asked(3), "nothing"},
 		{"a transfer goes where it is asked to", []change{leads, match(1, 30)}, asked(3), "transfer to 3"},
-		{"or to the most advanced follower", []change{leads, match(0, 30)}, asked(AnyNode), "transfer to 3"},
+		{"or to the most advanced follower", []change{leads, match(0, 30)}, asked(anyNode), "transfer to 3"},
 		{"never to a silent one", []change{leads, silent(1)}, asked(3), "nothing"},
 		{"nor to an unfit one", []change{leads, reports(3)}, asked(3), "nothing"},
 		{"unless the leader leaves the group", []change{leads, reports(3), leaves}, asked(3), "transfer to 3"},

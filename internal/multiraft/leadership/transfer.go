@@ -2,8 +2,8 @@ package leadership
 
 import "slices"
 
-// AnyNode asks for the most advanced follower that can be reached.
-const AnyNode int32 = -1
+// anyNode asks for the most advanced follower that can be reached.
+const anyNode int32 = -1
 
 // TransferAsked decides about a request to hand the leadership to the replica on a node.
 //
@@ -33,7 +33,7 @@ func (s *State) handOver(o *Observation) (d Decision) {
 		case o.Health != Fit:
 			d = s.yield(o)
 		case o.LogStalled:
-			s.yieldedAt, d = o.Now, s.transfer(o, AnyNode)
+			s.yieldedAt, d = o.Now, s.transfer(o, anyNode)
 		}
 	}
 	if s.wanted.until > 0 {
@@ -54,7 +54,7 @@ func (s *State) yield(o *Observation) Decision {
 	if !slices.ContainsFunc(o.Others, keepsUp) {
 		return Decision{}
 	}
-	return s.transfer(o, AnyNode)
+	return s.transfer(o, anyNode)
 }
 
 // transfer chooses the most advanced active voter on a node, and of equal ones the lowest id. An
@@ -65,7 +65,7 @@ func (s *State) transfer(o *Observation, node int32) (d Decision) {
 		on, known := o.NodeOf(p.Replica)
 		switch {
 		case p.Learner || !p.Active || !o.stays(p.Replica):
-		case !known || node != AnyNode && on != node:
+		case !known || node != anyNode && on != node:
 		case s.Unfit(p.Replica, o.Now) && (on != node || o.stays(s.self)):
 		case d.Do == Nothing || p.Match > match:
 			d, match = Decision{Do: Transfer, To: p.Replica}, p.Match
