@@ -1,4 +1,5 @@
-// Package chronik runs a Chronik broker inside a Go program or test. Chronik is a streaming server that Kafka clients use unchanged.
+// Package chronik runs a Chronik broker inside a Go program or test. Chronik is a streaming server
+// that Kafka clients use unchanged.
 //
 //	srv, err := chronik.Start(ctx, chronik.Config{DataDir: dir})
 //	if err != nil { … }
@@ -18,33 +19,41 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Config is the configuration of a broker. Its zero value is a single broker on a free port of 127.0.0.1, whose data Stop removes.
+// Config is the configuration of a broker. Its zero value is a single broker on a free port of
+// 127.0.0.1, whose data Stop removes.
 type Config struct {
-	// DataDir is the directory that holds the data. If empty, it is a temporary directory, which Stop removes, and to which nothing is fsynced: nobody would find the
-	// data after a power cut.
+	// DataDir is the directory that holds the data. If empty, it is a temporary directory, which
+	// Stop removes, and to which nothing is fsynced: nobody would find the data after a power cut.
 	DataDir string
-	// KafkaAddr is the host:port to listen on for Kafka clients, or ssl://host:port for TLS. If empty, it is a free port of 127.0.0.1, with TLS if Settings has
-	// "certs-dir".
+	// KafkaAddr is the host:port to listen on for Kafka clients, or ssl://host:port for TLS. If
+	// empty, it is a free port of 127.0.0.1, with TLS if Settings has "certs-dir".
 	KafkaAddr string
-	// AdvertisedKafkaAddr is the host:port that clients are told to connect to. If empty, it is KafkaAddr.
+	// AdvertisedKafkaAddr is the host:port that clients are told to connect to. If empty, it is
+	// KafkaAddr.
 	AdvertisedKafkaAddr string
-	// AdminAddr is the host:port that serves metrics, health and readiness over HTTP. If empty, they are not served.
+	// AdminAddr is the host:port that serves metrics, health and readiness over HTTP. If empty,
+	// they are not served.
 	AdminAddr string
 
-	// NodeID, Peers and RaftAddr make the broker a node of a cluster, like the server's flags --node-id, --peers and --raft-addr. Peers has the form
-	// "1@h1:5001,2@h2:5001,3@h3:5001". A broker without peers needs none of them. NodeID 0 is an id only if Peers lists it.
+	// NodeID, Peers and RaftAddr make the broker a node of a cluster, like the server's flags
+	// --node-id, --peers and --raft-addr. Peers has the form "1@h1:5001,2@h2:5001,3@h3:5001". A
+	// broker without peers needs none of them. NodeID 0 is an id only if Peers lists it.
 	NodeID   int32
 	Peers    string
 	RaftAddr string
 
-	// Kafka holds broker configs by Kafka's names, for example "num.partitions" or "log.retention.ms".
+	// Kafka holds broker configs by Kafka's names, for example "num.partitions" or
+	// "log.retention.ms".
 	Kafka map[string]string
-	// Settings holds settings of the server that have no field here, by the names of its flags without dashes, for example "certs-dir" or "memory-limit". The page
-	// docs/settings.md lists them.
+	// Settings holds settings of the server that have no field here, by the names of its flags
+	// without dashes, for example "certs-dir" or "memory-limit". The page docs/settings.md lists
+	// them.
 	Settings map[string]string
-	// NoAutoCreateTopics turns off the creation of topics that clients ask for and that do not exist.
+	// NoAutoCreateTopics turns off the creation of topics that clients ask for and that do not
+	// exist.
 	NoAutoCreateTopics bool
-	// Logger receives the broker's log. If nil, warnings and errors go to slog.Default(), and nothing else is logged.
+	// Logger receives the broker's log. If nil, warnings and errors go to slog.Default(), and
+	// nothing else is logged.
 	Logger *slog.Logger
 }
 
@@ -59,9 +68,10 @@ type Server struct {
 // stopBound is how long Stop may take when its context has no deadline.
 const stopBound = 10 * time.Second
 
-// Start starts a broker and returns once it serves clients. A node of a cluster serves them once the cluster has formed. If ctx ends first, or the broker
-// can't start, Start stops what it has started, and the error says what the broker was waiting for, or what to change in c. ctx does not affect the broker after
-// Start has returned.
+// Start starts a broker and returns once it serves clients. A node of a cluster serves them once
+// the cluster has formed. If ctx ends first, or the broker can't start, Start stops what it has
+// started, and the error says what the broker was waiting for, or what to change in c. ctx does not
+// affect the broker after Start has returned.
 func Start(ctx context.Context, c Config) (*Server, error) {
 	s := &Server{cfg: c}
 	if err := s.start(ctx, c); err != nil {
@@ -114,15 +124,16 @@ func (s *Server) Addr() string { return s.addr }
 // AdminAddr returns the host:port of the admin listener, or "" if there is none.
 func (s *Server) AdminAddr() string { return s.node.AdminAddr() }
 
-// Failed returns a channel that is closed if the broker can't go on, for example because its disk has failed. Err returns the reason. The broker must still be
-// stopped then.
+// Failed returns a channel that is closed if the broker can't go on, for example because its disk
+// has failed. Err returns the reason. The broker must still be stopped then.
 func (s *Server) Failed() <-chan struct{} { return s.node.Failed() }
 
 // Err returns the reason why the broker has failed, or nil.
 func (s *Server) Err() error { return s.cfg.explain(s.node.Err()) }
 
-// Stop stops the broker: it hands over its leaderships, finishes requests and writes its data to the disk. This takes until ctx ends at most, or ten seconds if
-// ctx has no deadline. Acknowledged records are on disk in any case. Stop may be called again.
+// Stop stops the broker: it hands over its leaderships, finishes requests and writes its data to
+// the disk. This takes until ctx ends at most, or ten seconds if ctx has no deadline. Acknowledged
+// records are on disk in any case. Stop may be called again.
 func (s *Server) Stop(ctx context.Context) error {
 	if _, ok := ctx.Deadline(); !ok {
 		var cancel context.CancelFunc

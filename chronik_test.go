@@ -98,7 +98,8 @@ func TestKafkaConfigs(t *testing.T) {
 	}
 }
 
-// An error names the fields of Config, and not the flags of a command line that the program does not have.
+// An error names the fields of Config, and not the flags of a command line that the program does
+// not have.
 func TestStartRefusesAndLeavesNothing(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	taken, err := net.Listen("tcp", "127.0.0.1:0")

@@ -41,7 +41,8 @@ func Example() {
 	// Output: greetings 0: hello
 }
 
-// Broker configs have Kafka's names. What the server has a flag for, and Config no field, is in Settings.
+// Broker configs have Kafka's names. What the server has a flag for, and Config no field, is in
+// Settings.
 func ExampleConfig() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -27,7 +27,8 @@ func field(flag string) string {
 	return fmt.Sprintf("Config.Settings[%q]", flag)
 }
 
-// node returns the configuration in the form that a node takes, and notes about it for the log. The notes and the error speak of flags.
+// node returns the configuration in the form that a node takes, and notes about it for the log. The
+// notes and the error speak of flags.
 func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	cfg = config.Default()
 	var misplaced []error
@@ -54,12 +55,14 @@ func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Kafka)) {
 		cfg.SetKafka(name, c.Kafka[name])
 	}
-	// The memory and the descriptors belong to the whole program. Only a memory-limit of the broker's own bounds what it may use.
+	// The memory and the descriptors belong to the whole program. Only a memory-limit of the
+	// broker's own bounds what it may use.
 	notes = append(cfg.Fit(config.Machine{}), cfg.Sizes()...)
 	return cfg, notes, errors.Join(append(misplaced, cfg.Validate())...)
 }
 
-// explain returns the error of a broker that was started with this configuration, in the words of Config.
+// explain returns the error of a broker that was started with this configuration, in the words of
+// Config.
 func (c Config) explain(err error) error {
 	return config.Renamed(err, func(flag string) string {
 		if _, set := c.Settings[flag]; set || config.IsFlag(flag) {

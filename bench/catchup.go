@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// catchup pauses the last server while -preload MB are produced, lets it go on, and measures what its catch-up does to a producer of -rate records a second.
+// catchup pauses the last server while -preload MB are produced, lets it go on, and measures what
+// its catch-up does to a producer of -rate records a second.
 func (b *bench) catchup(ctx context.Context) error {
 	if b.preload == 0 {
 		return errors.New("needs -preload")
@@ -93,7 +94,8 @@ func (b *bench) catchup(ctx context.Context) error {
 	return nil
 }
 
-// acknowledgements produces -rate records a second until over returns true, and returns how long each took to be acknowledged.
+// acknowledgements produces -rate records a second until over returns true, and returns how long
+// each took to be acknowledged.
 func (b *bench) acknowledgements(ctx context.Context, cl *kgo.Client, topic string, over func(passed time.Duration) bool) (*distribution, error) {
 	value, lat := payload(b.size), &distribution{}
 	var mu sync.Mutex

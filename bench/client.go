@@ -42,7 +42,8 @@ func (b *bench) clientOptions(opts ...kgo.Opt) ([]kgo.Opt, error) {
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner())}, opts), nil
 }
 
-// topic creates a new topic, with the configs of the cluster's column if it is compared, and returns its name.
+// topic creates a new topic, with the configs of the cluster's column if it is compared, and
+// returns its name.
 func (b *bench) topic(ctx context.Context, partitions int) (string, error) {
 	b.seq++
 	name := fmt.Sprintf("bench-%d-%d", time.Now().UnixNano(), b.seq)
@@ -59,7 +60,8 @@ func (b *bench) topic(ctx context.Context, partitions int) (string, error) {
 	return name, awaitTopic(ctx, cl, name)
 }
 
-// awaitTopic waits until each broker knows the topic and the leaders of its partitions. Kafka's learn of a new topic one after the other.
+// awaitTopic waits until each broker knows the topic and the leaders of its partitions. Kafka's
+// learn of a new topic one after the other.
 func awaitTopic(ctx context.Context, cl *kgo.Client, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
@@ -181,7 +183,8 @@ func (b *bench) pump(ctx context.Context, cl *kgo.Client, topic string, d time.D
 	return acked.Load(), err
 }
 
-// pumpUntil produces at full speed until over returns true, and waits for what is on its way. It adds acknowledged records to acked as they come.
+// pumpUntil produces at full speed until over returns true, and waits for what is on its way. It
+// adds acknowledged records to acked as they come.
 func (b *bench) pumpUntil(ctx context.Context, cl *kgo.Client, topic string, over func() bool, acked *atomic.Int64, lat *distribution) error {
 	values := b.values()
 	next, err := b.committing(ctx, cl)

@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// comparison measures rows of the table on several systems in turns. Only the system that is being measured runs; the others are paused.
+// comparison measures rows of the table on several systems in turns. Only the system that is being
+// measured runs; the others are paused.
 type comparison struct {
 	dir     string
 	set     map[string]string // flags from the command line
@@ -34,10 +35,12 @@ type comparison struct {
 	all     map[string]results
 }
 
-// warmUpMix is what systems do before they are measured: their code has to be compiled, and their files to be there.
+// warmUpMix is what systems do before they are measured: their code has to be compiled, and their
+// files to be there.
 var warmUpMix = []string{"produce", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
 
-// run measures, and writes the table to standard output, also if it is interrupted or fails. Progress goes to standard error.
+// run measures, and writes the table to standard output, also if it is interrupted or fails.
+// Progress goes to standard error.
 func (c *comparison) run(ctx context.Context, bin string, serverFlags []string) (err error) {
 	c.began, c.took, c.all = time.Now(), map[string]time.Duration{}, map[string]results{}
 	if c.dir, err = os.MkdirTemp(c.dir, "compare"); err != nil {
@@ -120,7 +123,8 @@ func (c *comparison) warms() bool {
 	return slices.ContainsFunc(c.rows, func(r row) bool { return !r.fresh })
 }
 
-// expected says how long a row takes on all systems: as long as the last time, or what its flags say.
+// expected says how long a row takes on all systems: as long as the last time, or what its flags
+// say.
 func (c *comparison) expected(r row) time.Duration {
 	if d := c.took[r.name]; d > 0 {
 		return d
@@ -198,7 +202,8 @@ func (c *comparison) measure(ctx context.Context) error {
 	return nil
 }
 
-// measureRow measures a row on each system. A system that fails does not keep the others from being measured: an error says that ctx has ended.
+// measureRow measures a row on each system. A system that fails does not keep the others from being
+// measured: an error says that ctx has ended.
 func (c *comparison) measureRow(ctx context.Context, r row, round int) error {
 	turns := c.columnsOf(r)
 	if round%2 == 1 {

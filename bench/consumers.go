@@ -44,7 +44,8 @@ func (h *holdings) even(n int) bool {
 	return len(h.m) == n
 }
 
-// consumerMember runs a member of a consumer group (KIP-848) that reads nothing. It accepts and releases partitions as the coordinator asks.
+// consumerMember runs a member of a consumer group (KIP-848) that reads nothing. It accepts and
+// releases partitions as the coordinator asks.
 func (b *bench) consumerMember(ctx context.Context, group, topic string, beat time.Duration, h *holdings) error {
 	var c *conn
 	defer func() {
@@ -112,7 +113,8 @@ func (b *bench) consumerMember(ctx context.Context, group, topic string, beat ti
 	}
 }
 
-// rebalanceConsumers is rebalance for a consumer group (KIP-848). There is one partition more than members until the new member joins.
+// rebalanceConsumers is rebalance for a consumer group (KIP-848). There is one partition more than
+// members until the new member joins.
 func (b *bench) rebalanceConsumers(ctx context.Context) error {
 	var all distribution
 	for i := range b.rounds {

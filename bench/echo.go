@@ -26,7 +26,8 @@ const (
 	beatAnswerBytes = 14
 )
 
-// serveEcho answers each request and does nothing else, in the simplest way that Go's net package allows: with a goroutine for each connection.
+// serveEcho answers each request and does nothing else, in the simplest way that Go's net package
+// allows: with a goroutine for each connection.
 func serveEcho() error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -57,7 +58,8 @@ func serveEcho() error {
 	}
 }
 
-// echo measures the lower bound for the cost of members: a server that only answers, with the same connections, rates and sizes.
+// echo measures the lower bound for the cost of members: a server that only answers, with the same
+// connections, rates and sizes.
 func (b *bench) echo(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {

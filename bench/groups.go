@@ -104,7 +104,8 @@ func (m *groupMember) join(ctx context.Context) error {
 	}
 }
 
-// subscription is the metadata of a consumer of one topic: version 0, the topic's name, and no user data.
+// subscription is the metadata of a consumer of one topic: version 0, the topic's name, and no user
+// data.
 var subscription = append([]byte{0, 0, 0, 0, 0, 1, 0, 5}, "bench\x00\x00\x00\x00"...)
 
 // run joins and sends heartbeats until ctx ends.
@@ -194,7 +195,8 @@ func (c *crowd) stop() {
 	c.wg.Wait()
 }
 
-// members measures the cost of group members that only send heartbeats, each over its own connection.
+// members measures the cost of group members that only send heartbeats, each over its own
+// connection.
 func (b *bench) members(ctx context.Context) error {
 	id, addr, err := b.coordinator(ctx, "warm-up")
 	if err != nil {
@@ -236,7 +238,8 @@ func (b *bench) members(ctx context.Context) error {
 	return nil
 }
 
-// rebalance measures how long it takes from the request of a new member until every member of the group has an assignment.
+// rebalance measures how long it takes from the request of a new member until every member of the
+// group has an assignment.
 func (b *bench) rebalance(ctx context.Context) error {
 	var all distribution
 	for i := range b.rounds {
@@ -264,7 +267,8 @@ func (b *bench) rebalance(ctx context.Context) error {
 	return nil
 }
 
-// commits measures offset commits. Each committer has its own group, and waits for a response before it commits again.
+// commits measures offset commits. Each committer has its own group, and waits for a response
+// before it commits again.
 func (b *bench) commits(ctx context.Context) error {
 	topic, err := b.topic(ctx, 1)
 	if err != nil {
@@ -365,7 +369,8 @@ func (c *committer) commit(ctx context.Context) error {
 	}
 }
 
-// coordinatorFailover measures how long a group can't commit offsets after its coordinator was killed.
+// coordinatorFailover measures how long a group can't commit offsets after its coordinator was
+// killed.
 func (b *bench) coordinatorFailover(ctx context.Context) error {
 	topic, err := b.topic(ctx, 1)
 	if err != nil {

@@ -33,7 +33,8 @@ func (d dimension) row(size int) row {
 	return r
 }
 
-// curve is how a figure grows with the sizes of a dimension. Sizes that were not measured are left out.
+// curve is how a figure grows with the sizes of a dimension. Sizes that were not measured are left
+// out.
 type curve struct {
 	label  string
 	unit   string
@@ -41,7 +42,8 @@ type curve struct {
 	values []float64
 }
 
-// exponent returns how a figure grows from the smallest to the largest size: 1 is in proportion, 0 not at all.
+// exponent returns how a figure grows from the smallest to the largest size: 1 is in proportion, 0
+// not at all.
 func (c curve) exponent() float64 {
 	last := len(c.sizes) - 1
 	if last < 1 || c.values[0] <= 0 || c.values[last] <= 0 {
@@ -50,7 +52,8 @@ func (c curve) exponent() float64 {
 	return math.Log(c.values[last]/c.values[0]) / math.Log(float64(c.sizes[last])/float64(c.sizes[0]))
 }
 
-// faster is the exponent from which on a figure counts as growing faster than what it depends on. Figures vary from run to run.
+// faster is the exponent from which on a figure counts as growing faster than what it depends on.
+// Figures vary from run to run.
 const faster = 1.1
 
 // growth measures all dimensions on Chronik, and the smaller sizes on Kafka.

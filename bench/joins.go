@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// joins adds a server to a cluster with -preload MB in -partitions partitions, and measures what the moves do to a producer of -rate records a second, until
-// the new server holds its share.
+// joins adds a server to a cluster with -preload MB in -partitions partitions, and measures what
+// the moves do to a producer of -rate records a second, until the new server holds its share.
 func (b *bench) joins(ctx context.Context) error {
 	if b.cluster == nil || b.preload == 0 {
 		return errors.New("needs -preload, and servers that the benchmark has started")
@@ -67,7 +67,8 @@ func (b *bench) joins(ctx context.Context) error {
 	return nil
 }
 
-// replicasOn returns how many replicas of a topic a server holds, without those that are on their way.
+// replicasOn returns how many replicas of a topic a server holds, without those that are on their
+// way.
 func (b *bench) replicasOn(ctx context.Context, topic string, node int32) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -17,8 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// diskSpeed writes to a file in dir past the page cache for a few seconds. It returns the bytes a second of writes of 1 MiB, and how long a
-// write of 4 KiB takes until it is durable.
+// diskSpeed writes to a file in dir past the page cache for a few seconds. It returns the bytes a
+// second of writes of 1 MiB, and how long a write of 4 KiB takes until it is durable.
 func diskSpeed(dir string) (float64, time.Duration, error) {
 	name := filepath.Join(dir, "disk")
 	f, err := openDirect(name)
@@ -85,8 +85,9 @@ func memoryInfo(name string) int64 {
 	return kb << 10
 }
 
-// cache fills free memory with the pages of a sparse file, as a server's memory is after a while. A virtual machine may give free pages back
-// to its host, and then whoever needs one next pays for getting it again.
+// cache fills free memory with the pages of a sparse file, as a server's memory is after a while. A
+// virtual machine may give free pages back to its host, and then whoever needs one next pays for
+// getting it again.
 type cache struct {
 	f    *os.File
 	next int64 // where to read on
@@ -111,7 +112,8 @@ func (c *cache) prepare(ctx context.Context) error {
 	return errors.Join(c.fill(ctx), awaitQuietDisk(ctx, filepath.Dir(c.f.Name())))
 }
 
-// fill reads until little memory is free, or until reading makes no difference because a control group bounds what this process may use.
+// fill reads until little memory is free, or until reading makes no difference because a control
+// group bounds what this process may use.
 func (c *cache) fill(ctx context.Context) error {
 	free, total := memoryInfo("MemFree"), memoryInfo("MemTotal")
 	if c.lost = c.lost || c.full && free > total/2; c.lost {
@@ -150,9 +152,10 @@ const (
 	stall       = 20 * time.Millisecond
 )
 
-// awaitQuietDisk waits until writes to dir have been made durable without a stall for a while, or until quietWithin has passed. A virtual
-// machine that gives freed pages back to its host does so every two seconds, and its disk may stand still for hundreds of milliseconds
-// meanwhile. Who syncs would pay for what the run before has freed.
+// awaitQuietDisk waits until writes to dir have been made durable without a stall for a while, or
+// until quietWithin has passed. A virtual machine that gives freed pages back to its host does so
+// every two seconds, and its disk may stand still for hundreds of milliseconds meanwhile. Who syncs
+// would pay for what the run before has freed.
 func awaitQuietDisk(ctx context.Context, dir string) error {
 	f, err := os.CreateTemp(dir, "quiet")
 	if err != nil {

@@ -1,11 +1,13 @@
-// Command bench measures Chronik, or any cluster that speaks Kafka's protocol, with one franz-go client.
+// Command bench measures Chronik, or any cluster that speaks Kafka's protocol, with one franz-go
+// client.
 //
 //	go run ./bench produce latency consume failover topics
 //	go run ./bench -brokers 127.0.0.1:9091,127.0.0.1:9092,127.0.0.1:9093 -pids 11,12,13 produce
 //	go run ./bench -rows produce,latency -rounds 5 compare
 //
-// Without -brokers it builds and starts three nodes on the loopback interface, with their data below -dir, and stops them at the end. Each line of output has a
-// workload, its parameters and the measured figures.
+// Without -brokers it builds and starts three nodes on the loopback interface, with their data
+// below -dir, and stops them at the end. Each line of output has a workload, its parameters and the
+// measured figures.
 //
 // compare starts Apache Kafka and NATS JetStream beside Chronik, and prints a table in Markdown.
 package main

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// nats makes clusters of NATS JetStream with the program in ./nats. It is a module of its own, which is built here, so that only those who compare
-// download it.
+// nats makes clusters of NATS JetStream with the program in ./nats. It is a module of its own,
+// which is built here, so that only those who compare download it.
 func nats() *system {
 	var program, port string
 	s := &system{name: "NATS", column: jet}

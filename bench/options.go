@@ -57,7 +57,8 @@ func (o *options) register(fs *flag.FlagSet) {
 	fs.IntVar(&o.committers, "committers", 50, "groups that commit offsets")
 }
 
-// with returns the options that arguments give, changed by those flags that were set on the command line.
+// with returns the options that arguments give, changed by those flags that were set on the command
+// line.
 func with(arguments []string, set map[string]string) (options, error) {
 	var o options
 	fs := flag.NewFlagSet("row", flag.ContinueOnError)

@@ -13,11 +13,13 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// largestTopic is the number of partitions that restart gives to a topic. Kafka creates at most 10,000 in one request.
+// largestTopic is the number of partitions that restart gives to a topic. Kafka creates at most
+// 10,000 in one request.
 const largestTopic = 1000
 
-// restart creates -partitions partitions, writes the first record to all of them at the same time, stops all servers, starts them, and measures the time until
-// every partition has a leader, then the idle cluster.
+// restart creates -partitions partitions, writes the first record to all of them at the same time,
+// stops all servers, starts them, and measures the time until every partition has a leader, then
+// the idle cluster.
 func (b *bench) restart(ctx context.Context) error {
 	if b.cluster == nil {
 		return errors.New("needs to start the nodes itself")
@@ -51,7 +53,8 @@ func (b *bench) restart(ctx context.Context) error {
 	return nil
 }
 
-// restartAll stops all servers, starts them, and returns how long it took from then until every partition of the topics had a leader.
+// restartAll stops all servers, starts them, and returns how long it took from then until every
+// partition of the topics had a leader.
 func (b *bench) restartAll(ctx context.Context, topics []string) (time.Duration, error) {
 	began := time.Now()
 	if err := stopServers(ctx, b.cluster); err != nil {
@@ -66,7 +69,8 @@ func (b *bench) restartAll(ctx context.Context, topics []string) (time.Duration,
 	return time.Since(began), err
 }
 
-// reopen produces -preload MB, restarts all servers, and measures the time until every partition has a leader.
+// reopen produces -preload MB, restarts all servers, and measures the time until every partition
+// has a leader.
 func (b *bench) reopen(ctx context.Context) error {
 	if b.cluster == nil || b.preload == 0 {
 		return errors.New("needs to start the nodes itself, and -preload")
@@ -146,7 +150,8 @@ func stopServers(ctx context.Context, c *harness.Cluster) error {
 	return errors.Join(errs...)
 }
 
-// awaitLeaders waits until right returns true for the leader of every partition, -1 if there is none.
+// awaitLeaders waits until right returns true for the leader of every partition, -1 if there is
+// none.
 func (b *bench) awaitLeaders(ctx context.Context, right func(leader int32) bool, topics ...string) error {
 	cl, err := b.connect(kgo.MetadataMinAge(50 * time.Millisecond))
 	if err != nil {

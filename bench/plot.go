@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// The plot has a panel for each dimension. Both axes are logarithmic, and each figure is shown relative to its value at the smallest size. So what grows in
-// proportion is parallel to the dashed line.
+// The plot has a panel for each dimension. Both axes are logarithmic, and each figure is shown
+// relative to its value at the smallest size. So what grows in proportion is parallel to the dashed
+// line.
 const (
 	panelWidth, panelHeight = 340, 300
 	marginLeft, marginTop   = 54, 34

@@ -11,10 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// fillRun is the number of records that fill gives to a partition before it goes on to the next, so that many partitions get batches of some size too.
+// fillRun is the number of records that fill gives to a partition before it goes on to the next, so
+// that many partitions get batches of some size too.
 const fillRun = 64
 
-// fill produces about n bytes, evenly to all partitions, as fast as it can, and returns the number of records.
+// fill produces about n bytes, evenly to all partitions, as fast as it can, and returns the number
+// of records.
 func (b *bench) fill(ctx context.Context, topic string, n int64) (int64, error) {
 	cl, err := b.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(20*time.Millisecond))
 	if err != nil {
@@ -42,7 +44,8 @@ func (b *bench) fill(ctx context.Context, topic string, n int64) (int64, error) 
 	return records, nil
 }
 
-// readAll reads n records from the beginning of a topic with a new client. It adds them to read as they come.
+// readAll reads n records from the beginning of a topic with a new client. It adds them to read as
+// they come.
 func (b *bench) readAll(ctx context.Context, topic string, n int64, read *atomic.Int64) error {
 	cl, err := b.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.FetchMaxBytes(50<<20), kgo.FetchMaxPartitionBytes(8<<20))
@@ -62,8 +65,8 @@ func (b *bench) readAll(ctx context.Context, topic string, n int64, read *atomic
 	return nil
 }
 
-// settle waits until the servers have finished what is left to do after writing, so that reading alone is measured. It waits for half a minute
-// at most.
+// settle waits until the servers have finished what is left to do after writing, so that reading
+// alone is measured. It waits for half a minute at most.
 func (b *bench) settle(ctx context.Context) error {
 	const busy = 0.5 // cores; Kafka's brokers need almost as much when idle
 	for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && ctx.Err() == nil; {
@@ -78,7 +81,8 @@ func (b *bench) settle(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// consume reads a topic from its beginning with -consumers clients at once, again and again for a fifth of -duration.
+// consume reads a topic from its beginning with -consumers clients at once, again and again for a
+// fifth of -duration.
 func (b *bench) consume(ctx context.Context) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -129,7 +133,8 @@ func (b *bench) consume(ctx context.Context) error {
 	return nil
 }
 
-// behind reads -preload MB from the beginning of a topic while a producer appends to it at full speed.
+// behind reads -preload MB from the beginning of a topic while a producer appends to it at full
+// speed.
 func (b *bench) behind(ctx context.Context) error {
 	if b.preload == 0 {
 		return errors.New("needs -preload")
@@ -166,7 +171,8 @@ func (b *bench) behind(ctx context.Context) error {
 	return nil
 }
 
-// memory reports the memory of the servers at the end of -duration of producing at full speed and reading at the same time.
+// memory reports the memory of the servers at the end of -duration of producing at full speed and
+// reading at the same time.
 func (b *bench) memory(ctx context.Context) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {

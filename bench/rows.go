@@ -19,7 +19,8 @@ type row struct {
 
 func (r row) workload() string { return r.arguments[len(r.arguments)-1] }
 
-// defaultDuration is the duration of compare's runs, unless a row has its own or the command line says otherwise.
+// defaultDuration is the duration of compare's runs, unless a row has its own or the command line
+// says otherwise.
 const defaultDuration = "6s"
 
 // options returns what the row's flags say, and the flags in set over them.

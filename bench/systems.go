@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// system is one of the systems that compare measures: a way to make clusters of three servers, and the one that most rows use.
+// system is one of the systems that compare measures: a way to make clusters of three servers, and
+// the one that most rows use.
 type system struct {
 	name    string
 	version string
@@ -66,7 +67,8 @@ func (s *system) launch(ctx context.Context, dir string) (*harness.Cluster, erro
 // pause stops the servers from using any CPU time; they keep their memory.
 func (s *system) pause() error { return s.signal(syscall.SIGSTOP) }
 
-// resume lets them go on, and waits until all three are members of the cluster again. It starts servers that have ended.
+// resume lets them go on, and waits until all three are members of the cluster again. It starts
+// servers that have ended.
 func (s *system) resume(ctx context.Context) error {
 	for _, n := range s.cluster.Nodes {
 		if !n.Running() {
@@ -91,7 +93,8 @@ func (s *system) signal(sig syscall.Signal) error {
 	return errors.Join(errs...)
 }
 
-// awaitDeletion waits until the files of deleted topics are gone, so that deleting them disturbs nobody who is measured.
+// awaitDeletion waits until the files of deleted topics are gone, so that deleting them disturbs
+// nobody who is measured.
 func (s *system) awaitDeletion(ctx context.Context) error {
 	for {
 		left := 0
@@ -113,7 +116,8 @@ func (s *system) awaitDeletion(ctx context.Context) error {
 	}
 }
 
-// startNodes starts the servers of a cluster, and waits until those of Chronik are ready. Others can only be asked through their protocol.
+// startNodes starts the servers of a cluster, and waits until those of Chronik are ready. Others
+// can only be asked through their protocol.
 func startNodes(ctx context.Context, c *harness.Cluster) error {
 	for _, n := range c.Nodes {
 		if err := n.Start(); err != nil {
@@ -174,7 +178,8 @@ func chronik(bin string, flags []string, overTLS bool) *system {
 	}}
 }
 
-// kafka makes clusters of Apache Kafka with test/kafka/kafka.sh, which gets its jars from the Maven registry.
+// kafka makes clusters of Apache Kafka with test/kafka/kafka.sh, which gets its jars from the Maven
+// registry.
 func kafka(overTLS bool) *system {
 	s := &system{name: "Kafka", column: theirs, ready: awaitBrokers}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
@@ -186,7 +191,8 @@ func kafka(overTLS bool) *system {
 		if err != nil {
 			return nil, err
 		}
-		// A broker that leaves in Kafka's orderly way first asks the controllers, which end together with the brokers here.
+		// A broker that leaves in Kafka's orderly way first asks the controllers, which end
+		// together with the brokers here.
 		properties := os.Getenv("KAFKA_PROPERTIES") + "\ncontrolled.shutdown.enable=false"
 		environment := []string{fmt.Sprintf("KAFKA_PORT=%d", port[0]), "KAFKA_HEAP=1g", "KAFKA_PROPERTIES=" + properties}
 		c := &harness.Cluster{}

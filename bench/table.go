@@ -75,8 +75,9 @@ func cell(rounds [][]figure) string {
 	return strings.Join(out, ", ")
 }
 
-// ratio divides the main figures of one system by those of another. It is the median of the rounds' ratios: two runs of a round follow each
-// other, and what slows the machine for longer slows both. Bold ratios are those at which the first system is better.
+// ratio divides the main figures of one system by those of another. It is the median of the rounds'
+// ratios: two runs of a round follow each other, and what slows the machine for longer slows both.
+// Bold ratios are those at which the first system is better.
 func ratio(a, b [][]figure) string {
 	n := min(len(a), len(b))
 	if n == 0 {

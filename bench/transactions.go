@@ -39,7 +39,8 @@ func (b *bench) transaction(ctx context.Context, cl *kgo.Client, topic string, v
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// transactions measures transactions from their beginning until they are committed. Each of -producers producers has one at a time.
+// transactions measures transactions from their beginning until they are committed. Each of
+// -producers producers has one at a time.
 func (b *bench) transactions(ctx context.Context) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -59,7 +60,8 @@ func (b *bench) transactions(ctx context.Context) error {
 		func(i int) error { return b.transaction(ctx, clients[i], topic, value) })
 }
 
-// transforms measures transactions that read records, write one for each, and commit the offsets of what was read with them.
+// transforms measures transactions that read records, write one for each, and commit the offsets of
+// what was read with them.
 func (b *bench) transforms(ctx context.Context) error {
 	source, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -103,7 +105,8 @@ func (b *bench) transforms(ctx context.Context) error {
 	})
 }
 
-// measureTransactions repeats one for each of n clients during -duration, after a fifth of that time as a warm-up.
+// measureTransactions repeats one for each of n clients during -duration, after a fifth of that
+// time as a warm-up.
 func (b *bench) measureTransactions(what string, n int, one func(client int) error) error {
 	run := func(d time.Duration, lat *distribution) (int64, error) {
 		end := time.Now().Add(d)
@@ -134,7 +137,8 @@ func (b *bench) measureTransactions(what string, n int, one func(client int) err
 	return nil
 }
 
-// txnFailover measures how long a producer can't commit a transaction after the coordinator of its transactions was killed.
+// txnFailover measures how long a producer can't commit a transaction after the coordinator of its
+// transactions was killed.
 func (b *bench) txnFailover(ctx context.Context) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -189,7 +193,8 @@ func (b *bench) txnFailover(ctx context.Context) error {
 	return restart(ctx)
 }
 
-// kill ends a server with SIGKILL. The function that it returns starts the server again, if the benchmark has started it before.
+// kill ends a server with SIGKILL. The function that it returns starts the server again, if the
+// benchmark has started it before.
 func (b *bench) kill(node int32) (restart func(context.Context) error, err error) {
 	if b.cluster == nil {
 		if node < 1 || int(node) > len(b.pids) {
@@ -207,8 +212,9 @@ func (b *bench) kill(node int32) (restart func(context.Context) error, err error
 	}, nil
 }
 
-// committing has a client of produce commit every -commit-every. It begins the first transaction, and returns what ends it when that is due and begins the next
-// one. At last, what is on its way is acknowledged and committed. Without -commit-every, there are no transactions.
+// committing has a client of produce commit every -commit-every. It begins the first transaction,
+// and returns what ends it when that is due and begins the next one. At last, what is on its way is
+// acknowledged and committed. Without -commit-every, there are no transactions.
 func (b *bench) committing(ctx context.Context, cl *kgo.Client) (next func(last bool) error, err error) {
 	if b.commitEvery == 0 {
 		return func(last bool) error {

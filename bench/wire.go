@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// conn is a connection with one request at a time. A group member needs no more, and 10,000 of them cost little.
+// conn is a connection with one request at a time. A group member needs no more, and 10,000 of them
+// cost little.
 type conn struct {
 	nc   net.Conn
 	in   *bufio.Reader
@@ -20,7 +21,8 @@ type conn struct {
 	next int32
 }
 
-// wireTimeout is how long to wait for a connection or a response. The response to a JoinGroup waits for the other members.
+// wireTimeout is how long to wait for a connection or a response. The response to a JoinGroup waits
+// for the other members.
 const wireTimeout = 60 * time.Second
 
 func dial(ctx context.Context, addr string) (*conn, error) {

@@ -86,7 +86,8 @@ func (b *bench) produce(ctx context.Context) error {
 	return nil
 }
 
-// producerClients returns the clients of produce: one for all partitions, or -producers with one partition each. It may return clients together with an error.
+// producerClients returns the clients of produce: one for all partitions, or -producers with one
+// partition each. It may return clients together with an error.
 func (b *bench) producerClients() ([]*kgo.Client, error) {
 	open := b.client
 	if b.commitEvery > 0 {
@@ -204,8 +205,8 @@ func (b *bench) endToEnd(ctx context.Context) error {
 	return nil
 }
 
-// failover kills the leader of partition 0 under a steady load and reports, for every partition, the longest gap between two
-// acknowledgements.
+// failover kills the leader of partition 0 under a steady load and reports, for every partition,
+// the longest gap between two acknowledgements.
 func (b *bench) failover(ctx context.Context) error {
 	if b.cluster == nil {
 		return errors.New("needs to start the nodes itself")

@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/chroniktest"
 )
 
-// BenchmarkStart measures what a server costs a test: the time to start one, with a topic, and to end it; and what it holds while it runs.
+// BenchmarkStart measures what a server costs a test: the time to start one, with a topic, and to
+// end it; and what it holds while it runs.
 func BenchmarkStart(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {

@@ -21,8 +21,8 @@ import (
 // patience bounds every wait. It is only used up if something is wrong.
 const patience = time.Minute
 
-// Server is a broker, or a cluster of them, that belongs to a test. Its methods end the test if they fail, so they must be called from the test's goroutine, like
-// testing.T.FailNow.
+// Server is a broker, or a cluster of them, that belongs to a test. Its methods end the test if
+// they fail, so they must be called from the test's goroutine, like testing.T.FailNow.
 type Server struct {
 	t       testing.TB
 	brokers []*broker // by node id, from 1
@@ -34,7 +34,8 @@ type broker struct {
 	node *node.Node // nil while it is stopped
 }
 
-// Start starts a broker, or a cluster with Nodes, and returns once it serves clients and has its topics. It ends with the test t and all its subtests.
+// Start starts a broker, or a cluster with Nodes, and returns once it serves clients and has its
+// topics. It ends with the test t and all its subtests.
 func Start(t testing.TB, opts ...Option) *Server {
 	t.Helper()
 	o := options{nodes: 1}
@@ -89,7 +90,8 @@ func (s *Server) open(o *options) error {
 	return explain(s.brokers[0].node.CreateTopics(ctx, topics))
 }
 
-// close ends what is left of the servers. Nobody needs their data any more, so they need not stop in an orderly way.
+// close ends what is left of the servers. Nobody needs their data any more, so they need not stop
+// in an orderly way.
 func (s *Server) close() {
 	s.t.Helper()
 	for _, b := range s.brokers {
@@ -168,7 +170,8 @@ func (b *broker) terminate() error {
 	return n.Close(ctx)
 }
 
-// kill closes the node, if it runs, without any order. It returns no error: what goes wrong then is what a kill is for.
+// kill closes the node, if it runs, without any order. It returns no error: what goes wrong then is
+// what a kill is for.
 func (b *broker) kill() error {
 	n := b.node
 	b.node = nil
@@ -181,7 +184,8 @@ func (b *broker) kill() error {
 // Addr returns the host:port of the broker, or of node 1 of a cluster.
 func (s *Server) Addr() string { return s.brokers[0].cfg.KafkaAddr }
 
-// Addrs returns the host:port of each node, for a client that is to find the cluster whichever nodes are up. They stay the same when nodes are restarted.
+// Addrs returns the host:port of each node, for a client that is to find the cluster whichever
+// nodes are up. They stay the same when nodes are restarted.
 func (s *Server) Addrs() []string {
 	var all []string
 	for _, b := range s.brokers {
@@ -190,28 +194,32 @@ func (s *Server) Addrs() []string {
 	return all
 }
 
-// Stop stops the nodes with these ids, or all, in an orderly way, as SIGTERM does: they hand their leaderships over and answer the requests under way. A node that is
-// stopped already stays so.
+// Stop stops the nodes with these ids, or all, in an orderly way, as SIGTERM does: they hand their
+// leaderships over and answer the requests under way. A node that is stopped already stays so.
 func (s *Server) Stop(nodes ...int32) {
 	s.t.Helper()
 	s.must("Stop", s.each(nodes, (*broker).terminate))
 }
 
-// Kill stops the nodes with these ids, or all, as SIGKILL does: their connections break, requests under way get no answer, and the other nodes elect new leaders.
+// Kill stops the nodes with these ids, or all, as SIGKILL does: their connections break, requests
+// under way get no answer, and the other nodes elect new leaders.
 func (s *Server) Kill(nodes ...int32) {
 	s.t.Helper()
 	s.must("Kill", s.each(nodes, (*broker).kill))
 }
 
-// Restart starts the nodes with these ids, or all, with their data and at their old addresses, and returns once they serve clients. It stops those that run first. A
-// node serves clients only while more than half of all nodes run: to bring back a cluster that has lost more, name several nodes, or none.
+// Restart starts the nodes with these ids, or all, with their data and at their old addresses, and
+// returns once they serve clients. It stops those that run first. A node serves clients only while
+// more than half of all nodes run: to bring back a cluster that has lost more, name several nodes,
+// or none.
 func (s *Server) Restart(nodes ...int32) {
 	s.t.Helper()
 	s.must("Restart", s.each(nodes, (*broker).terminate))
 	s.must("Restart", s.each(nodes, s.start))
 }
 
-// Leader returns the id of the node that leads a partition. After the end of a leader it waits for the next one.
+// Leader returns the id of the node that leads a partition. After the end of a leader it waits for
+// the next one.
 func (s *Server) Leader(topic string, partition int32) int32 {
 	s.t.Helper()
 	up := func(id int32) bool { return id >= 1 && int(id) <= len(s.brokers) && s.brokers[id-1].node != nil }

@@ -28,16 +28,19 @@ type topic struct {
 // Nodes makes a cluster of n nodes, up to nine. Their ids are 1 to n.
 func Nodes(n int) Option { return func(o *options) { o.nodes = n } }
 
-// Topic creates a topic before Start returns. Each of configs is a topic config in the form "retention.ms=7d". In a cluster the topic has three replicas, or one on
-// each node if there are fewer.
+// Topic creates a topic before Start returns. Each of configs is a topic config in the form
+// "retention.ms=7d". In a cluster the topic has three replicas, or one on each node if there are
+// fewer.
 //
-// Topics that a test does not name are created when a client first asks for them, unless Config("auto.create.topics.enable", "false") turns that off.
+// Topics that a test does not name are created when a client first asks for them, unless
+// Config("auto.create.topics.enable", "false") turns that off.
 func Topic(name string, partitions int, configs ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topic{name, partitions, configs}) }
 }
 
-// Config sets a broker config by Kafka's name, such as "message.max.bytes", or a setting of the server by the name of its flag without dashes, such as
-// "election-timeout". It applies to all nodes.
+// Config sets a broker config by Kafka's name, such as "message.max.bytes", or a setting of the
+// server by the name of its flag without dashes, such as "election-timeout". It applies to all
+// nodes.
 func Config(name, value string) Option {
 	return func(o *options) { o.values = append(o.values, [2]string{name, value}) }
 }

@@ -15,11 +15,12 @@ import (
 	"testing"
 )
 
-// A slice that is shortened keeps its array, and with it everything that the places behind its end, or before its beginning, refer to. In a
-// struct that lives long, that is memory for ever: an emptied queue keeps the last request of each partition.
+// A slice that is shortened keeps its array, and with it everything that the places behind its end,
+// or before its beginning, refer to. In a struct that lives long, that is memory for ever: an
+// emptied queue keeps the last request of each partition.
 //
-// So the field of a struct, if its elements have references, is shortened by slices.Delete, which clears the places, or the same function
-// clears them before.
+// So the field of a struct, if its elements have references, is shortened by slices.Delete, which
+// clears the places, or the same function clears them before.
 
 // borrowed are fields whose array belongs to another owner, or that another function clears.
 var borrowed = map[string]bool{
@@ -31,7 +32,8 @@ var borrowed = map[string]bool{
 	"segment: l.segs":      true, // readers may have the slice
 }
 
-// checkForgetting returns a line for each statement of a package that shortens such a field and clears nothing.
+// checkForgetting returns a line for each statement of a package that shortens such a field and
+// clears nothing.
 func checkForgetting(fset *token.FileSet, files []*ast.File, info *types.Info) (bad []string) {
 	for _, f := range files {
 		for _, d := range f.Decls {
@@ -65,7 +67,8 @@ func checkForgetting(fset *token.FileSet, files []*ast.File, info *types.Info) (
 	return bad
 }
 
-// shortens says whether e is the slice called name without some of its elements, whose places stay as they are.
+// shortens says whether e is the slice called name without some of its elements, whose places stay
+// as they are.
 func shortens(e ast.Expr, name string) bool {
 	switch e := e.(type) {
 	case *ast.SliceExpr:
@@ -85,7 +88,8 @@ func sliced(e ast.Expr) string {
 	return types.ExprString(e)
 }
 
-// refers says whether the elements of a slice have references that can hold much memory. Strings and times can't.
+// refers says whether the elements of a slice have references that can hold much memory. Strings
+// and times can't.
 func refers(t types.Type) bool {
 	s, ok := t.Underlying().(*types.Slice)
 	return ok && holds(s.Elem())

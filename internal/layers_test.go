@@ -19,13 +19,13 @@ import (
 
 // rules is the architecture as a test can check it (docs/architecture.md, "Packages").
 type rules struct {
-	// level of each package of internal/; a package below it (internal/transport/transportpb) belongs to it. Imports go
-	// to lower levels only.
+	// level of each package of internal/; a package below it (internal/transport/transportpb)
+	// belongs to it. Imports go to lower levels only.
 	level map[string]int
 	// sideways lists the imports allowed within a level.
 	sideways map[string][]string
-	// inside orders the packages below one of internal/: each may import those named before it, and none the package that they are
-	// parts of, which may import them all.
+	// inside orders the packages below one of internal/: each may import those named before it, and
+	// none the package that they are parts of, which may import them all.
 	inside map[string][]string
 	// public is what the packages may import that other programs import: "." is the module's root.
 	public map[string][]string
@@ -67,11 +67,13 @@ var layers = rules{
 		// coord runs the state machines that group and txn are. It knows neither.
 		"group": {"coord"},
 		"txn":   {"coord"},
-		// node opens and closes what admin serves, and cli starts a node for its server command. Neither knows the other, and
-		// node does not know cli. sim runs nodes' parts on simulated machines, and cmd/chronik runs sim.
+		// node opens and closes what admin serves, and cli starts a node for its server command.
+		// Neither knows the other, and node does not know cli. sim runs nodes' parts on simulated
+		// machines, and cmd/chronik runs sim.
 		"node": {"admin"},
 		"sim":  {"node"},
-		// console makes the pages that admin serves. It sees its node through an interface, so that programs with a node of their own need not have it.
+		// console makes the pages that admin serves. It sees its node through an interface, so that
+		// programs with a node of their own need not have it.
 		"console": {"admin"},
 		"cli":     {"node", "ctl", "console"},
 	},
@@ -92,7 +94,8 @@ var layers = rules{
 
 const listThem = "list it in layers, internal/layers_test.go, at its level in the architecture"
 
-// check returns, sorted, one line for every import in the module at root that the rules forbid, and the packages it read.
+// check returns, sorted, one line for every import in the module at root that the rules forbid, and
+// the packages it read.
 func (r rules) check(root, module string) (bad []string, seen map[string]bool, err error) {
 	seen = make(map[string]bool)
 	fset := token.NewFileSet()
@@ -217,7 +220,8 @@ func (r rules) forbids(from, to string, test bool) string {
 	return fmt.Sprintf("sideways within level %d, which the architecture does not list for %s", mine, self)
 }
 
-// forbidsInside says why one of the packages at and below internal/pkg may not import another, or "".
+// forbidsInside says why one of the packages at and below internal/pkg may not import another, or
+// "".
 func (r rules) forbidsInside(pkg, from, to string) string {
 	order, whole := r.inside[pkg], "internal/"+pkg
 	if order == nil || from == whole || from == to {
@@ -287,7 +291,8 @@ func TestImportsPointDownward(t *testing.T) {
 	}
 }
 
-// The chronik command is compiled for Windows too, without what a node needs of POSIX. The server is compiled without the simulator.
+// The chronik command is compiled for Windows too, without what a node needs of POSIX. The server
+// is compiled without the simulator.
 func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
 	for _, c := range []struct{ system, program, without string }{{"windows", "chronik", "vfs"}, {"linux", "chronik-server", "sim"}} {
 		cmd := exec.Command("go", "list", "-deps", "../cmd/"+c.program)
@@ -299,7 +304,8 @@ func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
 	}
 }
 
-// Each forbidden kind of import, planted into a small tree, is found, with file, line and reason; each allowed kind is not.
+// Each forbidden kind of import, planted into a small tree, is found, with file, line and reason;
+// each allowed kind is not.
 func TestPlantedImportsAreFound(t *testing.T) {
 	const module = "example.com/m"
 	planted := rules{

@@ -30,7 +30,8 @@ func testNames(t *testing.T) map[string]bool {
 	return have
 }
 
-// TestRulesNameTestsThatExist finds pages of the manual that name a test which has been renamed or removed.
+// TestRulesNameTestsThatExist finds pages of the manual that name a test which has been renamed or
+// removed.
 func TestRulesNameTestsThatExist(t *testing.T) {
 	have := testNames(t)
 	name := regexp.MustCompile("`((?:Test|Fuzz)\\w+)`")
@@ -48,7 +49,8 @@ func TestRulesNameTestsThatExist(t *testing.T) {
 	}
 }
 
-// TestLinksOfTheManualLeadSomewhere checks links between files of the repository, and the headings that they name.
+// TestLinksOfTheManualLeadSomewhere checks links between files of the repository, and the headings
+// that they name.
 func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	pages := manual(t)
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
@@ -83,8 +85,8 @@ func TestReadmeHasEveryPage(t *testing.T) {
 	}
 }
 
-// TestLogLinesOfTheManualExist checks the log lines that the manual explains: rows of tables that begin with the text of a line,
-// in which … stands for what differs from line to line.
+// TestLogLinesOfTheManualExist checks the log lines that the manual explains: rows of tables that
+// begin with the text of a line, in which … stands for what differs from line to line.
 func TestLogLinesOfTheManualExist(t *testing.T) {
 	var code strings.Builder
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
@@ -140,8 +142,9 @@ func manual(t *testing.T) map[string]string {
 	return pages
 }
 
-// headings returns the anchors that GitHub gives to the headings of a page: lower case, without punctuation, with a hyphen for
-// each space. Lines of code blocks that begin with # count as headings as well.
+// headings returns the anchors that GitHub gives to the headings of a page: lower case, without
+// punctuation, with a hyphen for each space. Lines of code blocks that begin with # count as
+// headings as well.
 func headings(text string) map[string]bool {
 	anchors := map[string]bool{}
 	drop := regexp.MustCompile(`[^\p{L}\p{N}_ -]`)

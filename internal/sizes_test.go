@@ -26,8 +26,9 @@ func (s size) String() string {
 // usual is the largest size of a type that does one thing.
 var usual = size{fields: 40, methods: 54, files: 13}
 
-// ceilings are the sizes of the types that are larger. New work belongs into types and functions of its own, so a
-// ceiling only falls. One that rises has a comment that says why nothing else will do.
+// ceilings are the sizes of the types that are larger. New work belongs into types and functions of
+// its own, so a ceiling only falls. One that rises has a comment that says why nothing else will
+// do.
 var ceilings = map[string]size{
 	"broker/Broker":       {28, 177, 55},
 	"group/shard":         {10, 108, 16},

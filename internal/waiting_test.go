@@ -12,8 +12,9 @@ import (
 	"testing"
 )
 
-// stepped are the packages that the simulator runs on one thread. What waits in them does so through clock.Recv, Select, Sleep
-// and Group, with contexts of clock.WithTimeout; goroutines are started in functions called Start only, which it does not call.
+// stepped are the packages that the simulator runs on one thread. What waits in them does so
+// through clock.Recv, Select, Sleep and Group, with contexts of clock.WithTimeout; goroutines are
+// started in functions called Start only, which it does not call.
 var stepped = []string{"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "broker", "balancer"}
 
 var forbiddenCalls = map[string]string{
@@ -22,7 +23,8 @@ var forbiddenCalls = map[string]string{
 	"time.NewTimer": "the injected clock", "time.NewTicker": "the injected clock", "time.Tick": "the injected clock",
 }
 
-// checkWaiting returns a line for everything in a file that would block the simulator's one thread, or go by another clock.
+// checkWaiting returns a line for everything in a file that would block the simulator's one thread,
+// or go by another clock.
 func checkWaiting(fset *token.FileSet, f *ast.File) (bad []string) {
 	say := func(n ast.Node, format string, args ...any) {
 		bad = append(bad, fmt.Sprintf("%s: %s", fset.Position(n.Pos()), fmt.Sprintf(format, args...)))

@@ -16,7 +16,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// workload is a run against a cluster. It has a connection to each server, and uses the one to a stream's leader, as Kafka's clients do.
+// workload is a run against a cluster. It has a connection to each server, and uses the one to a
+// stream's leader, as Kafka's clients do.
 type workload struct {
 	duration time.Duration
 	size     int
@@ -28,7 +29,8 @@ type workload struct {
 	tally atomic.Pointer[tally] // of the present publish
 }
 
-// tally counts what was acknowledged, and how long it took: each message begins with the time when it was sent.
+// tally counts what was acknowledged, and how long it took: each message begins with the time when
+// it was sent.
 type tally struct {
 	acked  atomic.Int64
 	lat    times
@@ -229,7 +231,8 @@ func (w *workload) latency(ctx context.Context) error {
 	return end(result{P50: t.lat.at(.5), P99: t.lat.at(.99)})
 }
 
-// consume reads what was produced at full speed, all streams at once, again and again for a fifth of the duration.
+// consume reads what was produced at full speed, all streams at once, again and again for a fifth
+// of the duration.
 func (w *workload) consume(ctx context.Context) error {
 	streams, remove, err := w.create(ctx)
 	defer remove()

@@ -1,12 +1,13 @@
-// Command nats runs NATS JetStream servers and measures them as ../ measures clusters that speak Kafka's protocol. The compare workload of bench
-// builds and runs it.
+// Command nats runs NATS JetStream servers and measures them as ../ measures clusters that speak
+// Kafka's protocol. The compare workload of bench builds and runs it.
 //
 //	nats serve DIR ID PORT     server 1, 2 or 3 of a cluster with client ports PORT to PORT+2, and PORT+3 to PORT+5 between servers
 //	nats ready PORT            returns when the cluster takes streams
 //	nats [flags] produce|latency|consume PORT
 //
-// Streams have three replicas in files and are not synced before a message is acknowledged, which is JetStream's default. A workload prints "begin"
-// when it has warmed up, and "end" with its figures in JSON, so that its caller can measure the servers in between.
+// Streams have three replicas in files and are not synced before a message is acknowledged, which
+// is JetStream's default. A workload prints "begin" when it has warmed up, and "end" with its
+// figures in JSON, so that its caller can measure the servers in between.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Command chronik-server runs a node of Chronik, a streaming server that Kafka clients use unchanged.
+// Command chronik-server runs a node of Chronik, a streaming server that Kafka clients use
+// unchanged.
 package main
 
 import (

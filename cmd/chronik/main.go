@@ -1,5 +1,5 @@
-// Command chronik administers a cluster, reads and writes records, and checks data directories. Under the name chronik-server it is the server, so
-// that a package needs only one program.
+// Command chronik administers a cluster, reads and writes records, and checks data directories.
+// Under the name chronik-server it is the server, so that a package needs only one program.
 package main
 
 import (

@@ -1,5 +1,6 @@
-// Command manifests reads Kubernetes manifests from its standard input, and fails if one has a field that Kubernetes does not know. helm lint does not
-// notice that, and a cluster would ignore the field.
+// Command manifests reads Kubernetes manifests from its standard input, and fails if one has a
+// field that Kubernetes does not know. helm lint does not notice that, and a cluster would ignore
+// the field.
 package main
 
 import (

@@ -1,7 +1,10 @@
-// Command pods runs the pods of the chart as processes of one machine, and updates them as Kubernetes does: all start at once, and later each is replaced
-// when the startup probe of the one before succeeds. It shows that the first start does not wait for itself, and that an update loses nothing.
+// Command pods runs the pods of the chart as processes of one machine, and updates them as
+// Kubernetes does: all start at once, and later each is replaced when the startup probe of the one
+// before succeeds. It shows that the first start does not wait for itself, and that an update loses
+// nothing.
 //
-// It needs root, and a machine of its own: it writes /etc/hosts and the files that pods mount (test/release/apart.sh).
+// It needs root, and a machine of its own: it writes /etc/hosts and the files that pods mount
+// (test/release/apart.sh).
 package main
 
 import (
@@ -129,7 +132,8 @@ func update(pods []*pod) error {
 	return err
 }
 
-// mount writes the files that the pods' volumes have. A volume of which each pod has a folder of its own is written whole: see newPod.
+// mount writes the files that the pods' volumes have. A volume of which each pod has a folder of
+// its own is written whole: see newPod.
 func mount(set *appsv1.StatefulSet, settings *corev1.ConfigMap, secret string) error {
 	files := map[string][]byte{}
 	for _, m := range set.Spec.Template.Spec.Containers[0].VolumeMounts {

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// chart packs the Helm chart with the release's version, so that it takes the image of the same release.
+// chart packs the Helm chart with the release's version, so that it takes the image of the same
+// release.
 func (r *release) chart() error {
 	files, err := tree(filepath.Join(r.source, "deploy/helm/chronik"), "chronik/")
 	if err != nil {

@@ -19,10 +19,12 @@ import (
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// nobody is the user and group that the server runs as in a container. It is a number, so that Kubernetes sees that it is not root.
+// nobody is the user and group that the server runs as in a container. It is a number, so that
+// Kubernetes sees that it is not root.
 const nobody = 65532
 
-// image writes an image for all platforms in one file: an OCI image layout in a tar, which podman, skopeo and others read.
+// image writes an image for all platforms in one file: an OCI image layout in a tar, which podman,
+// skopeo and others read.
 func (r *release) image(programs []program) error {
 	var index v1.ImageIndex = empty.Index
 	for _, p := range programs {
@@ -114,7 +116,8 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 		Entrypoint: []string{"/usr/bin/chronik-server"},
 		// With the port published under the same number, clients on the host reach the server.
 		Env: []string{"PATH=/usr/bin", "CHRONIK_DATA_DIR=/data", "CHRONIK_KAFKA_ADDR=0.0.0.0:9092", "CHRONIK_ADVERTISED_KAFKA_ADDR=localhost:9092",
-			// The address is for health checks. It names topics only if an operator has set --metrics-access.
+			// The address is for health checks. It names topics only if an operator has set
+			// --metrics-access.
 			"CHRONIK_ADMIN_ADDR=0.0.0.0:9644", "CHRONIK_METRICS_ACCESS=local"},
 		WorkingDir:   "/data",
 		Volumes:      map[string]struct{}{"/data": {}},

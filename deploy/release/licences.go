@@ -19,7 +19,8 @@ const licencesFile = "THIRD-PARTY-LICENSES"
 // licenceName matches the names of files with a licence, or with what a licence asks to pass on.
 var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
-// licences returns the licences of Go's standard library and of each module that has a package in the program. env has the platform's variables.
+// licences returns the licences of Go's standard library and of each module that has a package in
+// the program. env has the platform's variables.
 func (r *release) licences(env []string) ([]byte, error) {
 	cmd := exec.Command("go", "list", "-deps", "-f", `{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}}|{{.Dir}}|{{$.Dir}}{{end}}{{end}}`, "./cmd/chronik")
 	cmd.Dir, cmd.Env = r.source, env
@@ -46,7 +47,8 @@ func (r *release) licences(env []string) ([]byte, error) {
 	return joinLicences(files)
 }
 
-// licencesOf returns the files with licences in a package's directory and in those above it, up to the module's: a part of a module may have its own.
+// licencesOf returns the files with licences in a package's directory and in those above it, up to
+// the module's: a part of a module may have its own.
 func licencesOf(module, dir string) (files []string, err error) {
 	for {
 		entries, err := os.ReadDir(dir)
@@ -65,7 +67,8 @@ func licencesOf(module, dir string) (files []string, err error) {
 	}
 }
 
-// joinLicences writes the files of each module below its name. A module without a licence is an error: releases must not contain it.
+// joinLicences writes the files of each module below its name. A module without a licence is an
+// error: releases must not contain it.
 func joinLicences(files map[string][]string) ([]byte, error) {
 	var out bytes.Buffer
 	var errs []error

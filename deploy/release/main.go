@@ -1,5 +1,6 @@
-// Command release builds everything that a release consists of: programs, packages for Debian and Fedora, a container image and a Helm chart. It builds a
-// commit, not the working tree, and the same commit gives the same bytes with the same version of Go.
+// Command release builds everything that a release consists of: programs, packages for Debian and
+// Fedora, a container image and a Helm chart. It builds a commit, not the working tree, and the
+// same commit gives the same bytes with the same version of Go.
 package main
 
 import (
@@ -17,7 +18,8 @@ import (
 	"time"
 )
 
-// platforms are those that a release is built for. Only the commands that talk to a cluster work on Windows.
+// platforms are those that a release is built for. Only the commands that talk to a cluster work on
+// Windows.
 var platforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64"}
 
 // release is what all parts are made from.
@@ -99,8 +101,9 @@ func run(out string, wanted []string) error {
 	return nil
 }
 
-// checkout clones the current commit. Files that are not committed, and the place of the repository, have no influence on what is built from it, and Go
-// finds the commit in a clone, which it does not in a linked worktree.
+// checkout clones the current commit. Files that are not committed, and the place of the
+// repository, have no influence on what is built from it, and Go finds the commit in a clone, which
+// it does not in a linked worktree.
 func (r *release) checkout() error {
 	top, err := output("", "git", "rev-parse", "--show-toplevel")
 	if err != nil {

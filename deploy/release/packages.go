@@ -13,8 +13,9 @@ import (
 	"github.com/goreleaser/nfpm/v2/rpm"
 )
 
-// packages writes packages for Debian (dpkg) and for Fedora and its relatives (rpm), with the program, a systemd unit and a file of settings. deploy/debian
-// has their files, and deploy/rpm the scripts that differ.
+// packages writes packages for Debian (dpkg) and for Fedora and its relatives (rpm), with the
+// program, a systemd unit and a file of settings. deploy/debian has their files, and deploy/rpm the
+// scripts that differ.
 func (r *release) packages(p program) error {
 	temp, err := os.MkdirTemp("", "chronik-package-")
 	if err != nil {
@@ -71,7 +72,8 @@ func (r *release) pack(name string, format nfpm.Packager, p program, what nfpm.O
 	return r.write(name, b.Bytes())
 }
 
-// packageVersion sorts as Go's versions do: dpkg and rpm take a version with a tilde for older than the same version without its suffix.
+// packageVersion sorts as Go's versions do: dpkg and rpm take a version with a tilde for older than
+// the same version without its suffix.
 func packageVersion(v string) string {
 	v = strings.TrimPrefix(v, "v")
 	release, before, found := strings.Cut(v, "-")

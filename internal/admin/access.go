@@ -24,7 +24,8 @@ const (
 	Users
 	// Admins are the super users among them.
 	Admins
-	// AdminsOrLocal are these, and every program on the node's machine that asks at localhost or a loopback address, without a proxy.
+	// AdminsOrLocal are these, and every program on the node's machine that asks at localhost or a
+	// loopback address, without a proxy.
 	AdminsOrLocal
 	// UsersOrLocal are Users and these programs.
 	UsersOrLocal
@@ -40,8 +41,8 @@ func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
 type Identities interface {
 	// ByCertificate returns whose certificate this is. TLS has verified it.
 	ByCertificate(*x509.Certificate) (auth.Principal, error)
-	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does not exist or has another one, and
-	// is ErrNotReady while the users are not known.
+	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does
+	// not exist or has another one, and is ErrNotReady while the users are not known.
 	ByPassword(ctx context.Context, user, password string) error
 	// ByToken returns the principal of an identity provider's token, and the token's end.
 	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
@@ -121,8 +122,8 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 	})
 }
 
-// may says whether a client has access, to answer it in full or in part. Health is asked for by many who need not prove anything, so
-// that is no attempt to log in. A wrong password is one.
+// may says whether a client has access, to answer it in full or in part. Health is asked for by
+// many who need not prove anything, so that is no attempt to log in. A wrong password is one.
 func (g *guard) may(a Access, r *http.Request) bool {
 	if a == Everyone {
 		return !g.misled(r)
@@ -162,7 +163,8 @@ func answer(w http.ResponseWriter, err error) {
 	http.Error(w, said.text, said.status)
 }
 
-// identify returns who makes a request. If the client proves nothing, it returns an error, and who the client claims to be.
+// identify returns who makes a request. If the client proves nothing, it returns an error, and who
+// the client claims to be.
 func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 	secure := secureOf(r)
 	if secure == nil && !overLoopback(r) {
@@ -192,7 +194,8 @@ func (g *guard) check(ctx context.Context, user, password string) error {
 	case <-wait.Done():
 		return errBusy
 	}
-	// A refused client is answered a fixed time after the check began, because the time that the check takes depends on the user.
+	// A refused client is answered a fixed time after the check began, because the time that the
+	// check takes depends on the user.
 	delay, stop := context.WithTimeout(ctx, refusalDelay)
 	defer stop()
 	err := g.identities.ByPassword(wait, user, password)

@@ -1,4 +1,5 @@
-// Package admin serves a node's health, metrics and profiles over HTTP: /healthz, /readyz, /metrics, /debug/pprof/.
+// Package admin serves a node's health, metrics and profiles over HTTP: /healthz, /readyz,
+// /metrics, /debug/pprof/.
 package admin
 
 import (
@@ -25,16 +26,19 @@ import (
 type Config struct {
 	// Addr is the host:port to listen on. Port 0 takes a free one.
 	Addr string
-	// Ready returns nil once the node serves clients, and before that an error that says what it is waiting for.
+	// Ready returns nil once the node serves clients, and before that an error that says what it is
+	// waiting for.
 	Ready func() error
 	// Healthy returns nil unless the process should be replaced.
 	Healthy func() error
-	// Notes returns lines about the cluster that follow the answers to both, with the names of topics or without. They are empty if there
-	// is nothing to say, and do not change the status. Notes may be nil.
+	// Notes returns lines about the cluster that follow the answers to both, with the names of
+	// topics or without. They are empty if there is nothing to say, and do not change the status.
+	// Notes may be nil.
 	Notes    func(names bool) string
 	Gatherer prometheus.Gatherer
 	Logger   *slog.Logger
-	// TLS is the configuration for clients that speak TLS, and must ask for their certificates. Others are served too. It may be nil.
+	// TLS is the configuration for clients that speak TLS, and must ask for their certificates.
+	// Others are served too. It may be nil.
 	TLS *tls.Config
 	// Metrics and Profiles say who may read them. Health and readiness are open to all.
 	Metrics, Profiles Access
@@ -49,7 +53,8 @@ type Config struct {
 	Audit      *auth.Audit
 	// Hosts are names at which clients reach the node, besides localhost and IP addresses.
 	Hosts []string
-	// MaxConnections bounds the open connections. One address may have half of them. 0 stands for 128.
+	// MaxConnections bounds the open connections. One address may have half of them. 0 stands
+	// for 128.
 	MaxConnections int
 	// HeaderTimeout bounds how long a client may take to send a request's header. 0 stands for 5 s.
 	HeaderTimeout time.Duration
@@ -117,7 +122,8 @@ func Start(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// probe answers 200 if check returns nil, otherwise 503 with the error. The notes follow in either case.
+// probe answers 200 if check returns nil, otherwise 503 with the error. The notes follow in either
+// case.
 func probe(check func() error, notes func(*http.Request) string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		more := notes(r)

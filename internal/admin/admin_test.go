@@ -72,7 +72,8 @@ func TestProbesAndMetrics(t *testing.T) {
 	}
 }
 
-// The notes follow the answers and do not change the status. Names are for those who may read metrics.
+// The notes follow the answers and do not change the status. Names are for those who may read
+// metrics.
 func TestProbesSayWhatSuffers(t *testing.T) {
 	s := guarded(t, io.Discard, func(c *Config) {
 		c.Ready = func() error { return errors.New("waiting for peers") }

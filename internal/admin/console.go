@@ -21,7 +21,8 @@ type Proofs struct{ Certificates, Passwords bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
 type Visitor struct {
-	// Connection has the address of the browser. Certificate is the name in the certificate or the token that the browser or a proxy has shown, if any.
+	// Connection has the address of the browser. Certificate is the name in the certificate or the
+	// token that the browser or a proxy has shown, if any.
 	auth.Connection
 	// Valid says whether that certificate or token is still accepted. It is nil if there is none.
 	Valid func() bool

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Too many connections are closed at once, silent ones after a timeout, and a header that is too long is refused. Other
-// clients get their answers meanwhile.
+// Too many connections are closed at once, silent ones after a timeout, and a header that is too
+// long is refused. Other clients get their answers meanwhile.
 func TestFloodsOfTheAdminPortAreBounded(t *testing.T) {
 	fine := func() error { return nil }
 	s, err := Start(Config{Addr: "127.0.0.1:0", Ready: fine, Healthy: fine, Gatherer: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler), MaxConnections: 8,
@@ -48,8 +48,8 @@ func TestFloodsOfTheAdminPortAreBounded(t *testing.T) {
 	}{
 		"a header of 64 KiB": {large, http.StatusRequestHeaderFieldsTooLarge}, "who asks properly": {"GET /healthz HTTP/1.1\r\nHost: h\r\n\r\n", http.StatusOK},
 	} {
-		// On a busy machine the request may exceed the header's timeout, or a closed connection may still be counted. Then
-		// it is repeated.
+		// On a busy machine the request may exceed the header's timeout, or a closed connection may
+		// still be counted. Then it is repeated.
 		deadline := time.Now().Add(time.Minute)
 		for code, err := ask(s.Addr(), c.request); code != c.want; code, err = ask(s.Addr(), c.request) {
 			if code != 0 || time.Now().After(deadline) {
@@ -60,7 +60,8 @@ func TestFloodsOfTheAdminPortAreBounded(t *testing.T) {
 	}
 }
 
-// ask sends a request on a new connection, and returns the status of the answer, 0 if there was none.
+// ask sends a request on a new connection, and returns the status of the answer, 0 if there was
+// none.
 func ask(addr, request string) (code int, err error) {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {

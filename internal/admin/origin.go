@@ -26,8 +26,8 @@ func overLoopback(r *http.Request) bool {
 	return c != nil && auth.HostOf(c.RemoteAddr()).IsLoopback() && auth.HostOf(c.LocalAddr()).IsLoopback()
 }
 
-// forwarded says whether a proxy passes a request on: it has a header that only proxies add, or is of HTTP/1.0, which nginx speaks
-// unless it is told otherwise.
+// forwarded says whether a proxy passes a request on: it has a header that only proxies add, or is
+// of HTTP/1.0, which nginx speaks unless it is told otherwise.
 func forwarded(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true
@@ -57,7 +57,8 @@ func hostName(host string) string {
 	return strings.TrimSuffix(strings.ToLower(strings.Trim(host, "[]")), ".")
 }
 
-// knowsHost says whether a request's Host is this node: localhost, an IP address, or one of Config.Hosts.
+// knowsHost says whether a request's Host is this node: localhost, an IP address, or one of
+// Config.Hosts.
 func (g *guard) knowsHost(host string) bool {
 	host = hostName(host)
 	if host == "localhost" || slices.ContainsFunc(g.hosts, func(known string) bool { return strings.EqualFold(known, host) }) {

@@ -62,8 +62,8 @@ func TestOnlyProgramsOfTheMachineAreLocal(t *testing.T) {
 	}
 }
 
-// Metrics for everyone are for every program, under any name of the node. A browser under a foreign name may be reading for a foreign
-// page, whose name was made to resolve to this node.
+// Metrics for everyone are for every program, under any name of the node. A browser under a foreign
+// name may be reading for a foreign page, whose name was made to resolve to this node.
 func TestForeignPagesReadNoMetrics(t *testing.T) {
 	s := guarded(t, io.Discard, func(c *Config) { c.Metrics, c.Hosts = Everyone, []string{"h1"} })
 	for _, browser := range []http.Header{{"Accept-Language": {"en"}, "User-Agent": {"page"}}, {"User-Agent": {"Mozilla/5.0 (X11; Linux x86_64)"}}} {
@@ -93,7 +93,8 @@ func (front) ServeConsole(w http.ResponseWriter, r *http.Request, v *Visitor) {
 	}
 }
 
-// By default the console is open on the node's machine. A proxy there that adds no header is known by the Host, which is the one that its clients ask for.
+// By default the console is open on the node's machine. A proxy there that adds no header is known
+// by the Host, which is the one that its clients ask for.
 func TestTheConsoleIsClosedBehindASilentProxy(t *testing.T) {
 	s := guarded(t, io.Discard, func(c *Config) {
 		c.Console, c.ConsoleAccess, c.Hosts = front{}, AdminsOrLocal, []string{"h1.example.com"}
@@ -127,7 +128,8 @@ func (greeter) ServeConsole(w http.ResponseWriter, _ *http.Request, v *Visitor) 
 	_, _ = io.WriteString(w, v.Certificate)
 }
 
-// A proxy that logs people in passes on their tokens. A refused one is logged, and no browser asks for a password because of it.
+// A proxy that logs people in passes on their tokens. A refused one is logged, and no browser asks
+// for a password because of it.
 func TestTheConsoleTakesTokens(t *testing.T) {
 	var log lockedBuffer
 	s := guarded(t, &log, func(c *Config) { c.Console, c.ConsoleAccess = greeter{}, Users })

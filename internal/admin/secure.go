@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// either is a connection over which a client speaks HTTP, with TLS or without. Probes of health need no certificates then, and may
-// go on as before when a node gets some.
+// either is a connection over which a client speaks HTTP, with TLS or without. Probes of health
+// need no certificates then, and may go on as before when a node gets some.
 type either struct {
 	net.Conn
 	*secureConfig
@@ -28,7 +28,8 @@ type secureConfig struct {
 // recordHandshake is the first byte of a client that speaks TLS.
 const recordHandshake = 0x16
 
-// Read implements net.Conn. http.Server reads a connection on one goroutine at a time, and writes nothing before the first read.
+// Read implements net.Conn. http.Server reads a connection on one goroutine at a time, and writes
+// nothing before the first read.
 func (e *either) Read(p []byte) (int, error) {
 	if !e.begun {
 		one := make([]byte, 1)

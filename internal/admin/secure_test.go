@@ -27,7 +27,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// people is a cluster with the users alice and root, who is a super user. Their passwords are their names.
+// people is a cluster with the users alice and root, who is a super user. Their passwords are their
+// names.
 type people struct{}
 
 func (people) ByCertificate(c *x509.Certificate) (auth.Principal, error) {
@@ -74,7 +75,8 @@ func (b *lockedBuffer) has(s string) bool {
 	return strings.Contains(b.String(), s)
 }
 
-// visitor asks a server with or without TLS, and with a name and password if user is not empty. It returns 0 if there is no connection.
+// visitor asks a server with or without TLS, and with a name and password if user is not empty. It
+// returns 0 if there is no connection.
 type visitor struct {
 	tls            *tls.Config
 	user, password string
@@ -125,7 +127,8 @@ func guarded(t *testing.T, log io.Writer, edit func(*Config)) *Server {
 	return s
 }
 
-// Health is open to all. Metrics need a user here, and profiles a super user, who proves that by a certificate or by a password.
+// Health is open to all. Metrics need a user here, and profiles a super user, who proves that by a
+// certificate or by a password.
 func TestWhoMayReadWhat(t *testing.T) {
 	ca, foreign := certstest.New(t, "ca"), certstest.New(t, "foreign")
 	store, err := certs.Open(ca.Dir(1), slog.New(slog.DiscardHandler))

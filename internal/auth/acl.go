@@ -52,8 +52,8 @@ const (
 	maxPrincipal    = 1 << 10
 )
 
-// Check says what is wrong with an ACL that is to be created. Kafka accepts hosts that are no addresses. Such an ACL
-// would never apply, so it is refused here.
+// Check says what is wrong with an ACL that is to be created. Kafka accepts hosts that are no
+// addresses. Such an ACL would never apply, so it is refused here.
 func (a ACL) Check() error {
 	switch r := a.Resource; {
 	case r.Type < Topic || r.Type > UserResource:
@@ -84,8 +84,8 @@ func (a ACL) Check() error {
 	return nil
 }
 
-// hostOf reads an address in any of its forms, since Java writes IPv6 addresses in full. An IPv4 address that is mapped
-// to IPv6 is the same as the IPv4 address.
+// hostOf reads an address in any of its forms, since Java writes IPv6 addresses in full. An IPv4
+// address that is mapped to IPv6 is the same as the IPv4 address.
 func hostOf(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
 	return a.Unmap()

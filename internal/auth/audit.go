@@ -14,9 +14,11 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Attempt is what a client wants. The audit log has a field for each part, whatever the decision is about.
+// Attempt is what a client wants. The audit log has a field for each part, whatever the decision is
+// about.
 type Attempt struct {
-	// Principal is who the client is. If a login was refused, it is who the client claimed to be, as far as that is known.
+	// Principal is who the client is. If a login was refused, it is who the client claimed to be,
+	// as far as that is known.
 	Principal Principal
 	Host      netip.Addr
 	// Operation is the name of an Operation, or Login.
@@ -25,7 +27,8 @@ type Attempt struct {
 	Resource, Name string
 }
 
-// Login is the Operation of a client that has yet to prove who it is. The Resource is then one of these.
+// Login is the Operation of a client that has yet to prove who it is. The Resource is then one of
+// these.
 const (
 	Login      = "Login"
 	OfListener = "Listener"
@@ -35,8 +38,9 @@ const (
 // Audit logs refused requests and logins, changes that affect other clients, and at level debug
 // also permitted requests.
 //
-// Clients can't fill a disk with refusals, nor keep those of others out of the log: a minute has one line for each attempt, and no more than a
-// fixed number of different ones of each client. Other lines say how many were left out.
+// Clients can't fill a disk with refusals, nor keep those of others out of the log: a minute has
+// one line for each attempt, and no more than a fixed number of different ones of each client.
+// Other lines say how many were left out.
 type Audit struct {
 	log   *slog.Logger
 	clock clock.Clock
@@ -57,8 +61,8 @@ const (
 	loginAccepted
 )
 
-// decisions has the message of each decision, its level, and how many different attempts are logged in a minute. The messages are
-// in docs/permissions.md.
+// decisions has the message of each decision, its level, and how many different attempts are logged
+// in a minute. The messages are in docs/permissions.md.
 var decisions = [...]struct {
 	message string
 	level   slog.Level
@@ -95,7 +99,8 @@ type auditClient struct {
 	repeated, omitted int
 }
 
-// auditLine tells apart what has a line of its own. why is empty if the reason follows from the attempt.
+// auditLine tells apart what has a line of its own. why is empty if the reason follows from the
+// attempt.
 type auditLine struct {
 	Attempt
 	why string
@@ -104,7 +109,8 @@ type auditLine struct {
 // NewAudit returns an audit log that writes to a logger.
 func NewAudit(log *slog.Logger, c clock.Clock) *Audit { return &Audit{log: log, clock: c} }
 
-// NewOwnAudit returns an audit log that writes to a logger of its own. It has successful logins too.
+// NewOwnAudit returns an audit log that writes to a logger of its own. It has successful logins
+// too.
 func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
 	return &Audit{log: log, clock: c, own: true}
 }
@@ -112,7 +118,8 @@ func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
 // Changed logs a change of permissions, quotas, configs or nodes, which affects other clients.
 func (a *Audit) Changed(message string, args ...any) { a.log.Info(message, args...) }
 
-// Own says whether the log is for nothing else. Then it has each change, however many a request makes.
+// Own says whether the log is for nothing else. Then it has each change, however many a request
+// makes.
 func (a *Audit) Own() bool { return a.own }
 
 // LoggedIn logs a successful login. how names the mechanism.
@@ -128,8 +135,8 @@ func (a *Audit) level(d decision) slog.Level {
 	return decisions[d].level
 }
 
-// Refused logs a request that is refused, or that would be refused without the trial. reason says which rule has decided. It is only
-// called if a line is written.
+// Refused logs a request that is refused, or that would be refused without the trial. reason says
+// which rule has decided. It is only called if a line is written.
 func (a *Audit) Refused(what Attempt, trial bool, reason func() string) {
 	d := requestRefused
 	if trial {

@@ -54,8 +54,8 @@ func TestEachRefusalIsLoggedOnceAMinute(t *testing.T) {
 	}
 }
 
-// Whatever strangers send, a minute has a bounded number of lines of bounded length, and the log says how many are missing. It does not help them
-// to claim another name each time.
+// Whatever strangers send, a minute has a bounded number of lines of bounded length, and the log
+// says how many are missing. It does not help them to claim another name each time.
 func TestStrangersCannotFillTheLog(t *testing.T) {
 	a, out, _ := audited(slog.LevelInfo)
 	each, most := decisions[loginRefused].each, decisions[loginRefused].most

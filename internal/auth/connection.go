@@ -8,14 +8,17 @@ import (
 
 // Connection is what a listener knows about a client's connection before the first request.
 type Connection struct {
-	// Listener is the name of the listener, and Protocol what it speaks. An empty Protocol stands for config.Plaintext.
+	// Listener is the name of the listener, and Protocol what it speaks. An empty Protocol stands
+	// for config.Plaintext.
 	Listener string
 	Protocol config.Protocol
-	// Certificate is the name in the client's certificate, which the listener has verified. It is empty if the client has
-	// presented none.
+	// Certificate is the name in the client's certificate, which the listener has verified. It is
+	// empty if the client has presented none.
 	Certificate string
-	// User is the user who has logged in to the console. On other connections users log in by requests.
+	// User is the user who has logged in to the console. On other connections users log in by
+	// requests.
 	User string
-	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the balancer's.
+	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
+	// balancer's.
 	Local, Remote net.Addr
 }

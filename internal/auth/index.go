@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cow"
 )
 
-// ACLs is a set of ACLs that never changes. It answers for one resource with a few lookups, however many ACLs there are:
-// one for the name, one for all names, and one for each length that a prefix has. The nil set is empty.
+// ACLs is a set of ACLs that never changes. It answers for one resource with a few lookups, however
+// many ACLs there are: one for the name, one for all names, and one for each length that a prefix
+// has. The nil set is empty.
 type ACLs struct {
 	n     int
 	rules cow.Map[Resource, rules]
@@ -20,8 +21,8 @@ type ACLs struct {
 // prefixLength says how many patterns have a prefix of that many bytes.
 type prefixLength struct{ bytes, patterns int }
 
-// rules are the ACLs of one resource pattern, in order. They are divided into runs, so that a change
-// copies few of them. No run is empty, and all ACLs of a principal are in one run.
+// rules are the ACLs of one resource pattern, in order. They are divided into runs, so that a
+// change copies few of them. No run is empty, and all ACLs of a principal are in one run.
 type rules []*run
 
 // runACLs is the usual number of ACLs in a run. A run is divided when it has twice as many.
@@ -46,8 +47,9 @@ type verdict struct {
 
 func (v verdict) and(w verdict) verdict { return verdict{v.allow | w.allow, v.deny | w.deny} }
 
-// granted returns the operations that an ACL concerns. What is allowed to read, write, delete or alter a resource may
-// also describe it, and what may alter its configs may describe them. A denial implies nothing.
+// granted returns the operations that an ACL concerns. What is allowed to read, write, delete or
+// alter a resource may also describe it, and what may alter its configs may describe them. A denial
+// implies nothing.
 func (a ACL) granted() Operations {
 	switch {
 	case a.Operation == All:
@@ -106,8 +108,8 @@ func (s *ACLs) List(f Filter) []ACL {
 	return out
 }
 
-// With returns the set without the ACLs in remove and with those in add: s if that changes nothing, and nil if none is
-// left. Only the runs that change are built anew.
+// With returns the set without the ACLs in remove and with those in add: s if that changes nothing,
+// and nil if none is left. Only the runs that change are built anew.
 func (s *ACLs) With(add, remove []ACL) *ACLs {
 	type edit struct{ add, remove []ACL }
 	edits := map[Resource]edit{}
@@ -179,8 +181,8 @@ func (r rules) runOf(p Principal) *run {
 	return r[sort.Search(len(r)-1, func(i int) bool { return r[i+1].acls[0].Principal > p })]
 }
 
-// with returns the rules without the ACLs in remove and with those in add. It sorts both lists. Runs
-// that do not change are shared with r.
+// with returns the rules without the ACLs in remove and with those in add. It sorts both lists.
+// Runs that do not change are shared with r.
 func (r rules) with(add, remove []ACL) (next rules) {
 	slices.SortFunc(add, ACL.Compare)
 	slices.SortFunc(remove, ACL.Compare)

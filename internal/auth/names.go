@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// Principal names who makes a request, as TYPE:NAME. The type is User for everyone whom Chronik knows.
+// Principal names who makes a request, as TYPE:NAME. The type is User for everyone whom Chronik
+// knows.
 type Principal string
 
 const (
@@ -50,7 +51,8 @@ const ClusterName = "kafka-cluster"
 // Pattern says how a resource's name is compared, numbered as in Kafka's protocol (KIP-290).
 type Pattern int8
 
-// The patterns. AnyPattern and Match occur in filters only: Match finds all patterns that apply to a name.
+// The patterns. AnyPattern and Match occur in filters only: Match finds all patterns that apply to
+// a name.
 const (
 	AnyPattern Pattern = 1
 	Match      Pattern = 2
@@ -123,8 +125,8 @@ func nameOf(names []string, n int) string {
 	return fmt.Sprintf("unknown (%d)", n)
 }
 
-// ParseOperation reads the name of an operation, in any case and with or without hyphens: DescribeConfigs or
-// describe-configs.
+// ParseOperation reads the name of an operation, in any case and with or without hyphens:
+// DescribeConfigs or describe-configs.
 func ParseOperation(s string) (Operation, error) {
 	plain := strings.NewReplacer("-", "", "_", "").Replace(s)
 	for n, name := range operationNames {

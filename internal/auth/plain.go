@@ -9,9 +9,9 @@ import (
 // errPlain refuses a token that is not as RFC 4616 wants it.
 var errPlain = errors.New("malformed PLAIN token: it has three parts with zero bytes between them")
 
-// CheckPlain checks the token of the mechanism PLAIN (RFC 4616) against the credentials of the users, and returns who it
-// is. It takes milliseconds of CPU time, for unknown users too. The error matches ErrCredentials if the token was
-// understood and is refused.
+// CheckPlain checks the token of the mechanism PLAIN (RFC 4616) against the credentials of the
+// users, and returns who it is. It takes milliseconds of CPU time, for unknown users too. The error
+// matches ErrCredentials if the token was understood and is refused.
 func CheckPlain(token []byte, users *Users) (user string, err error) {
 	as, user, password, ok := splitPlain(token)
 	if !ok {
@@ -43,8 +43,9 @@ func splitPlain(token []byte) (as, user, password string, ok bool) {
 	return parts[0], parts[1], parts[2], true
 }
 
-// CheckPassword checks the password of a user against the user's credential for either mechanism of SCRAM. It takes milliseconds of CPU
-// time, for unknown users too. The error matches ErrCredentials.
+// CheckPassword checks the password of a user against the user's credential for either mechanism of
+// SCRAM. It takes milliseconds of CPU time, for unknown users too. The error matches
+// ErrCredentials.
 func CheckPassword(user, password string, users *Users) error {
 	mechanism, c := users.strongest(user)
 	known := c != nil

@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// Policy decides what clients may do. It never changes, so that answers may be kept for as long as the policy is in
-// force.
+// Policy decides what clients may do. It never changes, so that answers may be kept for as long as
+// the policy is in force.
 type Policy struct {
 	ACLs *ACLs
 	// Super users may do everything.
 	Super map[Principal]bool
-	// AllowUncovered allows everything on resources that no ACL covers: Kafka's allow.everyone.if.no.acl.found.
+	// AllowUncovered allows everything on resources that no ACL covers: Kafka's
+	// allow.everyone.if.no.acl.found.
 	AllowUncovered bool
 	// Trial says that refusals are logged and not carried out.
 	Trial bool
 }
 
-// ParseSuperUsers reads Kafka's super.users: principals with semicolons between them, because the names of certificates
-// have commas.
+// ParseSuperUsers reads Kafka's super.users: principals with semicolons between them, because the
+// names of certificates have commas.
 func ParseSuperUsers(list string) map[Principal]bool {
 	out := map[Principal]bool{}
 	for p := range strings.SplitSeq(list, ";") {
@@ -45,8 +46,8 @@ func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name
 	return v.allow &^ v.deny
 }
 
-// Granted says whether a principal may do something to a resource because it is a super user or an ACL allows it, and not for the lack of
-// ACLs (AllowUncovered).
+// Granted says whether a principal may do something to a resource because it is a super user or an
+// ACL allows it, and not for the lack of ACLs (AllowUncovered).
 func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind ResourceType, name string) bool {
 	v, _ := p.ACLs.find(who, host, kind, name)
 	return p.Super[who] || (v.allow &^ v.deny).Has(op)
@@ -55,9 +56,9 @@ func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind Reso
 // anyName stands for a resource that no ACL names. It is the name that Kafka asks for.
 const anyName = "hardcode"
 
-// AllowedOnAny says whether a principal may do something to at least one resource of a type, which need not exist. Kafka
-// asks this for the producer ids of those who may write to some topic. The rules are those of its
-// Authorizer.authorizeByResourceType:
+// AllowedOnAny says whether a principal may do something to at least one resource of a type, which
+// need not exist. Kafka asks this for the producer ids of those who may write to some topic. The
+// rules are those of its Authorizer.authorizeByResourceType:
 //
 //   - A denial for all names counts before everything.
 //   - A permission for one name counts unless that name, or a prefix of it, is denied.
@@ -80,8 +81,8 @@ func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind
 	return false
 }
 
-// explicit says whether an ACL names the operation, or all operations, with this permission: what only follows from
-// another operation does not count.
+// explicit says whether an ACL names the operation, or all operations, with this permission: what
+// only follows from another operation does not count.
 func (r rules) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
 	return r.runOf(who).explicit(who, host, op, permission) ||
 		r.runOf(Everyone).explicit(Everyone, host, op, permission)
@@ -119,7 +120,8 @@ func (s *ACLs) dominated(pattern Resource, who Principal, host netip.Addr, op Op
 	return false
 }
 
-// Rule says which rule decides whether a principal may do something to a resource, for the log. It is slower than Allowed.
+// Rule says which rule decides whether a principal may do something to a resource, for the log. It
+// is slower than Allowed.
 func (p *Policy) Rule(who Principal, host netip.Addr, op Operation, kind ResourceType, name string) string {
 	if p.Super[who] {
 		return "a super user may do everything"

@@ -231,7 +231,8 @@ func TestOperationsAreReadInEveryForm(t *testing.T) {
 	}
 }
 
-// tenThousand returns the ACLs of a large cluster: 500 users with 20 topics and groups each, half of them by prefix.
+// tenThousand returns the ACLs of a large cluster: 500 users with 20 topics and groups each, half
+// of them by prefix.
 func tenThousand() *ACLs {
 	var all []ACL
 	for u := range 500 {

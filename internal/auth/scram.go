@@ -35,7 +35,8 @@ const (
 )
 
 const (
-	// MinIterations and MaxIterations bound what a credential may cost to check. franz-go and kafkajs refuse fewer.
+	// MinIterations and MaxIterations bound what a credential may cost to check. franz-go and
+	// kafkajs refuse fewer.
 	MinIterations = 4096
 	MaxIterations = 16384
 	// SaltBytes is the length of the salts that Chronik makes.
@@ -105,8 +106,8 @@ func (m Mechanism) salted(password string, salt []byte, iterations int) ([]byte,
 	return pbkdf2.Key(m.hash(), password, salt, iterations, m.size())
 }
 
-// FromSalted makes a credential from a salted password, as AlterUserScramCredentials carries it. The salted password is
-// as good as the password itself, and must not be kept.
+// FromSalted makes a credential from a salted password, as AlterUserScramCredentials carries it.
+// The salted password is as good as the password itself, and must not be kept.
 func FromSalted(m Mechanism, salt, salted []byte, iterations int) *Credential {
 	client := m.mac(salted, "Client Key")
 	return &Credential{Salt: salt, StoredKey: m.sum(client), ServerKey: m.mac(salted, "Server Key"), Iterations: iterations}
@@ -127,8 +128,8 @@ var ErrCredentials = errors.New("invalid credentials")
 // errSCRAM matches every message that is not as RFC 5802 wants it.
 var errSCRAM = errors.New("malformed SCRAM message")
 
-// SCRAM is the server's side of one authentication (RFC 5802, RFC 7677), without channel binding. Names and passwords are
-// taken as they are, because Kafka's clients do not apply SASLprep either.
+// SCRAM is the server's side of one authentication (RFC 5802, RFC 7677), without channel binding.
+// Names and passwords are taken as they are, because Kafka's clients do not apply SASLprep either.
 type SCRAM struct {
 	mechanism Mechanism
 	users     func() *Users
@@ -148,11 +149,13 @@ func NewSCRAM(m Mechanism, users func() *Users) *SCRAM {
 	return &SCRAM{mechanism: m, users: users, nonce: rand.Text}
 }
 
-// User returns who the client says it is, empty before it has said so. Only Step says whether that is true.
+// User returns who the client says it is, empty before it has said so. Only Step says whether that
+// is true.
 func (s *SCRAM) User() string { return s.user }
 
-// Step takes a message of the client and returns the answer. user is set with the last one, when the client has proved
-// who it is. The error matches ErrCredentials if the client was understood and is refused.
+// Step takes a message of the client and returns the answer. user is set with the last one, when
+// the client has proved who it is. The error matches ErrCredentials if the client was understood
+// and is refused.
 func (s *SCRAM) Step(message []byte) (answer []byte, user string, err error) {
 	if len(message) > maxSCRAM {
 		return nil, "", fmt.Errorf("%w: %d bytes", errSCRAM, len(message))

@@ -25,8 +25,9 @@ func lastMessage(t *testing.T, s *SCRAM, c *Credential, password, nonce string) 
 	return []byte(without + ",p=" + base64.StdEncoding.EncodeToString(key))
 }
 
-// librdkafka before 2.6.1 puts its nonce in front of the server's answer to it, which has it already. Any other nonce is refused, also one
-// with a right proof: it could be a message of another login.
+// librdkafka before 2.6.1 puts its nonce in front of the server's answer to it, which has it
+// already. Any other nonce is refused, also one with a right proof: it could be a message of
+// another login.
 func TestSCRAMChecksTheWholeNonce(t *testing.T) {
 	users := usersOf(t, SCRAM512, "alice", "secret")
 	for nonce, ok := range map[string]bool{

@@ -17,8 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cow"
 )
 
-// Credential checks a user's password without holding it (RFC 5802). Whoever steals one can guess passwords, but can't
-// log in with it.
+// Credential checks a user's password without holding it (RFC 5802). Whoever steals one can guess
+// passwords, but can't log in with it.
 type Credential struct {
 	Salt                 []byte
 	StoredKey, ServerKey []byte
@@ -58,8 +58,8 @@ func CheckUserName(name string) error {
 	return nil
 }
 
-// Users are the users of a cluster, who have a credential for each mechanism that they may use. The set never changes.
-// The nil set is empty.
+// Users are the users of a cluster, who have a credential for each mechanism that they may use. The
+// set never changes. The nil set is empty.
 type Users struct {
 	// Secret makes the salts that users get who do not exist. All nodes must make the same ones.
 	Secret []byte
@@ -68,13 +68,15 @@ type Users struct {
 	ended  []EndedLogin // by Ends and ID
 }
 
-// EndedLogin is a login to the console that was ended before its time. It is remembered until Ends, when it would have ended by itself, in seconds since 1970.
+// EndedLogin is a login to the console that was ended before its time. It is remembered until Ends,
+// when it would have ended by itself, in seconds since 1970.
 type EndedLogin struct {
 	ID   string
 	Ends int64
 }
 
-// maxEnded bounds the ended logins that are remembered. The one that would end first is forgotten first.
+// maxEnded bounds the ended logins that are remembered. The one that would end first is forgotten
+// first.
 const maxEnded = 10_000
 
 // Ended returns the logins that were ended before their time.
@@ -150,7 +152,8 @@ func (u *Users) Mechanisms(name string) []Mechanism {
 	return slices.Sorted(maps.Keys(u.of(name)))
 }
 
-// With returns the users after some changes. secret becomes the Secret of the first set; later ones keep theirs.
+// With returns the users after some changes. secret becomes the Secret of the first set; later ones
+// keep theirs.
 func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 	next := &Users{Secret: secret}
 	if u != nil {
@@ -193,7 +196,8 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 type form struct {
 	mechanism  Mechanism
 	iterations int
-	// salt is the length of the salt in bytes, 0 for one that Kafka's tools have made: the digits of a random number, to base 36.
+	// salt is the length of the salt in bytes, 0 for one that Kafka's tools have made: the digits
+	// of a random number, to base 36.
 	salt int
 }
 
@@ -232,8 +236,8 @@ func (u *Users) decoy(name string, m Mechanism) *Credential {
 	return &Credential{Salt: salt, StoredKey: make([]byte, m.size()), ServerKey: make([]byte, m.size()), Iterations: as.iterations}
 }
 
-// someForm returns the form of one of the users' credentials for a mechanism, chosen by a number: common ones more often. If there is
-// none, it returns other.
+// someForm returns the form of one of the users' credentials for a mechanism, chosen by a number:
+// common ones more often. If there is none, it returns other.
 func (u *Users) someForm(other form, chosen uint64) form {
 	var forms []form
 	total := 0
@@ -248,7 +252,8 @@ func (u *Users) someForm(other form, chosen uint64) form {
 	slices.SortFunc(forms, func(a, b form) int {
 		return cmp.Or(cmp.Compare(a.salt, b.salt), cmp.Compare(a.iterations, b.iterations))
 	})
-	// The share of each form is a part of the whole range of the number, so that another user moves few names to another form.
+	// The share of each form is a part of the whole range of the number, so that another user moves
+	// few names to another form.
 	at := float64(chosen) / math.MaxUint64 * float64(total)
 	for _, f := range forms {
 		if at -= float64(u.forms[f]); at < 0 {

@@ -1,13 +1,16 @@
-// Package balance plans where the replicas of partitions should be, and which of them should lead. It has no state, reads no clock and changes nothing: the
-// controller carries its plans out a few moves at a time, and the command line shows them.
+// Package balance plans where the replicas of partitions should be, and which of them should lead.
+// It has no state, reads no clock and changes nothing: the controller carries its plans out a few
+// moves at a time, and the command line shows them.
 //
-// The goals, the most important first. A later one never undoes an earlier one, and each move brings its goal nearer, so that repeated plans come to an end:
+// The goals, the most important first. A later one never undoes an earlier one, and each move
+// brings its goal nearer, so that repeated plans come to an end:
 //
 //  1. Nodes that leave hold nothing.
 //  2. No disk is nearly full while others have space.
 //  3. The replicas of a partition are in as many racks as possible.
 //  4. Nodes hold equally many replicas, of each topic if possible.
-//  5. Nodes are the preferred leaders of equally many partitions, and of equal traffic. This copies nothing.
+//  5. Nodes are the preferred leaders of equally many partitions, and of equal traffic. This copies
+//     nothing.
 package balance
 
 import "fmt"
@@ -18,7 +21,8 @@ const (
 	FullMark = 80
 	// relievedMark is where that ends.
 	relievedMark = 75
-	// targetMark is up to where a disk gets partitions, and evacuationMark is the same for those of a node that leaves, if no other has space.
+	// targetMark is up to where a disk gets partitions, and evacuationMark is the same for those of
+	// a node that leaves, if no other has space.
 	targetMark, evacuationMark = 70, 90
 )
 
@@ -44,7 +48,8 @@ type Partition struct {
 	Index int32
 	// Nodes has the preferred leader first.
 	Nodes []int32
-	// Changing says that the replicas are being changed. Then they stay as they are, unless one is to be on a node that is gone.
+	// Changing says that the replicas are being changed. Then they stay as they are, unless one is
+	// to be on a node that is gone.
 	Changing bool
 	// Gaining are the nodes that fill a new replica in that change.
 	Gaining []int32
@@ -52,7 +57,8 @@ type Partition struct {
 	Losing []int32
 	// Shrinks says that the partition may lose a replica if there are too few nodes for all.
 	Shrinks bool
-	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0 if not known.
+	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0
+	// if not known.
 	Bytes, Rate int64
 }
 

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// Explain says in lines why a partition is where it is: what speaks for the nodes that hold it, and against the others.
+// Explain says in lines why a partition is where it is: what speaks for the nodes that hold it, and
+// against the others.
 func Explain(s State, topic string, index int32) []string {
 	p := newPlanner(s, 0)
 	k := slices.IndexFunc(p.parts, func(x Partition) bool { return x.Topic == topic && x.Index == index })

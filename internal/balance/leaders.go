@@ -5,10 +5,12 @@ import (
 	"slices"
 )
 
-// minRate is how much more than another a node must be written, in bytes a second, for a leadership to move. Less makes no difference to a node.
+// minRate is how much more than another a node must be written, in bytes a second, for a leadership
+// to move. Less makes no difference to a node.
 const minRate = 1 << 20
 
-// spreadLeaders changes the order of preference of replicas, so that nodes lead equally many partitions, and then equal traffic.
+// spreadLeaders changes the order of preference of replicas, so that nodes lead equally many
+// partitions, and then equal traffic.
 func (p *planner) spreadLeaders() {
 	slack := p.slack(func(n *load) int { return n.leaders })
 	for !p.full() && p.evenLeaders(slack) {
@@ -40,8 +42,9 @@ func (p *planner) evenLeaders(slack int) bool {
 	return false
 }
 
-// evenRates exchanges the leaderships of two partitions, from the node whose partitions are written to most to another, if that halves the difference or
-// does better. So nodes still lead equally many partitions.
+// evenRates exchanges the leaderships of two partitions, from the node whose partitions are written
+// to most to another, if that halves the difference or does better. So nodes still lead equally
+// many partitions.
 func (p *planner) evenRates() bool {
 	if len(p.nodes) < 2 {
 		return false

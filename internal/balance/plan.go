@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// planner carries a plan out on paper, move by move, so that each one takes the ones before it into account.
+// planner carries a plan out on paper, move by move, so that each one takes the ones before it into
+// account.
 type planner struct {
 	*State         // as it was
 	nodes  []*load // by id
@@ -39,7 +40,8 @@ func Stuck(s State) []string {
 	}
 }
 
-// Make returns the next moves, about so many at most. Each one for an even load takes a look at all partitions.
+// Make returns the next moves, about so many at most. Each one for an even load takes a look at all
+// partitions.
 func Make(s State, most int) Plan {
 	p := newPlanner(s, most)
 	p.empty()
@@ -90,7 +92,8 @@ func (p *planner) away() *load {
 	return nil
 }
 
-// stays says whether a partition's replicas can't be changed now: they are being changed, or most of them can't be reached.
+// stays says whether a partition's replicas can't be changed now: they are being changed, or most
+// of them can't be reached.
 func (p *planner) stays(part *Partition) bool {
 	up := 0
 	for _, id := range part.Nodes {
@@ -142,7 +145,8 @@ func (p *planner) node(id int32) *load {
 // full says whether no more moves that copy fit into the plan.
 func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 
-// takes says whether a node may get a replica of so many bytes, with its disk at most at mark afterwards.
+// takes says whether a node may get a replica of so many bytes, with its disk at most at mark
+// afterwards.
 func (n *load) takes(bytes int64, mark int64) bool {
 	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
 	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
@@ -198,7 +202,8 @@ func with(nodes []int32, i int, id int32) []int32 {
 	return out
 }
 
-// place returns the best node for a replica that takes the place of the i-th, or nil if no node has space.
+// place returns the best node for a replica that takes the place of the i-th, or nil if no node has
+// space.
 func (p *planner) place(part *Partition, i int, mark int64) *load {
 	var best *load
 	var bestKey [5]int
@@ -263,7 +268,8 @@ func (p *planner) firstToLeave(part *Partition) int {
 	return first
 }
 
-// leadByRest keeps a new replica in the i-th place from being the preferred leader where another node could be, since the leadership would only move back later.
+// leadByRest keeps a new replica in the i-th place from being the preferred leader where another
+// node could be, since the leadership would only move back later.
 func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 	if i != 0 || len(nodes) < 2 {
 		return nodes
@@ -335,7 +341,8 @@ func (p *planner) relieveDisks() {
 	}
 }
 
-// slack is how much nodes may differ in something that they should have equally much of: a twentieth of the average, and at least 1.
+// slack is how much nodes may differ in something that they should have equally much of: a
+// twentieth of the average, and at least 1.
 func (p *planner) slack(of func(*load) int) int {
 	sum, n := 0, 0
 	for _, x := range p.nodes {
@@ -353,7 +360,8 @@ func (p *planner) even() {
 	}
 }
 
-// maxPairs is between how many pairs of nodes a plan looks for a move, which takes a look at all partitions. Racks may forbid most of them.
+// maxPairs is between how many pairs of nodes a plan looks for a move, which takes a look at all
+// partitions. Racks may forbid most of them.
 const maxPairs = 32
 
 func (p *planner) evenOnce(slack int) bool {
@@ -384,7 +392,8 @@ func (p *planner) evenOnce(slack int) bool {
 	return false
 }
 
-// toEven returns the partition to move from one node to another: one of a topic that the first has more of, rather a follower, and rather a small one.
+// toEven returns the partition to move from one node to another: one of a topic that the first has
+// more of, rather a follower, and rather a small one.
 func (p *planner) toEven(from, to *load) (best *Partition) {
 	var bestKey [3]int
 	for k := range p.parts {

@@ -155,7 +155,8 @@ func TestLeavingNodeIsEmptied(t *testing.T) {
 	}
 }
 
-// A node that is gone for good, and was just getting replicas, must not keep the partitions from ever having all of theirs.
+// A node that is gone for good, and was just getting replicas, must not keep the partitions from
+// ever having all of theirs.
 func TestChangeToALostNodeTakesAnotherWay(t *testing.T) {
 	s := State{Nodes: up(1, 2, 3, 4, 5), Partitions: topic("t", 4, 3, 1, 2, 4)}
 	s.Nodes[3].Up = false

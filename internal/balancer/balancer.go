@@ -93,7 +93,8 @@ func (t troubled) by(err error, told string) string {
 	return err.Error()
 }
 
-// collect asks all nodes that can be reached for their reports. Nodes of an older release have none.
+// collect asks all nodes that can be reached for their reports. Nodes of an older release have
+// none.
 func (b *Balancer) collect(ctx context.Context) map[int32]*cluster.Report {
 	var mu sync.Mutex
 	out := map[int32]*cluster.Report{b.Node: b.Report()}

@@ -10,10 +10,12 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// HandOver hands all leaderships that this node has now to other replicas, and returns how many are left when ctx ends.
+// HandOver hands all leaderships that this node has now to other replicas, and returns how many are
+// left when ctx ends.
 //
-// Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop together would hand leaderships to
-// each other until ctx ends. If no peer can be reached, HandOver returns at once.
+// Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop
+// together would hand leaderships to each other until ctx ends. If no peer can be reached, HandOver
+// returns at once.
 func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) (left int) {
 	type leadership struct {
 		replica *multiraft.Replica
@@ -47,9 +49,9 @@ func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) 
 	}
 }
 
-// successor returns the node that is to lead a Raft group after this one. If all members can be reached it is -1, which lets
-// Raft choose the most advanced. Otherwise it is one of those that can: Raft notices a dead replica only after an election
-// timeout, and could choose it until then.
+// successor returns the node that is to lead a Raft group after this one. If all members can be
+// reached it is -1, which lets Raft choose the most advanced. Otherwise it is one of those that
+// can: Raft notices a dead replica only after an election timeout, and could choose it until then.
 func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
 	var reachable []int32
 	all := true
@@ -68,7 +70,8 @@ func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
 	return reachable[turn%len(reachable)]
 }
 
-// handOverPause is the time between two groups of leaderships that go back to the preferred leaders, so that producers notice nothing.
+// handOverPause is the time between two groups of leaderships that go back to the preferred
+// leaders, so that producers notice nothing.
 const (
 	handOverPause = 100 * time.Millisecond
 	handOverGroup = 20

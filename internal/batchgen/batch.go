@@ -1,5 +1,6 @@
-// Package batchgen makes record batches as clients do: correct, unusual and wrong ones. Tests, fuzz targets, the simulator's producers and the
-// comparison with Apache Kafka all send them. It doesn't use package record to write them, because they test that package.
+// Package batchgen makes record batches as clients do: correct, unusual and wrong ones. Tests, fuzz
+// targets, the simulator's producers and the comparison with Apache Kafka all send them. It doesn't
+// use package record to write them, because they test that package.
 package batchgen
 
 import (
@@ -20,8 +21,8 @@ type RecordHeader struct {
 	Value []byte // nil is null
 }
 
-// Content is what a client is to send: the records, and the producer that they belong to. ID, Epoch and Sequence are -1 if the producer is not
-// idempotent.
+// Content is what a client is to send: the records, and the producer that they belong to. ID, Epoch
+// and Sequence are -1 if the producer is not idempotent.
 type Content struct {
 	Records  []Record
 	ID       int64
@@ -34,7 +35,8 @@ func Plain(records ...Record) Content {
 	return Content{Records: records, ID: -1, Epoch: -1, Sequence: -1}
 }
 
-// header is the header of a batch, with whatever a client puts there. seal adds the right length and CRC.
+// header is the header of a batch, with whatever a client puts there. seal adds the right length
+// and CRC.
 type header struct {
 	base            int64
 	leaderEpoch     int32

@@ -19,7 +19,8 @@ const (
 	zstded
 )
 
-// All codecs here return the same bytes on every processor, because runs of the simulator are compared between processors.
+// All codecs here return the same bytes on every processor, because runs of the simulator are
+// compared between processors.
 
 func must(err error) {
 	if err != nil {
@@ -80,15 +81,16 @@ func lz4Sized(b []byte) []byte {
 	return out.Bytes()
 }
 
-// lz4Linked declares linked blocks, which refer to earlier ones. It has one block, which is not compressed.
+// lz4Linked declares linked blocks, which refer to earlier ones. It has one block, which is not
+// compressed.
 func lz4Linked(b []byte) []byte {
 	out := []byte{0x04, 0x22, 0x4d, 0x18, 0x40, 0x40, 0xc0} // the last byte is the checksum of the header
 	out = binary.LittleEndian.AppendUint32(out, uint32(len(b))|1<<31)
 	return append(append(out, b...), 0, 0, 0, 0)
 }
 
-// zstdOf returns a function that makes a frame with a window of 2^log bytes. The frame has no content size, as when the records are written one after
-// the other.
+// zstdOf returns a function that makes a frame with a window of 2^log bytes. The frame has no
+// content size, as when the records are written one after the other.
 func zstdOf(log int, checksum bool) func(b []byte) []byte {
 	pack := writing(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10), zstd.WithSingleSegment(false), zstd.WithEncoderCRC(checksum), zstd.WithLowerEncoderMem(true))
@@ -122,14 +124,16 @@ func zstdWide(log int) func(b []byte) []byte {
 	}
 }
 
-// zstdSized makes a frame with its content size and without a window, as when all records are written at once.
+// zstdSized makes a frame with its content size and without a window, as when all records are
+// written at once.
 func zstdSized(b []byte) []byte {
 	out := []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0} // a single segment, with a content size of four bytes
 	out = binary.LittleEndian.AppendUint32(out, uint32(len(b)))
 	return append(out, zstdWide(17)(b)[6:]...)
 }
 
-// xerial returns a function that makes the stream format of snappy-java, with blocks of up to size bytes.
+// xerial returns a function that makes the stream format of snappy-java, with blocks of up to size
+// bytes.
 func xerial(size int) func(b []byte) []byte {
 	return func(b []byte) []byte {
 		out := []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1}

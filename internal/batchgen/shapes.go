@@ -10,14 +10,16 @@ import (
 // Shape is one way in which clients, good or bad, encode a batch.
 type Shape struct {
 	Name string
-	// Sound is true if Apache Kafka accepts it with the default topic configuration, and consumers then read what was sent.
+	// Sound is true if Apache Kafka accepts it with the default topic configuration, and consumers
+	// then read what was sent.
 	Sound bool
 	// Refused is true if Kafka refuses it. If neither is true, brokers are free to decide.
 	Refused bool
 	build   func(c Content) []byte
 }
 
-// Batch returns the content in this shape, in newly allocated memory. There must be at least one record.
+// Batch returns the content in this shape, in newly allocated memory. There must be at least one
+// record.
 func (s Shape) Batch(c Content) []byte { return s.build(c) }
 
 // Shapes returns all shapes, always in the same order.
@@ -107,7 +109,8 @@ const (
 
 type adder func(f fate, name string, build func(Content) []byte)
 
-// clients adds the batches of widely used clients, with their default configuration and with each codec.
+// clients adds the batches of widely used clients, with their default configuration and with each
+// codec.
 func clients(add adder) {
 	lz4Java := lz4Of()
 	lz4Rdkafka := lz4Of(lz4.BlockSizeOption(lz4.Block4Mb), lz4.BlockChecksumOption(false))

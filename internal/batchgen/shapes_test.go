@@ -17,7 +17,8 @@ func content(n int) Content {
 	return c
 }
 
-// Package record must read from every sound shape the records that were given. Batches must be the same each time, since simulations are repeated.
+// Package record must read from every sound shape the records that were given. Batches must be the
+// same each time, since simulations are repeated.
 func TestSoundShapesHoldTheirContent(t *testing.T) {
 	names := map[string]bool{}
 	for _, s := range Shapes() {

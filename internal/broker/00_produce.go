@@ -35,15 +35,16 @@ import (
 // v12  transactions without AddPartitionsToTxn (KIP-890)
 // v13  topic ids (KIP-516)
 //
-// acks=1 waits as acks=all does: an acknowledged record is on the disks of a majority. A request with acks=0 gets no
-// answer; its connection is closed if it fails. Unknown topics are not created.
+// acks=1 waits as acks=all does: an acknowledged record is on the disks of a majority. A request
+// with acks=0 gets no answer; its connection is closed if it fails. Unknown topics are not created.
 //
-// The first stage gives each batch to its partition, or to the ordered stream to the node that leads it, and waits
-// where there is no capacity for the batch. The second stage waits for the outcomes, and sends again what did not get
-// through (resend.go). When the request's timeout is over, the outcome of a batch is unknown (error 7).
+// The first stage gives each batch to its partition, or to the ordered stream to the node that
+// leads it, and waits where there is no capacity for the batch. The second stage waits for the
+// outcomes, and sends again what did not get through (resend.go). When the request's timeout is
+// over, the outcome of a batch is unknown (error 7).
 //
-// The batches of a connection to one partition are on a route (proxy.Routes), which keeps them in order: if one fails,
-// those behind it wait or fail too.
+// The batches of a connection to one partition are on a route (proxy.Routes), which keeps them in
+// order: if one fails, those behind it wait or fail too.
 
 func init() {
 	serve(api{
@@ -83,8 +84,8 @@ type produceSlot struct {
 	outcome     proxy.Outcome
 }
 
-// transaction returns to which transaction the batches with records belong, nil for plain ones. Kafka allows plain batches beside a
-// transactional id.
+// transaction returns to which transaction the batches with records belong, nil for plain ones.
+// Kafka allows plain batches beside a transactional id.
 func (c *produceCall) transaction(records []byte) *partition.Transaction {
 	if c.req.TransactionID == nil || !transactional(records) {
 		return nil
@@ -97,8 +98,8 @@ func transactional(records []byte) bool {
 	return err == nil && h.Magic == record.MagicV2 && h.IsTransactional()
 }
 
-// produce gives a batch to a partition of this node, only in one term of its Raft group, because another replica may have led between
-// two terms of this node.
+// produce gives a batch to a partition of this node, only in one term of its Raft group, because
+// another replica may have led between two terms of this node.
 func produce(p Partition, epoch int32, t *partition.Transaction, records []byte, done func(ProduceResult)) {
 	if t != nil {
 		p.ProduceTransactional(uint64(uint32(epoch)), *t, records, done)
@@ -156,8 +157,8 @@ func (c *produceCall) hasTopics(img *metadata.Image) bool {
 	return true
 }
 
-// enqueue sends batch i for the first time. It waits for capacity, and for batches before it that did not get through.
-// The connection is not read during that time.
+// enqueue sends batch i for the first time. It waits for capacity, and for batches before it that
+// did not get through. The connection is not read during that time.
 func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) {
 	records := rp.Records
 	rp.Records = nil // they belong to the partition from here on
@@ -199,7 +200,8 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 	}
 }
 
-// may says whether the client may write to a topic. t is nil if there is none of that name, or with that id.
+// may says whether the client may write to a topic. t is nil if there is none of that name, or with
+// that id.
 func (c *produceCall) may(t *metadata.Topic, name string) bool {
 	if t != nil {
 		name = t.Name
@@ -207,11 +209,12 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 	return c.rc.policy == nil || t == nil && c.rc.Version >= 13 || c.b.may(c.rc, auth.Write, auth.Topic, name)
 }
 
-// redirects says whether the client is told to send a batch to another node. Otherwise this node forwards the batch.
+// redirects says whether the client is told to send a batch to another node. Otherwise this node
+// forwards the batch.
 //
-// A client is redirected if it has had the time to learn of the leader by itself. There is one exception: a client that
-// pipelines batches without sequences would send the refused batch again after later ones. Its batches are forwarded
-// until it looks up the leader.
+// A client is redirected if it has had the time to learn of the leader by itself. There is one
+// exception: a client that pipelines batches without sequences would send the refused batch again
+// after later ones. Its batches are forwarded until it looks up the leader.
 func (c *produceCall) redirects(s *produceSlot) bool {
 	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.b.cfg.Cluster.NodeID()
 	if !ledElsewhere || c.rc.Mode.OneAddress || !c.b.leaderChanges.Old(s.part.Group, s.to.Epoch) {
@@ -220,8 +223,8 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 	return s.sequence.Producer >= 0 || !c.routes().Pipelined()
 }
 
-// takeTurn puts a batch on its route, to the current leader. It returns false if the batch must fail, because one
-// before it failed for good, or is not settled and can't be waited for.
+// takeTurn puts a batch on its route, to the current leader. It returns false if the batch must
+// fail, because one before it failed for good, or is not settled and can't be waited for.
 func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
 	s, clk := &c.slots[i], c.b.cfg.Clock
 	raftGroup := s.part.Group
@@ -245,8 +248,9 @@ func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
 	}
 }
 
-// settledLater says whether the same request has an earlier batch for the partition of batch i. That one is settled
-// in the second stage, which begins after this one, so that waiting for it would never end.
+// settledLater says whether the same request has an earlier batch for the partition of batch i.
+// That one is settled in the second stage, which begins after this one, so that waiting for it
+// would never end.
 func (c *produceCall) settledLater(i int) bool {
 	for j := range c.slots[:i] {
 		if p := c.slots[j].part; p != nil && p.Group == c.slots[i].part.Group {
@@ -256,8 +260,8 @@ func (c *produceCall) settledLater(i int) bool {
 	return false
 }
 
-// send gives a batch to its partition, or to the ordered stream to the node that leads it. It waits for capacity the
-// first time, but not if the batch is sent again.
+// send gives a batch to its partition, or to the ordered stream to the node that leads it. It waits
+// for capacity the first time, but not if the batch is sent again.
 func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	s, b := &c.slots[i], c.b
 	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, b.cfg.Cluster.NodeID()
@@ -361,7 +365,8 @@ const (
 
 func (c *produceCall) routes() *proxy.Routes { return &c.rc.conn.routes }
 
-// final marks a failure that the client must learn of, so that the batch is not sent again from here.
+// final marks a failure that the client must learn of, so that the batch is not sent again from
+// here.
 func final(o proxy.Outcome) proxy.Outcome {
 	o.Final = true
 	return o
@@ -391,8 +396,9 @@ func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerCo
 	return o
 }
 
-// breaksRoute says whether the batches behind a failed one must fail too. That is so if the cluster was at fault. If
-// the batch itself was, later batches of an idempotent producer fail by their sequence.
+// breaksRoute says whether the batches behind a failed one must fail too. That is so if the cluster
+// was at fault. If the batch itself was, later batches of an idempotent producer fail by their
+// sequence.
 func breaksRoute(err error) bool {
 	for _, e := range []error{
 		multiraft.ErrNotLeader, multiraft.ErrOverloaded, multiraft.ErrUnknownOutcome, multiraft.ErrStopped, multiraft.ErrFenced,
@@ -406,7 +412,8 @@ func breaksRoute(err error) bool {
 	return false
 }
 
-// written says whether this node's replica of a partition has applied the batch with that sequence, or a later one.
+// written says whether this node's replica of a partition has applied the batch with that sequence,
+// or a later one.
 func (b *Broker) written(raftGroup uint64, s proxy.Sequence) bool {
 	p, ok := b.cfg.Partitions.Replica(raftGroup)
 	if !ok {
@@ -454,7 +461,8 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	}
 	for i := range c.slots {
 		if o := &c.slots[i].outcome; o.Err != nil {
-			// Closing the connection is the only way to tell the client. It will look for the leader again.
+			// Closing the connection is the only way to tell the client. It will look for the
+			// leader again.
 			return nil, fmt.Errorf("produce with acks=0 failed: %w", o.Err)
 		}
 	}
@@ -508,7 +516,8 @@ func (c *produceCall) await(ctx context.Context) {
 func (c *produceCall) remaining() time.Duration {
 	timeout := c.b.cfg.ProduceTimeout
 	if ms := c.req.TimeoutMillis; ms > 0 {
-		// The client may close the connection after its full timeout. It would then send batches again that are already written.
+		// The client may close the connection after its full timeout. It would then send batches
+		// again that are already written.
 		timeout = min(timeout, time.Duration(ms)*time.Millisecond*9/10)
 	}
 	return timeout - c.b.cfg.Clock.Now().Sub(c.rc.Received)

@@ -179,7 +179,8 @@ func TestAcks0GetsNoAnswerAndACloseOnError(t *testing.T) {
 	c.closed()
 }
 
-// A client with acks=0 may close its connection right after a request. The broker still writes the records, also if the first attempt fails.
+// A client with acks=0 may close its connection right after a request. The broker still writes the
+// records, also if the first attempt fails.
 func TestAcks0IsWrittenAfterTheClientHasGone(t *testing.T) {
 	f := newDryFleet(t, 1)
 	topic := f.topic("t", 1)
@@ -261,7 +262,8 @@ func TestProduceWithoutLeaderIsNotLeader(t *testing.T) {
 	}
 }
 
-// The node that forwards batches fails those that follow a failed one on their connection (docs/raft.md, rule 21).
+// The node that forwards batches fails those that follow a failed one on their connection
+// (docs/raft.md, rule 21).
 func TestProxyFirstFailureFailsWhatFollows(t *testing.T) {
 	f := newFleet(t, 2, stoppedClock)
 	topic := f.topic("t", 2) // led by 1 and 2
@@ -334,8 +336,8 @@ func idempotent(t testing.TB, id int64, epoch int16, seq int32) []byte {
 	return out
 }
 
-// A batch that was in the socket when the failure of an earlier one was answered fails too. The partition does not know
-// the producer, and would take the batch as its first.
+// A batch that was in the socket when the failure of an earlier one was answered fails too. The
+// partition does not know the producer, and would take the batch as its first.
 func TestIdempotentBatchBehindAnAnsweredFailureDoesNotOvertake(t *testing.T) {
 	f := newFleet(t, 2, stoppedClock)
 	topic := f.topic("t", 1, 2)
@@ -379,8 +381,8 @@ func TestIdempotentBatchBehindAnAnsweredFailureDoesNotOvertake(t *testing.T) {
 	}
 }
 
-// The same holds if this node leads the partition: the first batch fails with an unknown outcome or a storage error, and the partition
-// would accept the second one.
+// The same holds if this node leads the partition: the first batch fails with an unknown outcome or
+// a storage error, and the partition would accept the second one.
 func TestIdempotentBatchBehindALocalFailureDoesNotOvertake(t *testing.T) {
 	for failure, code := range map[error]int16{multiraft.ErrUnknownOutcome: 7, partition.ErrStorage: 56} {
 		f := newFleet(t, 1, stoppedClock)
@@ -404,8 +406,8 @@ func TestIdempotentBatchBehindALocalFailureDoesNotOvertake(t *testing.T) {
 	}
 }
 
-// A client waits for an answer no longer than the timeout in its request. If it closed the connection before the answer, it would send
-// batches again that are already written.
+// A client waits for an answer no longer than the timeout in its request. If it closed the
+// connection before the answer, it would send batches again that are already written.
 func TestProduceIsAnsweredBeforeTheClientGivesUp(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.Clock = clk })
@@ -427,7 +429,8 @@ func TestProduceIsAnsweredBeforeTheClientGivesUp(t *testing.T) {
 	}
 }
 
-// The leader's node fails the batches that follow a failed one and are already on the stream between the nodes.
+// The leader's node fails the batches that follow a failed one and are already on the stream
+// between the nodes.
 func TestHopFailureFailsTheSameIncarnation(t *testing.T) {
 	f := newFleet(t, 2)
 	f.topic("t", 1, 2)
@@ -474,8 +477,8 @@ func TestOneAddressProxiesProduceWithoutEnd(t *testing.T) {
 	}
 }
 
-// A batch that waits in vain for the stream to its leader's node does not count as a quick one, which would make the
-// partition's limit grow.
+// A batch that waits in vain for the stream to its leader's node does not count as a quick one,
+// which would make the partition's limit grow.
 func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 2)

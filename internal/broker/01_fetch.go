@@ -26,9 +26,10 @@ import (
 // v13  topic ids (KIP-516)
 // v15  replica state; v16 new leaders in errors (KIP-951); v17, v18 fields for followers
 //
-// A fetch takes no Raft step: a replica answers with what it knows to be committed. A follower answers too, if the
-// client has not had the time to learn of a leader change, if the client is in the follower's rack (nearest.go), and in
-// one-address mode if its replica can serve the offset (nearest.go). Otherwise, in that mode, this node forwards the fetch to the leader.
+// A fetch takes no Raft step: a replica answers with what it knows to be committed. A follower
+// answers too, if the client has not had the time to learn of a leader change, if the client is in
+// the follower's rack (nearest.go), and in one-address mode if its replica can serve the offset
+// (nearest.go). Otherwise, in that mode, this node forwards the fetch to the leader.
 //
 // fetch_poll.go explains when a fetch is answered at once and when it waits.
 
@@ -70,8 +71,9 @@ type fetchOp struct {
 	maxBytes int          // the same, or less if memory is short
 	minBytes int
 	nearby   bool // the client names this node's rack
-	// committed: the client reads committed records only (isolation.level). It gets them up to the last stable offset, with
-	// the list of aborted transactions, whose records it leaves out itself.
+	// committed: the client reads committed records only (isolation.level). It gets them up to the
+	// last stable offset, with the list of aborted transactions, whose records it leaves out
+	// itself.
 	committed bool
 	spent     bool // the client has used up its quota
 
@@ -85,12 +87,13 @@ type fetchOp struct {
 }
 
 const (
-	// minFetchBytes is what a fetch may read when other fetches hold nearly all memory: one buffer full.
+	// minFetchBytes is what a fetch may read when other fetches hold nearly all memory: one buffer
+	// full.
 	minFetchBytes = fetchBuffer
 	// fetchShare is the part of all memory that one fetch may hold: a quarter.
 	fetchShare = 4
-	// memoryTimeout is how long a request waits for memory. A fetch is then answered without records, and other
-	// requests are refused.
+	// memoryTimeout is how long a request waits for memory. A fetch is then answered without
+	// records, and other requests are refused.
 	memoryTimeout = 5 * time.Second
 )
 
@@ -158,8 +161,8 @@ func (op *fetchOp) resolve() {
 	}
 }
 
-// refuse withholds a partition that the client may not read. A topic that does not exist is refused by its name, as one
-// that exists.
+// refuse withholds a partition that the client may not read. A topic that does not exist is refused
+// by its name, as one that exists.
 func (op *fetchOp) refuse(r *fetchRead) {
 	name := r.part.topic
 	if r.topic != nil {
@@ -181,8 +184,9 @@ func (op *fetchOp) exclude(r *fetchRead, why *kerr.Error) {
 	r.err, r.res = why, FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
-// checkAgain refuses the partitions that the client may not read any more, because its user was deleted or the ACLs have changed during the wait. If
-// this node can't know that, it answers without records, and the client looks for the leaders again.
+// checkAgain refuses the partitions that the client may not read any more, because its user was
+// deleted or the ACLs have changed during the wait. If this node can't know that, it answers
+// without records, and the client looks for the leaders again.
 func (op *fetchOp) checkAgain(ctx context.Context) {
 	if op.rc.FromPeer {
 		return
@@ -212,7 +216,8 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 	}
 }
 
-// read reads every local partition, again if it has read them before, and takes what other nodes have sent.
+// read reads every local partition, again if it has read them before, and takes what other nodes
+// have sent.
 func (op *fetchOp) read(ctx context.Context) {
 	op.free(false)
 	op.checkAgain(ctx)
@@ -262,9 +267,10 @@ func (op *fetchOp) partsBytes() (n int64) {
 	return n
 }
 
-// readLocal reads one partition. The first batch of a response is complete even if it exceeds the limits (KIP-74), so
-// that every client makes progress. No later batch exceeds the limit of its partition or of the response. If the next
-// batch of a partition would, only that partition is left out.
+// readLocal reads one partition. The first batch of a response is complete even if it exceeds the
+// limits (KIP-74), so that every client makes progress. No later batch exceeds the limit of its
+// partition or of the response. If the next batch of a partition would, only that partition is left
+// out.
 func (op *fetchOp) readLocal(r *fetchRead) {
 	r.err, r.leader = nil, proxy.NoLeader
 	end := r.local.Readable(op.committed)
@@ -305,8 +311,9 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 // confirmTimeout bounds how long a fetch waits until a quorum has confirmed where the log ends.
 const confirmTimeout = 3 * time.Second
 
-// confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an offset beyond the end of the log,
-// because consumers reset their position then. An isolated replica may still believe that it leads, and lack the new leader's records.
+// confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an
+// offset beyond the end of the log, because consumers reset their position then. An isolated
+// replica may still believe that it leads, and lack the new leader's records.
 func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead) {
 	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() {
 		return
@@ -334,8 +341,9 @@ func (op *fetchOp) failed(r *fetchRead, err error) {
 	}
 }
 
-// mayFollow says whether the replica on this node answers although it does not lead. A replica that lags sends the consumers of its rack back to
-// the leader: they would get nothing until it has caught up.
+// mayFollow says whether the replica on this node answers although it does not lead. A replica that
+// lags sends the consumers of its rack back to the leader: they would get nothing until it has
+// caught up.
 func (op *fetchOp) mayFollow(raftGroup uint64) bool {
 	cluster := op.b.cfg.Cluster
 	node, epoch := cluster.Leader(raftGroup)
@@ -345,8 +353,8 @@ func (op *fetchOp) mayFollow(raftGroup uint64) bool {
 	return op.rc.Mode.OneAddress || op.nearby && !cluster.Lags(raftGroup, cluster.NodeID()) || !op.b.leaderChanges.Old(raftGroup, epoch)
 }
 
-// currentLeader is otherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH from it need not ask
-// for metadata then.
+// currentLeader is otherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH
+// from it need not ask for metadata then.
 func (b *Broker) currentLeader(mode ListenerConfig, raftGroup uint64) proxy.Leader {
 	img := b.cfg.Cluster.Image()
 	if node, epoch := b.liveLeader(img, raftGroup); !mode.OneAddress && node == b.cfg.Cluster.NodeID() && epoch >= 0 {
@@ -355,7 +363,8 @@ func (b *Broker) currentLeader(mode ListenerConfig, raftGroup uint64) proxy.Lead
 	return b.otherLeader(img, mode, raftGroup)
 }
 
-// respond fills the response: with every partition, or in an incremental fetch with those that have changed.
+// respond fills the response: with every partition, or in an incremental fetch with those that have
+// changed.
 func (op *fetchOp) respond(resp *fetchResponse) {
 	resp.op = op
 	if op.plan.session != nil {

@@ -15,15 +15,13 @@ import (
 
 // ListOffsets (key 2), 1–11.
 //
-// v1   one offset for a timestamp, instead of the list of v0
-// v2   isolation level; without transactions the last stable offset is the high watermark
-// v4   leader epochs (KIP-320)
-// v6   flexible
-// v7   max timestamp, -3 (KIP-734)
-// v8   earliest local, -4; v9 latest tiered, -5 (KIP-405); v11 earliest pending upload, -6 (KIP-1023)
-// v10  timeout
+// v1 one offset for a timestamp, instead of the list of v0 v2 isolation level; without transactions
+// the last stable offset is the high watermark v4 leader epochs (KIP-320) v6 flexible v7 max
+// timestamp, -3 (KIP-734) v8 earliest local, -4; v9 latest tiered, -5 (KIP-405); v11 earliest
+// pending upload, -6 (KIP-1023) v10 timeout
 //
-// Before the leader answers with the latest offset, a quorum confirms that it still leads (docs/raft.md, rule 17).
+// Before the leader answers with the latest offset, a quorum confirms that it still leads
+// (docs/raft.md, rule 17).
 
 func init() {
 	serve(api{
@@ -34,7 +32,8 @@ func init() {
 	})
 }
 
-// sinceVersion has the first version that knows each special timestamp. No version knows other negative ones.
+// sinceVersion has the first version that knows each special timestamp. No version knows other
+// negative ones.
 var sinceVersion = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
 
 func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {

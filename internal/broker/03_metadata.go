@@ -19,24 +19,21 @@ import (
 
 // Metadata (key 3), 0–13.
 //
-// v0   no topics means all, for which later versions have null; replicas that can't be reached are left out, with error 9
-// v1   controller, rack, internal
-// v2   cluster id
-// v4   the client says whether topics may be created; before, they may
-// v5   offline replicas
-// v6   error 72 if the leader does not have the client's listener; before, it is 5
-// v7   leader epochs (KIP-320)
-// v8   authorized operations (KIP-430), up to v10 those of the cluster too
-// v9   flexible
-// v10  topic ids (KIP-516); requests can name topics by id from v12
-// v13  an error for the whole request (KIP-1102)
+// v0 no topics means all, for which later versions have null; replicas that can't be reached are
+// left out, with error 9 v1 controller, rack, internal v2 cluster id v4 the client says whether
+// topics may be created; before, they may v5 offline replicas v6 error 72 if the leader does not
+// have the client's listener; before, it is 5 v7 leader epochs (KIP-320) v8 authorized operations
+// (KIP-430), up to v10 those of the cluster too v9 flexible v10 topic ids (KIP-516); requests can
+// name topics by id from v12 v13 an error for the whole request (KIP-1102)
 //
-// Every leader that the answer names is in its list of brokers. A partition without a leader has leader -1 and error 5.
-// In one-address mode every node names the same single broker, as the leader of every partition (one_address.go).
+// Every leader that the answer names is in its list of brokers. A partition without a leader has
+// leader -1 and error 5. In one-address mode every node names the same single broker, as the leader
+// of every partition (one_address.go).
 //
-// The request waits a little until topics that it creates have leaders. It also waits for the leaders of topics that
-// are new, or whose leaders have just died (missing_leaders.go). Kafka answers such requests at once, with error 3 or 5
-// or with the dead leader, and its clients have to ask again.
+// The request waits a little until topics that it creates have leaders. It also waits for the
+// leaders of topics that are new, or whose leaders have just died (missing_leaders.go). Kafka
+// answers such requests at once, with error 3 or 5 or with the dead leader, and its clients have to
+// ask again.
 
 func init() {
 	serve(api{
@@ -95,9 +92,9 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 	return resp, nil
 }
 
-// refuseMetadata takes the topics from a request that the client may not describe, and those that do not exist and that
-// it may not create. It returns the answers for them. This comes before everything that takes time, so that the time says
-// nothing about whether a topic exists.
+// refuseMetadata takes the topics from a request that the client may not describe, and those that
+// do not exist and that it may not create. It returns the answers for them. This comes before
+// everything that takes time, so that the time says nothing about whether a topic exists.
 func (b *Broker) refuseMetadata(rc *RequestContext, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
 	if rc.policy == nil || all {
 		return nil
@@ -143,7 +140,8 @@ const (
 	partitionBytes = 250
 )
 
-// askedOnce lists the topics of a request without repetitions, and estimates the memory of the answer.
+// askedOnce lists the topics of a request without repetitions, and estimates the memory of the
+// answer.
 func askedOnce(img *metadata.Image, req *kmsg.MetadataRequest, all bool) (asked []int, size int64) {
 	count := func(t *metadata.Topic) {
 		size += topicBytes
@@ -175,7 +173,8 @@ func askedOnce(img *metadata.Image, req *kmsg.MetadataRequest, all bool) (asked 
 	return asked, size
 }
 
-// topicsWanted returns the topics of a request that exist, sorted by name if the request is for all.
+// topicsWanted returns the topics of a request that exist, sorted by name if the request is for
+// all.
 func (b *Broker) topicsWanted(img *metadata.Image, req *kmsg.MetadataRequest, all bool, asked []int) []*metadata.Topic {
 	var out []*metadata.Topic
 	if all {
@@ -196,7 +195,8 @@ func (b *Broker) topicsWanted(img *metadata.Image, req *kmsg.MetadataRequest, al
 	return slices.DeleteFunc(out, func(t *metadata.Topic) bool { return t.Name == metadata.MetadataTopic })
 }
 
-// askedTopic returns a topic of the request. If it does not exist, it returns nil and the answer that says so.
+// askedTopic returns a topic of the request. If it does not exist, it returns nil and the answer
+// that says so.
 func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, created map[string]error) (*metadata.Topic, kmsg.MetadataResponseTopic) {
 	missing := kmsg.NewMetadataResponseTopic()
 	missing.Topic, missing.TopicID = rt.Topic, rt.TopicID
@@ -232,8 +232,8 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 	return nil, missing
 }
 
-// autoCreate creates the topics that are named and do not exist, all in one decision, and waits a little for their
-// leaders. It returns an error or nil for each.
+// autoCreate creates the topics that are named and do not exist, all in one decision, and waits a
+// little for their leaders. It returns an error or nil for each.
 func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, req *kmsg.MetadataRequest) map[string]error {
 	img := b.cfg.Cluster.Image()
 	tried := map[string]error{}
@@ -273,7 +273,8 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, req *kmsg.M
 	return tried
 }
 
-// haveLeaders says whether every partition of these topics has a leader that clients can be sent to.
+// haveLeaders says whether every partition of these topics has a leader that clients can be sent
+// to.
 func (b *Broker) haveLeaders(names []string) bool {
 	img := b.cfg.Cluster.Image()
 	for _, name := range names {
@@ -304,8 +305,8 @@ func leadersIn(topics []kmsg.MetadataResponseTopic) map[int32]bool {
 	return out
 }
 
-// brokers lists the live nodes and those that the answer names as leaders, by id, if they have the client's listener. In
-// one-address mode it lists the one broker that clients see.
+// brokers lists the live nodes and those that the answer names as leaders, by id, if they have the
+// client's listener. In one-address mode it lists the one broker that clients see.
 func (b *Broker) brokers(img *metadata.Image, mode ListenerConfig, named map[int32]bool) []kmsg.MetadataResponseBroker {
 	out := []kmsg.MetadataResponseBroker{}
 	add := func(id int32, host string, port int32, rack *string) {
@@ -347,7 +348,8 @@ func (b *Broker) metadataPartition(img *metadata.Image, rc *RequestContext, p *m
 	out.LeaderEpoch = epoch
 	out.ISR, out.OfflineReplicas = []int32{}, []int32{}
 	if rc.Mode.OneAddress {
-		// During an election the epoch is the last one known. Any node will forward requests to the next leader.
+		// During an election the epoch is the last one known. Any node will forward requests to the
+		// next leader.
 		front := frontID(img)
 		out.Leader, out.Replicas, out.ISR = front, []int32{front}, []int32{front}
 		return

@@ -122,7 +122,8 @@ func TestMetadataAutoCreation(t *testing.T) {
 		}
 	}
 	f.mu.Unlock()
-	// All missing topics are created in one decision, and each is created and answered once, as in Kafka.
+	// All missing topics are created in one decision, and each is created and answered once, as in
+	// Kafka.
 	before := f.created()
 	resp := ask[*kmsg.MetadataResponse](c, 9, metadataReq(true, "x", "y", "x", "bad name"))
 	if f.created() != before+1 || len(resp.Topics) != 3 || resp.Topics[0].ErrorCode != 0 || resp.Topics[1].ErrorCode != 0 {
@@ -140,8 +141,8 @@ func TestMetadataAutoCreationCanBeOff(t *testing.T) {
 	}
 }
 
-// The wait for leaders is bounded. Partitions without a leader by then have error 5, and leaders that were elected
-// during the wait are in the answer.
+// The wait for leaders is bounded. Partitions without a leader by then have error 5, and leaders
+// that were elected during the wait are in the answer.
 func TestMetadataAutoCreationWaitsForLeaders(t *testing.T) {
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.AutoCreateWait = 100 * time.Millisecond })
 	f.edit(func() { f.leaderless = true })
@@ -170,7 +171,8 @@ func TestMetadataAutoCreationWaitsForLeaders(t *testing.T) {
 	}
 }
 
-// Every leader that is named is in the list of brokers. A partition without a leader has leader -1 and error 5.
+// Every leader that is named is in the list of brokers. A partition without a leader has leader -1
+// and error 5.
 func TestMetadataLeaders(t *testing.T) {
 	f := newFleet(t, 3)
 	f.topic("t", 4) // led by 1, 2, 3, 1

@@ -22,7 +22,8 @@ import (
 // v9  error 69 for an unknown group (KIP-848)
 // v10 topic ids (KIP-848)
 //
-// Partitions that do not exist are refused before the coordinator is asked (error 3, or 100 for a topic id).
+// Partitions that do not exist are refused before the coordinator is asked (error 3, or 100 for a
+// topic id).
 
 func init() {
 	serve(api{
@@ -101,7 +102,8 @@ func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may perm
 	return resp, nil
 }
 
-// offsetCommit has the offsets that a request commits. Each comes with the place of its error code in the answer.
+// offsetCommit has the offsets that a request commits. Each comes with the place of its error code
+// in the answer.
 type offsetCommit struct {
 	b          *Broker
 	rc         *RequestContext
@@ -109,7 +111,8 @@ type offsetCommit struct {
 	codes      []*int16
 }
 
-// add adds the offset of a partition of t. If there is no such topic, as kerror says, or no such partition, that is answered at once.
+// add adds the offset of a partition of t. If there is no such topic, as kerror says, or no such
+// partition, that is answered at once.
 func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.CommitPartition, text *string, code *int16) {
 	if kerror == nil {
 		_, kerror = findPartition(t, p.Partition)
@@ -124,7 +127,8 @@ func (c *offsetCommit) add(t *metadata.Topic, kerror *kerr.Error, p group.Commit
 	c.partitions, c.codes = append(c.partitions, p), append(c.codes, code)
 }
 
-// write has the coordinator commit the offsets, and answers. An err says why this node can't do that.
+// write has the coordinator commit the offsets, and answers. An err says why this node can't do
+// that.
 func (c *offsetCommit) write(ctx context.Context, err error, commit func(done func([]error, error))) {
 	if len(c.partitions) == 0 {
 		return

@@ -24,8 +24,8 @@ import (
 // v9  member id and epoch, which groups of the consumer protocol check (KIP-848)
 // v10 topic ids (KIP-848)
 //
-// A quorum first confirms that the coordinator still leads its partition. So a client never gets an older offset than
-// before.
+// A quorum first confirms that the coordinator still leads its partition. So a client never gets an
+// older offset than before.
 
 func init() {
 	serve(api{
@@ -75,8 +75,8 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 	return resp, nil
 }
 
-// allOffsetBytes estimates the memory of all offsets of the groups that are asked for without topics, if this node
-// coordinates them.
+// allOffsetBytes estimates the memory of all offsets of the groups that are asked for without
+// topics, if this node coordinates them.
 func (b *Broker) allOffsetBytes(rc *RequestContext, req *kmsg.OffsetFetchRequest) (n int64) {
 	if b.cfg.Groups == nil {
 		return 0
@@ -95,8 +95,8 @@ func (b *Broker) allOffsetBytes(rc *RequestContext, req *kmsg.OffsetFetchRequest
 	return n
 }
 
-// metadataBytes returns the size of the offsets' metadata in the answer, if the request names partitions. The rest of
-// such an answer is about as large as the request, which counts already.
+// metadataBytes returns the size of the offsets' metadata in the answer, if the request names
+// partitions. The rest of such an answer is about as large as the request, which counts already.
 func metadataBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (n int64) {
 	if rg.Topics == nil {
 		return 0
@@ -111,7 +111,8 @@ func metadataBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchRespon
 	return n
 }
 
-// oldOffsets converts the answer of one group to the form before v8. v1 has errors of partitions only.
+// oldOffsets converts the answer of one group to the form before v8. v1 has errors of partitions
+// only.
 func oldOffsets(rc *RequestContext, g *kmsg.OffsetFetchRequestGroup, in *kmsg.OffsetFetchResponseGroup, resp *kmsg.OffsetFetchResponse) {
 	resp.ErrorCode = in.ErrorCode
 	resp.Topics = []kmsg.OffsetFetchResponseTopic{}
@@ -215,8 +216,8 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	}
 }
 
-// withholdOffsets takes the topics from the request for a group that the client may not describe. restore adds refusals for
-// them to the answer, or removes them from a list of all offsets.
+// withholdOffsets takes the topics from the request for a group that the client may not describe.
+// restore adds refusals for them to the answer, or removes them from a list of all offsets.
 func (b *Broker) withholdOffsets(rc *RequestContext, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
 	img := b.cfg.Cluster.Image()
 	if rg.Topics == nil {
@@ -245,8 +246,8 @@ func offsetOf(o *group.FetchedOffset) kmsg.OffsetFetchResponseGroupTopicPartitio
 	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch, Metadata: &o.Metadata, ErrorCode: codeOf(o.Err)}
 }
 
-// allOffsets groups the offsets of a group by topic; got is in the order of topics. A version with topic ids can't name
-// topics that have been deleted.
+// allOffsets groups the offsets of a group by topic; got is in the order of topics. A version with
+// topic ids can't name topics that have been deleted.
 func allOffsets(img *metadata.Image, byID bool, got []group.FetchedOffset) []kmsg.OffsetFetchResponseGroupTopic {
 	out := []kmsg.OffsetFetchResponseGroupTopic{}
 	last := ""

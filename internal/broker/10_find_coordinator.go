@@ -21,13 +21,14 @@ import (
 // v4  many keys, with an error for each (KIP-699)
 // v5  as v4 (KIP-890); v6 share groups (KIP-932)
 //
-// The coordinator of a group is the node that leads the group's partition of __consumer_offsets. The first request
-// creates that topic, and waits a little for its leaders. If there are none by then the answer is
-// COORDINATOR_NOT_AVAILABLE (15), which clients retry. In one-address mode the answer is the one broker that clients
-// see there. Any node forwards their requests to the coordinator.
+// The coordinator of a group is the node that leads the group's partition of __consumer_offsets.
+// The first request creates that topic, and waits a little for its leaders. If there are none by
+// then the answer is COORDINATOR_NOT_AVAILABLE (15), which clients retry. In one-address mode the
+// answer is the one broker that clients see there. Any node forwards their requests to the
+// coordinator.
 //
-// The same is true for transactional ids, whose topic is __transaction_state. Nodes of an older release know no transactions: while
-// one is registered, that topic can't be created.
+// The same is true for transactional ids, whose topic is __transaction_state. Nodes of an older
+// release know no transactions: while one is registered, that topic can't be created.
 
 func init() {
 	serve(api{
@@ -126,7 +127,8 @@ func (b *Broker) findCoordinator(rc *RequestContext, partitionOf partitionOf, ke
 	out.NodeID, out.Host, out.Port = node, at.Host, at.Port
 }
 
-// partitionOf returns the partition of an internal topic that has a group or a transactional id, nil if there is no such topic yet.
+// partitionOf returns the partition of an internal topic that has a group or a transactional id,
+// nil if there is no such topic yet.
 type partitionOf func(img *metadata.Image, id string) *metadata.Partition
 
 // ensureTransactionsTopic creates __transaction_state if it is missing.
@@ -137,7 +139,8 @@ func (b *Broker) ensureTransactionsTopic(ctx context.Context) error {
 	return b.ensureInternalTopic(ctx, txn.Topic, b.cfg.TransactionsTopic)
 }
 
-// coordinatorNode returns the live node that leads a partition of an internal topic, -1 if there is none at the moment.
+// coordinatorNode returns the live node that leads a partition of an internal topic, -1 if there is
+// none at the moment.
 func (b *Broker) coordinatorNode(img *metadata.Image, p *metadata.Partition) int32 {
 	if p == nil {
 		return -1

@@ -21,7 +21,8 @@ import (
 // v8  reason (KIP-800)
 // v9  a static leader that rejoins may skip the assignment (KIP-814)
 //
-// The answer comes when the new generation is committed. That takes as long as the members' rebalance timeout, at most.
+// The answer comes when the new generation is committed. That takes as long as the members'
+// rebalance timeout, at most.
 
 func init() {
 	serve(api{

@@ -14,11 +14,9 @@ import (
 
 // DescribeGroups (key 15), 0–6.
 //
-// v1  throttle time
-// v3  authorized operations (KIP-430)
-// v4  static members (KIP-345)
-// v5  flexible
-// v6  error 69 and a message for a group that does not exist (KIP-1043); before, its state is "Dead" and there is no error
+// v1 throttle time v3 authorized operations (KIP-430) v4 static members (KIP-345) v5 flexible v6
+// error 69 and a message for a group that does not exist (KIP-1043); before, its state is "Dead"
+// and there is no error
 
 func init() {
 	serve(api{

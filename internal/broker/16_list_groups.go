@@ -19,7 +19,8 @@ import (
 // v4  filter by state (KIP-518)
 // v5  filter by type (KIP-848)
 //
-// A node lists the groups that it coordinates. In one-address mode it asks the other coordinators for theirs.
+// A node lists the groups that it coordinates. In one-address mode it asks the other coordinators
+// for theirs.
 
 func init() {
 	serve(api{
@@ -59,8 +60,8 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 	return resp, nil
 }
 
-// listOthers adds the groups that other nodes coordinate. If one of them does not answer, the whole answer is an error,
-// because the list would be incomplete.
+// listOthers adds the groups that other nodes coordinate. If one of them does not answer, the whole
+// answer is an error, because the list would be incomplete.
 func (b *Broker) listOthers(ctx context.Context, rc *RequestContext, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
 	others := b.otherCoordinators(group.Topic)
 	answers := make([]*kmsg.ListGroupsResponse, len(others))

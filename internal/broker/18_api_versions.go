@@ -11,19 +11,18 @@ import (
 
 // ApiVersions (key 18), 0–5. KIP-35, KIP-511, KIP-584.
 //
-// v0  the APIs and their versions
-// v1  throttle time
-// v3  flexible body, but not header: the client does not know yet which versions it can read; name of the client's software;
+// v0 the APIs and their versions v1 throttle time v3 flexible body, but not header: the client does
+// not know yet which versions it can read; name of the client's software;
 //     features, without those whose minimum is 0
 // v4  features whose minimum is 0 (KIP-1022)
 // v5  the cluster and the node that the client expects (KIP-1242)
 //
-// If an address now belongs to another node, or to another cluster, than the client expects, the answer is error 129,
-// and the client begins again at its bootstrap servers. In one-address mode any node may be behind the address, so only
-// the cluster is checked.
+// If an address now belongs to another node, or to another cluster, than the client expects, the
+// answer is error 129, and the client begins again at its bootstrap servers. In one-address mode
+// any node may be behind the address, so only the cluster is checked.
 //
-// The answer to an unknown version has version 0, error 35 and exactly one key: that of this API. Clients choose a
-// version from it. franz-go would take a longer list as the final answer.
+// The answer to an unknown version has version 0, error 35 and exactly one key: that of this API.
+// Clients choose a version from it. franz-go would take a longer list as the final answer.
 
 func init() {
 	serve(api{
@@ -33,10 +32,11 @@ func init() {
 	})
 }
 
-// features are the supported features. Every cluster has finalized the highest version of each. group.version 1 stands
-// for ConsumerGroupHeartbeat, and transaction.version 2 for an epoch for each transaction (KIP-890). A cluster with a node
-// of an older release has no transactions at all (10_find_coordinator.go). metadata.version has no effect here, but consoles
-// derive the cluster's version from it: 33 stands for Kafka 4.4.
+// features are the supported features. Every cluster has finalized the highest version of each.
+// group.version 1 stands for ConsumerGroupHeartbeat, and transaction.version 2 for an epoch for
+// each transaction (KIP-890). A cluster with a node of an older release has no transactions at all
+// (10_find_coordinator.go). metadata.version has no effect here, but consoles derive the cluster's
+// version from it: 33 stands for Kafka 4.4.
 var features = []feature{{"group.version", 0, 1}, {"metadata.version", 7, 33}, {"transaction.version", 0, 2}}
 
 type feature struct {
@@ -72,12 +72,14 @@ func handleApiVersions(b *Broker, _ context.Context, rc *RequestContext, req kms
 		s.Name, s.MinVersionLevel, s.MaxVersionLevel = f.name, f.max, f.max
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures, s)
 	}
-	// Clients ignore -1, and expect an epoch that never decreases, like the index of the metadata log.
+	// Clients ignore -1, and expect an epoch that never decreases, like the index of the metadata
+	// log.
 	resp.FinalizedFeaturesEpoch = int64(b.cfg.Cluster.Image().Index)
 	return resp, nil
 }
 
-// checkClient checks what a client says about its software, and about the node and the cluster that it expects.
+// checkClient checks what a client says about its software, and about the node and the cluster that
+// it expects.
 func (b *Broker) checkClient(rc *RequestContext, req *kmsg.ApiVersionsRequest) error {
 	if rc.Version >= 3 && !(softwareName(req.ClientSoftwareName) && softwareName(req.ClientSoftwareVersion)) {
 		return kerr.InvalidRequest
@@ -95,7 +97,8 @@ func (b *Broker) checkClient(rc *RequestContext, req *kmsg.ApiVersionsRequest) e
 	return nil
 }
 
-// unsupportedApiVersions is the answer to an ApiVersions request of a version that is not served (KIP-511).
+// unsupportedApiVersions is the answer to an ApiVersions request of a version that is not served
+// (KIP-511).
 func unsupportedApiVersions() kmsg.Response {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.SetVersion(0)
@@ -106,8 +109,8 @@ func unsupportedApiVersions() kmsg.Response {
 	return resp
 }
 
-// softwareName checks the name or the version of a client's software. KIP-511 allows letters and digits, and - and .
-// between them.
+// softwareName checks the name or the version of a client's software. KIP-511 allows letters and
+// digits, and - and . between them.
 func softwareName(s string) bool {
 	for i := range len(s) {
 		switch c := s[i]; {

@@ -22,9 +22,10 @@ import (
 // v5  flexible; the answer has the counts and the configs of the topic (KIP-525)
 // v7  topic ids (KIP-516)
 //
-// Every node takes the request. Its controller forwards it to the leader of the metadata group. The answer comes when
-// every partition has a leader and every live node knows the topics, so that the client finds them on any node. If that
-// takes most of the client's timeout, the answer comes without waiting longer; the topics exist in that case too.
+// Every node takes the request. Its controller forwards it to the leader of the metadata group. The
+// answer comes when every partition has a leader and every live node knows the topics, so that the
+// client finds them on any node. If that takes most of the client's timeout, the answer comes
+// without waiting longer; the topics exist in that case too.
 
 func init() {
 	serve(api{
@@ -126,8 +127,8 @@ func (b *Broker) failCreate(rc *RequestContext, out *kmsg.CreateTopicsResponseTo
 	out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 }
 
-// newTopic checks the form of the request for a topic. The controller checks everything else: the name, the configs,
-// and whether the cluster can take the partitions.
+// newTopic checks the form of the request for a topic. The controller checks everything else: the
+// name, the configs, and whether the cluster can take the partitions.
 func newTopic(t *kmsg.CreateTopicsRequestTopic) (controller.NewTopic, error) {
 	nt := controller.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: t.ReplicationFactor}
 	if t.Topic == metadata.MetadataTopic {
@@ -159,8 +160,8 @@ func newTopic(t *kmsg.CreateTopicsRequestTopic) (controller.NewTopic, error) {
 	return nt, nil
 }
 
-// createAssignments sorts a manual assignment by partition. Partitions are numbered from 0 without gaps, and may come
-// in any order.
+// createAssignments sorts a manual assignment by partition. Partitions are numbered from 0 without
+// gaps, and may come in any order.
 func createAssignments(in []kmsg.CreateTopicsRequestTopicReplicaAssignment) ([][]int32, error) {
 	out := make([][]int32, len(in))
 	for _, a := range in {

@@ -22,8 +22,8 @@ import (
 // v5  error messages
 // v6  topics by name or by id (KIP-516)
 //
-// The answer comes when every live node knows that the topics are gone, so that the client can use their names again on
-// any node, or when most of the client's timeout is over.
+// The answer comes when every live node knows that the topics are gone, so that the client can use
+// their names again on any node, or when most of the client's timeout is over.
 
 func init() {
 	serve(api{
@@ -117,7 +117,8 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 	return resp, nil
 }
 
-// deletedName returns the name of a topic that is to be deleted. known is false for an id that no topic has.
+// deletedName returns the name of a topic that is to be deleted. known is false for an id that no
+// topic has.
 func deletedName(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (name string, known bool) {
 	if t.Topic != nil {
 		return *t.Topic, true
@@ -156,7 +157,8 @@ func checkDelete(t *kmsg.DeleteTopicsRequestTopic, duplicate, disabled bool, ver
 	return nil
 }
 
-// findDuplicates marks the topics that a request names more than once. One mention may be by name and another by id.
+// findDuplicates marks the topics that a request names more than once. One mention may be by name
+// and another by id.
 func findDuplicates(topics []kmsg.DeleteTopicsRequestTopic, img *metadata.Image) []bool {
 	type key struct {
 		name string

@@ -21,11 +21,12 @@ import (
 // v1  as v0
 // v2  flexible
 //
-// The request moves the log start of partitions up to an offset, or to the high watermark if the offset is -1. As for
-// retention, the leader of a partition proposes the change. Every node takes the request, and asks the leaders of
-// partitions that it does not lead. If a leader changes during that time the answer is NOT_LEADER_OR_FOLLOWER. Clients
-// then look for the leader and try again, which does no harm. If a request names a partition twice, the last offset
-// counts and there is one answer, as in Kafka.
+// The request moves the log start of partitions up to an offset, or to the high watermark if the
+// offset is -1. As for retention, the leader of a partition proposes the change. Every node takes
+// the request, and asks the leaders of partitions that it does not lead. If a leader changes during
+// that time the answer is NOT_LEADER_OR_FOLLOWER. Clients then look for the leader and try again,
+// which does no harm. If a request names a partition twice, the last offset counts and there is one
+// answer, as in Kafka.
 
 func init() {
 	serve(api{
@@ -85,7 +86,8 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *RequestContext, r k
 	return op.resp, nil
 }
 
-// dropRepeatedDeletes leaves the first mention of each partition in the request, with the offset of the last one.
+// dropRepeatedDeletes leaves the first mention of each partition in the request, with the offset of
+// the last one.
 func dropRepeatedDeletes(req *kmsg.DeleteRecordsRequest) {
 	type partition struct {
 		topic string
@@ -151,8 +153,8 @@ func countDeletes(req *kmsg.DeleteRecordsRequest) int {
 	return n
 }
 
-// begin asks the leader of a partition if it is on this node. Otherwise it adds the partition to the request for the
-// leader's node.
+// begin asks the leader of a partition if it is on this node. Otherwise it adds the partition to
+// the request for the leader's node.
 func (op *deleteOp) begin(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.DeleteRecordsRequestTopicPartition) {
 	po := &op.resp.Topics[i].Partitions[j]
 	po.Default()
@@ -196,7 +198,8 @@ func (op *deleteOp) addRemote(node int32, i, j int, topic string, p *kmsg.Delete
 	remote.at = append(remote.at, [2]int{i, j})
 }
 
-// ask sends the request for another node, and passes on the results. The node answers in the order of the request.
+// ask sends the request for another node, and passes on the results. The node answers in the order
+// of the request.
 func (op *deleteOp) ask(ctx context.Context, remote *remoteDelete) {
 	if end, ok := ctx.Deadline(); ok {
 		remote.req.TimeoutMillis = int32(max(end.Sub(op.b.cfg.Clock.Now())/time.Millisecond, 1))
@@ -225,8 +228,8 @@ func (op *deleteOp) ask(ctx context.Context, remote *remoteDelete) {
 	}
 }
 
-// deletable returns the local leader of a partition whose records may be deleted up to offset. If the error is a
-// NotLeaderError, node is the node to ask, or -1 if there is none.
+// deletable returns the local leader of a partition whose records may be deleted up to offset. If
+// the error is a NotLeaderError, node is the node to ask, or -1 if there is none.
 func (b *Broker) deletable(rc *RequestContext, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64) (part Partition, node int32, err error) {
 	t, kerror := topicAsked(rc, img, rt.Topic, &rt.UnknownTags)
 	switch {

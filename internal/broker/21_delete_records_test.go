@@ -65,8 +65,8 @@ func TestDeleteRecords(t *testing.T) {
 	})
 }
 
-// As in Kafka, a partition that is named twice is answered once, and its last offset counts. The first could delete
-// more.
+// As in Kafka, a partition that is named twice is answered once, and its last offset counts. The
+// first could delete more.
 func TestDeleteRecordsDropsRepeats(t *testing.T) {
 	c := newAdminCluster()
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 2, 1) })

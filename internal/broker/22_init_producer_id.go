@@ -19,8 +19,8 @@ import (
 // v3  the producer's current id and epoch (KIP-360), which are used for transactions only
 // v4  PRODUCER_FENCED; v5 KIP-890
 //
-// An idempotent producer gets an id that no producer had before, and epoch 0. A transactional one asks the coordinator of
-// its transactional id, which fences all earlier producers with that id.
+// An idempotent producer gets an id that no producer had before, and epoch 0. A transactional one
+// asks the coordinator of its transactional id, which fences all earlier producers with that id.
 
 func init() {
 	serve(api{
@@ -31,12 +31,13 @@ func init() {
 	})
 }
 
-// producerIDBlock is how many ids a node takes from the controller at a time. The ids that are left when the node stops
-// are never used.
+// producerIDBlock is how many ids a node takes from the controller at a time. The ids that are left
+// when the node stops are never used.
 const producerIDBlock = 1000
 
-// producerIDs is a block of ids. A request receives from turn, takes an id, and sends to turn. turn is a channel and
-// not a mutex, so that a request can stop waiting while another one waits for the controller.
+// producerIDs is a block of ids. A request receives from turn, takes an id, and sends to turn. turn
+// is a channel and not a mutex, so that a request can stop waiting while another one waits for the
+// controller.
 type producerIDs struct {
 	turn      chan struct{}
 	next, end int64

@@ -18,7 +18,8 @@ import (
 // v3  replica id
 // v4  flexible
 //
-// For an epoch that is unknown or in the future the answer is epoch -1 and offset -1, without an error.
+// For an epoch that is unknown or in the future the answer is epoch -1 and offset -1, without an
+// error.
 
 func init() {
 	serve(api{

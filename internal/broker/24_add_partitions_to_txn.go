@@ -18,8 +18,9 @@ import (
 // v3  flexible
 // v4  many transactions, for brokers; v5 adds partitions for clients of Produce v12 (KIP-890)
 //
-// Partitions join a transaction together or not at all: if one of them does not exist or may not be written, the others
-// are not tried (error 55). Clients may not add the partitions of internal topics themselves (error 29).
+// Partitions join a transaction together or not at all: if one of them does not exist or may not be
+// written, the others are not tried (error 55). Clients may not add the partitions of internal
+// topics themselves (error 29).
 
 func init() {
 	serve(api{
@@ -57,8 +58,9 @@ func handleAddPartitionsToTxn(b *Broker, ctx context.Context, rc *RequestContext
 	return resp, nil
 }
 
-// addPartitions adds partitions to one transaction, or verifies that it has them. whole is the client's request, which is forwarded if
-// the coordinator is on another node. It is nil for requests of brokers (v4 and later), which ask the coordinator directly.
+// addPartitions adds partitions to one transaction, or verifies that it has them. whole is the
+// client's request, which is forwarded if the coordinator is on another node. It is nil for
+// requests of brokers (v4 and later), which ask the coordinator directly.
 func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.AddPartitionsToTxnRequestTransaction, whole *kmsg.AddPartitionsToTxnRequest) kmsg.AddPartitionsToTxnResponseTransaction {
 	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID}
 	img := b.cfg.Cluster.Image()
@@ -119,7 +121,8 @@ func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.
 	return out
 }
 
-// joinedAt copies the error codes of another node's answer to out. Both have the topics and partitions in the order of the request.
+// joinedAt copies the error codes of another node's answer to out. Both have the topics and
+// partitions in the order of the request.
 func joinedAt(out kmsg.AddPartitionsToTxnResponseTransaction, answer *kmsg.AddPartitionsToTxnResponse) kmsg.AddPartitionsToTxnResponseTransaction {
 	for i := range out.Topics {
 		for j := range out.Topics[i].Partitions {
@@ -132,8 +135,8 @@ func joinedAt(out kmsg.AddPartitionsToTxnResponseTransaction, answer *kmsg.AddPa
 	return out
 }
 
-// mayJoin returns the topic of a partition, or the error if the partition can't join a transaction. Partitions of internal topics are
-// added by coordinators only, not by clients (versions below 4).
+// mayJoin returns the topic of a partition, or the error if the partition can't join a transaction.
+// Partitions of internal topics are added by coordinators only, not by clients (versions below 4).
 func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string, index int32) (*metadata.Topic, *kerr.Error) {
 	if !b.may(rc, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
 		return nil, kerr.TopicAuthorizationFailed

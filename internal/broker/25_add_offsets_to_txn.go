@@ -19,8 +19,8 @@ import (
 // v3  flexible
 // v4  TRANSACTION_ABORTABLE (KIP-890)
 //
-// It adds the group's partition of __consumer_offsets to the transaction. Clients of TxnOffsetCommit v5 need no such
-// request.
+// It adds the group's partition of __consumer_offsets to the transaction. Clients of
+// TxnOffsetCommit v5 need no such request.
 
 func init() {
 	serve(api{

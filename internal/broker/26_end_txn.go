@@ -19,8 +19,8 @@ import (
 // v4  TRANSACTION_ABORTABLE (KIP-890)
 // v5  each transaction has an epoch of its own: the answer has the next one (KIP-890)
 //
-// The answer comes once the decision is in the log of __transaction_state. The markers follow. Meanwhile the next
-// request of the producer waits (package txn).
+// The answer comes once the decision is in the log of __transaction_state. The markers follow.
+// Meanwhile the next request of the producer waits (package txn).
 
 func init() {
 	serve(api{

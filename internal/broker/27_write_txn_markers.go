@@ -18,9 +18,9 @@ import (
 // v1  flexible
 // v2  transaction version (KIP-1228)
 //
-// Kafka's coordinators send it to brokers. Here nodes have a call of their own for that, and this API is for
-// administrators, who end a transaction that hangs (KIP-664). It ends the producer's open transaction in each partition, if
-// there is one.
+// Kafka's coordinators send it to brokers. Here nodes have a call of their own for that, and this
+// API is for administrators, who end a transaction that hangs (KIP-664). It ends the producer's
+// open transaction in each partition, if there is one.
 
 func init() {
 	serve(api{
@@ -70,7 +70,8 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *RequestContext, r
 	return resp, nil
 }
 
-// endByHand ends a transaction in a partition that this node leads or, in one-address mode, that another one leads.
+// endByHand ends a transaction in a partition that this node leads or, in one-address mode, that
+// another one leads.
 func (b *Broker) endByHand(rc *RequestContext, img *metadata.Image, topic string, index int32, e partition.Ending, done func(error)) {
 	t, k := findTopic(img, false, topic, [16]byte{})
 	var p *metadata.Partition

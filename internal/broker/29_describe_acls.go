@@ -16,8 +16,8 @@ import (
 // v2  flexible
 // v3  user resources
 //
-// While ACLs are off the answer is SECURITY_DISABLED, as in Kafka without an authorizer. Consoles and MirrorMaker send this
-// request when they start, and understand the answer.
+// While ACLs are off the answer is SECURITY_DISABLED, as in Kafka without an authorizer. Consoles
+// and MirrorMaker send this request when they start, and understand the answer.
 
 func init() {
 	serve(api{

@@ -17,8 +17,8 @@ import (
 // v2  flexible
 // v3  user resources
 //
-// While ACLs are off every ACL is refused with SECURITY_DISABLED, as in Kafka without an authorizer. The answer comes when all
-// live nodes know the ACLs.
+// While ACLs are off every ACL is refused with SECURITY_DISABLED, as in Kafka without an
+// authorizer. The answer comes when all live nodes know the ACLs.
 
 func init() {
 	serve(api{

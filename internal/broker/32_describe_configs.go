@@ -22,9 +22,9 @@ import (
 // v3  types and documentation
 // v4  flexible
 //
-// Only a broker itself knows its configs. The broker "" stands for what was set at run time for all brokers. A null or
-// empty list of names means all configs, and names that do not exist are left out. A group has configs even if it does
-// not exist.
+// Only a broker itself knows its configs. The broker "" stands for what was set at run time for all
+// brokers. A null or empty list of names means all configs, and names that do not exist are left
+// out. A group has configs even if it does not exist.
 
 func init() {
 	serve(api{
@@ -35,8 +35,8 @@ func init() {
 	})
 }
 
-// The memory that the configs of one resource take in an answer, with synonyms and documentation. A broker has many
-// more of them.
+// The memory that the configs of one resource take in an answer, with synonyms and documentation. A
+// broker has many more of them.
 const (
 	describedBytes       = 16 << 10
 	describedBrokerBytes = 256 << 10
@@ -89,7 +89,8 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r
 	return resp, nil
 }
 
-// configsOfFront asks frontNode for the configs of the broker that clients in one-address mode see. It returns nil if this node must answer.
+// configsOfFront asks frontNode for the configs of the broker that clients in one-address mode see.
+// It returns nil if this node must answer.
 func (b *Broker) configsOfFront(ctx context.Context, rc *RequestContext, req *kmsg.DescribeConfigsRequest, in *kmsg.DescribeConfigsRequestResource) (*kmsg.DescribeConfigsResponseResource, error) {
 	may, err := b.permitCluster(rc, auth.DescribeConfigs)
 	if err != nil {
@@ -190,9 +191,9 @@ func describedConfig(e config.Entry, t kmsg.ConfigResourceType, req *kmsg.Descri
 	return out
 }
 
-// shownDefault says whether Kafka lists a built-in default as a synonym. It lists none for a topic config without
-// broker configs behind it. If several broker configs are behind it, the default of the first is always listed, and
-// those of the others only if the first is set.
+// shownDefault says whether Kafka lists a built-in default as a synonym. It lists none for a topic
+// config without broker configs behind it. If several broker configs are behind it, the default of
+// the first is always listed, and those of the others only if the first is set.
 func shownDefault(e config.Entry, t kmsg.ConfigResourceType, name string) bool {
 	if len(e.Def.Synonyms) == 0 {
 		return t != kmsg.ConfigResourceTypeTopic

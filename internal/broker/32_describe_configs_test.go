@@ -125,7 +125,8 @@ func TestDescribeConfigsBroker(t *testing.T) {
 	})
 }
 
-// The configs of a group default to those of the brokers, and what is set on the group has Kafka's source for that.
+// The configs of a group default to those of the brokers, and what is set on the group has Kafka's
+// source for that.
 func TestDescribeConfigsOfGroups(t *testing.T) {
 	c := newAdminCluster()
 	c.edit(func(img *metadata.Image) {

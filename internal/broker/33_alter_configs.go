@@ -15,8 +15,8 @@ import (
 // v1  as v0
 // v2  flexible
 //
-// The request replaces everything that is set on a resource: configs that it does not name return to their defaults. A
-// null value is error 42.
+// The request replaces everything that is set on a resource: configs that it does not name return
+// to their defaults. A null value is error 42.
 
 func init() {
 	serve(api{

@@ -16,8 +16,8 @@ import (
 //
 // v2  flexible
 //
-// A node has one data directory. A request to move a replica there succeeds without doing anything. Any other directory gets
-// LOG_DIR_NOT_FOUND (57), as from a Kafka broker with one directory.
+// A node has one data directory. A request to move a replica there succeeds without doing anything.
+// Any other directory gets LOG_DIR_NOT_FOUND (57), as from a Kafka broker with one directory.
 
 func init() {
 	serve(api{

@@ -20,8 +20,8 @@ import (
 // v4  the volume's size and free space
 // v5  whether a directory is cordoned, which none is
 //
-// A node describes its own directory; it has only one. Null topics mean all partitions in it. Partitions that are not
-// there are left out, and those that are named twice are listed once.
+// A node describes its own directory; it has only one. Null topics mean all partitions in it.
+// Partitions that are not there are left out, and those that are named twice are listed once.
 
 func init() {
 	serve(api{
@@ -78,7 +78,8 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r
 	return resp, nil
 }
 
-// askedLogs returns the partitions of a request by topic, and the topics in the order of the request.
+// askedLogs returns the partitions of a request by topic, and the topics in the order of the
+// request.
 func askedLogs(topics []kmsg.DescribeLogDirsRequestTopic) (asked map[string]map[int32]bool, order []string) {
 	asked = make(map[string]map[int32]bool, len(topics))
 	for i := range topics {

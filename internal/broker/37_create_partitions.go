@@ -19,7 +19,8 @@ import (
 // v2  flexible
 // v3  as v2 (throttling quotas may answer, KIP-599)
 //
-// As in CreateTopics, the answer comes when the new partitions have leaders and every live node knows them.
+// As in CreateTopics, the answer comes when the new partitions have leaders and every live node
+// knows them.
 
 func init() {
 	serve(api{
@@ -96,7 +97,8 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *RequestContext, 
 	return resp, nil
 }
 
-// newPartitions checks the request for a topic as far as that is possible on this node. The controller checks the rest.
+// newPartitions checks the request for a topic as far as that is possible on this node. The
+// controller checks the rest.
 func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller.NewPartitions, error) {
 	np := controller.NewPartitions{Name: t.Topic, Count: t.Count}
 	if t.Count < 1 {
@@ -108,9 +110,9 @@ func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller
 		}
 		np.Assignments = append(np.Assignments, a.Replicas)
 	}
-	// With a null assignment the cluster places the partitions. An empty one is an error, because the new partitions
-	// would have no replicas. The controller can't tell the two apart, so this is checked here, if the topic is known
-	// and would grow.
+	// With a null assignment the cluster places the partitions. An empty one is an error, because
+	// the new partitions would have no replicas. The controller can't tell the two apart, so this
+	// is checked here, if the topic is known and would grow.
 	if known := b.cfg.Cluster.Image().Topics.At(t.Topic); known != nil && t.Assignment != nil {
 		if added := int(t.Count) - len(known.Partitions); added > 0 && added != len(t.Assignment) {
 			return np, coded(kerr.InvalidReplicaAssignment, fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", added, len(t.Assignment)))

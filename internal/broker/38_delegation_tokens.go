@@ -11,15 +11,16 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/wire"
 )
 
-// CreateDelegationToken (key 38), 1–3; RenewDelegationToken (39) and ExpireDelegationToken (40), 1–2; DescribeDelegationToken (41),
-// 1–3. KIP-48, KIP-373.
+// CreateDelegationToken (key 38), 1–3; RenewDelegationToken (39) and ExpireDelegationToken (40),
+// 1–2; DescribeDelegationToken (41), 1–3. KIP-48, KIP-373.
 //
 // v2  flexible
 // v3  an owner other than the client
 //
-// Delegation tokens are not supported. The server answers like a Kafka cluster without delegation.token.secret.key: DISABLED (61), or
-// REQUEST_NOT_ALLOWED (64) to clients that have not logged in. The APIs exist because some consoles guess the cluster's version from
-// its list of APIs. Without these four they would take it for older than 1.1.
+// Delegation tokens are not supported. The server answers like a Kafka cluster without
+// delegation.token.secret.key: DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not
+// logged in. The APIs exist because some consoles guess the cluster's version from its list of
+// APIs. Without these four they would take it for older than 1.1.
 
 func init() {
 	tokens := func(key, max int16, request string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {

@@ -17,9 +17,10 @@ import (
 // v1  preferred (0) and unclean (1) elections, an error for the whole request
 // v2  flexible
 //
-// A preferred election moves the leadership to the first of a partition's replicas. This node asks the current leader
-// to hand over, and the answer comes when the new leader serves. There are no unclean elections: every leader has every
-// acknowledged record, and without a majority that proves this there can be no leader.
+// A preferred election moves the leadership to the first of a partition's replicas. This node asks
+// the current leader to hand over, and the answer comes when the new leader serves. There are no
+// unclean elections: every leader has every acknowledged record, and without a majority that proves
+// this there can be no leader.
 
 func init() {
 	serve(api{
@@ -32,7 +33,8 @@ func init() {
 
 const electPreferred, electUnclean = 0, 1
 
-// refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions only.
+// refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
+// only.
 func (b *Broker) refuseElection(rc *RequestContext, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) kmsg.Response {
 	code, message := b.refusal(rc, err)
 	resp.ErrorCode, resp.Topics = code, []kmsg.ElectLeadersResponseTopic{}
@@ -111,7 +113,8 @@ func (b *Broker) everyPartition(img *metadata.Image) []kmsg.ElectLeadersRequestT
 	return out
 }
 
-// elect makes the preferred replica of a partition its leader. It returns nil once that replica leads.
+// elect makes the preferred replica of a partition its leader. It returns nil once that replica
+// leads.
 func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, topic string, index int32, kind int8) error {
 	t := img.Topics.At(topic)
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {

@@ -17,8 +17,9 @@ import (
 // v0  flexible; null replicas cancel a reassignment
 // v1  the client can forbid changes of the number of replicas (KIP-860)
 //
-// The answer comes when the reassignments are decided and every live node knows them. They then go on without the
-// client, also after restarts. ListPartitionReassignments lists those that have not ended.
+// The answer comes when the reassignments are decided and every live node knows them. They then go
+// on without the client, also after restarts. ListPartitionReassignments lists those that have not
+// ended.
 
 func init() {
 	serve(api{
@@ -82,7 +83,8 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *Reque
 	return resp, nil
 }
 
-// checkReassignment checks a list of replicas as far as that is possible without the cluster's metadata.
+// checkReassignment checks a list of replicas as far as that is possible without the cluster's
+// metadata.
 func checkReassignment(replicas []int32) error {
 	if replicas == nil {
 		return nil

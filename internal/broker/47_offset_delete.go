@@ -13,8 +13,8 @@ import (
 
 // OffsetDelete (key 47), 0; never flexible. KIP-496.
 //
-// Partitions that do not exist are refused before the coordinator is asked (error 3). If the group has an error, the
-// answer has that error and no topics.
+// Partitions that do not exist are refused before the coordinator is asked (error 3). If the group
+// has an error, the answer has that error and no topics.
 
 func init() {
 	serve(api{

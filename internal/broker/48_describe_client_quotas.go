@@ -17,7 +17,8 @@ import (
 //
 // v1  flexible
 //
-// A filter names types of entities, and at most one name for each. A strict one leaves out entities that have further types.
+// A filter names types of entities, and at most one name for each. A strict one leaves out entities
+// that have further types.
 
 func init() {
 	serve(api{
@@ -56,7 +57,8 @@ func handleDescribeClientQuotas(b *Broker, _ context.Context, rc *RequestContext
 	return resp, nil
 }
 
-// quotaParts returns the parts of an entity by Kafka's names for their types, in the order of Kafka's answers.
+// quotaParts returns the parts of an entity by Kafka's names for their types, in the order of
+// Kafka's answers.
 func quotaParts(e *quota.Entity) [3]struct {
 	kind string
 	part *quota.Part

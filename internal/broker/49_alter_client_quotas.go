@@ -19,7 +19,8 @@ import (
 //
 // v1  flexible
 //
-// The quotas of an entity are changed together or not at all. The answer comes when all live nodes know them.
+// The quotas of an entity are changed together or not at all. The answer comes when all live nodes
+// know them.
 
 func init() {
 	serve(api{

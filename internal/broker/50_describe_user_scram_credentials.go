@@ -14,7 +14,8 @@ import (
 
 // DescribeUserScramCredentials (key 50), 0. KIP-554.
 //
-// The answer says by which mechanisms users can log in, and nothing of their passwords. Without names it has all users.
+// The answer says by which mechanisms users can log in, and nothing of their passwords. Without
+// names it has all users.
 
 func init() {
 	serve(api{

@@ -14,12 +14,13 @@ import (
 
 // AlterUserScramCredentials (key 51), 0. KIP-554.
 //
-// The request carries salted passwords. Each is as good as the password, so this node derives from it what a credential
-// holds, and passes on nothing else. The answer comes when all live nodes know the change. A user whose last credential is
-// deleted is gone: its connections are closed at their next request.
+// The request carries salted passwords. Each is as good as the password, so this node derives from
+// it what a credential holds, and passes on nothing else. The answer comes when all live nodes know
+// the change. A user whose last credential is deleted is gone: its connections are closed at their
+// next request.
 //
-// Unlike in Kafka, a credential that replaces another ends the user's credential for the other mechanism, which has the old
-// password.
+// Unlike in Kafka, a credential that replaces another ends the user's credential for the other
+// mechanism, which has the old password.
 
 func init() {
 	serve(api{
@@ -68,7 +69,8 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 		defer log.end()
 		for i, c := range ask {
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
-				// The controller ends the others if the change replaces a credential, and keeps them if it adds one.
+				// The controller ends the others if the change replaces a credential, and keeps
+				// them if it adds one.
 				others := slices.DeleteFunc(b.cfg.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
 				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
 			}

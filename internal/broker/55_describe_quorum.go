@@ -23,8 +23,9 @@ import (
 // v1  when the leader last heard from each replica, and when the replica last had everything
 // v2  directory ids, nodes and error messages
 //
-// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets are exclusive, as in
-// Kafka. Every node takes the request and asks the leader, because only the leader knows the progress of the replicas.
+// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets
+// are exclusive, as in Kafka. Every node takes the request and asks the leader, because only the
+// leader knows the progress of the replicas.
 
 func init() {
 	serve(api{
@@ -75,7 +76,8 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 	return resp, nil
 }
 
-// withUndecided adds the undecided metadata changes (Config.Undecided) to an error. chronik cluster status reads them from its message.
+// withUndecided adds the undecided metadata changes (Config.Undecided) to an error. chronik cluster
+// status reads them from its message.
 func (b *Broker) withUndecided(err error) error {
 	if b.cfg.Undecided == nil {
 		return err

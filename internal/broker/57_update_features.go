@@ -16,8 +16,8 @@ import (
 // v1  validation only, and the type of upgrade (KIP-778)
 // v2  no results for each feature
 //
-// Every cluster has the highest version of each feature that its nodes know, and never goes back. So a request succeeds
-// only if it asks for just that. One error stands for all.
+// Every cluster has the highest version of each feature that its nodes know, and never goes back.
+// So a request succeeds only if it asks for just that. One error stands for all.
 
 func init() {
 	serve(api{

@@ -16,8 +16,9 @@ import (
 
 // DescribeProducers (key 61), 0. KIP-664.
 //
-// Every replica answers from what it has applied, as in Kafka. In one-address mode this node asks the leader. The timestamp is
-// the largest in the producer's last batch, or -1 if an earlier release of Chronik applied that batch.
+// Every replica answers from what it has applied, as in Kafka. In one-address mode this node asks
+// the leader. The timestamp is the largest in the producer's last batch, or -1 if an earlier
+// release of Chronik applied that batch.
 
 func init() {
 	serve(api{
@@ -69,8 +70,8 @@ func handleDescribeProducers(b *Broker, ctx context.Context, rc *RequestContext,
 // producerBytes is the memory of a producer in an answer, decoded and encoded.
 const producerBytes = 100
 
-// describeProducers describes the producers of a partition, and returns the memory that they take in the answer. It
-// leaves them out if that alone exceeds MaxAnswerBytes.
+// describeProducers describes the producers of a partition, and returns the memory that they take
+// in the answer. It leaves them out if that alone exceeds MaxAnswerBytes.
 func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, rt *kmsg.DescribeProducersRequestTopic, index int32, out *kmsg.DescribeProducersResponseTopicPartition) (size int64) {
 	out.Partition = index
 	if err := controller.CheckTopicName(rt.Topic); err != nil {

@@ -14,7 +14,8 @@ import (
 
 // DescribeTransactions (key 65), 0. KIP-664.
 //
-// The coordinator of a transactional id answers. It leaves out topics that the client may not describe.
+// The coordinator of a transactional id answers. It leaves out topics that the client may not
+// describe.
 
 func init() {
 	serve(api{

@@ -18,8 +18,8 @@ import (
 // v1  filter by duration (KIP-994)
 // v2  filter by a regular expression (KIP-1152)
 //
-// Every node lists the transactional ids that it coordinates. In one-address mode this node asks the other coordinators. As in
-// Kafka, the answer names the states in the filter that do not exist.
+// Every node lists the transactional ids that it coordinates. In one-address mode this node asks
+// the other coordinators. As in Kafka, the answer names the states in the filter that do not exist.
 
 func init() {
 	serve(api{
@@ -82,7 +82,8 @@ func wanted(req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp, d *txn.De
 		(pattern == nil || pattern.MatchString(d.ID))
 }
 
-// listTransactionsOfOthers adds the transactional ids of the other nodes to an answer, which has an error if one does not answer.
+// listTransactionsOfOthers adds the transactional ids of the other nodes to an answer, which has an
+// error if one does not answer.
 func (b *Broker) listTransactionsOfOthers(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) {
 	nodes := b.otherCoordinators(txn.Topic)
 	answers := make([]*kmsg.ListTransactionsResponse, len(nodes))

@@ -14,11 +14,13 @@ import (
 
 // ConsumerGroupHeartbeat (key 68), 0–1. KIP-848.
 //
-// v0  a member joins, leaves, reports the partitions that it owns, and learns which it should have
-// v1  the client chooses the member id; subscriptions by regular expressions in RE2's syntax, which must match complete
+// v0 a member joins, leaves, reports the partitions that it owns, and learns which it should have
+// v1 the client chooses the member id; subscriptions by regular expressions in RE2's syntax, which
+// must match complete
 //     names
 //
-// A null field has not changed since the last heartbeat. A member that joins (epoch 0) must send all fields.
+// A null field has not changed since the last heartbeat. A member that joins (epoch 0) must send
+// all fields.
 
 func init() {
 	serve(api{
@@ -74,15 +76,15 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 	return resp, nil
 }
 
-// quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of the time it causes no
-// write.
+// quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of
+// the time it causes no write.
 func quickConsumerGroupHeartbeat(rc *RequestContext, r kmsg.Request) bool {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
 	return answeredHere(rc, r) && req.MemberEpoch > 0 && req.Topics == nil && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil
 }
 
-// groupRefusal is refusal without the messages that Kafka leaves out: those of errors that end when the client finds
-// the coordinator.
+// groupRefusal is refusal without the messages that Kafka leaves out: those of errors that end when
+// the client finds the coordinator.
 func (b *Broker) groupRefusal(rc *RequestContext, err error) (code int16, message *string) {
 	code, message = b.refusal(rc, err)
 	switch code {

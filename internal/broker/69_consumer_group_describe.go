@@ -105,7 +105,8 @@ func (b *Broker) hideConsumerGroup(rc *RequestContext, operations bool, g *kmsg.
 	}
 }
 
-// namedAssignment adds the names of the topics to an assignment, and leaves out topics that have been deleted.
+// namedAssignment adds the names of the topics to an assignment, and leaves out topics that have
+// been deleted.
 func namedAssignment(img *metadata.Image, a consumer.Assignment) kmsg.Assignment {
 	out := kmsg.Assignment{TopicPartitions: []kmsg.AssignmentTopicPartition{}}
 	a.EachTopic(func(id consumer.TopicID, partitions []int32) {

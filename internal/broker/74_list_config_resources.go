@@ -14,11 +14,11 @@ import (
 
 // ListConfigResources (key 74), 0–1. KIP-714, KIP-1142.
 //
-// v0  client metrics only, of which there are none
-// v1  resources of the given types; without types topics, brokers, and groups that have configs of their own
+// v0 client metrics only, of which there are none v1 resources of the given types; without types
+// topics, brokers, and groups that have configs of their own
 //
-// Broker loggers and client metrics are types of Kafka that have no configs here; the list has none of them. Unknown
-// types are refused.
+// Broker loggers and client metrics are types of Kafka that have no configs here; the list has none
+// of them. Unknown types are refused.
 
 func init() {
 	serve(api{

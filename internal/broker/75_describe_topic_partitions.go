@@ -15,12 +15,14 @@ import (
 
 // DescribeTopicPartitions (key 75), 0. KIP-966.
 //
-// Topics are sorted by name, and partitions by index. The number of partitions in an answer is limited, and the cursor
-// says where the next request continues. Without topics the request is for all. The cursor's topic may have been
-// deleted then: the answer continues with the next name. If the request has topics, the cursor's must be one of them.
+// Topics are sorted by name, and partitions by index. The number of partitions in an answer is
+// limited, and the cursor says where the next request continues. Without topics the request is for
+// all. The cursor's topic may have been deleted then: the answer continues with the next name. If
+// the request has topics, the cursor's must be one of them.
 //
-// Unlike in Metadata, a partition without a leader has no error. The lists of eligible leader replicas are empty,
-// because which replicas can lead depends on their Raft logs and not on the metadata.
+// Unlike in Metadata, a partition without a leader has no error. The lists of eligible leader
+// replicas are empty, because which replicas can lead depends on their Raft logs and not on the
+// metadata.
 
 func init() {
 	serve(api{
@@ -30,7 +32,8 @@ func init() {
 	})
 }
 
-// maxDescribedPartitions bounds the partitions of one answer (Kafka's max.request.partition.size.limit).
+// maxDescribedPartitions bounds the partitions of one answer (Kafka's
+// max.request.partition.size.limit).
 const maxDescribedPartitions = 2000
 
 func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
@@ -91,8 +94,9 @@ func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *RequestCo
 	return resp, nil
 }
 
-// page returns the first of the names, and their topics: enough for an answer with a number of partitions, and at least one name
-// more, if there is one, for the answer's cursor. Names for which shown is false are left out.
+// page returns the first of the names, and their topics: enough for an answer with a number of
+// partitions, and at least one name more, if there is one, for the answer's cursor. Names for which
+// shown is false are left out.
 func page(img *metadata.Image, names []string, shown func(string) bool, partitions int) (in []string, topics []*metadata.Topic) {
 	for _, name := range names {
 		if partitions < 0 {
@@ -112,8 +116,8 @@ func page(img *metadata.Image, names []string, shown func(string) bool, partitio
 	return in, topics
 }
 
-// withholdDescribed takes the topics from a request that the client may not describe, and returns the answers for them. They
-// have no topic ids, as if the topics did not exist.
+// withholdDescribed takes the topics from a request that the client may not describe, and returns
+// the answers for them. They have no topic ids, as if the topics did not exist.
 func (b *Broker) withholdDescribed(rc *RequestContext, req *kmsg.DescribeTopicPartitionsRequest) (refused []kmsg.DescribeTopicPartitionsResponseTopic) {
 	if rc.policy == nil {
 		return nil
@@ -128,7 +132,8 @@ func (b *Broker) withholdDescribed(rc *RequestContext, req *kmsg.DescribeTopicPa
 	return refused
 }
 
-// describedTopics returns the names of the topics to describe, sorted and without repetitions. The slice is read-only.
+// describedTopics returns the names of the topics to describe, sorted and without repetitions. The
+// slice is read-only.
 func (b *Broker) describedTopics(req *kmsg.DescribeTopicPartitionsRequest, img *metadata.Image) []string {
 	if len(req.Topics) == 0 {
 		return b.sortedTopics(img)

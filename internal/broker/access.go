@@ -13,11 +13,11 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// A request is authorised once, on the node that the client is connected to. What that node asks of others on the
-// client's behalf is not checked again, because nodes trust each other.
+// A request is authorised once, on the node that the client is connected to. What that node asks of
+// others on the client's behalf is not checked again, because nodes trust each other.
 
-// need is a permission that an API asks for: an operation on resources of a type. The API's handler checks it for each
-// resource that a request names.
+// need is a permission that an API asks for: an operation on resources of a type. The API's handler
+// checks it for each resource that a request names.
 type need struct {
 	op auth.Operation
 	on auth.ResourceType
@@ -58,11 +58,12 @@ type resource struct {
 	name string
 }
 
-// maxKept bounds the answers that are kept for a connection. For more resources the ACLs are looked up each time.
+// maxKept bounds the answers that are kept for a connection. For more resources the ACLs are looked
+// up each time.
 const maxKept = 512
 
-// operations returns what the caller may do to a resource. For a resource that is used again and again this costs one
-// lookup, however many ACLs there are.
+// operations returns what the caller may do to a resource. For a resource that is used again and
+// again this costs one lookup, however many ACLs there are.
 func (c *caller) operations(p *auth.Policy, kind auth.ResourceType, name string) auth.Operations {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,7 +81,8 @@ func (c *caller) operations(p *auth.Policy, kind auth.ResourceType, name string)
 	return ops
 }
 
-// inForce is the policy that an image and this node's configs make. It is kept until either changes.
+// inForce is the policy that an image and this node's configs make. It is kept until either
+// changes.
 type inForce struct {
 	img      *metadata.Image
 	policy   *auth.Policy // nil while ACLs are off
@@ -116,7 +118,8 @@ func (s settings) superUsers() map[auth.Principal]bool {
 	return auth.ParseSuperUsers(s.super + ";" + s.static)
 }
 
-// Super says whether somebody is a super user, of the cluster or on this node. It does not matter whether ACLs apply.
+// Super says whether somebody is a super user, of the cluster or on this node. It does not matter
+// whether ACLs apply.
 func (b *Broker) Super(p auth.Principal) bool {
 	return b.accessSettings(b.cfg.Cluster.Image()).superUsers()[p]
 }
@@ -136,20 +139,22 @@ func (b *Broker) accessSettings(img *metadata.Image) settings {
 	return s
 }
 
-// permit says that this node has checked a client's permissions for a request. askPeer sends a client's request to another node only
-// with a permit, because the other node does not check permissions again. Only this file makes permits, which
-// TestOnlyDecisionsMakePermits enforces. The zero permit allows nothing.
+// permit says that this node has checked a client's permissions for a request. askPeer sends a
+// client's request to another node only with a permit, because the other node does not check
+// permissions again. Only this file makes permits, which TestOnlyDecisionsMakePermits enforces. The
+// zero permit allows nothing.
 type permit struct{ given bool }
 
 var (
 	// ownPermit is for requests that a node makes for itself, not for a client.
 	ownPermit = permit{true}
-	// listPermit is for requests for lists. The handler removes the entries that the client may not see.
+	// listPermit is for requests for lists. The handler removes the entries that the client may not
+	// see.
 	listPermit = permit{true}
 )
 
-// permit decides whether the client may do something to a resource, and logs the decision. While ACLs are on trial it logs
-// refusals, but permits the requests.
+// permit decides whether the client may do something to a resource, and logs the decision. While
+// ACLs are on trial it logs refusals, but permits the requests.
 func (b *Broker) permit(rc *RequestContext, op auth.Operation, kind auth.ResourceType, name string) permit {
 	p := rc.policy
 	if p == nil {
@@ -190,8 +195,9 @@ func (b *Broker) HidesTopics() bool {
 	return p != nil && !p.Trial
 }
 
-// topicsSeenBy returns which topics a member of a consumer group may know of, nil for all. The group's coordinator calls it,
-// which in one-address mode is on another node than the client's connection.
+// topicsSeenBy returns which topics a member of a consumer group may know of, nil for all. The
+// group's coordinator calls it, which in one-address mode is on another node than the client's
+// connection.
 func (b *Broker) topicsSeenBy(rc *RequestContext) func(topic string) bool {
 	p := b.policy()
 	if rc.who == nil || p == nil || p.Trial {
@@ -213,7 +219,8 @@ func (b *Broker) mayCluster(rc *RequestContext, op auth.Operation) error {
 	return err
 }
 
-// permitCluster is like mayCluster, for requests that may be forwarded to another node: it also returns the permit for that.
+// permitCluster is like mayCluster, for requests that may be forwarded to another node: it also
+// returns the permit for that.
 func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (permit, error) {
 	if may := b.permit(rc, op, auth.Cluster, auth.ClusterName); may.given {
 		return may, nil
@@ -221,14 +228,16 @@ func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (permit, e
 	return permit{}, kerr.ClusterAuthorizationFailed
 }
 
-// mayProduceIdempotently says whether the client may get a producer id: everyone may who may write to some topic (KIP-679).
+// mayProduceIdempotently says whether the client may get a producer id: everyone may who may write
+// to some topic (KIP-679).
 func (b *Broker) mayProduceIdempotently(rc *RequestContext) bool {
 	p := rc.policy
 	return p == nil || b.sees(rc, auth.IdempotentWrite, auth.Cluster, auth.ClusterName) || p.AllowedOnAny(rc.who.principal, rc.who.host, auth.Write, auth.Topic) ||
 		b.may(rc, auth.IdempotentWrite, auth.Cluster, auth.ClusterName)
 }
 
-// operationBits returns the operations of all that the client may do to a resource, for authorized_operations (KIP-430).
+// operationBits returns the operations of all that the client may do to a resource, for
+// authorized_operations (KIP-430).
 func (b *Broker) operationBits(rc *RequestContext, all auth.Operations, kind auth.ResourceType, name string) int32 {
 	if p := rc.policy; p != nil && !p.Trial {
 		all &= rc.who.operations(p, kind, name)
@@ -236,7 +245,8 @@ func (b *Broker) operationBits(rc *RequestContext, all auth.Operations, kind aut
 	return int32(all)
 }
 
-// clusterOperationBits is operationBits for the cluster. It is empty for a client that may not describe the cluster.
+// clusterOperationBits is operationBits for the cluster. It is empty for a client that may not
+// describe the cluster.
 func (b *Broker) clusterOperationBits(rc *RequestContext) int32 {
 	if !b.may(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return 0
@@ -247,8 +257,8 @@ func (b *Broker) clusterOperationBits(rc *RequestContext) int32 {
 // errTopicAccess has the message of Kafka's controller.
 var errTopicAccess = coded(kerr.TopicAuthorizationFailed, "Authorization failed.")
 
-// mayConfigs returns the error for a client that may not do something to the configs of a resource, or nil. Those of
-// brokers belong to the cluster.
+// mayConfigs returns the error for a client that may not do something to the configs of a resource,
+// or nil. Those of brokers belong to the cluster.
 func (b *Broker) mayConfigs(rc *RequestContext, op auth.Operation, kind kmsg.ConfigResourceType, name string) error {
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic && !b.may(rc, op, auth.Topic, name):
@@ -269,9 +279,10 @@ func withheldFor(img *metadata.Image, byID bool, name string, id [16]byte) *kerr
 	return kerr.TopicAuthorizationFailed
 }
 
-// withhold removes topics from a request: those for which the client lacks the permission op, and topics that this node does not know,
-// because it can't check permissions for them. left is the permit for the remaining request. restore inserts a refusal for each removed
-// topic into the answer, which must have one element for each remaining topic, in order.
+// withhold removes topics from a request: those for which the client lacks the permission op, and
+// topics that this node does not know, because it can't check permissions for them. left is the
+// permit for the remaining request. restore inserts a refusal for each removed topic into the
+// answer, which must have one element for each remaining topic, in order.
 func withhold[Q, A any](b *Broker, rc *RequestContext, op auth.Operation, topics *[]Q, name func(*Q) (name string, known bool)) (left permit, restore func(answers *[]A, refuse func(*Q) A)) {
 	nothing := func(*[]A, func(*Q) A) {}
 	if rc.policy == nil || len(*topics) == 0 {
@@ -318,8 +329,9 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (settings, error
 	return b.accessSettings(&next), nil
 }
 
-// checkLockOut refuses a change of the configs that say who may do what by a client that is no super user itself while ACLs
-// are enforced, because it could make itself one, and one after which the client could not take the change back.
+// checkLockOut refuses a change of the configs that say who may do what by a client that is no
+// super user itself while ACLs are enforced, because it could make itself one, and one after which
+// the client could not take the change back.
 func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.who == nil {
 		return nil

@@ -180,7 +180,8 @@ func TestNobodyLocksThemselvesOut(t *testing.T) {
 	}
 }
 
-// A real client with the permissions that the manual names can produce and consume, and is told what it lacks.
+// A real client with the permissions that the manual names can produce and consume, and is told
+// what it lacks.
 func TestRealClientWithFewPermissions(t *testing.T) {
 	f := newFleet(t, 1)
 	f.topic("orders", 1)

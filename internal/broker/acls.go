@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// This file has what the APIs of ACLs and users share. ACLs can be described and changed while they are enforced or on
-// trial.
+// This file has what the APIs of ACLs and users share. ACLs can be described and changed while they
+// are enforced or on trial.
 
 // errNoAuthorizer refuses every ACL that should be created or deleted while ACLs are off.
 var errNoAuthorizer = coded(kerr.SecurityDisabled, "No Authorizer is configured.")
@@ -22,8 +22,8 @@ var errNoAuthorizer = coded(kerr.SecurityDisabled, "No Authorizer is configured.
 // errUnknownACL closes the connection, as Kafka does.
 var errUnknownACL = errors.New("a request about ACLs has an element of the type 0, which means unknown")
 
-// knownACL says whether an ACL, or a filter for ACLs, has no element of Kafka's type "unknown", which is 0. As in
-// Kafka, it accepts all other numbers.
+// knownACL says whether an ACL, or a filter for ACLs, has no element of Kafka's type "unknown",
+// which is 0. As in Kafka, it accepts all other numbers.
 func knownACL(resource, pattern, operation, permission int8) bool {
 	return resource != 0 && pattern != 0 && operation != 0 && permission != 0
 }
@@ -79,8 +79,9 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 	}
 }
 
-// changeSecurity makes a change of users or ACLs, and waits until all live nodes know it, for configsVisible at most. From then
-// on every request is decided by it, wherever the client is connected.
+// changeSecurity makes a change of users or ACLs, and waits until all live nodes know it, for
+// configsVisible at most. From then on every request is decided by it, wherever the client is
+// connected.
 func (b *Broker) changeSecurity(ctx context.Context, change func(context.Context) []controller.SecurityResult) []controller.SecurityResult {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()

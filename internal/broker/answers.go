@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// An answer may be much larger than its request, even without records. Its memory is reserved before it is built, and
-// released when it has been sent.
+// An answer may be much larger than its request, even without records. Its memory is reserved
+// before it is built, and released when it has been sent.
 
 // reserve takes n bytes for an answer before it is built. Small answers do not count.
 func (b *Broker) reserve(ctx context.Context, rc *RequestContext, n int64) error {
@@ -21,8 +21,9 @@ func (b *Broker) reserve(ctx context.Context, rc *RequestContext, n int64) error
 	return nil
 }
 
-// reserveAnswer is reserve for an answer whose size a small request does not limit. It refuses an answer of more than
-// MaxAnswerBytes. For example, a request can name the same offset a thousand times, and each time get its metadata.
+// reserveAnswer is reserve for an answer whose size a small request does not limit. It refuses an
+// answer of more than MaxAnswerBytes. For example, a request can name the same offset a thousand
+// times, and each time get its metadata.
 func (b *Broker) reserveAnswer(ctx context.Context, rc *RequestContext, n int64) error {
 	if err := b.checkAnswerSize(rc, n); err != nil {
 		return err
@@ -46,6 +47,6 @@ func (b *Broker) releaseAbove(rc *RequestContext, n int64) {
 	}
 }
 
-// MemoryPressure says whether requests wait for memory that answers hold. internal/server then disconnects clients that
-// do not read their answers.
+// MemoryPressure says whether requests wait for memory that answers hold. internal/server then
+// disconnects clients that do not read their answers.
 func (b *Broker) MemoryPressure() bool { return b.fetchHeld.Waiting() > 0 || b.answers.Waiting() > 0 }

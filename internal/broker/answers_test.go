@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The memory that one OffsetFetch can take is bounded. All offsets of a group are counted before they are looked up,
-// and an answer that is a thousand times as large as its request is refused.
+// The memory that one OffsetFetch can take is bounded. All offsets of a group are counted before
+// they are looked up, and an answer that is a thousand times as large as its request is refused.
 func TestOffsetFetchIsBounded(t *testing.T) {
 	f := newGroupFleet(t, 1)
 	f.topic("t", 1)
@@ -89,7 +89,8 @@ func TestGroupsNamedTwiceAreDescribedOnce(t *testing.T) {
 	}
 }
 
-// The memory that one DescribeConfigs can take is bounded: a few bytes name a resource, which has many configs.
+// The memory that one DescribeConfigs can take is bounded: a few bytes name a resource, which has
+// many configs.
 func TestDescribeConfigsIsBounded(t *testing.T) {
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.MaxAnswerBytes = 2 << 20 })
 	req := kmsg.NewPtrDescribeConfigsRequest()

@@ -98,7 +98,8 @@ func TestABadTokenIsAnsweredInTwoSteps(t *testing.T) {
 		}
 		c.closed()
 	}
-	// A good token after a bad one is too late, and what is no message of the mechanism is refused at once.
+	// A good token after a bad one is too late, and what is no message of the mechanism is refused
+	// at once.
 	c := f.nodes[1].dial(t, "sasl")
 	c.handshake(1, auth.OAuthBearer)
 	c.bearer("guess")
@@ -155,7 +156,8 @@ func TestASessionEndsWithItsToken(t *testing.T) {
 	c.closed()
 }
 
-// Without a provider nobody is offered the mechanism, and without TLS only if the operator names it.
+// Without a provider nobody is offered the mechanism, and without TLS only if the operator names
+// it.
 func TestWhereTokensAreOffered(t *testing.T) {
 	with, without := newFleet(t, 1, withTokens(t, tokenstest.New(t))), newFleet(t, 1)
 	for _, x := range []struct {

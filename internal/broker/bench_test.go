@@ -11,8 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These benchmarks run server and broker over a real socket, with partitions that do nothing. "alloc/B" is the number
-// of bytes allocated for each byte carried. For Produce one of them is the frame itself, which the partition keeps.
+// These benchmarks run server and broker over a real socket, with partitions that do nothing.
+// "alloc/B" is the number of bytes allocated for each byte carried. For Produce one of them is the
+// frame itself, which the partition keeps.
 
 // pump sends n requests, at most window ahead of their answers, and reads the answers.
 func pump(b *testing.B, c *client, frame []byte, n, window int) {

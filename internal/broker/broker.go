@@ -26,7 +26,8 @@ import (
 // ListenerConfig says how the clients of one listener see the cluster.
 type ListenerConfig struct {
 	name string // set by Connect; empty stands for metadata.PlaintextListener
-	// OneAddress is for clients that reach the cluster through one load balancer or tunnel, at Host:Port (one_address.go).
+	// OneAddress is for clients that reach the cluster through one load balancer or tunnel, at
+	// Host:Port (one_address.go).
 	OneAddress bool
 	Host       string
 	Port       int32 // 0 means the port that the listener is bound to
@@ -42,31 +43,33 @@ type Config struct {
 	Logger     *slog.Logger
 	// Audit takes what clients may not do; by default it writes to Logger.
 	Audit *auth.Audit
-	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires. Nil disables the mechanism.
+	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
+	// Nil disables the mechanism.
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Registerer registers the metrics; nil disables that.
 	Registerer prometheus.Registerer
 	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
 	DataDir DataDir
-	// Groups coordinates the consumer groups whose partitions of __consumer_offsets this node leads; nil disables
-	// consumer groups.
+	// Groups coordinates the consumer groups whose partitions of __consumer_offsets this node
+	// leads; nil disables consumer groups.
 	Groups *group.Coordinator
 	// OffsetsTopic says how to create __consumer_offsets.
 	OffsetsTopic InternalTopic
-	// Transactions coordinates the transactional ids whose partitions of __transaction_state this node leads; nil disables
-	// transactions.
+	// Transactions coordinates the transactional ids whose partitions of __transaction_state this
+	// node leads; nil disables transactions.
 	Transactions *txn.Coordinator
 	// TransactionsTopic says how to create __transaction_state.
 	TransactionsTopic InternalTopic
 	// Quorum returns the local replica of the metadata group, nil while there is none.
 	Quorum func() Quorum
-	// Undecided lists the metadata changes in this node's log that it does not know to be committed. May be nil.
+	// Undecided lists the metadata changes in this node's log that it does not know to be
+	// committed. May be nil.
 	Undecided func() []string
-	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node. nil disables
-	// ElectLeaders.
+	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
+	// nil disables ElectLeaders.
 	TransferLeadership func(raftGroup uint64, node int32)
-	// Listeners has the listeners by the name that the server gives Connect. One that is missing has the zero
-	// ListenerConfig.
+	// Listeners has the listeners by the name that the server gives Connect. One that is missing
+	// has the zero ListenerConfig.
 	Listeners map[string]ListenerConfig
 
 	// RackAware lets a consumer that names its rack read from a replica in that rack (nearest.go).
@@ -75,7 +78,8 @@ type Config struct {
 	AutoCreateTopics bool
 	// AutoCreateWait bounds how long Metadata waits for a new topic's leaders; default 2 s.
 	AutoCreateWait time.Duration
-	// ProduceTimeout bounds every Produce request, even if the client allows more time; default 60 s.
+	// ProduceTimeout bounds every Produce request, even if the client allows more time; default 60
+	// s.
 	ProduceTimeout time.Duration
 	// RequestTimeout bounds other requests that have no timeout of their own; default 30 s.
 	RequestTimeout time.Duration
@@ -83,33 +87,39 @@ type Config struct {
 	MaxFetchWait time.Duration
 	// MaxFetchBytes bounds one Fetch response, even if the client asks for more; default 64 MiB.
 	MaxFetchBytes int
-	// FetchHeldBytes bounds the records of all Fetch responses that have been read from the log and not yet been sent.
-	// Near this limit fetches return few records at a time; at the limit they wait for some seconds. Default 256 MiB.
+	// FetchHeldBytes bounds the records of all Fetch responses that have been read from the log and
+	// not yet been sent. Near this limit fetches return few records at a time; at the limit they
+	// wait for some seconds. Default 256 MiB.
 	FetchHeldBytes int
-	// DecodedBytes bounds the memory of large requests from when they are decoded until they are answered. At this
-	// limit large requests wait, and their connections are closed if that takes too long. Default 64 MiB.
+	// DecodedBytes bounds the memory of large requests from when they are decoded until they are
+	// answered. At this limit large requests wait, and their connections are closed if that takes
+	// too long. Default 64 MiB.
 	DecodedBytes int
-	// AnswerBytes bounds the memory of large answers other than Fetch responses until they are sent, in the same way.
-	// Default 64 MiB.
+	// AnswerBytes bounds the memory of large answers other than Fetch responses until they are
+	// sent, in the same way. Default 64 MiB.
 	AnswerBytes int
-	// MaxAnswerBytes bounds one such answer together with the data that it is built from. Default 256 MiB, and eight
-	// times AnswerBytes at most.
+	// MaxAnswerBytes bounds one such answer together with the data that it is built from. Default
+	// 256 MiB, and eight times AnswerBytes at most.
 	MaxAnswerBytes int
-	// FetchSessions bounds the number of fetch sessions (KIP-227); default 2000. FetchSessionPartitions bounds the
-	// number of partitions in all sessions together; default 500,000.
+	// FetchSessions bounds the number of fetch sessions (KIP-227); default 2000.
+	// FetchSessionPartitions bounds the number of partitions in all sessions together; default
+	// 500,000.
 	FetchSessions, FetchSessionPartitions int
-	// Confirm returns nil once this node's metadata has everything that was decided, on any node, before the call. nil says that
-	// it always has.
+	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
+	// before the call. nil says that it always has.
 	Confirm func(ctx context.Context) error
-	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s (current.go).
+	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s
+	// (current.go).
 	PermissionAge time.Duration
-	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests, before it tells
-	// clients who leads; default 5 s.
+	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests,
+	// before it tells clients who leads; default 5 s.
 	LeaderChangeAge time.Duration
-	// LeaderWait is how long produced batches wait for the next leader of their partition; default 3 s.
+	// LeaderWait is how long produced batches wait for the next leader of their partition; default
+	// 3 s.
 	LeaderWait time.Duration
-	// ProduceBytes bounds the bytes of batches in flight from this node's clients to one partition, ForwardBytes those
-	// in flight to another node. At these limits the connections of clients are not read. Defaults 16 and 48 MiB.
+	// ProduceBytes bounds the bytes of batches in flight from this node's clients to one partition,
+	// ForwardBytes those in flight to another node. At these limits the connections of clients are
+	// not read. Defaults 16 and 48 MiB.
 	ProduceBytes, ForwardBytes int
 }
 
@@ -122,12 +132,13 @@ type RequestContext struct {
 	Mode     ListenerConfig
 	Remote   net.Addr
 	Local    net.Addr
-	// FromPeer says that another node asks on behalf of a client. This node must answer without asking a third one.
+	// FromPeer says that another node asks on behalf of a client. This node must answer without
+	// asking a third one.
 	FromPeer bool
 	// Received is when the last byte of the request arrived.
 	Received time.Time
-	// who makes the request, and policy says what is allowed. They are nil if another node asks, and policy is nil while
-	// ACLs are off.
+	// who makes the request, and policy says what is allowed. They are nil if another node asks,
+	// and policy is nil while ACLs are off.
 	who    *caller
 	policy *auth.Policy
 

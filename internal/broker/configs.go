@@ -20,11 +20,12 @@ import (
 
 // This file has what the APIs share that describe or change configs of topics, brokers and groups.
 
-// staticConfigs is implemented by a Cluster that knows the configs this node was started with, by their names in Kafka
-// (config.Node.Static). With another Cluster no config has SourceStatic.
+// staticConfigs is implemented by a Cluster that knows the configs this node was started with, by
+// their names in Kafka (config.Node.Static). With another Cluster no config has SourceStatic.
 type staticConfigs interface{ StaticConfigs() map[string]string }
 
-// configLayers returns the broker configs that apply on this node where a topic or a group has no config of its own.
+// configLayers returns the broker configs that apply on this node where a topic or a group has no
+// config of its own.
 func (b *Broker) configLayers(img *metadata.Image) config.Layers {
 	l := config.Layers{Broker: img.BrokerConfigs[b.cfg.Cluster.NodeID()], Cluster: img.BrokerConfigs[-1]}
 	if s, ok := b.cfg.Cluster.(staticConfigs); ok {
@@ -33,8 +34,8 @@ func (b *Broker) configLayers(img *metadata.Image) config.Layers {
 	return l
 }
 
-// configError gives an error of package config its code in Kafka: 42 if the request is not valid, 40 if a name or value
-// is not.
+// configError gives an error of package config its code in Kafka: 42 if the request is not valid,
+// 40 if a name or value is not.
 func configError(err error) error {
 	switch {
 	case err == nil:
@@ -61,8 +62,8 @@ func unsupportedResource(t kmsg.ConfigResourceType) error {
 	return coded(kerr.InvalidRequest, fmt.Sprintf("Configs of resource type %d (%s) are not supported: only topics, brokers and groups have configs", int8(t), t))
 }
 
-// alteration has the changes to one resource. replace says that its other configs return to their defaults, as in
-// AlterConfigs.
+// alteration has the changes to one resource. replace says that its other configs return to their
+// defaults, as in AlterConfigs.
 type alteration struct {
 	kind    kmsg.ConfigResourceType
 	name    string
@@ -70,8 +71,8 @@ type alteration struct {
 	replace bool
 }
 
-// alterConfigs makes the changes, and returns an error or nil for each. Then it waits until all live nodes know them,
-// for configsVisible at most.
+// alterConfigs makes the changes, and returns an error or nil for each. Then it waits until all
+// live nodes know them, for configsVisible at most.
 func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes []alteration, validateOnly bool) []error {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()
@@ -152,8 +153,9 @@ func (b *Broker) warnInert(a alteration) {
 	}
 }
 
-// checkAlteration refuses changes that are not valid, with Kafka's errors. This node's image may be older than the
-// controller's, and lack a topic that is new. So the controller checks everything again.
+// checkAlteration refuses changes that are not valid, with Kafka's errors. This node's image may be
+// older than the controller's, and lack a topic that is new. So the controller checks everything
+// again.
 func (b *Broker) checkAlteration(img *metadata.Image, a alteration) error {
 	_, err := b.altered(img, a)
 	return err
@@ -204,7 +206,8 @@ func (a alteration) base(now map[string]string) map[string]string {
 	return now
 }
 
-// currentConfigs returns the configs that are set on a resource in the image, nil if there are none.
+// currentConfigs returns the configs that are set on a resource in the image, nil if there are
+// none.
 func currentConfigs(img *metadata.Image, a alteration) map[string]string {
 	if a.kind == kmsg.ConfigResourceTypeTopic {
 		if t := img.Topics.At(a.name); t != nil {
@@ -222,6 +225,6 @@ func currentConfigs(img *metadata.Image, a alteration) map[string]string {
 	return img.BrokerConfigs[int32(id)]
 }
 
-// configsVisible bounds the wait until all live nodes know a change that has been made. The request does not say how
-// long its client waits.
+// configsVisible bounds the wait until all live nodes know a change that has been made. The request
+// does not say how long its client waits.
 const configsVisible = 5 * time.Second

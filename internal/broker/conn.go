@@ -19,7 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// errRequest matches every error about a request that can't be understood. Its connection is closed, as in Kafka.
+// errRequest matches every error about a request that can't be understood. Its connection is
+// closed, as in Kafka.
 var errRequest = errors.New("bad request")
 
 // conn is the broker's state of one connection.
@@ -31,8 +32,8 @@ type conn struct {
 
 	// Used by the goroutine that begins requests.
 	who *caller
-	// The rest is set if the client has logged in: by which mechanism, since when, and when it has to do so again, zero for
-	// never.
+	// The rest is set if the client has logged in: by which mechanism, since when, and when it has
+	// to do so again, zero for never.
 	user, mechanism string
 	since, expires  time.Time
 	users           *auth.Users // in which user was last seen
@@ -53,11 +54,11 @@ type (
 	finishFunc = func(ctx context.Context) (parts []payload.Part, release func(), err error)
 )
 
-// Connect starts a connection; it implements server.Handler. begin is called on one goroutine. What it returns is
-// called in the same order, on that goroutine or on another.
+// Connect starts a connection; it implements server.Handler. begin is called on one goroutine. What
+// it returns is called in the same order, on that goroutine or on another.
 //
-// login is not nil on a SASL listener: it takes what the client sends until it has logged in. hold is called before each frame
-// is read, and waits while the client has used up a quota.
+// login is not nil on a SASL listener: it takes what the client sends until it has logged in. hold
+// is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{
 		Connection: client, b: b, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
@@ -126,8 +127,8 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		c.b.metrics.malformed(key)
 		return nil, false, err
 	}
-	// The memory of a request that is large once decoded is held until the request is answered. While there is none
-	// left, this connection is not read.
+	// The memory of a request that is large once decoded is held until the request is answered.
+	// While there is none left, this connection is not read.
 	if r.size > 0 && !c.b.decoded.Acquire(ctx, r.size, memoryTimeout, nil) {
 		c.b.metrics.starved(key)
 		return nil, false, fmt.Errorf("API key %d, version %d: %w", key, version, errBusy)
@@ -149,7 +150,8 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 	return call.finish, call.quick, nil
 }
 
-// notServed returns the error for an API, or a version of one, that this server does not have. rest follows the request's version.
+// notServed returns the error for an API, or a version of one, that this server does not have. rest
+// follows the request's version.
 func notServed(key, version int16, rest []byte) error {
 	client := ""
 	if id, _, err := wire.ClientID(rest, false); err == nil && id != nil {
@@ -239,15 +241,16 @@ type walked struct {
 	req      kmsg.Request
 	clientID *string
 	body     []byte
-	// size is the memory that the decoded request will take beside its frame, 0 if that is too little to count.
+	// size is the memory that the decoded request will take beside its frame, 0 if that is too
+	// little to count.
 	size int64
 }
 
 const (
 	// elementBytes is about what an element of an array takes once it is decoded.
 	elementBytes = 200
-	// decodedMin is the size from which requests and answers count. Smaller ones are bounded by the number of requests
-	// in flight.
+	// decodedMin is the size from which requests and answers count. Smaller ones are bounded by the
+	// number of requests in flight.
 	decodedMin = 64 << 10
 )
 
@@ -263,7 +266,8 @@ func (busyError) Error() string {
 // Overloaded tells internal/server that the request itself was valid.
 func (busyError) Overloaded() bool { return true }
 
-// walkRequest reads the rest of the header and checks the body. The API must be served in this version.
+// walkRequest reads the rest of the header and checks the body. The API must be served in this
+// version.
 func walkRequest(key, version int16, rest []byte) (r walked, err error) {
 	r.req = kmsg.RequestForKey(key)
 	r.req.SetVersion(version)
@@ -314,7 +318,8 @@ func (e *encoded) free() {
 	}
 }
 
-// encode returns what follows the correlation id of a response. release must be called when it has been sent.
+// encode returns what follows the correlation id of a response. release must be called when it has
+// been sent.
 func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
 	e, ok := buffers.Get().(*encoded)
 	if !ok {
@@ -329,8 +334,9 @@ func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
 		// Without this a response of many partitions would be copied several times while it grows.
 		buf = slices.Grow(buf, f.encodedBound())
 	}
-	// The header of a flexible response ends with a section of tagged fields, which is empty. ApiVersions responses never
-	// have it, because their client does not know yet which versions are served.
+	// The header of a flexible response ends with a section of tagged fields, which is empty.
+	// ApiVersions responses never have it, because their client does not know yet which versions
+	// are served.
 	if resp.IsFlexible() && resp.Key() != int16(kmsg.ApiVersions) {
 		buf = append(buf, 0)
 	}
@@ -351,8 +357,8 @@ type drainState struct {
 // Drain makes long polls answer at once, because the server stops. It may be called twice.
 func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
 
-// Close waits for the batches that other nodes have forwarded, and for what the broker does by itself. Partitions must be
-// closed after it.
+// Close waits for the batches that other nodes have forwarded, and for what the broker does by
+// itself. Partitions must be closed after it.
 func (b *Broker) Close() {
 	b.current.close()
 	b.txnCalls.close()

@@ -17,11 +17,13 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// The console makes ordinary requests of Kafka's protocol for the person who uses it. They have no socket: the node that serves the page answers them
-// itself, or sends them to the node that they are for. Either node checks the person's permissions.
+// The console makes ordinary requests of Kafka's protocol for the person who uses it. They have no
+// socket: the node that serves the page answers them itself, or sends them to the node that they
+// are for. Either node checks the person's permissions.
 
-// ConsoleListener is the listener of these requests. Clients can't connect to it, because no listener can have this name. Each node has an address there, of
-// the form ID@HOST:PORT, also if Kafka's clients see all nodes at one address.
+// ConsoleListener is the listener of these requests. Clients can't connect to it, because no
+// listener can have this name. Each node has an address there, of the form ID@HOST:PORT, also if
+// Kafka's clients see all nodes at one address.
 const ConsoleListener = "(console)"
 
 // A node of an earlier release does not answer another node's console. This node answers in its
@@ -50,8 +52,9 @@ func consoleEndpoint(n *metadata.Node) metadata.Endpoint {
 	return metadata.Endpoint{Listener: ConsoleListener, Host: fmt.Sprintf("%d@%s", n.ID, e.Host), Port: cmp.Or(e.Port, 1)}
 }
 
-// AnswerConsole has a node answer a request of the person in as, who is a user that has logged in, the owner of a certificate, or anonymous. The request has
-// the form of Kafka's protocol, without its size, and so has the answer.
+// AnswerConsole has a node answer a request of the person in as, who is a user that has logged in,
+// the owner of a certificate, or anonymous. The request has the form of Kafka's protocol, without
+// its size, and so has the answer.
 func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error) {
 	as.Listener = ConsoleListener
 	if node == b.cfg.Cluster.NodeID() {

@@ -25,7 +25,8 @@ func (b beforeConsole) Call(ctx context.Context, node int32, method uint16, body
 	return b.Forwarder.Call(ctx, node, method, body)
 }
 
-// While a cluster is upgraded, the console of a new node shows what older nodes lead, to those who may see it.
+// While a cluster is upgraded, the console of a new node shows what older nodes lead, to those who
+// may see it.
 func TestTheConsoleAsksNodesOfAnEarlierRelease(t *testing.T) {
 	f, _ := governed(t, 2, "root", "alice", "bob")
 	f.nodes[1].b.cfg.Forwarder = beforeConsole{f.nodes[1].b.cfg.Forwarder}

@@ -12,8 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// Behind one address a node asks the others for what they coordinate. A node that is down coordinates nothing: others have taken over. A
-// coordinator that can't be reached makes the list incomplete, which the client must learn.
+// Behind one address a node asks the others for what they coordinate. A node that is down
+// coordinates nothing: others have taken over. A coordinator that can't be reached makes the list
+// incomplete, which the client must learn.
 func TestListsOfAllCoordinatorsAreCompleteOrAnError(t *testing.T) {
 	f := newGroupFleet(t, 3)
 	for _, n := range f.nodes {

@@ -10,12 +10,14 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// A node that is cut off from the others does not hear that a permission was taken away. So it decides requests only while
-// it knows that its metadata is recent: it asks the leader of the metadata group, which has a majority confirm that it leads.
-// Whatever was decided before the question is in the metadata then, and counts on every node Config.PermissionAge later at
-// the latest. This holds without any message from the node that makes a change.
+// A node that is cut off from the others does not hear that a permission was taken away. So it
+// decides requests only while it knows that its metadata is recent: it asks the leader of the
+// metadata group, which has a majority confirm that it leads. Whatever was decided before the
+// question is in the metadata then, and counts on every node Config.PermissionAge later at the
+// latest. This holds without any message from the node that makes a change.
 //
-// The question is asked when requests come, and only while it matters: if ACLs are enforced, or if the client has logged in.
+// The question is asked when requests come, and only while it matters: if ACLs are enforced, or if
+// the client has logged in.
 
 // recency says how recent this node's metadata certainly is.
 type recency struct {
@@ -42,8 +44,8 @@ func (c *recency) close() {
 	c.asks.Wait()
 }
 
-// errOutdated closes the connection of a client whose permissions may have changed. The client goes to another node, or
-// tries again.
+// errOutdated closes the connection of a client whose permissions may have changed. The client goes
+// to another node, or tries again.
 var errOutdated error = outdatedError{}
 
 type outdatedError struct{}
@@ -58,8 +60,8 @@ func (outdatedError) Overloaded() bool { return true }
 // enforced says whether requests are refused by a policy.
 func enforced(p *auth.Policy) bool { return p != nil && !p.Trial }
 
-// awaitCurrent returns nil once this node's metadata is recent enough to decide about a client, which it mostly is. It waits
-// for a third of Config.PermissionAge at most.
+// awaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
+// which it mostly is. It waits for a third of Config.PermissionAge at most.
 func (b *Broker) awaitCurrent(ctx context.Context) error {
 	if b.cfg.Confirm == nil {
 		return nil
@@ -90,7 +92,8 @@ func (b *Broker) metadataAge() time.Duration {
 	return b.cfg.Clock.Now().Sub(*since)
 }
 
-// confirm finds out how recent the metadata is, unless that is under way. answered is closed after it.
+// confirm finds out how recent the metadata is, unless that is under way. answered is closed after
+// it.
 func (b *Broker) confirm() (answered <-chan struct{}) {
 	c := b.current
 	c.mu.Lock()

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody whose permissions may have changed.
+// A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody
+// whose permissions may have changed.
 func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	var cut atomic.Bool
 	f := newFleet(t, 2, func(id int32, c *Config) {

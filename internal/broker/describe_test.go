@@ -124,7 +124,8 @@ func TestDescribeProducersIsBounded(t *testing.T) {
 	}
 }
 
-// A partition with more producers than an answer can have is not read at all, because there may be millions.
+// A partition with more producers than an answer can have is not read at all, because there may be
+// millions.
 func TestDescribeProducersCountsFirst(t *testing.T) {
 	c := newAdminCluster()
 	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1) })

@@ -34,7 +34,8 @@ var apiNotes = map[int16]string{
 	74: "includes groups that have configs",
 }
 
-// TestDocs fails when docs/apis.md differs from the APIs that are served. With CHRONIK_WRITE_DOCS it writes the page.
+// TestDocs fails when docs/apis.md differs from the APIs that are served. With CHRONIK_WRITE_DOCS
+// it writes the page.
 func TestDocs(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("| key | API | versions | needs | notes |\n|---|---|---|---|---|\n")

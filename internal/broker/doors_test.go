@@ -33,7 +33,8 @@ type door struct {
 
 func (d *door) String() string { return fmt.Sprintf("node %d, %s", d.node.id, d.mode) }
 
-// ask sends a request, and returns the rest of the answer after the correlation id. It returns false if the node closes the connection, and connects again.
+// ask sends a request, and returns the rest of the answer after the correlation id. It returns
+// false if the node closes the connection, and connects again.
 func (d *door) ask(version int16, req kmsg.Request) ([]byte, bool) {
 	d.send(version, req)
 	_, body, err := d.frame()
@@ -44,8 +45,9 @@ func (d *door) ask(version int16, req kmsg.Request) ([]byte, bool) {
 	return body, err == nil
 }
 
-// openDoors opens a listener of every mode on every node: with TLS, with logins, with both and with neither, at the nodes' own addresses and at one address for
-// all. Where clients must say who they are, the doors are those of alice.
+// openDoors opens a listener of every mode on every node: with TLS, with logins, with both and with
+// neither, at the nodes' own addresses and at one address for all. Where clients must say who they
+// are, the doors are those of alice.
 func (f *fleet) openDoors(t *testing.T) (doors []*door) {
 	t.Helper()
 	ca := certstest.New(t, "ca")
@@ -119,7 +121,8 @@ func (f *fleet) grant(name string, needs []need) {
 	})
 }
 
-// refusedWith returns the error codes of an answer that say that the client lacks a permission, or has to ask another node first.
+// refusedWith returns the error codes of an answer that say that the client lacks a permission, or
+// has to ask another node first.
 func refusedWith(v reflect.Value) (codes []int16) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -149,8 +152,9 @@ var accessErrors = []int16{
 	kerr.NotCoordinator.Code,
 }
 
-// The manual's table of permissions is what clients need, no more and no less: with the permissions of its row a client is refused by no API, and without one of
-// them by each. It does not matter by which listener the client comes, and on which node it asks.
+// The manual's table of permissions is what clients need, no more and no less: with the permissions
+// of its row a client is refused by no API, and without one of them by each. It does not matter by
+// which listener the client comes, and on which node it asks.
 func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 	f := newGroupFleet(t, 3)
 	f.coordinateTransactions(t)
@@ -207,11 +211,13 @@ func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 	}
 }
 
-// elsewhere is the outcome on a node that does not coordinate the group or the transactional id, and does not forward requests.
+// elsewhere is the outcome on a node that does not coordinate the group or the transactional id,
+// and does not forward requests.
 var elsewhere = fmt.Sprint([]int16{kerr.NotCoordinator.Code})
 
-// hidden has the permissions without which an API refuses nothing here. Lists leave out what the client may not see, and a group that does not exist has no
-// topics. A producer with a transactional id needs no permission on the cluster.
+// hidden has the permissions without which an API refuses nothing here. Lists leave out what the
+// client may not see, and a group that does not exist has no topics. A producer with a
+// transactional id needs no permission on the cluster.
 var hidden = map[int16]map[need]bool{
 	16: {{auth.Describe, auth.Group}: true},
 	22: {{auth.IdempotentWrite, auth.Cluster}: true},

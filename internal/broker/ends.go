@@ -13,13 +13,15 @@ import (
 type PartitionEnd struct {
 	Topic     string
 	Partition int32
-	// Start and End are the offsets of the first record and after the last one. If another node leads, End may include records that are
-	// not committed yet. End is -1 if it is unknown. Start is 0 if this node has no replica.
+	// Start and End are the offsets of the first record and after the last one. If another node
+	// leads, End may include records that are not committed yet. End is -1 if it is unknown. Start
+	// is 0 if this node has no replica.
 	Start, End int64
 }
 
-// FindEnds fills in where partitions end, which their leaders know. It asks each other node once. Unlike ListOffsets it asks no
-// quorum, so that the Raft groups of idle partitions sleep on, and the answer may be a little old.
+// FindEnds fills in where partitions end, which their leaders know. It asks each other node once.
+// Unlike ListOffsets it asks no quorum, so that the Raft groups of idle partitions sleep on, and
+// the answer may be a little old.
 func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 	img := b.cfg.Cluster.Image()
 	asked := map[int32]map[string][]*PartitionEnd{} // by node and topic
@@ -51,7 +53,8 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 	}
 }
 
-// askEnds asks the node that leads some partitions for the end of its current leader epoch, which is the offset of the next record.
+// askEnds asks the node that leads some partitions for the end of its current leader epoch, which
+// is the offset of the next record.
 func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, topics map[string][]*PartitionEnd) {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()

@@ -35,14 +35,15 @@ func (e *CodedError) Unwrap() error { return e.Kafka }
 // coded returns a CodedError.
 func coded(k *kerr.Error, message string) error { return &CodedError{Kafka: k, Message: message} }
 
-// codes maps the errors of the packages below to Kafka's. The first match counts. No other place maps them.
+// codes maps the errors of the packages below to Kafka's. The first match counts. No other place
+// maps them.
 var codes = []struct {
 	err  error
 	code *kerr.Error
 }{
-	// The request may have been carried out. An idempotent producer answers this code by sending the same sequence
-	// again. It comes first because such an error also wraps its cause, whose own code would promise that nothing was
-	// done.
+	// The request may have been carried out. An idempotent producer answers this code by sending
+	// the same sequence again. It comes first because such an error also wraps its cause, whose own
+	// code would promise that nothing was done.
 	{multiraft.ErrUnknownOutcome, kerr.RequestTimedOut},
 	{partition.ErrCorrupt, kerr.CorruptMessage},
 	{partition.ErrRecordTooLarge, kerr.MessageTooLarge},
@@ -51,7 +52,8 @@ var codes = []struct {
 	{partition.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
 	{partition.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},
 	{partition.ErrTransaction, kerr.InvalidTxnState},
-	// Clients retry this code in order until their delivery timeout, and do not look for another leader.
+	// Clients retry this code in order until their delivery timeout, and do not look for another
+	// leader.
 	{partition.ErrTooManyProducers, kerr.NotEnoughReplicas},
 	{partition.ErrEarlyBatch, kerr.NotEnoughReplicas},
 	{partition.ErrStorage, kerr.KafkaStorageError},
@@ -81,8 +83,8 @@ var codes = []struct {
 	{controller.ErrUnknownUser, kerr.ResourceNotFound},
 	{controller.ErrOlderNode, kerr.UnsupportedVersion},
 	{controller.ErrNodeIdentity, kerr.DuplicateBrokerRegistration},
-	// Never NOT_CONTROLLER: every node forwards admin requests, so the client would gain nothing from trying another
-	// one.
+	// Never NOT_CONTROLLER: every node forwards admin requests, so the client would gain nothing
+	// from trying another one.
 	{controller.ErrNoLeader, kerr.RequestTimedOut},
 	{controller.ErrClosed, kerr.RequestTimedOut},
 
@@ -122,7 +124,8 @@ var codes = []struct {
 	{consumer.ErrUnsupportedVersion, kerr.UnsupportedVersion},
 
 	{multiraft.ErrNotLeader, kerr.NotLeaderForPartition},
-	// Certainly not in the log. Clients retry NOT_ENOUGH_REPLICAS without asking for metadata each time.
+	// Certainly not in the log. Clients retry NOT_ENOUGH_REPLICAS without asking for metadata each
+	// time.
 	{multiraft.ErrOverloaded, kerr.NotEnoughReplicas},
 	{multiraft.ErrStopped, kerr.NotLeaderForPartition},
 	{multiraft.ErrFenced, kerr.KafkaStorageError},
@@ -130,8 +133,8 @@ var codes = []struct {
 	{context.Canceled, kerr.RequestTimedOut},
 }
 
-// ErrorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes, or else
-// UNKNOWN_SERVER_ERROR. It returns nil for nil.
+// ErrorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
+// or else UNKNOWN_SERVER_ERROR. It returns nil for nil.
 func ErrorOf(err error) *kerr.Error {
 	if err == nil {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// A request that may have been carried out is never answered with a code that says it was not, whatever the cause of
-// the last failure.
+// A request that may have been carried out is never answered with a code that says it was not,
+// whatever the cause of the last failure.
 func TestUnknownOutcomeComesBeforeItsCause(t *testing.T) {
 	err := fmt.Errorf("asking node 2: %w: %w", multiraft.ErrUnknownOutcome, errors.Join(&multiraft.NotLeaderError{LeaderNode: 3}, multiraft.ErrOverloaded))
 	if got := ErrorOf(err); got != kerr.RequestTimedOut {

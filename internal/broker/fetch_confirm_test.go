@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// An isolated leader refuses a fetch beyond the end of its log, and the client asks again in its fetch session. The second answer must not
-// be OFFSET_OUT_OF_RANGE either.
+// An isolated leader refuses a fetch beyond the end of its log, and the client asks again in its
+// fetch session. The second answer must not be OFFSET_OUT_OF_RANGE either.
 func TestACutOffLeaderResetsNoConsumerThatAsksAgain(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 1)
@@ -29,7 +29,8 @@ func TestACutOffLeaderResetsNoConsumerThatAsksAgain(t *testing.T) {
 	}
 }
 
-// outpaced is a former leader that answers the first fetch from its old log. Right after that, it has the new leader's records.
+// outpaced is a former leader that answers the first fetch from its old log. Right after that, it
+// has the new leader's records.
 type outpaced struct {
 	Partition
 	asked atomic.Bool
@@ -49,7 +50,8 @@ func (o outpacedPartitions) Replica(raftGroup uint64) (Partition, bool) {
 	return &outpaced{Partition: p}, ok
 }
 
-// A replica may get the records at an offset while it waits for a quorum. The client must then get them, not OFFSET_OUT_OF_RANGE.
+// A replica may get the records at an offset while it waits for a quorum. The client must then get
+// them, not OFFSET_OUT_OF_RANGE.
 func TestAnOffsetThatHasJustArrivedIsNotOutOfRange(t *testing.T) {
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.Partitions = outpacedPartitions{c.Partitions} })
 	topic := f.topic("t", 1, 1)

@@ -43,8 +43,8 @@ func sizes(r *kmsg.FetchResponse) (out []int) {
 	return out
 }
 
-// Large records are sent from the buffer that they were read into. The client gets the bytes of the log in every
-// version, and recv checks that the answer has no byte more or less.
+// Large records are sent from the buffer that they were read into. The client gets the bytes of the
+// log in every version, and recv checks that the answer has no byte more or less.
 func TestFetchedBytesAreTheLogsAtEveryVersionAndSize(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 4)
@@ -119,8 +119,8 @@ func TestFetchMaxBytes(t *testing.T) {
 	}
 }
 
-// The memory of responses is bounded, however much clients ask for and however slowly they read. At the limit they get
-// 1 MiB.
+// The memory of responses is bounded, however much clients ask for and however slowly they read. At
+// the limit they get 1 MiB.
 func TestFetchHoldsBoundedMemory(t *testing.T) {
 	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = 12 << 20 })
 	topic := f.topic("t", 8)
@@ -160,7 +160,8 @@ func TestFetchHoldsBoundedMemory(t *testing.T) {
 	until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
 }
 
-// A fetch of many partitions with few records holds the memory of those records, and not a buffer for each partition.
+// A fetch of many partitions with few records holds the memory of those records, and not a buffer
+// for each partition.
 func TestFetchOfManySmallPartitionsHoldsLittle(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 200)
@@ -228,8 +229,8 @@ func TestDecodedRequestsAreBounded(t *testing.T) {
 	}
 }
 
-// The list of aborted transactions is empty for read_committed and null for read_uncommitted. Without transactions the
-// last stable offset is the high watermark.
+// The list of aborted transactions is empty for read_committed and null for read_uncommitted.
+// Without transactions the last stable offset is the high watermark.
 func TestFetchIsolationLevels(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 1)
@@ -250,7 +251,8 @@ func TestFetchIsolationLevels(t *testing.T) {
 	}
 }
 
-// A partition with an error has high watermark, last stable offset and log start -1, and records of length 0, not null.
+// A partition with an error has high watermark, last stable offset and log start -1, and records of
+// length 0, not null.
 func TestFetchErrorPartitions(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 2, 1)
@@ -370,8 +372,9 @@ func TestFetchNamesTheNewLeader(t *testing.T) {
 	}
 }
 
-// A follower serves what it knows to be committed (rule 22 of docs/raft.md). Above its own high watermark it answers
-// OFFSET_NOT_AVAILABLE, because OFFSET_OUT_OF_RANGE would reset the client. Behind one address the leader is asked.
+// A follower serves what it knows to be committed (rule 22 of docs/raft.md). Above its own high
+// watermark it answers OFFSET_NOT_AVAILABLE, because OFFSET_OUT_OF_RANGE would reset the client.
+// Behind one address the leader is asked.
 func TestFollowerFetchServesCommittedBytesAndNeverResets(t *testing.T) {
 	f := newFleet(t, 2, func(_ int32, c *Config) { c.LeaderChangeAge = time.Hour })
 	topic := f.topic("t", 1, 2)
@@ -408,7 +411,8 @@ func TestFollowerFetchServesCommittedBytesAndNeverResets(t *testing.T) {
 	}
 }
 
-// In one-address mode partitions without a replica on this node are fetched from their leaders, in every version.
+// In one-address mode partitions without a replica on this node are fetched from their leaders, in
+// every version.
 func TestOneAddressFetchReachesOtherNodes(t *testing.T) {
 	f := newFleet(t, 3)
 	topic := f.topic("t", 3) // led by 1, 2, 3
@@ -434,7 +438,8 @@ func TestOneAddressFetchReachesOtherNodes(t *testing.T) {
 	if p := ask[*kmsg.FetchResponse](f.nodes[1].dial(t), 12, fetchReq(topic, 0, 0, 0)).Topics[0].Partitions[1]; p.ErrorCode != 6 {
 		t.Errorf("%+v", p)
 	}
-	// The client gets the errors of the leader. If the leader's node is gone, the client is told to try again.
+	// The client gets the errors of the leader. If the leader's node is gone, the client is told to
+	// try again.
 	if p := ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 60_000, 0, 99)).Topics[0].Partitions[1]; p.ErrorCode != 1 || p.HighWatermark != -1 {
 		t.Errorf("%+v", p)
 	}
@@ -535,8 +540,8 @@ func TestFetchKeepsNoBuffersOfWhatDidNotFit(t *testing.T) {
 	}
 }
 
-// An isolated leader lacks the records of the new leader. A consumer that has read these records must not get OFFSET_OUT_OF_RANGE from the
-// old one.
+// An isolated leader lacks the records of the new leader. A consumer that has read these records
+// must not get OFFSET_OUT_OF_RANGE from the old one.
 func TestACutOffLeaderResetsNoConsumer(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 1)

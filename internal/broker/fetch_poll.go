@@ -11,24 +11,24 @@ import (
 
 // A fetch is answered at once in these cases:
 //   - It has at least the bytes that the client asks for (fetch.min.bytes).
-//   - It has some bytes, and left out records because it reached a limit, the end of a segment or damage. Waiting would
-//     not bring more.
-//   - A partition has an error that the client has not been told of, a log that diverges from the client's, or a
-//     replica in the client's rack.
+//   - It has some bytes, and left out records because it reached a limit, the end of a segment or
+//     damage. Waiting would not bring more.
+//   - A partition has an error that the client has not been told of, a log that diverges from the
+//     client's, or a replica in the client's rack.
 //   - There is nothing to wait for.
 //
-// Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A client that reads committed
-// records only waits for a last stable offset instead.
+// Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A
+// client that reads committed records only waits for a last stable offset instead.
 //
-// Every answer has all errors, as in Kafka. But a client fetches again right after an answer, so these errors do not
-// end the wait:
+// Every answer has all errors, as in Kafka. But a client fetches again right after an answer, so
+// these errors do not end the wait:
 //   - A partition does not exist, and there are others to wait for. Kafka does the same.
 //   - A follower has not reached the offset yet.
-//   - In a session, the last answer had the same error, and the client has not changed its request for the partition
-//     since. Such a wait lasts errorPause at most.
+//   - In a session, the last answer had the same error, and the client has not changed its request
+//     for the partition since. Such a wait lasts errorPause at most.
 
-// errorPause bounds the rest of the wait of a fetch that repeats an error, because this node may not notice when the
-// cause of the error ends.
+// errorPause bounds the rest of the wait of a fetch that repeats an error, because this node may
+// not notice when the cause of the error ends.
 const errorPause = 250 * time.Millisecond
 
 // run reads until there is something to answer, and waits before it reads again.
@@ -59,7 +59,8 @@ func (op *fetchOp) run(ctx context.Context) {
 		}
 	}
 	for {
-		// These waits begin after the read, from the high watermark that it saw, so that no change is missed.
+		// These waits begin after the read, from the high watermark that it saw, so that no change
+		// is missed.
 		for i := range op.reads {
 			if r := &op.reads[i]; r.local != nil {
 				poll.Wait(r.local, op.awaited(r), op.committed)
@@ -93,7 +94,8 @@ func (op *fetchOp) enough() bool {
 	return op.starved || op.urgent || op.bytes >= op.minBytes || op.more && op.bytes > 0
 }
 
-// awaited returns the offset beyond which the partition must be readable to have something new for the client.
+// awaited returns the offset beyond which the partition must be readable to have something new for
+// the client.
 func (op *fetchOp) awaited(r *fetchRead) int64 {
 	switch {
 	case r.err == nil && op.committed:
@@ -137,8 +139,8 @@ func (op *fetchOp) judge() {
 	}
 }
 
-// reportedError is the error that an answer has for a partition, with the epoch of the leader that it names. It is zero
-// without an error.
+// reportedError is the error that an answer has for a partition, with the epoch of the leader that
+// it names. It is zero without an error.
 type reportedError struct {
 	code  int16
 	epoch int32

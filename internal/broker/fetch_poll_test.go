@@ -33,7 +33,8 @@ func (f *fleet) polls(name string, i int32) int {
 	return len(d.polls)
 }
 
-// waited sends a fetch, checks that it waits for a partition, ends the wait, and returns the answer.
+// waited sends a fetch, checks that it waits for a partition, ends the wait, and returns the
+// answer.
 func (p *pollFleet) waited(version int16, req *kmsg.FetchRequest, name string, i int32) *kmsg.FetchResponse {
 	p.t.Helper()
 	corr := p.c.send(version, req)
@@ -42,8 +43,8 @@ func (p *pollFleet) waited(version int16, req *kmsg.FetchRequest, name string, i
 	return recv[*kmsg.FetchResponse](p.c, corr, req)
 }
 
-// A fetch waits for fetch.min.bytes only if there are no more records. If a limit cut the answer, waiting would not
-// help.
+// A fetch waits for fetch.min.bytes only if there are no more records. If a limit cut the answer,
+// waiting would not help.
 func TestFetchDoesNotWaitWhereALimitCutTheAnswer(t *testing.T) {
 	p := newPollFleet(t)
 	topic := p.topic("t", 3)
@@ -78,7 +79,8 @@ func TestFetchDoesNotWaitWhereALimitCutTheAnswer(t *testing.T) {
 	}
 }
 
-// Only the partition whose next batch exceeds its limit is left out, and it is the first in its turn.
+// Only the partition whose next batch exceeds its limit is left out, and it is the first in its
+// turn.
 func TestFetchLeavesOutOnlyWhatDoesNotFit(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 4)
@@ -94,8 +96,8 @@ func TestFetchLeavesOutOnlyWhatDoesNotFit(t *testing.T) {
 	if got, want := sizes(ask[*kmsg.FetchResponse](c, 12, req)), []int{3 * size(0), 0, 3 * size(2), 0}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	// In a session partitions with records go to the end. So the large batches come first in later answers, one after
-	// the other, and are complete.
+	// In a session partitions with records go to the end. So the large batches come first in later
+	// answers, one after the other, and are complete.
 	s := &sessionClient{t: t, c: c, version: 12}
 	req.SessionEpoch = 0
 	resp := ask[*kmsg.FetchResponse](c, 12, req)
@@ -153,8 +155,9 @@ func TestFetchWaitsBesideADeletedTopic(t *testing.T) {
 	}
 }
 
-// In a session an error is answered at once, and later answers repeat it without ending the wait. Otherwise a client
-// that ignores the error would fetch again at once. The wait is short, and ends when the error changes.
+// In a session an error is answered at once, and later answers repeat it without ending the wait.
+// Otherwise a client that ignores the error would fetch again at once. The wait is short, and ends
+// when the error changes.
 func TestFetchSessionRepeatsErrorsAtAPace(t *testing.T) {
 	p := newPollFleet(t)
 	topic := p.topic("t", 2)

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// remoteFetch fetches the partitions for which this node does not answer, in one-address mode. It asks their leaders, each
-// node with one request.
+// remoteFetch fetches the partitions for which this node does not answer, in one-address mode. It
+// asks their leaders, each node with one request.
 type remoteFetch struct {
 	op    *fetchOp
 	nodes []int32
@@ -23,8 +23,8 @@ type remoteFetch struct {
 	answers chan peerAnswer
 }
 
-// peerFetchVersion is the first version with everything that is needed here. It has topic ids, which tell a topic from
-// one of the same name before it.
+// peerFetchVersion is the first version with everything that is needed here. It has topic ids,
+// which tell a topic from one of the same name before it.
 const peerFetchVersion = 16
 
 // remoteGrace is how much longer a call may take than the wait that it asks for.
@@ -67,8 +67,8 @@ type peerAnswer struct {
 	err  error
 }
 
-// longPoll sends a long poll to every node. arrived receives once for each answer, which takeArrived then takes. end
-// cancels the polls that are left, and waits until they have ended.
+// longPoll sends a long poll to every node. arrived receives once for each answer, which
+// takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
 func (rf *remoteFetch) longPoll(ctx context.Context, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
 	clk := rf.op.b.cfg.Clock
 	ctx, cancel := clock.WithTimeout(ctx, clk, wait+remoteGrace)
@@ -168,8 +168,8 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 	}
 }
 
-// fitRemote cuts the records of another node to what is left of the response's limit. Each node was told the full
-// limit.
+// fitRemote cuts the records of another node to what is left of the response's limit. Each node was
+// told the full limit.
 func (op *fetchOp) fitRemote(r *fetchRead) {
 	left := max(op.wanted-op.bytes, 0)
 	if op.bytes == 0 || len(r.res.Records) <= left {

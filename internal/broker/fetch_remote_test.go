@@ -18,8 +18,9 @@ type behind struct {
 
 func (b behind) Image() *metadata.Image { return b.img }
 
-// In one-address mode a node fetches from others by topic id, and gets UNKNOWN_TOPIC_ID for a deleted topic. Clients before version 13 do
-// not know this error, and some of them pass it on to the application. So they must get UNKNOWN_TOPIC_OR_PARTITION.
+// In one-address mode a node fetches from others by topic id, and gets UNKNOWN_TOPIC_ID for a
+// deleted topic. Clients before version 13 do not know this error, and some of them pass it on to
+// the application. So they must get UNKNOWN_TOPIC_OR_PARTITION.
 func TestOneAddressNamesADeletedTopicAsTheClientDoes(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 1, 2)

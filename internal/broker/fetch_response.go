@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// fetchBuffers has the buffers that records are read into. Each is in use until the response has been sent.
+// fetchBuffers has the buffers that records are read into. Each is in use until the response has
+// been sent.
 var fetchBuffers = sync.Pool{New: func() any { b := make([]byte, 0, fetchBuffer); return &b }}
 
 // fetchBuffer is a little more than the largest batch that a topic takes by default.
@@ -23,12 +24,14 @@ const fetchBuffer = 1<<20 + 64<<10
 // fetchPooledMax is the size of the largest buffer that goes back to the pool.
 const fetchPooledMax = 8 << 20
 
-// fetchPooledParts is how many partitions of a response keep their buffers even if these are mostly empty. The records
-// of other partitions are copied: a fetch of a thousand partitions with one record each would hold buffers of a GiB.
+// fetchPooledParts is how many partitions of a response keep their buffers even if these are mostly
+// empty. The records of other partitions are copied: a fetch of a thousand partitions with one
+// record each would hold buffers of a GiB.
 const fetchPooledParts = 4
 
-// hold counts the memory of the records that were read. It returns the records, which it may have copied to memory of
-// their own size. If the read needed a larger buffer, that one goes to the pool later.
+// hold counts the memory of the records that were read. It returns the records, which it may have
+// copied to memory of their own size. If the read needed a larger buffer, that one goes to the pool
+// later.
 func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
 	if r.buf != nil {
 		op.buffers++
@@ -93,7 +96,8 @@ func (op *fetchOp) drop(r *fetchRead) {
 	}
 }
 
-// fetchResponse is a response whose records are in pooled buffers, or in files that are kept open, until it has been sent.
+// fetchResponse is a response whose records are in pooled buffers, or in files that are kept open,
+// until it has been sent.
 type fetchResponse struct {
 	*kmsg.FetchResponse
 	op    *fetchOp
@@ -114,20 +118,20 @@ func (f *fetchResponse) free() {
 	}
 }
 
-// spliceMin is the size from which records are sent from the buffer that they were read into. It is cheaper to copy
-// smaller ones.
+// spliceMin is the size from which records are sent from the buffer that they were read into. It is
+// cheaper to copy smaller ones.
 const spliceMin = 4 << 10
 
-// spliceMark takes the place of records while the rest of a response is encoded. It is random, so that no client can
-// have it appear elsewhere in a response.
+// spliceMark takes the place of records while the rest of a response is encoded. It is random, so
+// that no client can have it appear elsewhere in a response.
 var spliceMark = func() []byte {
 	m := make([]byte, 16)
 	rand.Read(m) // never fails
 	return m
 }()
 
-// takeLarge replaces large records by the mark, and returns them in the order of the response. The mark is there already
-// for those in files.
+// takeLarge replaces large records by the mark, and returns them in the order of the response. The
+// mark is there already for those in files.
 func (f *fetchResponse) takeLarge() []payload.Part {
 	var out []payload.Part
 	slices.SortFunc(f.spans, func(a, b spanAt) int { return cmp.Or(a.topic-b.topic, a.part-b.part) })
@@ -150,7 +154,8 @@ func (f *fetchResponse) takeLarge() []payload.Part {
 	return out
 }
 
-// splice replaces each mark in an encoded response, and the length before it, by the next of the large records.
+// splice replaces each mark in an encoded response, and the length before it, by the next of the
+// large records.
 func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
 	out := make([]payload.Part, 0, 3*len(large)+1)
 	lengths := make([]byte, 0, binary.MaxVarintLen32*len(large))
@@ -172,8 +177,8 @@ func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
 	return append(out, payload.Part{Bytes: buf})
 }
 
-// encodedBound returns an upper bound for the size of the response without the large records that were taken. Unknown
-// tagged fields are not counted.
+// encodedBound returns an upper bound for the size of the response without the large records that
+// were taken. Unknown tagged fields are not counted.
 func (f *fetchResponse) encodedBound() int {
 	return f.bytes + 128*f.parts + 300*len(f.Topics) + 600*len(f.Brokers) + 64
 }

@@ -14,9 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// In a fetch session (KIP-227) a client names its partitions once, and later only its changes to them. The answers have
-// only the partitions that have changed. A session has an id, and an epoch that counts its requests, so that both sides
-// notice a lost or repeated request.
+// In a fetch session (KIP-227) a client names its partitions once, and later only its changes to
+// them. The answers have only the partitions that have changed. A session has an id, and an epoch
+// that counts its requests, so that both sides notice a lost or repeated request.
 
 // Special session epochs. Both make a full request.
 const (
@@ -24,8 +24,8 @@ const (
 	epochNoSession  = -1 // begin none, and end the one that is named
 )
 
-// sessionIdle is how long a session must have been idle before a new one may replace it, as in Kafka's
-// min.incremental.fetch.session.eviction.ms.
+// sessionIdle is how long a session must have been idle before a new one may replace it, as in
+// Kafka's min.incremental.fetch.session.eviction.ms.
 const sessionIdle = 2 * time.Minute
 
 // fetchPart is one partition of a fetch, with what its session remembers of the last answer.
@@ -65,8 +65,8 @@ type session struct {
 	counted int // partitions of this session in sessionCache.parts
 }
 
-// sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is served without a
-// session.
+// sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is
+// served without a session.
 type sessionCache struct {
 	clk                   clock.Clock
 	maxSessions, maxParts int
@@ -120,7 +120,8 @@ func (sc *sessionCache) plan(req *kmsg.FetchRequest) (*plan, *kerr.Error) {
 	return p, nil
 }
 
-// requested lists the partitions of a request. If a partition is named twice, the second one counts.
+// requested lists the partitions of a request. If a partition is named twice, the second one
+// counts.
 func requested(req *kmsg.FetchRequest, byID bool) []fetchPart {
 	var out []fetchPart
 	seen := map[partKey]int{}
@@ -151,9 +152,9 @@ func keyOf(byID bool, name string, id [16]byte, index int32) partKey {
 	return partKey{topic: name, index: index}
 }
 
-// update applies an incremental request. A session that would exceed limit partitions ends: the client is told that it
-// is unknown, and makes a full request. If partitions were silently left out instead, the client would never get their
-// records.
+// update applies an incremental request. A session that would exceed limit partitions ends: the
+// client is told that it is unknown, and makes a full request. If partitions were silently left out
+// instead, the client would never get their records.
 func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *kerr.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -282,7 +283,8 @@ func (sc *sessionCache) create(parts []fetchPart, byID bool) *session {
 	return s
 }
 
-// randomID returns a positive number that can't be guessed, so that no client uses the session of another by accident.
+// randomID returns a positive number that can't be guessed, so that no client uses the session of
+// another by accident.
 func randomID() int32 {
 	var b [4]byte
 	rand.Read(b[:]) // never fails

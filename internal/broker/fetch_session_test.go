@@ -129,8 +129,8 @@ func TestFetchSessionTellsOfErrorsAndTheirEnd(t *testing.T) {
 	}
 }
 
-// Partitions with records move behind the others, so that all get their turn under a limit, whether their records are sent
-// from memory or from files.
+// Partitions with records move behind the others, so that all get their turn under a limit, whether
+// their records are sent from memory or from files.
 func TestFetchSessionRotates(t *testing.T) {
 	for _, fromFile := range []bool{false, true} {
 		f := newFleet(t, 1)
@@ -227,7 +227,8 @@ func TestFetchSessionsAreBoundedAndIdleOnesReplaced(t *testing.T) {
 	if a == nil || b == nil || a.id == b.id {
 		t.Fatal("two sessions")
 	}
-	// When the cache is full, clients are served without a session. Sessions in use are not replaced.
+	// When the cache is full, clients are served without a session. Sessions in use are not
+	// replaced.
 	if create(1) != nil {
 		t.Fatal("a third")
 	}
@@ -246,7 +247,8 @@ func TestFetchSessionsAreBoundedAndIdleOnesReplaced(t *testing.T) {
 	if _, kerror := sc.plan(sessionReq(a.id, 2, 0)); kerror != nil {
 		t.Errorf("the one in use: %v", kerror)
 	}
-	// The number of partitions in all sessions is bounded. A full request that is too large gets no session ...
+	// The number of partitions in all sessions is bounded. A full request that is too large gets no
+	// session ...
 	clk.Advance(2 * sessionIdle)
 	if create(11) != nil {
 		t.Error("a session above the cap of partitions")

@@ -20,8 +20,9 @@ func shortWaits(_ int32, c *Config) {
 	c.MaxFetchWait, c.AutoCreateWait, c.RequestTimeout, c.ProduceTimeout = time.Millisecond, time.Millisecond, time.Millisecond, 50*time.Millisecond
 }
 
-// FuzzConnection sends one request of any key and version over a connection. No request makes a handler panic, and the
-// client can read every answer. Each input gets a new cluster, so that topics and sessions do not remain.
+// FuzzConnection sends one request of any key and version over a connection. No request makes a
+// handler panic, and the client can read every answer. Each input gets a new cluster, so that
+// topics and sessions do not remain.
 func FuzzConnection(f *testing.F) {
 	for a := range served() {
 		for _, req := range requestsOf(a) {
@@ -108,7 +109,8 @@ func FuzzPeerRequest(f *testing.F) {
 	})
 }
 
-// FuzzPeerAnswer decodes answers of other nodes. Any bytes are an answer or an error, and take bounded memory.
+// FuzzPeerAnswer decodes answers of other nodes. Any bytes are an answer or an error, and take
+// bounded memory.
 func FuzzPeerAnswer(f *testing.F) {
 	for a := range served() {
 		if a.answer == nil {

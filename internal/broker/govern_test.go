@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// governed returns a fleet that enforces ACLs, and a function that logs a user in at node 1. The users' passwords are x.
+// governed returns a fleet that enforces ACLs, and a function that logs a user in at node 1. The
+// users' passwords are x.
 func governed(t *testing.T, nodes int, users ...string) (*fleet, func(user string) *client) {
 	t.Helper()
 	f := newFleet(t, nodes)
@@ -89,8 +90,9 @@ func TestNobodyChangesUsersOrACLsForLackOfARule(t *testing.T) {
 	}
 }
 
-// A fetch that waits for records must not get those that are written after its user was deleted, whether ACLs are enforced or not, and whether the
-// user has logged in on a listener or to the console.
+// A fetch that waits for records must not get those that are written after its user was deleted,
+// whether ACLs are enforced or not, and whether the user has logged in on a listener or to the
+// console.
 func TestAWaitingFetchOfADeletedUserGetsNothing(t *testing.T) {
 	for _, mode := range []string{config.AuthorizerOff, config.AuthorizerEnforce} {
 		for _, console := range []bool{false, true} {

@@ -20,21 +20,23 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// This file has what the APIs of consumer groups share: they find the coordinator of a group, and wait for it.
+// This file has what the APIs of consumer groups share: they find the coordinator of a group, and
+// wait for it.
 
-// InternalTopic returns how an internal topic is to be created. ok is false while the cluster has too few nodes for the
-// replicas.
+// InternalTopic returns how an internal topic is to be created. ok is false while the cluster has
+// too few nodes for the replicas.
 type InternalTopic func() (partitions int32, replicas int16, configs map[string]string, ok bool)
 
-// wait calls start, and waits until done is called, for as long as bound allows. When this node stops, clients are told
-// to look for another coordinator.
+// wait calls start, and waits until done is called, for as long as bound allows. When this node
+// stops, clients are told to look for another coordinator.
 func wait[T any](b *Broker, ctx context.Context, bound time.Duration, start func(done func(T, error))) (T, error) {
 	o := &future[T]{}
 	start(o.set)
 	return o.await(b, ctx, bound)
 }
 
-// waitAtRest is wait for a request whose processor time counts against a quota. The time spent waiting does not count.
+// waitAtRest is wait for a request whose processor time counts against a quota. The time spent
+// waiting does not count.
 func waitAtRest[T any](b *Broker, ctx context.Context, rc *RequestContext, start func(done func(T, error))) (T, error) {
 	o := &future[T]{}
 	start(o.set)
@@ -42,8 +44,8 @@ func waitAtRest[T any](b *Broker, ctx context.Context, rc *RequestContext, start
 	return o.await(b, ctx, b.cfg.RequestTimeout)
 }
 
-// future is the result of a call to a coordinator. Most results arrive before await is called, which then needs no
-// timer.
+// future is the result of a call to a coordinator. Most results arrive before await is called,
+// which then needs no timer.
 type future[T any] struct {
 	mu    sync.Mutex
 	done  bool
@@ -82,8 +84,8 @@ func (o *future[T]) await(b *Broker, ctx context.Context, bound time.Duration) (
 	return none, group.ErrNotAvailable
 }
 
-// offsetsPartition returns the partition of __consumer_offsets that has a group, nil if there is no such topic yet. Its
-// leader coordinates the group.
+// offsetsPartition returns the partition of __consumer_offsets that has a group, nil if there is no
+// such topic yet. Its leader coordinates the group.
 func (b *Broker) offsetsPartition(img *metadata.Image, id string) *metadata.Partition {
 	t := img.Topics.At(group.Topic)
 	if t == nil || len(t.Partitions) == 0 {
@@ -95,9 +97,11 @@ func (b *Broker) offsetsPartition(img *metadata.Image, id string) *metadata.Part
 // presentWait is how long a request waits until this node's metadata is up to date.
 const presentWait = time.Second
 
-// presentImage waits until this node's metadata is as new as the newest that another node has reported, and returns it. If that does not
-// happen in time, it returns the older metadata with group.ErrNotAvailable. A group's coordinator needs new metadata to find the topic that a
-// name stands for: while its link to the metadata's leader is down, a topic may be deleted and created again under the same name.
+// presentImage waits until this node's metadata is as new as the newest that another node has
+// reported, and returns it. If that does not happen in time, it returns the older metadata with
+// group.ErrNotAvailable. A group's coordinator needs new metadata to find the topic that a name
+// stands for: while its link to the metadata's leader is down, a topic may be deleted and created
+// again under the same name.
 func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 	img, known := b.cfg.Cluster.Image(), uint64(0)
 	for id := range img.Nodes {
@@ -114,10 +118,12 @@ func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 	return b.cfg.Cluster.Image(), nil
 }
 
-// maxProxied bounds the requests of consumer groups that wait for other nodes. Most of them are joins.
+// maxProxied bounds the requests of consumer groups that wait for other nodes. Most of them are
+// joins.
 const maxProxied = 4096
 
-// askCoordinator forwards a client's request to another node. The error is one that the client can be answered with.
+// askCoordinator forwards a client's request to another node. The error is one that the client can
+// be answered with.
 func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
 	if b.proxied.Add(1) > maxProxied {
 		b.proxied.Add(-1)
@@ -143,8 +149,9 @@ func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may per
 // errUnreached says that the coordinator has certainly not got a request.
 var errUnreached = fmt.Errorf("the coordinator's node can't be reached: %w", group.ErrNotCoordinator)
 
-// reachWait is how long a request waits in one-address mode until this node knows and reaches the coordinator, and reachPause is the time
-// between two attempts. The client has no other way to the coordinator, and would pause longer after each error.
+// reachWait is how long a request waits in one-address mode until this node knows and reaches the
+// coordinator, and reachPause is the time between two attempts. The client has no other way to the
+// coordinator, and would pause longer after each error.
 const (
 	reachWait  = 3 * time.Second
 	reachPause = 50 * time.Millisecond
@@ -159,8 +166,9 @@ func (b *Broker) eachGroup(ids []string, f func(i int, id string)) {
 	inParallel(b.cfg.Clock, work, parallelLookups)
 }
 
-// fromCoordinator forwards req to the group's coordinator if that is necessary, and returns the answer. If answer is
-// nil, this node must answer: with err if that is set, otherwise from its own groups.
+// fromCoordinator forwards req to the group's coordinator if that is necessary, and returns the
+// answer. If answer is nil, this node must answer: with err if that is set, otherwise from its own
+// groups.
 func (b *Broker) fromCoordinator(ctx context.Context, rc *RequestContext, may permit, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	if b.cfg.Groups == nil {
 		return nil, group.ErrNotAvailable
@@ -168,8 +176,8 @@ func (b *Broker) fromCoordinator(ctx context.Context, rc *RequestContext, may pe
 	return b.fromLeader(ctx, rc, may, b.offsetsPartition(b.cfg.Cluster.Image(), id), bound, req)
 }
 
-// fromLeader is like fromCoordinator. The coordinator is the leader of p, a partition of an internal topic. p is nil if that topic
-// does not exist yet.
+// fromLeader is like fromCoordinator. The coordinator is the leader of p, a partition of an
+// internal topic. p is nil if that topic does not exist yet.
 func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may permit, p *metadata.Partition, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	if p == nil {
 		if rc.Mode.OneAddress && !rc.FromPeer {
@@ -201,7 +209,8 @@ func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may permit,
 	}
 }
 
-// memberRequest is fromCoordinator for the requests of a group's members, who need to read the group.
+// memberRequest is fromCoordinator for the requests of a group's members, who need to read the
+// group.
 func (b *Broker) memberRequest(ctx context.Context, rc *RequestContext, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	may := b.permit(rc, auth.Read, auth.Group, id)
 	if !may.given {
@@ -210,8 +219,8 @@ func (b *Broker) memberRequest(ctx context.Context, rc *RequestContext, id strin
 	return b.fromCoordinator(ctx, rc, may, id, bound, req)
 }
 
-// groupFromCoordinator is fromCoordinator for an API whose requests name many groups: req names this group alone, and
-// groups returns the groups of the answer.
+// groupFromCoordinator is fromCoordinator for an API whose requests name many groups: req names
+// this group alone, and groups returns the groups of the answer.
 func groupFromCoordinator[G any](b *Broker, ctx context.Context, rc *RequestContext, may permit, id string, req kmsg.Request, groups func(kmsg.Response) []G) (answer *G, err error) {
 	resp, err := b.fromCoordinator(ctx, rc, may, id, b.cfg.RequestTimeout, req)
 	if resp == nil {
@@ -281,8 +290,9 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string, how Inter
 	return nil
 }
 
-// otherCoordinators returns the other nodes that lead partitions of a coordinators' topic, ascending. Any other node coordinates nothing, also one
-// that is down and has not been removed from the cluster.
+// otherCoordinators returns the other nodes that lead partitions of a coordinators' topic,
+// ascending. Any other node coordinates nothing, also one that is down and has not been removed
+// from the cluster.
 func (b *Broker) otherCoordinators(topic string) (nodes []int32) {
 	t := b.cfg.Cluster.Image().Topics.At(topic)
 	if t == nil {
@@ -297,7 +307,8 @@ func (b *Broker) otherCoordinators(topic string) (nodes []int32) {
 	return nodes
 }
 
-// nullSince returns s for an answer. An empty string becomes null from version since on, where the answer allows null.
+// nullSince returns s for an answer. An empty string becomes null from version since on, where the
+// answer allows null.
 func nullSince(rc *RequestContext, since int16, s string) *string {
 	if rc.Version >= since && s == "" {
 		return nil
@@ -305,7 +316,8 @@ func nullSince(rc *RequestContext, since int16, s string) *string {
 	return &s
 }
 
-// joinBound bounds the wait for a generation. A coordinator ends every rebalance by itself long before.
+// joinBound bounds the wait for a generation. A coordinator ends every rebalance by itself long
+// before.
 func joinBound(rebalance int32) time.Duration {
 	return 2*time.Duration(max(rebalance, 0))*time.Millisecond + 15*time.Minute
 }

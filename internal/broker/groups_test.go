@@ -98,7 +98,8 @@ func newGroupFleet(t testing.TB, n int, edit ...func(*group.Config)) *fleet {
 	return f
 }
 
-// idOf returns a group that the given node coordinates, in a fleet of two. Partitions go to the nodes in turn.
+// idOf returns a group that the given node coordinates, in a fleet of two. Partitions go to the
+// nodes in turn.
 func idOf(node int32, prefix string) string {
 	for i := 0; ; i++ {
 		if id := fmt.Sprint(prefix, i); coord.PartitionOf(id, 2) == node-1 {
@@ -185,8 +186,8 @@ func joined(c *client, id string) (member string, generation int32) {
 	return r.MemberID, r.Generation
 }
 
-// eachWay runs f with a group that node 1 coordinates, and with a client that reaches that node directly, and then with
-// one that reaches it through node 2 in one-address mode.
+// eachWay runs f with a group that node 1 coordinates, and with a client that reaches that node
+// directly, and then with one that reaches it through node 2 in one-address mode.
 func eachWay(t *testing.T, f func(t *testing.T, fl *fleet, c *client, id string)) {
 	for _, way := range []string{"direct", "one address"} {
 		t.Run(way, func(t *testing.T) {
@@ -250,7 +251,8 @@ func TestJoinAndSyncGroup(t *testing.T) {
 					q := joinReq(id, "", v)
 					bad.change(q)
 					b := ask[*kmsg.JoinGroupResponse](c, v, q)
-					// In one-address mode a group without a name has a coordinator too, which may be the other node.
+					// In one-address mode a group without a name has a coordinator too, which may
+					// be the other node.
 					if b.ErrorCode != bad.code || b.Generation != -1 || b.LeaderID != "" || (b.Protocol == nil) != (v >= 7) || b.ProtocolType != nil {
 						t.Errorf("%+v, want %d", b, bad.code)
 					}
@@ -519,8 +521,9 @@ func TestAnotherNodesGroupIsNotCoordinatedHere(t *testing.T) {
 	}
 }
 
-// Behind one address a client can't connect to the coordinator itself. While the node that it has reached lacks a link to the coordinator, an
-// error would make the client pause longer each time, or give up.
+// Behind one address a client can't connect to the coordinator itself. While the node that it has
+// reached lacks a link to the coordinator, an error would make the client pause longer each time,
+// or give up.
 func TestOneAddressWaitsForALinkToTheCoordinator(t *testing.T) {
 	fl := newGroupFleet(t, 2)
 	c, id := fl.nodes[1].dial(t, "one"), idOf(2, "g")
@@ -534,7 +537,8 @@ func TestOneAddressWaitsForALinkToTheCoordinator(t *testing.T) {
 	}
 }
 
-// A node that stops answers the members that wait in a join, so that they look for the next coordinator.
+// A node that stops answers the members that wait in a join, so that they look for the next
+// coordinator.
 func TestDrainEndsParkedJoins(t *testing.T) {
 	fl := newGroupFleet(t, 2)
 	id := idOf(1, "g")
@@ -565,8 +569,8 @@ func TestInternalTopicsAreNotDeleted(t *testing.T) {
 	})
 }
 
-// BenchmarkHeartbeatRequests sends heartbeats over a socket. "cores" is how many CPU cores 10,000 members with a
-// heartbeat every 3 s would use, client and server together.
+// BenchmarkHeartbeatRequests sends heartbeats over a socket. "cores" is how many CPU cores 10,000
+// members with a heartbeat every 3 s would use, client and server together.
 func BenchmarkHeartbeatRequests(b *testing.B) {
 	fl := newGroupFleet(b, 1)
 	c := fl.nodes[1].dial(b)

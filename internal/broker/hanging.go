@@ -12,11 +12,13 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// A transaction hangs if it is open in a partition and no coordinator would ever end it. Readers of committed records wait for it.
-// That can't happen unless the state of its transactional id is lost, for example because somebody has deleted __transaction_state.
+// A transaction hangs if it is open in a partition and no coordinator would ever end it. Readers of
+// committed records wait for it. That can't happen unless the state of its transactional id is
+// lost, for example because somebody has deleted __transaction_state.
 
-// EndHanging aborts the open transaction of a producer in a partition that this node leads, if no coordinator knows of a transaction of
-// that producer. It returns false if one does, and an error if not all coordinators could be asked.
+// EndHanging aborts the open transaction of a producer in a partition that this node leads, if no
+// coordinator knows of a transaction of that producer. It returns false if one does, and an error
+// if not all coordinators could be asked.
 func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer partition.ProducerState) (ended bool, err error) {
 	before, err := b.transactionLeaders()
 	if err != nil {
@@ -50,7 +52,8 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 	return err == nil, err
 }
 
-// transactionLeaders returns the leaders of all partitions of __transaction_state, or an error if one has none.
+// transactionLeaders returns the leaders of all partitions of __transaction_state, or an error if
+// one has none.
 func (b *Broker) transactionLeaders() (map[uint64]proxy.Leader, error) {
 	leaders := map[uint64]proxy.Leader{}
 	if t := b.cfg.Cluster.Image().Topics.At(txn.Topic); t != nil {

@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 )
 
-// A topic was deleted and created again, and a consumer of the new one has committed. The group's next coordinator has not heard of that yet when a
-// consumer of the old one commits for the last time. The answers are the same with topic ids (v10) and with names.
+// A topic was deleted and created again, and a consumer of the new one has committed. The group's
+// next coordinator has not heard of that yet when a consumer of the old one commits for the last
+// time. The answers are the same with topic ids (v10) and with names.
 func TestACoordinatorWithOldMetadataTakesNoCommitForADeletedTopic(t *testing.T) {
 	t.Parallel()
 	for _, v := range []int16{9, 10} {

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// Clients are told the addresses of their own listener. A node without it is not listed, and a partition that it leads has no leader
-// for them: error 72, which versions without it have as 5.
+// Clients are told the addresses of their own listener. A node without it is not listed, and a
+// partition that it leads has no leader for them: error 72, which versions without it have as 5.
 func TestClientsAreToldTheAddressesOfTheirListener(t *testing.T) {
 	f := newGroupFleet(t, 3)
 	f.topic("text", 3)

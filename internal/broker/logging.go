@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// complaintInterval is how often one kind of refusal is logged at most. Clients repeat what was refused, and choose how often.
+	// complaintInterval is how often one kind of refusal is logged at most. Clients repeat what was
+	// refused, and choose how often.
 	complaintInterval = 10 * time.Second
 	// loggedNames and loggedName bound what a line has of the names that clients send.
 	loggedNames = 10
@@ -60,8 +61,8 @@ func (b *Broker) complain(message string, args ...any) {
 	b.log.Warn(message, args...)
 }
 
-// refusedTransactionalID logs why a producer with a transactional id does not get one, unless the client only has to ask again. Refusals
-// for want of permissions are in the audit log.
+// refusedTransactionalID logs why a producer with a transactional id does not get one, unless the
+// client only has to ask again. Refusals for want of permissions are in the audit log.
 func (b *Broker) refusedTransactionalID(rc *RequestContext, id string, err error) {
 	if k := ErrorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
 		return
@@ -69,8 +70,8 @@ func (b *Broker) refusedTransactionalID(rc *RequestContext, id string, err error
 	b.complain("a transactional id is refused", "id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc), "error", err)
 }
 
-// missingForTransaction logs that a transaction writes to a topic or partition that does not exist. Many clients only tell their users that the
-// transaction has failed.
+// missingForTransaction logs that a transaction writes to a topic or partition that does not exist.
+// Many clients only tell their users that the transaction has failed.
 func (b *Broker) missingForTransaction(rc *RequestContext, id, topic string, partition int32) {
 	b.complain("a transaction writes to a partition that does not exist: create the topic, or correct its name in the client", "topic", shortName(topic), "partition", partition,
 		"id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc))
@@ -122,7 +123,8 @@ func (l *changeLog) by() []any {
 	return []any{"by", l.rc.who.principal, "host", l.rc.who.host}
 }
 
-// configs logs how the configs of a resource have changed: before and after are those that are set on it.
+// configs logs how the configs of a resource have changed: before and after are those that are set
+// on it.
 func (l *changeLog) configs(a alteration, before, after map[string]string) {
 	table, resource := config.Topics, "Topic"
 	switch a.kind {

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// A transactional id that is refused for good is logged, and a client that repeats its request does not fill the log.
+// A transactional id that is refused for good is logged, and a client that repeats its request does
+// not fill the log.
 func TestRefusedTransactionalIDsAreLogged(t *testing.T) {
 	var log bytes.Buffer
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))

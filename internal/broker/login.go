@@ -22,21 +22,23 @@ import (
 //
 //  1. It may ask for the versions of the APIs.
 //  2. It names a mechanism with SaslHandshake.
-//  3. It sends the tokens of the mechanism with SaslAuthenticate, or as bare frames if its SaslHandshake had version 0.
+//  3. It sends the tokens of the mechanism with SaslAuthenticate, or as bare frames if its
+//     SaslHandshake had version 0.
 //
-// Anything else closes the connection. Later the client may log in again on the same connection, by the same requests among
-// others (KIP-368).
+// Anything else closes the connection. Later the client may log in again on the same connection, by
+// the same requests among others (KIP-368).
 
 const (
-	// maxLoginFrames bounds how often a client may try the patience of this node. Logging in takes four frames at most.
+	// maxLoginFrames bounds how often a client may try the patience of this node. Logging in takes
+	// four frames at most.
 	maxLoginFrames = 16
-	// loginDelay is how long a refused client waits for the answer, whatever the reason was, so that guessing passwords takes
-	// time and the time says nothing.
+	// loginDelay is how long a refused client waits for the answer, whatever the reason was, so
+	// that guessing passwords takes time and the time says nothing.
 	loginDelay = 100 * time.Millisecond
 	// minBetweenLogins is the shortest time between two logins on one connection.
 	minBetweenLogins = time.Second
-	// minSession is the shortest time for which a client may use a connection with a token that is about to expire. Some clients log in
-	// again ten seconds before the end.
+	// minSession is the shortest time for which a client may use a connection with a token that is
+	// about to expire. Some clients log in again ten seconds before the end.
 	minSession = 30 * time.Second
 )
 
@@ -125,7 +127,8 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 	return nil, false, errLogin
 }
 
-// handshake takes the name of a mechanism. Once an unknown one is answered, the connection is closed, as in Kafka.
+// handshake takes the name of a mechanism. Once an unknown one is answered, the connection is
+// closed, as in Kafka.
 func (l *loginState) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeResponse, error) {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 	resp.SupportedMechanisms = l.c.b.mechanisms(l.c.Protocol)
@@ -159,7 +162,8 @@ func (l *loginState) authenticate(ctx context.Context, req *kmsg.SASLAuthenticat
 	return resp, in, nil
 }
 
-// step takes a token of the mechanism. With in the client has logged in. An error comes after loginDelay.
+// step takes a token of the mechanism. With in the client has logged in. An error comes after
+// loginDelay.
 func (l *loginState) step(ctx context.Context, token []byte) (answer []byte, in bool, err error) {
 	b := l.c.b
 	began := b.cfg.Clock.Now()
@@ -196,8 +200,8 @@ func (c *conn) attempt() auth.Attempt {
 	return auth.Attempt{Principal: c.who.principal, Host: c.who.host, Resource: auth.OfListener, Name: c.Listener}
 }
 
-// logRefusal logs why a client could not log in, or may not go on without logging in again. The error may say what a stranger must not
-// know; the client is not told it.
+// logRefusal logs why a client could not log in, or may not go on without logging in again. The
+// error may say what a stranger must not know; the client is not told it.
 func (c *conn) logRefusal(ctx context.Context, claimed string, why error) {
 	if ctx.Err() != nil || errors.Is(why, errBadToken) {
 		return // the node stops, or the log has the reason
@@ -209,11 +213,13 @@ func (c *conn) logRefusal(ctx context.Context, claimed string, why error) {
 	c.b.audit.LoginRefused(what, strings.TrimPrefix(why.Error(), errLogin.Error()+": "))
 }
 
-// invalidToken is the answer to a token that is refused (RFC 7628, section 3.2.2). It is the same whatever is wrong with the token.
+// invalidToken is the answer to a token that is refused (RFC 7628, section 3.2.2). It is the same
+// whatever is wrong with the token.
 const invalidToken = `{"status":"invalid_token"}`
 
-// bearer takes a message of OAUTHBEARER, and returns when the token expires. A bad token is answered in two steps: the client reads
-// invalidToken, asks for the end with a byte 0x01, and is refused.
+// bearer takes a message of OAUTHBEARER, and returns when the token expires. A bad token is
+// answered in two steps: the client reads invalidToken, asks for the end with a byte 0x01, and is
+// refused.
 func (l *loginState) bearer(ctx context.Context, message []byte) (answer []byte, user string, expires time.Time, err error) {
 	if l.badToken {
 		return nil, "", time.Time{}, errBadToken
@@ -238,8 +244,8 @@ func (l *loginState) bearer(ctx context.Context, message []byte) (answer []byte,
 // errBadToken ends a login whose token was refused, which is in the log already.
 var errBadToken = errors.New("the token was refused")
 
-// loggedIn makes a user the one whose requests these are. A client that logs in again must be the same user. expires is zero for
-// credentials that do not expire.
+// loggedIn makes a user the one whose requests these are. A client that logs in again must be the
+// same user. expires is zero for credentials that do not expire.
 func (c *conn) loggedIn(user, mechanism string, expires time.Time) error {
 	now := c.b.cfg.Clock.Now()
 	if c.user != "" && (c.user != user || c.mechanism != mechanism) {
@@ -278,7 +284,8 @@ func (b *Broker) checkPlain(ctx context.Context, token []byte) (user string, err
 	return user, err
 }
 
-// CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user does not exist or has another one.
+// CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user
+// does not exist or has another one.
 func (b *Broker) CheckPassword(ctx context.Context, user, password string) error {
 	return b.inTurn(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
 }
@@ -292,7 +299,8 @@ func (b *Broker) CheckToken(ctx context.Context, token string) (user string, end
 	return b.cfg.Tokens(ctx, token, b.cfg.Clock.Now())
 }
 
-// inTurn checks a password. Only some of these checks run at a time, because each takes milliseconds of a processor.
+// inTurn checks a password. Only some of these checks run at a time, because each takes
+// milliseconds of a processor.
 func (b *Broker) inTurn(ctx context.Context, check func(*auth.Users) error) error {
 	if _, err := clock.Recv(b.cfg.Clock, ctx, b.passwordChecks); err != nil {
 		return err
@@ -301,7 +309,8 @@ func (b *Broker) inTurn(ctx context.Context, check func(*auth.Users) error) erro
 	return check(b.cfg.Cluster.Image().Users)
 }
 
-// newPasswordChecks returns a channel with a turn for each check that may run at a time: on half of the processors.
+// newPasswordChecks returns a channel with a turn for each check that may run at a time: on half of
+// the processors.
 func newPasswordChecks() chan struct{} {
 	n := max(runtime.GOMAXPROCS(0)/2, 1)
 	turns := make(chan struct{}, n)
@@ -311,7 +320,8 @@ func newPasswordChecks() chan struct{} {
 	return turns
 }
 
-// checkSession returns an error if the client must log in again before this request, or if its user was deleted.
+// checkSession returns an error if the client must log in again before this request, or if its user
+// was deleted.
 func (c *conn) checkSession(ctx context.Context, key int16) error {
 	if c.user == "" || c.refused != nil {
 		return c.refused

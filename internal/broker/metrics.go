@@ -11,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// metrics has the broker's metrics. Their labels are names of APIs and errors, whose number is bounded.
+// metrics has the broker's metrics. Their labels are names of APIs and errors, whose number is
+// bounded.
 type metrics struct {
 	requests, errors, bad       *prometheus.CounterVec
 	latency                     *prometheus.HistogramVec
@@ -19,8 +20,8 @@ type metrics struct {
 	forwarded, resent           prometheus.Counter
 	sessions, sessionPartitions prometheus.Gauge
 
-	// byKey has the counters of each API from its first request on, because looking up a label costs more than
-	// counting.
+	// byKey has the counters of each API from its first request on, because looking up a label
+	// costs more than counting.
 	byKey [keyLimit]atomic.Pointer[apiMetrics]
 }
 

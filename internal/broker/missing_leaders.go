@@ -9,20 +9,22 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// A partition has no leader for some tenths of a second in two cases: it is new, and not every node has heard of its
-// first election; or its leader has died, and the next one is not elected yet. Some clients treat an answer that names
-// no leader as an error, and librdkafka then considers the partition unknown for good. Kafka names the dead leader
-// during that time, and clients that believe it wait for connections that are never accepted.
+// A partition has no leader for some tenths of a second in two cases: it is new, and not every node
+// has heard of its first election; or its leader has died, and the next one is not elected yet.
+// Some clients treat an answer that names no leader as an error, and librdkafka then considers the
+// partition unknown for good. Kafka names the dead leader during that time, and clients that
+// believe it wait for connections that are never accepted.
 //
-// So a request for metadata waits a little for missing leaders. It does so once for each leader that is missing. A
-// partition that has none after that, such as one that has lost its majority, is answered as leaderless at once, until
-// it has had a leader again.
+// So a request for metadata waits a little for missing leaders. It does so once for each leader
+// that is missing. A partition that has none after that, such as one that has lost its majority, is
+// answered as leaderless at once, until it has had a leader again.
 
-// successorTimeout is how long requests wait for the successor of a lost leader. The answers behind them on their
-// connections wait too.
+// successorTimeout is how long requests wait for the successor of a lost leader. The answers behind
+// them on their connections wait too.
 const successorTimeout = time.Second
 
-// missingLeaders remembers the partitions without a leader that requests wait for, or have waited for.
+// missingLeaders remembers the partitions without a leader that requests wait for, or have waited
+// for.
 type missingLeaders struct {
 	mu sync.Mutex
 	m  map[uint64]missingLeader // by Raft group
@@ -36,7 +38,8 @@ type missingLeader struct {
 // maxMissingLeaders bounds the map. Requests do not wait for partitions beyond it.
 const maxMissingLeaders = 100_000
 
-// awaitLeaders waits until the partitions have leaders that clients can be sent to, or until it has waited long enough.
+// awaitLeaders waits until the partitions have leaders that clients can be sent to, or until it has
+// waited long enough.
 func (b *Broker) awaitLeaders(ctx context.Context, rc *RequestContext, topics []*metadata.Topic) {
 	if rc.Mode.OneAddress {
 		return // clients see this node as the leader
@@ -100,8 +103,9 @@ func (l *missingLeaders) forget(led []uint64) {
 	}
 }
 
-// wait returns for which of these Raft groups without a leader a request should wait, and until when. last returns the
-// epoch of a Raft group's last leader, and how long to wait for the next at most.
+// wait returns for which of these Raft groups without a leader a request should wait, and until
+// when. last returns the epoch of a Raft group's last leader, and how long to wait for the next at
+// most.
 func (l *missingLeaders) wait(img *metadata.Image, raftGroups []uint64, now time.Time, last func(uint64) (int32, time.Duration)) (waitFor []uint64, until time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

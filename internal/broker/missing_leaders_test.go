@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// A client that asks for a new topic gets its leaders, even on a node that has not heard of them yet. If there are none
-// the wait is bounded, and is not repeated.
+// A client that asks for a new topic gets its leaders, even on a node that has not heard of them
+// yet. If there are none the wait is bounded, and is not repeated.
 func TestMetadataOfNewPartitionsWaitsForLeadersOnce(t *testing.T) {
 	f := newFleet(t, 2, func(_ int32, c *Config) { c.AutoCreateWait = time.Minute })
 	f.edit(func() { f.leaderless = true })
@@ -39,8 +39,8 @@ func TestMetadataOfNewPartitionsWaitsForLeadersOnce(t *testing.T) {
 	}
 }
 
-// After the death of a leader, a request for metadata gets the next one although there is none for a moment. That holds
-// for every leader that dies.
+// After the death of a leader, a request for metadata gets the next one although there is none for
+// a moment. That holds for every leader that dies.
 func TestMetadataWaitsForADeadLeadersSuccessor(t *testing.T) {
 	f := newFleet(t, 3, stoppedClock)
 	f.topic("t", 2, 3)

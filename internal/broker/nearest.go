@@ -14,21 +14,23 @@ import (
 // Consumers can fetch from the nearest replica (KIP-392):
 //
 //  1. A consumer names its rack in each fetch.
-//  2. With Kafka's rack-aware replica selector (Config.RackAware), a leader in another rack answers with a follower in
-//     the consumer's rack.
-//  3. The consumer fetches from that follower until its node fails or refuses. Then it asks the leader again.
+//  2. With Kafka's rack-aware replica selector (Config.RackAware), a leader in another rack answers
+//     with a follower in the consumer's rack.
+//  3. The consumer fetches from that follower until its node fails or refuses. Then it asks the
+//     leader again.
 //
-// Before step 2 the leader asks the follower whether it can serve consumers: its replica must be undamaged, know the
-// leader, and have everything committed that the leader has. So no consumer is sent to a replica that is damaged or
-// behind. It is not sent to a node of an earlier release either: such a node does not know the question, and refuses
-// consumers of partitions that it does not lead.
+// Before step 2 the leader asks the follower whether it can serve consumers: its replica must be
+// undamaged, know the leader, and have everything committed that the leader has. So no consumer is
+// sent to a replica that is damaged or behind. It is not sent to a node of an earlier release
+// either: such a node does not know the question, and refuses consumers of partitions that it does
+// not lead.
 //
-// A refusal is remembered for refusalLife. An agreement is not remembered, because a consumer that was sent away comes
-// back only if something is wrong.
+// A refusal is remembered for refusalLife. An agreement is not remembered, because a consumer that
+// was sent away comes back only if something is wrong.
 
 const (
-	// catchUpTimeout is how long a follower may take to reach the leader's high watermark, and readableTimeout how long
-	// the leader waits for the answer.
+	// catchUpTimeout is how long a follower may take to reach the leader's high watermark, and
+	// readableTimeout how long the leader waits for the answer.
 	catchUpTimeout  = 100 * time.Millisecond
 	readableTimeout = 3 * catchUpTimeout
 	// refusalLife is how long a follower that refused is not asked again.
@@ -46,7 +48,8 @@ type refusalKey struct {
 	raftGroup uint64
 }
 
-// maxRefusals bounds the map. When it is full all refusals are forgotten, and followers are asked again.
+// maxRefusals bounds the map. When it is full all refusals are forgotten, and followers are asked
+// again.
 const maxRefusals = 100_000
 
 func (f *refusals) has(k refusalKey, now time.Time) bool {
@@ -74,7 +77,8 @@ func (b *Broker) inRack(rack string) bool {
 	return n != nil && n.Rack == rack
 }
 
-// findNearest finds for each partition that this node leads the follower that the client should read from.
+// findNearest finds for each partition that this node leads the follower that the client should
+// read from.
 func (op *fetchOp) findNearest(ctx context.Context) {
 	b := op.b
 	if !b.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
@@ -110,8 +114,8 @@ func (op *fetchOp) findNearest(ctx context.Context) {
 	g.Wait()
 }
 
-// nearReplica returns a node in the rack with a replica of a partition that this node leads, -1 if there is none to
-// ask. The node must have the client's listener.
+// nearReplica returns a node in the rack with a replica of a partition that this node leads, -1 if
+// there is none to ask. The node must have the client's listener.
 func (b *Broker) nearReplica(img *metadata.Image, r *fetchRead, mode ListenerConfig, rack string, now time.Time) int32 {
 	if leader, _ := b.cfg.Cluster.Leader(r.raftGroup); leader != b.cfg.Cluster.NodeID() || r.topic == nil {
 		return -1
@@ -184,13 +188,15 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 	return proxy.EncodeLogStarts(starts), nil
 }
 
-// sound says whether a replica can serve consumers as a follower: it is not damaged, and knows a leader. The check reads no records.
+// sound says whether a replica can serve consumers as a follower: it is not damaged, and knows a
+// leader. The check reads no records.
 func sound(p Partition) bool {
 	_, err := p.Fetch(FetchRequest{Offset: max(p.HighWatermark(), p.LogStart()), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 	return err == nil
 }
 
-// serves says whether this node's replica, a follower, can answer a fetch from an offset instead of the leader.
+// serves says whether this node's replica, a follower, can answer a fetch from an offset instead of
+// the leader.
 func (b *Broker) serves(p *metadata.Partition, local Partition, offset int64) bool {
 	self := b.cfg.Cluster.NodeID()
 	adding, _ := p.Moves()

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// newRackFleet returns three nodes in the racks r1 to r3, and a topic of three partitions that node 1 leads.
+// newRackFleet returns three nodes in the racks r1 to r3, and a topic of three partitions that node
+// 1 leads.
 func newRackFleet(t *testing.T) (*fleet, *metadata.Topic, *clock.Sim) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 	f := newFleet(t, 3, func(_ int32, c *Config) { c.Clock, c.RackAware = clk, true })
@@ -35,8 +36,8 @@ func rackReq(topic *metadata.Topic, rack string, offsets ...int64) *kmsg.FetchRe
 	return req
 }
 
-// preferred returns for each partition the replica that the answer names, -1 if it has records, and another number if
-// it has neither.
+// preferred returns for each partition the replica that the answer names, -1 if it has records, and
+// another number if it has neither.
 func preferred(r *kmsg.FetchResponse) (out []int32) {
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
@@ -64,7 +65,8 @@ func TestConsumersAreSentToAReplicaInTheirRack(t *testing.T) {
 			}
 		}
 	}
-	// The replica serves consumers of its rack for as long as they come, and sends others to the leader.
+	// The replica serves consumers of its rack for as long as they come, and sends others to the
+	// leader.
 	f.nodes[2].b.leaderChanges.Old(f.part("t", 0).group, 3)
 	f.nodes[2].b.leaderChanges.Age = -1
 	d := f.nodes[2].dial(t)
@@ -105,7 +107,8 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	// A replica that is behind has a moment to catch up. If it does not, it is not asked again for a while.
+	// A replica that is behind has a moment to catch up. If it does not, it is not asked again for
+	// a while.
 	f, topic, clk := newRackFleet(t)
 	d := f.part("t", 0)
 	behind := func(hw int64) {
@@ -144,8 +147,8 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 	}
 }
 
-// A consumer reads from the replica in its rack, whose node then falls behind. The consumer goes back to the leader, instead of waiting until the
-// replica has caught up.
+// A consumer reads from the replica in its rack, whose node then falls behind. The consumer goes
+// back to the leader, instead of waiting until the replica has caught up.
 func TestAConsumerLeavesAReplicaThatLags(t *testing.T) {
 	f, topic, _ := newRackFleet(t)
 	n := f.nodes[2]

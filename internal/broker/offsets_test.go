@@ -26,8 +26,8 @@ func listed(r *kmsg.ListOffsetsResponse) kmsg.ListOffsetsResponseTopicPartition 
 	return r.Topics[0].Partitions[0]
 }
 
-// Each special timestamp has a first version. The answers are the same from the leader and, in one-address mode, from
-// another node.
+// Each special timestamp has a first version. The answers are the same from the leader and, in
+// one-address mode, from another node.
 func TestListOffsetsEveryVersionAndTimestamp(t *testing.T) {
 	f := newFleet(t, 2)
 	topic := f.topic("t", 2, 1)                                                                   // both led by 1; the second stays empty
@@ -236,7 +236,8 @@ func TestInitProducerIDWithoutAControllerIsRetriable(t *testing.T) {
 	}
 }
 
-// Without coordinators the code is 15, which clients retry until there are some. Other types of keys get one that is fatal.
+// Without coordinators the code is 15, which clients retry until there are some. Other types of
+// keys get one that is fatal.
 func TestFindCoordinatorWithoutCoordinators(t *testing.T) {
 	c := newFleet(t, 1).nodes[1].dial(t)
 	for v := int16(0); v <= 6; v++ {

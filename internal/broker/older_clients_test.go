@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// Clients do not retry after an error that their version of the API does not have: producers lose the batch, and consumers stay with the
-// same node, or pass the error on to the application. So the server sends NOT_LEADER_OR_FOLLOWER instead.
+// Clients do not retry after an error that their version of the API does not have: producers lose
+// the batch, and consumers stay with the same node, or pass the error on to the application. So the
+// server sends NOT_LEADER_OR_FOLLOWER instead.
 func TestClientsAreToldErrorsThatTheyKnow(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 1)
@@ -38,7 +39,8 @@ func TestClientsAreToldErrorsThatTheyKnow(t *testing.T) {
 	}
 }
 
-// Java producers before 2.0.1 fail for good if they are told that the group's coordinator is loading (KAFKA-7296).
+// Java producers before 2.0.1 fail for good if they are told that the group's coordinator is
+// loading (KAFKA-7296).
 func TestOlderProducersAreNotToldThatACoordinatorLoads(t *testing.T) {
 	f := newGroupFleet(t, 1, func(c *group.Config) {
 		c.Join = func(_ partition.JoinRequest, done func(int64, error)) { done(0, multiraft.ErrOverloaded) }
@@ -58,8 +60,9 @@ func TestOlderProducersAreNotToldThatACoordinatorLoads(t *testing.T) {
 	}
 }
 
-// A producer waits for a coordinator when its node stops. It must notice that the connection ends. Java producers before 2.7 that know only
-// one broker do not notice this if they get an answer first that makes them look for the coordinator.
+// A producer waits for a coordinator when its node stops. It must notice that the connection ends.
+// Java producers before 2.7 that know only one broker do not notice this if they get an answer
+// first that makes them look for the coordinator.
 func TestProducersBehindOneAddressNoticeThatTheirNodeStops(t *testing.T) {
 	asked := make(chan struct{}, 2)
 	f := newGroupFleet(t, 1, func(c *group.Config) {

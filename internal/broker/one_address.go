@@ -15,17 +15,20 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// In one-address mode clients reach all nodes at one address: that of a load balancer or a tunnel. Any node may receive any
-// request:
+// In one-address mode clients reach all nodes at one address: that of a load balancer or a tunnel.
+// Any node may receive any request:
 //
-//  1. Every node names the same broker, at that address, as the leader of every partition and as every coordinator (frontID).
-//     So a client uses one connection for all partitions, and its batches stay in order.
+//  1. Every node names the same broker, at that address, as the leader of every partition and as
+//     every coordinator (frontID). So a client uses one connection for all partitions, and its
+//     batches stay in order.
 //  2. The node that has the client's connection checks the client's permissions (access.go).
-//  3. Then this node answers the request, or forwards it to the node that a client with several addresses would have asked
-//     (elsewhere). The other node answers, and does not forward the request again.
+//  3. Then this node answers the request, or forwards it to the node that a client with several
+//     addresses would have asked (elsewhere). The other node answers, and does not forward the
+//     request again.
 
-// frontID returns the id of the broker that clients in one-address mode see: 1, or the id of the only node. It stays the same when nodes of a
-// cluster join or are removed. Clients open another connection for another id, and new batches on it could overtake those on the first.
+// frontID returns the id of the broker that clients in one-address mode see: 1, or the id of the
+// only node. It stays the same when nodes of a cluster join or are removed. Clients open another
+// connection for another id, and new batches on it could overtake those on the first.
 func frontID(img *metadata.Image) int32 {
 	if len(img.Nodes) == 1 {
 		for id := range img.Nodes {
@@ -35,8 +38,8 @@ func frontID(img *metadata.Image) int32 {
 	return 1
 }
 
-// frontNode returns the node that answers requests about the broker frontID itself: the node with this id or, if there is none, the one
-// with the lowest id.
+// frontNode returns the node that answers requests about the broker frontID itself: the node with
+// this id or, if there is none, the one with the lowest id.
 func (b *Broker) frontNode(img *metadata.Image) int32 {
 	return b.front.of(img, func() int32 {
 		if id := frontID(img); img.Nodes[id] != nil {
@@ -50,9 +53,10 @@ func (b *Broker) frontNode(img *metadata.Image) int32 {
 	})
 }
 
-// elsewhere returns the node to which a request about a Raft group must be forwarded: in one-address mode, its leader. It returns -1
-// if this node leads the group or, in other modes, tells the client which node does. known is false if the request must be forwarded,
-// and no leader is known.
+// elsewhere returns the node to which a request about a Raft group must be forwarded: in
+// one-address mode, its leader. It returns -1 if this node leads the group or, in other modes,
+// tells the client which node does. known is false if the request must be forwarded, and no leader
+// is known.
 func (b *Broker) elsewhere(rc *RequestContext, raftGroup uint64) (node int32, known bool) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
 		return -1, true
@@ -65,9 +69,10 @@ func (b *Broker) elsewhere(rc *RequestContext, raftGroup uint64) (node int32, kn
 	}
 }
 
-// imageWith returns this node's metadata. In one-address mode the client may have learnt of a new topic from another node earlier than
-// this node. So if has says that the metadata lacks something that the request names, imageWith waits for the latest metadata.
-// outdated says that the wait has failed.
+// imageWith returns this node's metadata. In one-address mode the client may have learnt of a new
+// topic from another node earlier than this node. So if has says that the metadata lacks something
+// that the request names, imageWith waits for the latest metadata. outdated says that the wait has
+// failed.
 func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*metadata.Image) bool) (img *metadata.Image, outdated bool) {
 	img = b.cfg.Cluster.Image()
 	if !rc.Mode.OneAddress || has(img) {
@@ -82,7 +87,8 @@ func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*me
 	return b.cfg.Cluster.Image(), true
 }
 
-// nodeNamed returns the node that a request about the configs of a broker is for. In one-address mode frontID stands for frontNode.
+// nodeNamed returns the node that a request about the configs of a broker is for. In one-address
+// mode frontID stands for frontNode.
 func (b *Broker) nodeNamed(rc *RequestContext, img *metadata.Image, broker string) string {
 	if rc.Mode.OneAddress && broker == strconv.Itoa(int(frontID(img))) {
 		return strconv.Itoa(int(b.frontNode(img)))
@@ -90,8 +96,8 @@ func (b *Broker) nodeNamed(rc *RequestContext, img *metadata.Image, broker strin
 	return broker
 }
 
-// fromFront forwards a request about a broker itself, for example its configs or directories, to frontNode in one-address mode. answer is
-// nil if this node must answer.
+// fromFront forwards a request about a broker itself, for example its configs or directories, to
+// frontNode in one-address mode. answer is nil if this node must answer.
 func (b *Broker) fromFront(ctx context.Context, rc *RequestContext, may permit, req kmsg.Request) (answer kmsg.Response, err error) {
 	front := b.frontNode(b.cfg.Cluster.Image())
 	if !rc.Mode.OneAddress || rc.FromPeer || front == b.cfg.Cluster.NodeID() || !b.cfg.Cluster.Live(front) {
@@ -110,14 +116,16 @@ func (b *Broker) fromFront(ctx context.Context, rc *RequestContext, may permit, 
 	return answer, nil
 }
 
-// place is a partition that a request names, and where the request is answered: by the replica local or, if that is nil, by another node.
+// place is a partition that a request names, and where the request is answered: by the replica
+// local or, if that is nil, by another node.
 type place struct {
 	topic *metadata.Topic
 	local Partition
 	node  int32
 }
 
-// place finds a partition that a request names by its topic's name. tags are the tagged fields of the topic in the request.
+// place finds a partition that a request names by its topic's name. tags are the tagged fields of
+// the topic in the request.
 func (b *Broker) place(rc *RequestContext, img *metadata.Image, topic string, tags *kmsg.Tags, index int32) (at place, kerror *kerr.Error) {
 	if at.topic, kerror = topicAsked(rc, img, topic, tags); kerror != nil {
 		return at, kerror
@@ -129,7 +137,8 @@ func (b *Broker) place(rc *RequestContext, img *metadata.Image, topic string, ta
 	if at.node, _ = b.elsewhere(rc, p.Group); at.node >= 0 {
 		return at, nil
 	}
-	// A replica that does not lead is asked too, because it checks the client's leader epoch before it refuses.
+	// A replica that does not lead is asked too, because it checks the client's leader epoch before
+	// it refuses.
 	if local, ok := b.cfg.Partitions.Replica(p.Group); ok {
 		at.local = local
 		return at, nil
@@ -137,15 +146,16 @@ func (b *Broker) place(rc *RequestContext, img *metadata.Image, topic string, ta
 	return at, kerr.NotLeaderForPartition
 }
 
-// topicIDTag is the number of a tagged field that adds a topic's id to a forwarded request, for APIs that have only the topic's name.
-// On the node that answers, the name may already belong to another topic. Nodes of an earlier release ignore the field.
+// topicIDTag is the number of a tagged field that adds a topic's id to a forwarded request, for
+// APIs that have only the topic's name. On the node that answers, the name may already belong to
+// another topic. Nodes of an earlier release ignore the field.
 const topicIDTag = 0x63_6872
 
 // bind adds a topic's id to a request that is forwarded.
 func bind(tags *kmsg.Tags, t *metadata.Topic) { tags.Set(topicIDTag, slices.Clone(t.ID[:])) }
 
-// topicAsked returns the topic that a request names. If another node has forwarded the request with the topic's id (topicIDTag), the id
-// counts, not the name.
+// topicAsked returns the topic that a request names. If another node has forwarded the request with
+// the topic's id (topicIDTag), the id counts, not the name.
 func topicAsked(rc *RequestContext, img *metadata.Image, name string, tags *kmsg.Tags) (t *metadata.Topic, kerror *kerr.Error) {
 	if rc.FromPeer {
 		tags.Each(func(tag uint32, v []byte) {
@@ -163,7 +173,8 @@ func topicAsked(rc *RequestContext, img *metadata.Image, name string, tags *kmsg
 	return findTopic(img, false, name, [16]byte{})
 }
 
-// askLeader forwards a request about one partition to the node that leads it. parts returns the partitions of the answer.
+// askLeader forwards a request about one partition to the node that leads it. parts returns the
+// partitions of the answer.
 func askLeader[P any](b *Broker, ctx context.Context, may permit, node int32, req kmsg.Request, parts func(kmsg.Response) []P) (*P, error) {
 	answer, err := b.askPeer(ctx, may, node, req)
 	if err != nil {

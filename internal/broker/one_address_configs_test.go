@@ -9,15 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// clientsOnly stands for connections to nodes of an earlier release, which describe configs only to clients.
+// clientsOnly stands for connections to nodes of an earlier release, which describe configs only to
+// clients.
 type clientsOnly struct{ Forwarder }
 
 func (clientsOnly) Call(context.Context, int32, uint16, []byte) ([]byte, error) {
 	return nil, &transport.RemoteError{}
 }
 
-// In one-address mode clients see one broker. While the node with that broker's id is down, or runs an earlier release, any node describes
-// the broker's configs.
+// In one-address mode clients see one broker. While the node with that broker's id is down, or runs
+// an earlier release, any node describes the broker's configs.
 func TestAnyNodeDescribesTheConfigsOfTheOneBroker(t *testing.T) {
 	for _, older := range []bool{false, true} {
 		f := newFleet(t, 2, func(_ int32, c *Config) {

@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 )
 
-// In one-address mode (one_address.go), and for a few APIs in any mode, this node forwards its clients' requests to other nodes. They
-// answer as on an ordinary listener, and forward nothing again. They do not check permissions, because this node has done that.
+// In one-address mode (one_address.go), and for a few APIs in any mode, this node forwards its
+// clients' requests to other nodes. They answer as on an ordinary listener, and forward nothing
+// again. They do not check permissions, because this node has done that.
 
 var errNoPermit = errors.New("broker: a request was to be forwarded, and nothing has decided whether the client may make it")
 
@@ -90,19 +91,21 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	if !ok {
 		return resp.AppendTo(nil), nil
 	}
-	// The transport keeps the buffer, so it can't come from a pool. It is allocated once, in the right size.
+	// The transport keeps the buffer, so it can't come from a pool. It is allocated once, in the
+	// right size.
 	out := f.AppendTo(make([]byte, 0, f.encodedBound()))
 	f.free()
 	return out, nil
 }
 
-// HandleForward takes a request of the ordered stream from another node. It does not block; reply is called exactly
-// once.
+// HandleForward takes a request of the ordered stream from another node. It does not block; reply
+// is called exactly once.
 func (b *Broker) HandleForward(from int32, method uint16, body []byte, reply func(body []byte, err error)) {
 	b.forwarded.Receive(from, method, body, reply, b.produceForwarded)
 }
 
-// produceForwarded gives a forwarded batch to its partition, if this node leads it in the term that the batch is for.
+// produceForwarded gives a forwarded batch to its partition, if this node leads it in the term that
+// the batch is for.
 func (b *Broker) produceForwarded(f *proxy.Batch, followsFailure bool, done func(proxy.Outcome)) {
 	img := b.cfg.Cluster.Image()
 	if _, ok := img.Groups.Get(f.RaftGroup); !ok {

@@ -12,14 +12,14 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// A client that has used up a quota is answered as usual, and is told in the answer how long it has to wait (KIP-219). Until
-// then its connection is not read, whether it obeys or not. Only requests to create and delete topics are refused, by clients
-// that know that error (KIP-599).
+// A client that has used up a quota is answered as usual, and is told in the answer how long it has
+// to wait (KIP-219). Until then its connection is not read, whether it obeys or not. Only requests
+// to create and delete topics are refused, by clients that know that error (KIP-599).
 //
 // Quotas hold for each node, and a request counts on the one that the client is connected to.
 
-// pause is the time until which a connection is not read. It has the reading of the monotonic clock: somebody may set the
-// other one back by an hour.
+// pause is the time until which a connection is not read. It has the reading of the monotonic
+// clock: somebody may set the other one back by an hour.
 type pause struct{ until atomic.Pointer[time.Time] }
 
 func (p *pause) extend(to time.Time) {
@@ -31,7 +31,8 @@ func (p *pause) extend(to time.Time) {
 	}
 }
 
-// hold waits until the client may make its next request. It ends early if the connection ends or the server stops.
+// hold waits until the client may make its next request. It ends early if the connection ends or
+// the server stops.
 func (c *conn) hold(ctx context.Context) {
 	clk := c.b.cfg.Clock
 	for {
@@ -53,7 +54,8 @@ const nextTry = 250 * time.Millisecond
 
 // mustWait returns how long the client must wait before its next request, as far as that is known.
 //
-// A new connection is counted only when the quota has room for it. So connections that clients give up while they wait do not delay others.
+// A new connection is counted only when the quota has room for it. So connections that clients give
+// up while they wait do not delay others.
 func (c *conn) mustWait(now time.Time) time.Duration {
 	if c.isNew.Rate > 0 {
 		if left := c.b.budgets.Take(now, quota.ConnectionRate, c.isNew, 1); left > 0 {
@@ -68,7 +70,8 @@ func (c *conn) mustWait(now time.Time) time.Duration {
 	return until.Sub(now)
 }
 
-// limit returns the quota that holds for the client of a request. The client of another node has been counted there.
+// limit returns the quota that holds for the client of a request. The client of another node has
+// been counted there.
 func (rc *RequestContext) limit(k quota.Kind) quota.Limit {
 	if rc.conn == nil {
 		return quota.Limit{}
@@ -94,8 +97,9 @@ func (rc *RequestContext) spend(k quota.Kind, n float64) {
 	}
 }
 
-// owes returns how long the client of a new connection must wait, because requests on other connections have used up a quota. A connection
-// that has waited before may go on. Otherwise a client would escape its quota with a new connection for each request.
+// owes returns how long the client of a new connection must wait, because requests on other
+// connections have used up a quota. A connection that has waited before may go on. Otherwise a
+// client would escape its quota with a new connection for each request.
 func (rc *RequestContext) owes(k quota.Kind) time.Duration {
 	l := rc.limit(k)
 	if l.Rate <= 0 || rc.conn.pause.until.Load() != nil {
@@ -104,11 +108,13 @@ func (rc *RequestContext) owes(k quota.Kind) time.Duration {
 	return rc.conn.b.budgets.Wait(rc.conn.b.cfg.Clock.Now(), k, l)
 }
 
-// mostRequestDelay bounds what a client waits because of the time that its requests have taken, as in Kafka.
+// mostRequestDelay bounds what a client waits because of the time that its requests have taken, as
+// in Kafka.
 const mostRequestDelay = time.Second
 
-// begin returns when work for a request begins, and work counts it, if the client has a quota for that. What a request waits
-// for is no work, and neither is what other nodes and other goroutines do for it.
+// begin returns when work for a request begins, and work counts it, if the client has a quota for
+// that. What a request waits for is no work, and neither is what other nodes and other goroutines
+// do for it.
 func (rc *RequestContext) begin() (t time.Time) {
 	if rc.timed {
 		t = rc.conn.b.cfg.Clock.Now()
@@ -149,8 +155,8 @@ func (rc *RequestContext) throttle(now time.Time, wait time.Duration) {
 // errMutations refuses a change of topics.
 var errMutations = coded(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
 
-// mayMutate returns errMutations if the client has used up its quota for the creation and deletion of partitions. Versions
-// below strict do not know that error: their clients wait after the change.
+// mayMutate returns errMutations if the client has used up its quota for the creation and deletion
+// of partitions. Versions below strict do not know that error: their clients wait after the change.
 func (rc *RequestContext) mayMutate(strict int16) error {
 	if l := rc.limit(quota.MutationRate); l.Rate > 0 && rc.Version >= strict {
 		b := rc.conn.b
@@ -162,7 +168,8 @@ func (rc *RequestContext) mayMutate(strict int16) error {
 	return nil
 }
 
-// limitFetch bounds the bytes of a fetch by what the client has left. If that is nothing, it gets an answer without records.
+// limitFetch bounds the bytes of a fetch by what the client has left. If that is nothing, it gets
+// an answer without records.
 func (op *fetchOp) limitFetch() {
 	l := op.rc.limit(quota.FetchRate)
 	if l.Rate == 0 {

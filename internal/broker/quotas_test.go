@@ -33,7 +33,8 @@ func quotaFleet(t *testing.T, all map[quota.Kind]float64) (*fleet, *clock.Sim) {
 	return f, f.nodes[1].b.cfg.Clock.(*clock.Sim)
 }
 
-// wantHeld asserts that the next request of a client is answered after a wait, and not before. It returns how long it was.
+// wantHeld asserts that the next request of a client is answered after a wait, and not before. It
+// returns how long it was.
 func wantHeld(t *testing.T, clk *clock.Sim, c *client) time.Duration {
 	t.Helper()
 	req := kmsg.NewPtrDescribeClusterRequest()
@@ -86,7 +87,8 @@ func TestAConsumerAboveItsQuotaWaits(t *testing.T) {
 	}
 }
 
-// A client whose requests wait, for capacity or for a coordinator that writes, takes no time of a processor.
+// A client whose requests wait, for capacity or for a coordinator that writes, takes no time of a
+// processor.
 func TestWaitsAreNotCountedAsWork(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.Clock, c.ProduceBytes = clk, 2*batchOverhead })
@@ -265,7 +267,8 @@ func TestQuotasAreChangedAndDescribed(t *testing.T) {
 	}
 }
 
-// The wall clock may be set back by an hour, and a client that has used up its quota must not wait for an hour then.
+// The wall clock may be set back by an hour, and a client that has used up its quota must not wait
+// for an hour then.
 func TestAPauseHasTheMonotonicClock(t *testing.T) {
 	var p pause
 	p.extend(time.Now().Add(time.Hour))

@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// movingCluster is an adminCluster whose controller records what it is asked for, and refuses the topic "refused".
+// movingCluster is an adminCluster whose controller records what it is asked for, and refuses the
+// topic "refused".
 type movingCluster struct {
 	*adminCluster
 	asked  []controller.Reassignment
@@ -93,8 +94,8 @@ func TestAlterPartitionReassignments(t *testing.T) {
 	})
 }
 
-// moveTopic returns a topic whose partition 1 moves from the nodes 1 and 2 to 2 and 3, and whose partition 2 has a
-// replica that is being replaced.
+// moveTopic returns a topic whose partition 1 moves from the nodes 1 and 2 to 2 and 3, and whose
+// partition 2 has a replica that is being replaced.
 func moveTopic(c *movingCluster) {
 	c.edit(func(img *metadata.Image) {
 		topic := c.addTopic(img, "a", 3, 1, 2)
@@ -125,7 +126,8 @@ func TestListPartitionReassignments(t *testing.T) {
 	}
 }
 
-// During a reassignment the added replicas are listed and not in sync, and the removed ones are still listed.
+// During a reassignment the added replicas are listed and not in sync, and the removed ones are
+// still listed.
 func TestMetadataOfAMovingPartition(t *testing.T) {
 	c, b := newMoving(t)
 	moveTopic(c)

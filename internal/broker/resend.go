@@ -11,23 +11,25 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// This node sends a batch again if the batch is certainly not in the log and did not fail through a fault of its own:
-// its leader handed over, was cut off, or had no capacity. If the client were told instead, it would send the batch
-// again behind those that it has sent since, and a client that does not retry would lose the batch.
+// This node sends a batch again if the batch is certainly not in the log and did not fail through a
+// fault of its own: its leader handed over, was cut off, or had no capacity. If the client were
+// told instead, it would send the batch again behind those that it has sent since, and a client
+// that does not retry would lose the batch.
 //
-// The batches stay in order for two reasons. The requests of a connection are finished one after the other. And nothing
-// new is sent on a broken route until the batches before it are settled (proxy.Routes). A batch behind one that failed
-// for good is not sent again, because it would overtake the client's own retry.
+// The batches stay in order for two reasons. The requests of a connection are finished one after
+// the other. And nothing new is sent on a broken route until the batches before it are settled
+// (proxy.Routes). A batch behind one that failed for good is not sent again, because it would
+// overtake the client's own retry.
 
-// resendPause is the time between two attempts to send a batch. It doubles each time, up to resendPauseMax, and ends
-// early with a new leader.
+// resendPause is the time between two attempts to send a batch. It doubles each time, up to
+// resendPauseMax, and ends early with a new leader.
 const (
 	resendPause    = 5 * time.Millisecond
 	resendPauseMax = 200 * time.Millisecond
 )
 
-// resend sends again the batches that may be sent again. It returns false if there are none, or if the time of the
-// request is over. round is how often it has returned true.
+// resend sends again the batches that may be sent again. It returns false if there are none, or if
+// the time of the request is over. round is how often it has returned true.
 func (c *produceCall) resend(ctx context.Context, round int) bool {
 	c.mu.Lock()
 	due := c.broke && c.left == 0
@@ -47,7 +49,8 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 	}
 	c.awaitLeaders(ctx, todo, min(resendPause<<min(round, 10), resendPauseMax, left))
 	if ctx.Err() != nil || c.remaining() <= 0 {
-		// If the batches were sent now, their outcomes might stay unknown. As it is, they are certainly not in the log.
+		// If the batches were sent now, their outcomes might stay unknown. As it is, they are
+		// certainly not in the log.
 		return false
 	}
 	c.mu.Lock()
@@ -68,8 +71,8 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 	return true
 }
 
-// awaitLeaders waits until the partitions of these batches have other leaders than those that the batches were sent to,
-// for pause at most.
+// awaitLeaders waits until the partitions of these batches have other leaders than those that the
+// batches were sent to, for pause at most.
 func (c *produceCall) awaitLeaders(ctx context.Context, todo []int, pause time.Duration) {
 	ctx, cancel := clock.WithTimeout(ctx, c.b.cfg.Clock, pause)
 	defer cancel()

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Batches that a partition has no capacity for wait in order, and with them their connection. Other connections do not
-// wait.
+// Batches that a partition has no capacity for wait in order, and with them their connection. Other
+// connections do not wait.
 func TestProducesWaitForCapacity(t *testing.T) {
 	f := newFleet(t, 1, func(_ int32, c *Config) { c.ProduceBytes = 2 * batchOverhead })
 	topic := f.topic("t", 2)

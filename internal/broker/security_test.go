@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Without an authorizer, quotas, users and transactions the answers are those of Kafka without them. Consoles and
-// MirrorMaker make all these requests when they start. The test makes them in every version, directly and in
-// one-address mode.
+// Without an authorizer, quotas, users and transactions the answers are those of Kafka without
+// them. Consoles and MirrorMaker make all these requests when they start. The test makes them in
+// every version, directly and in one-address mode.
 func TestWhatIsNotThereIsAnsweredAsByKafkaWithoutSecurity(t *testing.T) {
 	n := newFleet(t, 2).nodes[1]
 	for _, listener := range []string{"PLAINTEXT", "one"} {

@@ -31,8 +31,8 @@ func findTopic(img *metadata.Image, byID bool, name string, id [16]byte) (*metad
 	return nil, kerr.UnknownTopicOrPartition
 }
 
-// nameOf returns the name of a topic that a request names by its name or, with byID, by its id. known is false for an id
-// that no topic has.
+// nameOf returns the name of a topic that a request names by its name or, with byID, by its id.
+// known is false for an id that no topic has.
 func nameOf(img *metadata.Image, byID bool, name string, id [16]byte) (_ string, known bool) {
 	if !byID {
 		return name, true
@@ -51,8 +51,8 @@ func findPartition(t *metadata.Topic, index int32) (*metadata.Partition, *kerr.E
 	return t.Partitions[index], nil
 }
 
-// otherLeader names the leader of a Raft group if it is another node that clients can be sent to. In one-address mode
-// they are sent to none.
+// otherLeader names the leader of a Raft group if it is another node that clients can be sent to.
+// In one-address mode they are sent to none.
 func (b *Broker) otherLeader(img *metadata.Image, mode ListenerConfig, raftGroup uint64) proxy.Leader {
 	node, epoch := b.cfg.Cluster.Leader(raftGroup)
 	if mode.OneAddress || node < 0 || epoch < 0 || node == b.cfg.Cluster.NodeID() || img.Nodes[node] == nil || !b.cfg.Cluster.Live(node) {
@@ -61,8 +61,8 @@ func (b *Broker) otherLeader(img *metadata.Image, mode ListenerConfig, raftGroup
 	return proxy.Leader{Node: node, Epoch: epoch}
 }
 
-// endpoint returns the address at which the clients of a listener reach a node, false if the node does not exist or has no such
-// listener.
+// endpoint returns the address at which the clients of a listener reach a node, false if the node
+// does not exist or has no such listener.
 func (m ListenerConfig) endpoint(n *metadata.Node) (metadata.Endpoint, bool) {
 	if n == nil {
 		return metadata.Endpoint{}, false
@@ -109,8 +109,8 @@ func rackOf(n *metadata.Node) *string {
 	return &n.Rack
 }
 
-// liveLeader returns the leader of a Raft group if clients can be sent to it, otherwise -1. epoch is the last one known
-// in either case.
+// liveLeader returns the leader of a Raft group if clients can be sent to it, otherwise -1. epoch
+// is the last one known in either case.
 func (b *Broker) liveLeader(img *metadata.Image, raftGroup uint64) (node, epoch int32) {
 	return cluster.LeaderOf(b.cfg.Cluster, img, raftGroup)
 }
@@ -176,12 +176,13 @@ func inParallel(clk clock.Clock, work []func(), n int) {
 	g.Wait()
 }
 
-// parallelLookups bounds how many partitions or groups one request asks at a time. Each may wait for a quorum.
+// parallelLookups bounds how many partitions or groups one request asks at a time. Each may wait
+// for a quorum.
 const parallelLookups = 32
 
-// fetchError maps the error of a partition to one that the poll method of Kafka's Java consumer handles. It would throw
-// any other at the application. Errors without a counterpart become NOT_LEADER_OR_FOLLOWER: the client looks the leader
-// up and tries again.
+// fetchError maps the error of a partition to one that the poll method of Kafka's Java consumer
+// handles. It would throw any other at the application. Errors without a counterpart become
+// NOT_LEADER_OR_FOLLOWER: the client looks the leader up and tries again.
 func fetchError(err error) *kerr.Error {
 	k := ErrorOf(err)
 	switch k {
@@ -193,9 +194,9 @@ func fetchError(err error) *kerr.Error {
 	return kerr.NotLeaderForPartition
 }
 
-// knownError returns k, or NOT_LEADER_OR_FOLLOWER if k is newer than the version of a client's Produce
-// or Fetch request. Clients do not retry after an error that they do not know (KIP-112). After
-// NOT_LEADER_OR_FOLLOWER they look for the leader again.
+// knownError returns k, or NOT_LEADER_OR_FOLLOWER if k is newer than the version of a client's
+// Produce or Fetch request. Clients do not retry after an error that they do not know (KIP-112).
+// After NOT_LEADER_OR_FOLLOWER they look for the leader again.
 func knownError(k *kerr.Error, rc *RequestContext) *kerr.Error {
 	produce := rc.Key == 0
 	switch {
@@ -206,7 +207,8 @@ func knownError(k *kerr.Error, rc *RequestContext) *kerr.Error {
 	return k
 }
 
-// refusal returns the code and the message of an error, and counts it. It returns 0 and nil for nil.
+// refusal returns the code and the message of an error, and counts it. It returns 0 and nil for
+// nil.
 func (b *Broker) refusal(rc *RequestContext, err error) (code int16, message *string) {
 	if err == nil {
 		return 0, nil
@@ -244,8 +246,9 @@ func sortedNodes(img *metadata.Image) []*metadata.Node {
 	return slices.SortedFunc(maps.Values(img.Nodes), func(a, b *metadata.Node) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// adminController returns the node that clients should send admin requests to. Every node takes them, but the leader of
-// the metadata group has no need to forward them. It returns this node if that leader is not live.
+// adminController returns the node that clients should send admin requests to. Every node takes
+// them, but the leader of the metadata group has no need to forward them. It returns this node if
+// that leader is not live.
 func (b *Broker) adminController(img *metadata.Image, mode ListenerConfig) int32 {
 	if mode.OneAddress {
 		return frontID(img)

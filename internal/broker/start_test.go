@@ -47,7 +47,8 @@ func TestApiVersionsAdvertisesTheRangeTable(t *testing.T) {
 	}
 }
 
-// Consoles and kcl show only what the cluster's version has, and guess that from the APIs, from a config or from a feature.
+// Consoles and kcl show only what the cluster's version has, and guess that from the APIs, from a
+// config or from a feature.
 func TestToolsTakeTheClusterForARecentKafka(t *testing.T) {
 	c := newFleet(t, 1).nodes[1].dial(t)
 	req := kmsg.NewPtrApiVersionsRequest()
@@ -145,8 +146,8 @@ func TestApiVersionsRefusesBadSoftwareNames(t *testing.T) {
 	}
 }
 
-// A client that expects another node, or another cluster, begins again at its bootstrap servers (KIP-1242). In
-// one-address mode any node is right.
+// A client that expects another node, or another cluster, begins again at its bootstrap servers
+// (KIP-1242). In one-address mode any node is right.
 func TestApiVersionsTellsClientsThatTheyAreWrong(t *testing.T) {
 	n := newFleet(t, 2).nodes[1]
 	cluster := ask[*kmsg.DescribeClusterResponse](n.dial(t), 0, kmsg.NewPtrDescribeClusterRequest()).ClusterID
@@ -290,8 +291,8 @@ func TestAnswerShapesMatchTheCodec(t *testing.T) {
 	}
 }
 
-// allocations returns how many allocations a call of f makes. It is the least of several measurements, because each
-// also counts those of other goroutines.
+// allocations returns how many allocations a call of f makes. It is the least of several
+// measurements, because each also counts those of other goroutines.
 func allocations(f func()) float64 {
 	least := math.Inf(1)
 	for range 5 {
@@ -344,8 +345,9 @@ func TestHostileClaimsCostNothing(t *testing.T) {
 	}
 }
 
-// Kafka's strings have at most 32,767 bytes, however their length is written. The records of consumer groups have two
-// bytes for the length. A longer name would be read from them as a different one, and its end as the next fields.
+// Kafka's strings have at most 32,767 bytes, however their length is written. The records of
+// consumer groups have two bytes for the length. A longer name would be read from them as a
+// different one, and its end as the next fields.
 func TestStringsAreAsLongAsKafkas(t *testing.T) {
 	long := strings.Repeat("g", wire.MaxString+1)
 	join := kmsg.NewPtrJoinGroupRequest()

@@ -17,8 +17,9 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// checkStrangers refuses a change that begins to enforce ACLs while a node accepts every program as a node of the cluster (config.AdmitsStrangers):
-// nodes are not asked for permissions. A cluster that enforces ACLs already goes on, and its nodes log an error.
+// checkStrangers refuses a change that begins to enforce ACLs while a node accepts every program as
+// a node of the cluster (config.AdmitsStrangers): nodes are not asked for permissions. A cluster
+// that enforces ACLs already goes on, and its nodes log an error.
 func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || b.accessSettings(img).mode == config.AuthorizerEnforce {
 		return nil
@@ -46,8 +47,8 @@ func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []str
 	return open
 }
 
-// configOfNodes returns the values that a broker config has been given on each live node, whether they are in force or not. It has none for
-// nodes that do not answer in time.
+// configOfNodes returns the values that a broker config has been given on each live node, whether
+// they are in force or not. It has none for nodes that do not answer in time.
 func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name string) map[int32][]string {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
 	defer cancel()

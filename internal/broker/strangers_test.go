@@ -18,8 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// about fills a request, so that it is about the topic, group, transactional id and user of one name: each list gets an element, and each text is
-// the name.
+// about fills a request, so that it is about the topic, group, transactional id and user of one
+// name: each list gets an element, and each text is the name.
 func about(v reflect.Value, name string, id uuid.UUID, records []byte) {
 	if d, ok := v.Addr().Interface().(interface{ Default() }); ok {
 		d.Default()

@@ -21,8 +21,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// adminCluster is a cluster of the nodes 1 to 3, as node 1 sees it, with its controller. Both are in memory, and check
-// strictly what they are asked.
+// adminCluster is a cluster of the nodes 1 to 3, as node 1 sees it, with its controller. Both are
+// in memory, and check strictly what they are asked.
 type adminCluster struct {
 	mu      sync.Mutex
 	changed *sync.Cond
@@ -155,8 +155,9 @@ func (c *adminCluster) Await(ctx context.Context, cond func() bool) error {
 			return ctx.Err()
 		}
 		c.mu.Lock()
-		// The timer finds a change that happened between cond and this line. It takes the lock, which is held until
-		// Wait has begun, because an earlier broadcast would be lost and the wait would never end.
+		// The timer finds a change that happened between cond and this line. It takes the lock,
+		// which is held until Wait has begun, because an earlier broadcast would be lost and the
+		// wait would never end.
 		timer := time.AfterFunc(5*time.Millisecond, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()

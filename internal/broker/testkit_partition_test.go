@@ -34,7 +34,8 @@ type partData struct {
 	diverging      *EpochEnd // the answer to a fetch with a last fetched epoch
 	file           vfs.File  // if it is not nil, large records are answered as a part of it
 
-	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any time.
+	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any
+	// time.
 	intercept func(h record.Header, reject func(error)) bool
 }
 

@@ -39,8 +39,8 @@ type fleet struct {
 	parts   map[string]*partData
 	nextPID int64
 	pidErr  error
-	// intercept is called before a forwarded batch is delivered, if it is set. It returns true to deliver or fail the
-	// batch itself.
+	// intercept is called before a forwarded batch is delivered, if it is set. It returns true to
+	// deliver or fail the batch itself.
 	intercept  func(to int32, deliver func(), fail func(error)) bool
 	creations  int
 	asked      []controller.NewTopic // the topics of all creations
@@ -116,8 +116,8 @@ func newDryFleet(t testing.TB, n int, edit ...func(id int32, c *Config)) *fleet 
 	return f
 }
 
-// stoppedClock stops the clock of a broker. What ends after some seconds (forwarding after a leader change, gaps, the
-// wait for memory) does not end then, however slow a test is.
+// stoppedClock stops the clock of a broker. What ends after some seconds (forwarding after a leader
+// change, gaps, the wait for memory) does not end then, however slow a test is.
 func stoppedClock(_ int32, c *Config) { c.Clock = clock.NewSim(time.Unix(1_700_000_000, 0)) }
 
 // created returns how often topics were created.
@@ -230,7 +230,8 @@ func (n *fleetNode) Image() *metadata.Image {
 	return n.f.img
 }
 
-// keep makes the node use an old image, or the present one if old is nil. The node still learns the image index of the other nodes.
+// keep makes the node use an old image, or the present one if old is nil. The node still learns the
+// image index of the other nodes.
 func (n *fleetNode) keep(old *metadata.Image) {
 	n.f.mu.Lock()
 	defer n.f.mu.Unlock()

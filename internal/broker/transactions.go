@@ -22,9 +22,11 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// This file connects the coordinators of transactions with the partitions, and with the clients' requests.
+// This file connects the coordinators of transactions with the partitions, and with the clients'
+// requests.
 //
-//   - A partition's leader asks the coordinator whether the partition belongs to a producer's transaction (JoinTransaction).
+//   - A partition's leader asks the coordinator whether the partition belongs to a producer's
+//     transaction (JoinTransaction).
 //   - The coordinator has the leaders of a transaction's partitions end it there (EndTransaction).
 
 // transactionCalls are the calls of this node to others about transactions.
@@ -38,7 +40,8 @@ type transactionCalls struct {
 	ends   map[int32]*endQueue // by node
 }
 
-// endQueue has the markers for one node that are not sent yet. Those that come while calls are under way go together.
+// endQueue has the markers for one node that are not sent yet. Those that come while calls are
+// under way go together.
 type endQueue struct {
 	waiting []ending
 	calls   int
@@ -76,7 +79,8 @@ func (t *transactionCalls) close() {
 	t.tasks.Wait()
 }
 
-// transactionPartition returns the partition of __transaction_state that has a transactional id, nil if there is no such topic.
+// transactionPartition returns the partition of __transaction_state that has a transactional id,
+// nil if there is no such topic.
 func (b *Broker) transactionPartition(img *metadata.Image, id string) *metadata.Partition {
 	t := img.Topics.At(txn.Topic)
 	if t == nil || len(t.Partitions) == 0 {
@@ -85,18 +89,20 @@ func (b *Broker) transactionPartition(img *metadata.Image, id string) *metadata.
 	return t.Partitions[b.cfg.Transactions.PartitionOf(id, int32(len(t.Partitions)))]
 }
 
-// joinTimeout bounds how long a batch waits for the coordinator of its transaction, and joinPause is the time between two attempts.
+// joinTimeout bounds how long a batch waits for the coordinator of its transaction, and joinPause
+// is the time between two attempts.
 const (
 	joinTimeout = 10 * time.Second
 	joinPause   = 50 * time.Millisecond
 )
 
-// callTimeout bounds one call between a coordinator and the leader of a partition. The node that was called may hang, and another one
-// have taken over. Calls are harmless if they come twice.
+// callTimeout bounds one call between a coordinator and the leader of a partition. The node that
+// was called may hang, and another one have taken over. Calls are harmless if they come twice.
 const callTimeout = 3 * time.Second
 
-// JoinTransaction implements partition.ManagerConfig.Join. An error without a cause in the transaction itself matches
-// multiraft.ErrOverloaded: the batch is certainly not in the log, and its client sends it again.
+// JoinTransaction implements partition.ManagerConfig.Join. An error without a cause in the
+// transaction itself matches multiraft.ErrOverloaded: the batch is certainly not in the log, and
+// its client sends it again.
 func (b *Broker) JoinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
 	if !b.txnCalls.start(func() { done(b.joinTransaction(req)) }) {
 		done(0, multiraft.ErrStopped)
@@ -167,8 +173,8 @@ func (b *Broker) handleJoin(ctx context.Context, body []byte) ([]byte, error) {
 	return proxy.EncodeJoined(number, codeOf(err)), nil
 }
 
-// partitionOfTransaction returns a partition to which a transaction has written, nil if the image does not have it. A topic that was
-// deleted and created again under the same name does not count.
+// partitionOfTransaction returns a partition to which a transaction has written, nil if the image
+// does not have it. A topic that was deleted and created again under the same name does not count.
 func partitionOfTransaction(img *metadata.Image, p txn.Partition) *metadata.Partition {
 	t := img.TopicsByID.At(p.ID)
 	if p.ID == (uuid.UUID{}) {
@@ -201,7 +207,8 @@ func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(e
 	}
 }
 
-// confirmDeleted returns nil if the cluster's current metadata has no such partition. What this node knows may be old.
+// confirmDeleted returns nil if the cluster's current metadata has no such partition. What this
+// node knows may be old.
 func (b *Broker) confirmDeleted(p txn.Partition) error {
 	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()
@@ -215,9 +222,10 @@ func (b *Broker) confirmDeleted(p txn.Partition) error {
 	return nil
 }
 
-// endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups' coordinator ends it, because it
-// must also apply or drop the transaction's offsets. If an administrator ends a transaction that has already ended, endHere succeeds
-// once a quorum has confirmed that no transaction is open.
+// endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups'
+// coordinator ends it, because it must also apply or drop the transaction's offsets. If an
+// administrator ends a transaction that has already ended, endHere succeeds once a quorum has
+// confirmed that no transaction is open.
 func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error)) {
 	ref, ok := b.cfg.Cluster.Image().Groups.Get(raftGroup)
 	if !ok || ref.Topic == nil {
@@ -309,7 +317,8 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 	for i := range all {
 		b.endHere(all[i].RaftGroup, all[i].Ending, func(err error) { outcomes[i].set(struct{}{}, err) })
 	}
-	// Those that can't be told in time are sent again, and must not keep the others from being told.
+	// Those that can't be told in time are sent again, and must not keep the others from being
+	// told.
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, callTimeout*2/3)
 	defer cancel()
 	codes := make([]int16, len(all))
@@ -320,8 +329,9 @@ func (b *Broker) handleEnd(ctx context.Context, body []byte) ([]byte, error) {
 	return proxy.EncodeEnded(codes), nil
 }
 
-// fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that is necessary, and returns the
-// answer. If answer is nil, this node must answer: with err if that is set, otherwise from its own coordinator.
+// fromTransactionCoordinator forwards a request about a transactional id to the coordinator if that
+// is necessary, and returns the answer. If answer is nil, this node must answer: with err if that
+// is set, otherwise from its own coordinator.
 func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestContext, may permit, id string, req kmsg.Request) (answer kmsg.Response, err error) {
 	if b.cfg.Transactions == nil {
 		return nil, txn.ErrNotAvailable
@@ -332,10 +342,10 @@ func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestCont
 // errStopping ends a connection without an answer, and without a line in the log.
 var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
 
-// leaveUnanswered closes a producer's connection without an answer, in one-address mode, if this node is
-// stopping and the answer would make the producer look for the coordinator. The connection would end right
-// after that answer. Java producers before 2.7 that see only one broker do not notice this, and wait for
-// ever (KAFKA-10520). Without an answer they connect again.
+// leaveUnanswered closes a producer's connection without an answer, in one-address mode, if this
+// node is stopping and the answer would make the producer look for the coordinator. The connection
+// would end right after that answer. Java producers before 2.7 that see only one broker do not
+// notice this, and wait for ever (KAFKA-10520). Without an answer they connect again.
 func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
 	switch rc.Key {
 	case 10, 22, 24, 25, 26, 28: // FindCoordinator, and the requests of transactions
@@ -352,7 +362,8 @@ func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
 	}
 }
 
-// fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which older clients do not know.
+// fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which
+// older clients do not know.
 func fencedSince(rc *RequestContext, version int16, err error) error {
 	if errors.Is(err, txn.ErrFenced) && rc.Version < version {
 		return kerr.InvalidProducerEpoch

@@ -26,7 +26,8 @@ func (h hung) Call(ctx context.Context, _ int32, _ uint16, _ []byte) ([]byte, er
 	return nil, ctx.Err()
 }
 
-// Another node may lead by the time at which it turns out that the first one hangs. So a marker must soon be sent again.
+// Another node may lead by the time at which it turns out that the first one hangs. So a marker
+// must soon be sent again.
 func TestAMarkerDoesNotWaitForANodeThatHangs(t *testing.T) {
 	clk, called := clock.NewSim(time.Unix(1_700_000_000, 0)), make(chan struct{})
 	f := newDryFleet(t, 2, func(id int32, c *Config) { c.Clock, c.Forwarder = clk, hung{c.Forwarder, called} })

@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/group"
 )
 
-// A client has permissions for a group, but for no topic. It asks a node that does not know a new topic yet, while the group's coordinator
-// does. The node can't check permissions for an unknown topic, so it must not forward the request for this topic to the coordinator.
+// A client has permissions for a group, but for no topic. It asks a node that does not know a new
+// topic yet, while the group's coordinator does. The node can't check permissions for an unknown
+// topic, so it must not forward the request for this topic to the coordinator.
 func TestATopicThatIsNotKnownHereIsNotForwardedUndecided(t *testing.T) {
 	f := newGroupFleet(t, 2)
 	id := idOf(1, "g")

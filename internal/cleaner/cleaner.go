@@ -1,6 +1,6 @@
-// Package cleaner compacts the partitions of a node that have the cleanup.policy compact, one after the other, at a bounded
-// rate and with bounded memory. It works as Kafka's log cleaner with one thread. Which records a compaction keeps is decided
-// in internal/segment.
+// Package cleaner compacts the partitions of a node that have the cleanup.policy compact, one after
+// the other, at a bounded rate and with bounded memory. It works as Kafka's log cleaner with one
+// thread. Which records a compaction keeps is decided in internal/segment.
 package cleaner
 
 import (
@@ -29,7 +29,8 @@ type Settings struct {
 	Enabled bool
 	// BytesPerSecond is log.cleaner.io.max.bytes.per.second, for reading and writing together.
 	BytesPerSecond float64
-	// MapBytes is log.cleaner.dedupe.buffer.size, the memory for keys. A log with more keys takes several passes.
+	// MapBytes is log.cleaner.dedupe.buffer.size, the memory for keys. A log with more keys takes
+	// several passes.
 	MapBytes int64
 	// StepBytes is log.cleaner.io.buffer.size, about what one step reads or writes.
 	StepBytes int64
@@ -39,8 +40,8 @@ type Settings struct {
 
 // Partition is a partition that may be compacted.
 type Partition interface {
-	// CleanState returns how much there is to compact. ok is false if this is unknown at the moment, or the partition is not
-	// compacted.
+	// CleanState returns how much there is to compact. ok is false if this is unknown at the
+	// moment, or the partition is not compacted.
 	CleanState(now time.Time) (st partition.CleanState, ok bool)
 	// Clean begins a pass.
 	Clean(keys *compact.OffsetMap, now time.Time) (Pass, error)
@@ -50,7 +51,8 @@ type Partition interface {
 
 // Pass is a compaction under way.
 type Pass interface {
-	// Step continues by about this many bytes. The pass has ended when done is true or an error is returned.
+	// Step continues by about this many bytes. The pass has ended when done is true or an error is
+	// returned.
 	Step(bytes int64) (done bool, err error)
 	// Progress returns what has been done so far.
 	Progress() compact.Progress
@@ -66,14 +68,16 @@ type Config struct {
 	Logger     *slog.Logger
 	// Busy says that the disk is needed for something more urgent. May be nil.
 	Busy func() bool
-	// Full says that the disk has no space. A pass under way is given up then, because its unfinished file takes some. May be nil.
+	// Full says that the disk has no space. A pass under way is given up then, because its
+	// unfinished file takes some. May be nil.
 	Full func() bool
-	// Memory is called with the bytes that keys take, whenever they change. It must not block. May be nil.
+	// Memory is called with the bytes that keys take, whenever they change. It must not block. May
+	// be nil.
 	Memory func(bytes int64)
 }
 
-// Cleaner works in rounds. A round finds the partitions that are due, and makes a pass over each of them. One goroutine at a
-// time may call Step and Close; Stats may be called at any time.
+// Cleaner works in rounds. A round finds the partitions that are due, and makes a pass over each of
+// them. One goroutine at a time may call Step and Close; Stats may be called at any time.
 type Cleaner struct {
 	cfg     Config
 	keys    *compact.OffsetMap
@@ -145,7 +149,8 @@ func (c *Cleaner) Close() {
 	}
 }
 
-// Step does the next piece of work, if the rate allows it, and returns how long to wait before the next step.
+// Step does the next piece of work, if the rate allows it, and returns how long to wait before the
+// next step.
 func (c *Cleaner) Step() (wait time.Duration) {
 	set, now := c.cfg.Settings(), c.cfg.Clock.Now()
 	rate := max(set.BytesPerSecond, 1)
@@ -179,8 +184,8 @@ func (c *Cleaner) Step() (wait time.Duration) {
 	return 0
 }
 
-// beginRound finds the partitions that are due. As in Kafka, those that have waited longer than they may come first, then
-// the dirtiest.
+// beginRound finds the partitions that are due. As in Kafka, those that have waited longer than
+// they may come first, then the dirtiest.
 func (c *Cleaner) beginRound(now time.Time) {
 	c.due, c.useful = nil, false
 	dirtiest := 0.0
@@ -207,8 +212,9 @@ func (c *Cleaner) beginRound(now time.Time) {
 	c.stats.dirtiest.Store(int64(dirtiest * 1e6))
 }
 
-// endRoundIfDone ends the round if no partition is left. After a useful round the next one begins at once, because more may
-// be due by now. After another the cleaner pauses, without the memory for keys.
+// endRoundIfDone ends the round if no partition is left. After a useful round the next one begins
+// at once, because more may be due by now. After another the cleaner pauses, without the memory for
+// keys.
 func (c *Cleaner) endRoundIfDone(now time.Time) {
 	if len(c.due) > 0 {
 		return

@@ -209,7 +209,8 @@ func TestMemoryOfKeysIsTold(t *testing.T) {
 	}
 }
 
-// The disk fills up during a pass. The pass must not keep its unfinished file, because the disk would stay full for it, nor the memory for keys.
+// The disk fills up during a pass. The pass must not keep its unfinished file, because the disk
+// would stay full for it, nor the memory for keys.
 func TestAFullDiskEndsThePass(t *testing.T) {
 	p := dirty("a", 1, true, false)
 	p.bytes = 1 << 20

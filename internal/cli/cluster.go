@@ -116,8 +116,9 @@ func clusterUp(o upOptions, out io.Writer) error {
 	return err
 }
 
-// takenPort returns an error if another program listens on a port that the cluster needs. Otherwise the servers would fail and be started
-// again and again, and commands would connect to the other program.
+// takenPort returns an error if another program listens on a port that the cluster needs. Otherwise
+// the servers would fail and be started again and again, and commands would connect to the other
+// program.
 func (o upOptions) takenPort() error {
 	for _, use := range []struct {
 		flag  string
@@ -136,8 +137,8 @@ func (o upOptions) takenPort() error {
 	return nil
 }
 
-// clusterCertificates makes the authority of a cluster, if it has none, and new certificates for its nodes, so that the connections
-// between them are encrypted.
+// clusterCertificates makes the authority of a cluster, if it has none, and new certificates for
+// its nodes, so that the connections between them are encrypted.
 func clusterCertificates(dir string, nodes int) error {
 	ca := filepath.Join(dir, "ca")
 	p, err := readAuthority(ca)
@@ -191,7 +192,8 @@ func awaitReady(ctx context.Context, o upOptions) error {
 	return nil
 }
 
-// probeReady asks a node whether it is ready. If it answers, says is the first line of that: what the node waits for.
+// probeReady asks a node whether it is ready. If it answers, says is the first line of that: what
+// the node waits for.
 func probeReady(ctx context.Context, client *http.Client, url string) (ready bool, says string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -210,7 +212,8 @@ func probeReady(ctx context.Context, client *http.Client, url string) (ready boo
 	return res.StatusCode == http.StatusOK, says
 }
 
-// keep runs the process, and starts it again whenever it ends, until ctx ends. Then it asks the process to stop, and kills it if it takes too long.
+// keep runs the process, and starts it again whenever it ends, until ctx ends. Then it asks the
+// process to stop, and kills it if it takes too long.
 func (c *child) keep(ctx context.Context) {
 	runtime.LockOSThread() // the kernel ties a child's parent-death signal to the thread that started it
 	defer runtime.UnlockOSThread()
@@ -225,7 +228,8 @@ func (c *child) keep(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		// A server that can't start ends much sooner, and is started again after longer and longer pauses.
+		// A server that can't start ends much sooner, and is started again after longer and longer
+		// pauses.
 		if time.Since(began) > 2*time.Second {
 			pause = 200 * time.Millisecond
 		}
@@ -253,7 +257,8 @@ func (c *child) run(ctx context.Context) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = drainTime + 5*time.Second
-	// Ctrl-C reaches every process in the terminal's process group. With a group of its own, a server is stopped once, by cmd.Cancel.
+	// Ctrl-C reaches every process in the terminal's process group. With a group of its own, a
+	// server is stopped once, by cmd.Cancel.
 	cmd.SysProcAttr = childAttr()
 	return cmd.Run()
 }

@@ -26,7 +26,8 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 		t.Errorf("explained with:\n%s", lines)
 	}
 
-	// A topic with a replica on each node keeps a node from being emptied. Without it the node gets empty.
+	// A topic with a replica on each node keeps a node from being emptied. Without it the node gets
+	// empty.
 	if code, _, errs := chronik(t, "", "cluster", "drain", "3"); code == 0 || !strings.Contains(errs, "wide-0 has 3 replicas") {
 		t.Errorf("drained, although it must hold a replica of every partition (%d): %s", code, errs)
 	}

@@ -39,7 +39,8 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	if got := configs(t, "brokers"); len(got) != 1 {
 		t.Errorf("after --unset: %v", got)
 	}
-	// A shorter retention of all brokers deletes records of topics without their own: --execute=false shows it.
+	// A shorter retention of all brokers deletes records of topics without their own:
+	// --execute=false shows it.
 	code, out, errs := chronik(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=1h", "--execute=false")
 	if code != 1 || !strings.Contains(errs, "nothing was changed") || strings.Join(strings.Fields(out), " ") != "CONFIG FROM TO DELETES log.retention.ms 259200000 3600000 records" {
 		t.Errorf("code %d, %s%s", code, out, errs)

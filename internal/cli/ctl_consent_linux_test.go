@@ -33,7 +33,8 @@ func logEnds(t *testing.T, topic string) (starts, ends []int64) {
 	return starts, ends
 }
 
-// A wrong number must not be treated as the end of the log, because the command would delete or skip all records then.
+// A wrong number must not be treated as the end of the log, because the command would delete or
+// skip all records then.
 func TestPositionsBeyondTheEndAreRefused(t *testing.T) {
 	beside(t)
 	single(t)
@@ -143,7 +144,8 @@ func atTerminal(t *testing.T, args ...string) (code int, screen string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// At a terminal, a command that can't be undone only shows its effect, unless --execute is given. In scripts it works as before.
+// At a terminal, a command that can't be undone only shows its effect, unless --execute is given.
+// In scripts it works as before.
 func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1", "-c", "retention.ms=90000000")

@@ -25,7 +25,8 @@ func three(t *testing.T) []*node.Node {
 	return nodes
 }
 
-// A throttled move is shown with its progress, returns when it is cancelled, and ends when its throttle is raised or removed. Nothing of the throttle remains.
+// A throttled move is shown with its progress, returns when it is cancelled, and ends when its
+// throttle is raised or removed. Nothing of the throttle remains.
 func TestReassignFromTheCommandLine(t *testing.T) {
 	beside(t)
 	three(t)
@@ -65,7 +66,8 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// A node that was busy learns of the move slightly later, and sizes are unknown until every node has answered.
+	// A node that was busy learns of the move slightly later, and sizes are unknown until every
+	// node has answered.
 	eventually(t, func() error {
 		if status(); len(rows) != 1 || rows[0].Topic != "m" || !slices.Equal(rows[0].Adding, []int32{unused}) || !slices.Equal(rows[0].Removing, had[:1]) || rows[0].Bytes < 4<<20 {
 			return fmt.Errorf("moving: %+v", rows)

@@ -23,7 +23,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// single starts a node in this process, and sets its address for the commands. It returns the node's disk.
+// single starts a node in this process, and sets its address for the commands. It returns the
+// node's disk.
 func single(t *testing.T, edit ...func(*config.Node)) *vfs.Mem {
 	t.Helper()
 	cfg := config.Default()
@@ -64,7 +65,8 @@ func single(t *testing.T, edit ...func(*config.Node)) *vfs.Mem {
 // found has the addresses of the clusters of tests that run beside others, by *testing.T.
 var found sync.Map
 
-// beside has a test run beside others. Its commands get the address of its cluster by a flag, because all tests share the environment.
+// beside has a test run beside others. Its commands get the address of its cluster by a flag,
+// because all tests share the environment.
 func beside(t *testing.T) {
 	t.Parallel()
 	found.Store(t, "")
@@ -275,7 +277,8 @@ func TestCommandLineMistakesSayWhatToDo(t *testing.T) {
 	}
 }
 
-// A command commits the records that it has printed for a group. The next one continues behind them, and the group commands show the offsets.
+// A command commits the records that it has printed for a group. The next one continues behind
+// them, and the group commands show the offsets.
 func TestConsumingAsAGroupCommits(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "c", "-p", "1")
@@ -328,7 +331,8 @@ func describeGroup(t *testing.T, name string) groupTable {
 	return out[0]
 }
 
-// emptied waits until the last member of a group has left. If its leave request is lost, that is when its session ends.
+// emptied waits until the last member of a group has left. If its leave request is lost, that is
+// when its session ends.
 func emptied(t *testing.T, name string) (d groupTable) {
 	t.Helper()
 	eventually(t, func() error {
@@ -340,7 +344,8 @@ func emptied(t *testing.T, name string) (d groupTable) {
 	return d
 }
 
-// While a consumer is a member of a group, the commands show its offsets but refuse to change them. After it has left, they move and delete the offsets.
+// While a consumer is a member of a group, the commands show its offsets but refuse to change them.
+// After it has left, they move and delete the offsets.
 func TestGroupsFromTheCommandLine(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "g", "-p", "2")

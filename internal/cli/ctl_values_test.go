@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/freeport"
 )
 
-// What was typed as 7d or 1GB is stored as Kafka stores it, and the command says what a unit means that others count differently.
+// What was typed as 7d or 1GB is stored as Kafka stores it, and the command says what a unit means
+// that others count differently.
 func TestValuesAsPeopleTypeThem(t *testing.T) {
 	beside(t)
 	single(t)

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim"
 )
 
-// TestDocs fails when docs/command-line.md differs from the commands that exist. With CHRONIK_WRITE_DOCS it writes the page.
+// TestDocs fails when docs/command-line.md differs from the commands that exist. With
+// CHRONIK_WRITE_DOCS it writes the page.
 func TestDocs(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("| command | action |\n|---|---|\n")

@@ -10,7 +10,8 @@ import (
 	"strings"
 )
 
-// reasonTail is how much of a log is searched for the reason, and reasonLength how much of the reason is shown.
+// reasonTail is how much of a log is searched for the reason, and reasonLength how much of the
+// reason is shown.
 const (
 	reasonTail   = 64 << 10
 	reasonLength = 500
@@ -32,8 +33,8 @@ func errorOf(line string) string {
 	return line
 }
 
-// reasonIn returns the line of a server's log that says why the server has ended, "" if none does. What the log had before from belongs to
-// an earlier run.
+// reasonIn returns the line of a server's log that says why the server has ended, "" if none does.
+// What the log had before from belongs to an earlier run.
 func reasonIn(log string, from int64) string {
 	f, err := os.Open(log)
 	if err != nil {
@@ -48,7 +49,8 @@ func reasonIn(log string, from int64) string {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
-	// A server's last words are for people. The Go runtime's come first, before the stacks of all goroutines.
+	// A server's last words are for people. The Go runtime's come first, before the stacks of all
+	// goroutines.
 	for _, says := range []func(string) bool{
 		func(l string) bool { return strings.HasPrefix(l, "chronik-server: ") },
 		func(l string) bool { return strings.HasPrefix(l, "panic: ") || strings.HasPrefix(l, "fatal error: ") },

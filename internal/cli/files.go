@@ -4,7 +4,8 @@ package cli
 
 import "golang.org/x/sys/unix"
 
-// raiseFiles raises the soft limit on open file descriptors to the hard limit, and returns it; 0 if it is unknown.
+// raiseFiles raises the soft limit on open file descriptors to the hard limit, and returns it; 0 if
+// it is unknown.
 func raiseFiles() int64 {
 	var l unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) != nil {

@@ -61,7 +61,8 @@ func logCommand() *cobra.Command {
 	return cmd
 }
 
-// warnRunning prints a warning if a server uses the directory: what it is writing at the moment may look damaged.
+// warnRunning prints a warning if a server uses the directory: what it is writing at the moment may
+// look damaged.
 func warnRunning(dir string, out io.Writer) {
 	for range 4 {
 		if (vfs.OS{}).Locked(filepath.Join(dir, "LOCK")) {
@@ -131,8 +132,8 @@ func (o *dumpOptions) dump(path string) error {
 	return nil
 }
 
-// segments prints a directory of segments as the next start of the server will see it: with a compacted segment that a crash kept from being put in
-// place, and without those that it replaces.
+// segments prints a directory of segments as the next start of the server will see it: with a
+// compacted segment that a crash kept from being put in place, and without those that it replaces.
 func (o *dumpOptions) segments(dir string) error {
 	plan, err := segment.ReadPlan(vfs.OS{}, dir, -1)
 	if err != nil {
@@ -295,7 +296,8 @@ func (o *dumpOptions) wal(dir, only string) error {
 
 var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for what to do")
 
-// groupOf returns the partition and the id of its Raft group from the name of a partition's directory.
+// groupOf returns the partition and the id of its Raft group from the name of a partition's
+// directory.
 func groupOf(dir string) (partition string, group uint64) {
 	partition, g, _ := strings.Cut(filepath.Base(dir), ".")
 	group, _ = strconv.ParseUint(g, 10, 64)

@@ -81,7 +81,8 @@ func closeLeft(t *testing.T, n *node.Node) {
 	}
 }
 
-// The log commands check and print the directory of a stopped server, report damage with file and byte, and change nothing.
+// The log commands check and print the directory of a stopped server, report damage with file and
+// byte, and change nothing.
 func TestLogVerifyAndDump(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)
@@ -154,7 +155,8 @@ func TestLogVerifyAndDump(t *testing.T) {
 	}
 }
 
-// After a crash during a compaction, the log commands say what the next start does with each file, and print each record once. The start must then do that.
+// After a crash during a compaction, the log commands say what the next start does with each file,
+// and print each record once. The start must then do that.
 func TestLogVerifyAfterACrashInACompaction(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)

@@ -179,8 +179,8 @@ func (v *verifier) partition(topic, dir string) error {
 	case s.New:
 		return v.generation(name, sub, 0, -1)
 	case foreign:
-		// A crash came just after a snapshot was installed. Its log may begin later than the snapshot says, if the leader deleted records in the
-		// meantime.
+		// A crash came just after a snapshot was installed. Its log may begin later than the
+		// snapshot says, if the leader deleted records in the meantime.
 		if plan, err := segment.ReadPlan(vfs.OS{}, sub, s.Start); err == nil && len(plan.Segments) > 0 {
 			s.Start = max(s.Start, min(plan.Segments[0].Base, s.End))
 		}
@@ -190,7 +190,8 @@ func (v *verifier) partition(topic, dir string) error {
 	}
 }
 
-// generation checks one directory of segments. start and flushed are the offsets at which the checkpoint says that it begins and ends, or -1.
+// generation checks one directory of segments. start and flushed are the offsets at which the
+// checkpoint says that it begins and ends, or -1.
 func (v *verifier) generation(name, dir string, start, flushed int64) error {
 	rep, err := segment.VerifyDir(vfs.OS{}, dir, start, flushed)
 	if err != nil {

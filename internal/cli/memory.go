@@ -19,8 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// collector tells the garbage collector how much memory the node should use, so that it collects the garbage of a burst soon. Nothing fails when the
-// process uses more. GOMEMLIMIT, if set, wins.
+// collector tells the garbage collector how much memory the node should use, so that it collects
+// the garbage of a burst soon. Nothing fails when the process uses more. GOMEMLIMIT, if set, wins.
 type collector struct {
 	cfg  *config.Node
 	held atomic.Int64 // the memory that compaction's keys and idempotent producers take at the moment
@@ -41,7 +41,8 @@ func (c *collector) adjust() {
 	debug.SetMemoryLimit(c.cfg.MemoryGoal(c.held.Load(), int64(live[0].Value.Uint64())))
 }
 
-// follow adjusts the goal to what is live until ctx ends. The function that it returns waits for that.
+// follow adjusts the goal to what is live until ctx ends. The function that it returns waits for
+// that.
 func (c *collector) follow(ctx context.Context) (wait func()) {
 	done := make(chan struct{})
 	go func() {
@@ -65,8 +66,8 @@ func machine() config.Machine {
 	return config.Machine{Memory: machineMemory(os.DirFS("/")), Files: raiseFiles()}
 }
 
-// machineMemory returns the memory of the machine, or the lowest limit of the control groups (version 1 or 2) that contain the process; 0 if both are
-// unknown.
+// machineMemory returns the memory of the machine, or the lowest limit of the control groups
+// (version 1 or 2) that contain the process; 0 if both are unknown.
 func machineMemory(root fs.FS) int64 {
 	least := int64(0)
 	note := func(n int64) {
@@ -91,7 +92,8 @@ func machineMemory(root fs.FS) int64 {
 			}
 			dir, name = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		}
-		// In some namespaces this is the path on the host, which does not exist here: fileNumber returns 0 for files that it can't read.
+		// In some namespaces this is the path on the host, which does not exist here: fileNumber
+		// returns 0 for files that it can't read.
 		for at := path.Clean("/" + parts[2]); ; at = path.Dir(at) {
 			note(fileNumber(root, path.Join(dir, at, name)))
 			if at == "/" {
@@ -116,7 +118,8 @@ func memTotal(root fs.FS) int64 {
 	return 0
 }
 
-// fileNumber reads a number from a file of a control group. It returns 0 for "max" and for anything else that is not a number.
+// fileNumber reads a number from a file of a control group. It returns 0 for "max" and for anything
+// else that is not a number.
 func fileNumber(root fs.FS, name string) int64 {
 	b, err := fs.ReadFile(root, name)
 	if err != nil {

@@ -28,7 +28,8 @@ import (
 
 var bins struct{ server, chronik string }
 
-// The tests run the commands of this tree. Go keeps what "go run" has linked, so that only the first test links it.
+// The tests run the commands of this tree. Go keeps what "go run" has linked, so that only the
+// first test links it.
 func TestMain(m *testing.M) {
 	dir, err := os.MkdirTemp("", "chronik-cli-test")
 	if err != nil {
@@ -110,7 +111,8 @@ func (p *process) line() string {
 	return s
 }
 
-// code waits until the process ends by itself. It returns the exit code, the rest of standard output, and standard error.
+// code waits until the process ends by itself. It returns the exit code, the rest of standard
+// output, and standard error.
 func (p *process) code() (int, string, string) {
 	p.t.Helper()
 	select {
@@ -151,7 +153,8 @@ func eventually(t *testing.T, cond func() error) {
 	}
 }
 
-// servers finds the processes with a data directory below dir by their command lines. It returns the pids by node id.
+// servers finds the processes with a data directory below dir by their command lines. It returns
+// the pids by node id.
 func servers(t *testing.T, dir string) map[int]int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
@@ -180,7 +183,8 @@ func servers(t *testing.T, dir string) map[int]int {
 	return out
 }
 
-// chronik cluster up prints one line when all nodes are ready, restarts a server that ends, with its data, and stops all of them on Ctrl-C.
+// chronik cluster up prints one line when all nodes are ready, restarts a server that ends, with
+// its data, and stops all of them on Ctrl-C.
 func TestClusterUp(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("looks for processes in /proc")
@@ -348,7 +352,8 @@ func TestServerReadyLineAndSignals(t *testing.T) {
 	}
 }
 
-// The exit code is 2 for an invalid command line and 1 for files that can't be opened. The error says what to do.
+// The exit code is 2 for an invalid command line and 1 for files that can't be opened. The error
+// says what to do.
 func TestServerExitCodes(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// readyCommand is for health checks where there is no other HTTP client, such as in a container with nothing but chronik.
+// readyCommand is for health checks where there is no other HTTP client, such as in a container
+// with nothing but chronik.
 func readyCommand() *cobra.Command {
 	addr := "localhost:9644"
 	if set := os.Getenv("CHRONIK_ADMIN_ADDR"); set != "" {

@@ -1,5 +1,5 @@
-// Package cli implements the command line: the server, and the commands that work on its files, or run clusters on one machine. Package
-// ctl has the commands that work with a running cluster.
+// Package cli implements the command line: the server, and the commands that work on its files, or
+// run clusters on one machine. Package ctl has the commands that work with a running cluster.
 package cli
 
 import (
@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ctl"
 )
 
-// Main runs the chronik command, with more commands of the program's own, and returns its exit code.
+// Main runs the chronik command, with more commands of the program's own, and returns its exit
+// code.
 func Main(args []string, stdout, stderr io.Writer, more ...*cobra.Command) int {
 	return execute(args, os.Stdin, stdout, stderr, more...)
 }
@@ -32,7 +33,8 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	return code
 }
 
-// rootCommand returns the chronik command with all others below it. A server that ends sets code to its exit code.
+// rootCommand returns the chronik command with all others below it. A server that ends sets code to
+// its exit code.
 func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:           "chronik",
@@ -49,7 +51,8 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	return root
 }
 
-// strict makes commands that only have subcommands refuse unknown ones. By default, cobra prints the help and reports success.
+// strict makes commands that only have subcommands refuse unknown ones. By default, cobra prints
+// the help and reports success.
 func strict(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		strict(c)

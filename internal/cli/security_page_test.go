@@ -49,7 +49,8 @@ func (p *page) next(heading, start string) string {
 	return p.host(regexp.MustCompile(`(?m)^ +`).ReplaceAllString(block, ""))
 }
 
-// typed runs commands in a shell, and returns what they print. They run as one that ends at the first error.
+// typed runs commands in a shell, and returns what they print. They run as one that ends at the
+// first error.
 func (p *page) typed(commands string) (string, error) {
 	for line := range strings.Lines(commands) {
 		if strings.HasPrefix(line, "export ") {
@@ -112,7 +113,8 @@ func TestCommandsThatCloseANode(t *testing.T) {
 	}
 }
 
-// The same for a cluster that grows from that node. Ports of the loopback interface stand for the machines.
+// The same for a cluster that grows from that node. Ports of the loopback interface stand for the
+// machines.
 func TestCommandsThatCloseACluster(t *testing.T) {
 	var ports []string
 	for i, first := 0, freePorts(t, 7); i < 7; i++ {

@@ -22,7 +22,8 @@ import (
 	"github.com/chronik-go/chronik/internal/node"
 )
 
-// drainTime is how long a node may take to stop: it hands over its leaderships, finishes requests and syncs its data.
+// drainTime is how long a node may take to stop: it hands over its leaderships, finishes requests
+// and syncs its data.
 const drainTime = 10 * time.Second
 
 func serverCommand(code *int) *cobra.Command {
@@ -37,8 +38,8 @@ func serverCommand(code *int) *cobra.Command {
 	}
 }
 
-// Server runs a node until a signal or a fatal error, and returns the exit code: 0 after an orderly stop, 1 after a failure, and settingsCode for a bad
-// command line or configuration.
+// Server runs a node until a signal or a fatal error, and returns the exit code: 0 after an orderly
+// stop, 1 after a failure, and settingsCode for a bad command line or configuration.
 func Server(args []string, stdout, stderr io.Writer) int {
 	f, err := parseServer(args, stderr)
 	switch {
@@ -68,8 +69,9 @@ func Server(args []string, stdout, stderr io.Writer) int {
 	return serve(cfg, log, stdout, stderr)
 }
 
-// settingsCode returns the exit code for wrong settings: 2, and 78 (EX_CONFIG in sysexits.h) for a service manager. That must not start the server again then,
-// but it must after a crash, with which Go's runtime ends by code 2.
+// settingsCode returns the exit code for wrong settings: 2, and 78 (EX_CONFIG in sysexits.h) for a
+// service manager. That must not start the server again then, but it must after a crash, with which
+// Go's runtime ends by code 2.
 func settingsCode() int {
 	if underSupervisor() {
 		return 78
@@ -134,8 +136,8 @@ func serve(cfg *config.Node, log *slog.Logger, stdout, stderr io.Writer) int {
 	stopped := n.Close(drain)
 	switch reason := n.Err(); {
 	case reason != nil && served:
-		// Repeat the reason as the last line: one line for each partition that could not be closed may follow the first. A node that was never ready has
-		// reported it in a single line.
+		// Repeat the reason as the last line: one line for each partition that could not be closed
+		// may follow the first. A node that was never ready has reported it in a single line.
 		fmt.Fprintf(stderr, "chronik-server: stopped, because it can't go on: %v\n", reason)
 		code = 1
 	case stopped != nil:

@@ -26,8 +26,8 @@ type serverFlags struct {
 
 const flagsHelp = "(--help lists the flags)"
 
-// parseServer reads the command line. What is wrong with it becomes a problem of the configuration, so that it is reported with everything else. The error is
-// pflag.ErrHelp.
+// parseServer reads the command line. What is wrong with it becomes a problem of the configuration,
+// so that it is reported with everything else. The error is pflag.ErrHelp.
 func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 	type bad struct{ flag, text string }
 	var wrong []bad
@@ -79,7 +79,8 @@ func without(args []string, unknown *pflag.NotExistError) (rest []string, found 
 	return slices.Delete(slices.Clone(args), i, end), true
 }
 
-// load completes the configuration from the environment and the file, and validates it. The notes are for the log.
+// load completes the configuration from the environment and the file, and validates it. The notes
+// are for the log.
 func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error) {
 	warnings, err = config.Load(f.cfg, f.fs, os.Environ(), os.ReadFile)
 	if err != nil {

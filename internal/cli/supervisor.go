@@ -12,12 +12,13 @@ import (
 	"time"
 )
 
-// startPatience is how long a start may wait for other nodes before systemd is told that it has succeeded. Otherwise a cluster could not be started node by
-// node, and neither the machine's start nor a package's installation would end while the other nodes are down.
+// startPatience is how long a start may wait for other nodes before systemd is told that it has
+// succeeded. Otherwise a cluster could not be started node by node, and neither the machine's start
+// nor a package's installation would end while the other nodes are down.
 const startPatience = 30 * time.Second
 
-// supervisor is told how far the server is, if the server was started by one that listens: systemd, for a unit of Type=notify, or another program that sets
-// NOTIFY_SOCKET (sd_notify(3)).
+// supervisor is told how far the server is, if the server was started by one that listens: systemd,
+// for a unit of Type=notify, or another program that sets NOTIFY_SOCKET (sd_notify(3)).
 type supervisor struct {
 	socket string
 	log    *slog.Logger
@@ -34,7 +35,8 @@ func findSupervisor(log *slog.Logger) *supervisor {
 	return &supervisor{socket: os.Getenv("NOTIFY_SOCKET"), log: log}
 }
 
-// tell sends assignments such as READY=1. The server runs as well without a supervisor that hears them, so that errors are only logged.
+// tell sends assignments such as READY=1. The server runs as well without a supervisor that hears
+// them, so that errors are only logged.
 func (s *supervisor) tell(state ...string) {
 	if s == nil {
 		return
@@ -50,7 +52,8 @@ func (s *supervisor) tell(state ...string) {
 	}
 }
 
-// follow tells in the background what a starting server waits for, and after patience that the start has succeeded. The function that it returns ends that.
+// follow tells in the background what a starting server waits for, and after patience that the
+// start has succeeded. The function that it returns ends that.
 func (s *supervisor) follow(waitingFor func() string, patience time.Duration) (stop func()) {
 	if s == nil {
 		return func() {}

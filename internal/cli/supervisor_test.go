@@ -50,7 +50,8 @@ func (m *serviceManager) until(assignment string) (heard []string) {
 	}
 }
 
-// systemd learns when the server serves clients and when it stops. A reload leaves a server without certificates running.
+// systemd learns when the server serves clients and when it stops. A reload leaves a server without
+// certificates running.
 func TestServerTellsItsServiceManager(t *testing.T) {
 	m := newServiceManager(t)
 	t.Setenv("NOTIFY_SOCKET", m.path)
@@ -71,7 +72,8 @@ func TestServerTellsItsServiceManager(t *testing.T) {
 	}
 }
 
-// A node that waits for others for long has started, for its service manager, and goes on saying what it waits for.
+// A node that waits for others for long has started, for its service manager, and goes on saying
+// what it waits for.
 func TestServiceManagerIsNotKeptWaitingForOtherNodes(t *testing.T) {
 	m := newServiceManager(t)
 	s := &supervisor{socket: m.path, log: slog.New(slog.DiscardHandler)}
@@ -82,7 +84,8 @@ func TestServiceManagerIsNotKeptWaitingForOtherNodes(t *testing.T) {
 	}
 }
 
-// Go's runtime ends with code 2 after a crash, and systemd must start the server again then. After wrong settings it must not.
+// Go's runtime ends with code 2 after a crash, and systemd must start the server again then. After
+// wrong settings it must not.
 func TestServiceManagersTellWrongSettingsFromACrash(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", newServiceManager(t).path)
 	code, _, stderr := run(t, bins.server, "--num-partitions", "0").code()

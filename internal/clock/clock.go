@@ -1,23 +1,26 @@
-// Package clock is the interface to time: the current time, timers, and waiting. The simulator replaces it by simulated
-// time.
+// Package clock is the interface to time: the current time, timers, and waiting. The simulator
+// replaces it by simulated time.
 package clock
 
 import "time"
 
 // Clock returns the time and runs callbacks. Implementations are safe for concurrent use.
 type Clock interface {
-	// Now returns the wall time. The difference of two readings is monotonic if the platform supports that.
+	// Now returns the wall time. The difference of two readings is monotonic if the platform
+	// supports that.
 	Now() time.Time
-	// AfterFunc calls f once, after the duration d. f runs on a goroutine of its own (System) or on the simulator's
-	// thread, and must not block.
+	// AfterFunc calls f once, after the duration d. f runs on a goroutine of its own (System) or on
+	// the simulator's thread, and must not block.
 	AfterFunc(d time.Duration, f func()) Timer
 }
 
 // Timer is a pending callback.
 type Timer interface {
-	// Stop cancels the callback. It returns false if the callback has begun or was cancelled before.
+	// Stop cancels the callback. It returns false if the callback has begun or was cancelled
+	// before.
 	Stop() bool
-	// Reset makes the callback due after the duration d. It returns whether the callback was pending.
+	// Reset makes the callback due after the duration d. It returns whether the callback was
+	// pending.
 	Reset(d time.Duration) bool
 }
 

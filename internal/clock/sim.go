@@ -8,17 +8,18 @@ import (
 	"time"
 )
 
-// maxCallbacksPerInstant bounds how many callbacks may run at one instant of simulated time. Otherwise a callback that
-// starts its timer again without a delay would hang the simulation without any message.
+// maxCallbacksPerInstant bounds how many callbacks may run at one instant of simulated time.
+// Otherwise a callback that starts its timer again without a delay would hang the simulation
+// without any message.
 const maxCallbacksPerInstant = 1_000_000
 
-// Sim is a simulated clock. Its time only advances in RunNext, RunUntil and Advance, and these also run the callbacks
-// that are due. Callbacks run in the order of the times at which they are due, and at one instant in the order in which
-// their timers were started, so that a run repeats exactly. While a callback runs, Now returns the time at which it was
-// due.
+// Sim is a simulated clock. Its time only advances in RunNext, RunUntil and Advance, and these also
+// run the callbacks that are due. Callbacks run in the order of the times at which they are due,
+// and at one instant in the order in which their timers were started, so that a run repeats
+// exactly. While a callback runs, Now returns the time at which it was due.
 //
-// All methods are safe for concurrent use, except that only one goroutine at a time may advance the clock, and a
-// callback may not.
+// All methods are safe for concurrent use, except that only one goroutine at a time may advance the
+// clock, and a callback may not.
 type Sim struct {
 	start   time.Time
 	now     atomic.Int64 // nanoseconds since start
@@ -32,15 +33,16 @@ type Sim struct {
 
 var _ Clock = (*Sim)(nil)
 
-// NewSim returns a clock with the time start. It removes the monotonic reading of start, because Sub and Before would
-// use that instead of simulated time. The clock can advance by 292 years at most.
+// NewSim returns a clock with the time start. It removes the monotonic reading of start, because
+// Sub and Before would use that instead of simulated time. The clock can advance by 292 years at
+// most.
 func NewSim(start time.Time) *Sim { return &Sim{start: start.Round(0)} }
 
 // Now implements Clock.
 func (s *Sim) Now() time.Time { return s.start.Add(time.Duration(s.now.Load())) }
 
-// AfterFunc implements Clock. With d <= 0 the callback is due at once, but it still runs only when the clock is
-// advanced.
+// AfterFunc implements Clock. With d <= 0 the callback is due at once, but it still runs only when
+// the clock is advanced.
 func (s *Sim) AfterFunc(d time.Duration, f func()) Timer {
 	if f == nil {
 		panic("clock: AfterFunc without a function")
@@ -52,7 +54,8 @@ func (s *Sim) AfterFunc(d time.Duration, f func()) Timer {
 	return t
 }
 
-// NextDeadline returns when the next callback is due, which is never before Now. ok is false if none is pending.
+// NextDeadline returns when the next callback is due, which is never before Now. ok is false if
+// none is pending.
 func (s *Sim) NextDeadline() (at time.Time, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -69,16 +72,17 @@ func (s *Sim) Pending() int {
 	return len(s.timers)
 }
 
-// RunNext advances the clock to the next deadline and runs that one callback. If none is pending, it does nothing and
-// returns false.
+// RunNext advances the clock to the next deadline and runs that one callback. If none is pending,
+// it does nothing and returns false.
 func (s *Sim) RunNext() bool {
 	s.drive()
 	defer s.driving.Store(false)
 	return s.runOne(math.MaxInt64)
 }
 
-// RunUntil runs every callback that is due at or before t, including those whose timers are started meanwhile, and sets
-// the clock to t. If t is in the past, it does nothing. It returns how many callbacks have run.
+// RunUntil runs every callback that is due at or before t, including those whose timers are started
+// meanwhile, and sets the clock to t. If t is in the past, it does nothing. It returns how many
+// callbacks have run.
 func (s *Sim) RunUntil(t time.Time) int {
 	s.drive()
 	defer s.driving.Store(false)
@@ -95,7 +99,8 @@ func (s *Sim) RunUntil(t time.Time) int {
 // Advance is RunUntil(Now + d). Advance(0) runs the callbacks that are due now.
 func (s *Sim) Advance(d time.Duration) int { return s.RunUntil(s.Now().Add(d)) }
 
-// drive makes the caller the only one that advances the clock. It panics if somebody else does already.
+// drive makes the caller the only one that advances the clock. It panics if somebody else does
+// already.
 func (s *Sim) drive() {
 	if !s.driving.CompareAndSwap(false, true) {
 		panic("clock: the simulated clock is advanced from two places, or from one of its own callbacks")
@@ -140,7 +145,8 @@ func (s *Sim) arm(t *simTimer, d time.Duration) {
 	s.seq++
 }
 
-// idle is the index of a timer that is not in the heap, because its callback has begun or it was stopped.
+// idle is the index of a timer that is not in the heap, because its callback has begun or it was
+// stopped.
 const idle = -1
 
 type simTimer struct {
@@ -156,7 +162,8 @@ func (t *simTimer) Stop() bool {
 	return t.disarm()
 }
 
-// Reset implements Timer. The callback runs after all others that are due at the same instant already.
+// Reset implements Timer. The callback runs after all others that are due at the same instant
+// already.
 func (t *simTimer) Reset(d time.Duration) bool {
 	t.clock.mu.Lock()
 	defer t.clock.mu.Unlock()
@@ -173,8 +180,8 @@ func (t *simTimer) disarm() bool {
 	return true
 }
 
-// armed is a timer in the heap. The values that order timers are in the heap as well, so that comparing needs no
-// pointer access.
+// armed is a timer in the heap. The values that order timers are in the heap as well, so that
+// comparing needs no pointer access.
 type armed struct {
 	at  int64 // when it is due, in nanoseconds since the clock's start
 	seq uint64
@@ -183,8 +190,9 @@ type armed struct {
 
 func (a *armed) before(b *armed) bool { return a.at < b.at || a.at == b.at && a.seq < b.seq }
 
-// timerHeap is a binary heap of timers, ordered by the time at which they are due, and then by the order in which they
-// were started. It does not use container/heap, because a simulated clock spends most of its time here.
+// timerHeap is a binary heap of timers, ordered by the time at which they are due, and then by the
+// order in which they were started. It does not use container/heap, because a simulated clock
+// spends most of its time here.
 type timerHeap []armed
 
 func (h *timerHeap) push(a armed) {

@@ -152,7 +152,8 @@ func TestSimRefusesMisuse(t *testing.T) {
 	mustPanic(t, "AfterFunc(nil)", func() { s.AfterFunc(1, nil) })
 }
 
-// The same seed gives the same history, and every callback runs exactly when a plain sorted list says.
+// The same seed gives the same history, and every callback runs exactly when a plain sorted list
+// says.
 func TestSimMatchesSortedListModel(t *testing.T) {
 	type entry struct {
 		id  int

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// turns is a Scheduler whose coroutines are goroutines of which one runs at a time: enough to test what is built on it.
+// turns is a Scheduler whose coroutines are goroutines of which one runs at a time: enough to test
+// what is built on it.
 type turns struct {
 	*Sim
 	parked []*parked

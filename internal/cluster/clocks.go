@@ -17,14 +17,16 @@ const (
 	maxClockError = 10 * time.Minute
 	// clockTimeout bounds the wait for another node's time.
 	clockTimeout = 5 * time.Second
-	// clockRetry is the time between two comparisons while a node that joins waits for its clock to be set.
+	// clockRetry is the time between two comparisons while a node that joins waits for its clock to
+	// be set.
 	clockRetry = time.Second
 )
 
 // Clocks compares this node's clock with those of the others.
 //
-// A leader gives records their time of arrival and deletes those that are too old, by its own clock. One that is days ahead would delete
-// everything. So a node joins a cluster only with a clock like the cluster's, and leads nothing while all others have another time.
+// A leader gives records their time of arrival and deletes those that are too old, by its own
+// clock. One that is days ahead would delete everything. So a node joins a cluster only with a
+// clock like the cluster's, and leads nothing while all others have another time.
 type Clocks struct {
 	Clock clock.Clock
 	Peers interface {
@@ -36,7 +38,8 @@ type Clocks struct {
 // Tell answers a call of TimeMethod.
 func (c Clocks) Tell() []byte { return binary.AppendVarint(nil, c.Clock.Now().UnixMilli()) }
 
-// ahead returns how much this node's clock is ahead of those of the nodes that answer, which is negative if it is behind, ascending.
+// ahead returns how much this node's clock is ahead of those of the nodes that answer, which is
+// negative if it is behind, ascending.
 func (c Clocks) ahead(ctx context.Context, nodes []int32) (all []time.Duration) {
 	var mu sync.Mutex
 	asked := clock.Group{Clock: c.Clock}

@@ -21,7 +21,8 @@ func (v *View) wakeStep() {
 	}
 }
 
-// Refresh makes the next Step tell every peer everything, since gossip may be lost, and forgets Raft groups that were deleted.
+// Refresh makes the next Step tell every peer everything, since gossip may be lost, and forgets
+// Raft groups that were deleted.
 func (v *View) Refresh() {
 	img := v.images.Image()
 	v.mu.Lock()
@@ -40,8 +41,9 @@ func (v *View) Refresh() {
 	v.wakeStep()
 }
 
-// Step tells every connected peer which leaderships this node has gained since the last Step, and its metadata index if that
-// has changed. Peers that have connected since are told everything that this node leads.
+// Step tells every connected peer which leaderships this node has gained since the last Step, and
+// its metadata index if that has changed. Peers that have connected since are told everything that
+// this node leads.
 func (v *View) Step() (more bool) {
 	index := v.images.Image().Index
 	v.mu.Lock()
@@ -72,9 +74,9 @@ func (v *View) Step() (more bool) {
 
 // HandleGossip takes a KindLeaders body from a peer.
 //
-// The first gossip from a peer since it connected has everything sent to it once more. The peer may have been starting when
-// it was told before: then it can be reached, but drops what it receives. Every node's first Step tells all its peers
-// something, so this is noticed.
+// The first gossip from a peer since it connected has everything sent to it once more. The peer may
+// have been starting when it was told before: then it can be reached, but drops what it receives.
+// Every node's first Step tells all its peers something, so this is noticed.
 func (v *View) HandleGossip(from int32, body []byte) error {
 	index, leads, err := decodeGossip(body)
 	if err != nil {
@@ -118,13 +120,13 @@ type raftGroupTerm struct{ raftGroup, term uint64 }
 
 const gossipVersion = 1
 
-// completeMark is sent in place of a Raft group's id, before all others, if the list has everything that the sender leads.
-// No Raft group has this id. Releases that do not know the mark take it for one, and forget it as they forget deleted Raft
-// groups.
+// completeMark is sent in place of a Raft group's id, before all others, if the list has everything
+// that the sender leads. No Raft group has this id. Releases that do not know the mark take it for
+// one, and forget it as they forget deleted Raft groups.
 const completeMark = 0
 
-// encodeGossip encodes: the version, the metadata index, the number of leaderships, then the Raft group and term of each, by
-// ascending Raft group. All but the version are uvarints.
+// encodeGossip encodes: the version, the metadata index, the number of leaderships, then the Raft
+// group and term of each, by ascending Raft group. All but the version are uvarints.
 func encodeGossip(index uint64, leads map[uint64]uint64) []byte {
 	b := make([]byte, 0, 16+len(leads)*6)
 	b = append(b, gossipVersion)

@@ -19,8 +19,9 @@ type Observer interface {
 	Lags(raftGroup uint64, node int32) bool
 }
 
-// LeaderOf returns the leader of a Raft group if clients can be sent to it, otherwise -1. epoch is the last one known in either
-// case. Kafka's Metadata API, the metrics and /readyz all ask here, so that they never contradict each other.
+// LeaderOf returns the leader of a Raft group if clients can be sent to it, otherwise -1. epoch is
+// the last one known in either case. Kafka's Metadata API, the metrics and /readyz all ask here, so
+// that they never contradict each other.
 func LeaderOf(o Observer, img *metadata.Image, raftGroup uint64) (node, epoch int32) {
 	node, epoch = o.Leader(raftGroup)
 	if node < 0 || img.Nodes[node] == nil || !o.Live(node) {
@@ -47,8 +48,9 @@ func (r Replicas) Missing() (out []int32) {
 	return out
 }
 
-// ReplicasOf returns the nodes of a partition's replicas. During a change it treats them as Kafka does: those that are added are
-// not in sync, and those that are removed are still listed. A replica that has come back is in sync once it has caught up.
+// ReplicasOf returns the nodes of a partition's replicas. During a change it treats them as Kafka
+// does: those that are added are not in sync, and those that are removed are still listed. A
+// replica that has come back is in sync once it has caught up.
 func ReplicasOf(o Observer, img *metadata.Image, p *metadata.Partition) (r Replicas) {
 	r.Adding, _ = p.Moves()
 	r.All = p.Nodes()
@@ -91,16 +93,19 @@ func (s Suffering) String() string {
 	return text
 }
 
-// Health is how the partitions of the cluster are, as one node sees them. The metadata's own Raft group is not among them.
+// Health is how the partitions of the cluster are, as one node sees them. The metadata's own Raft
+// group is not among them.
 type Health struct {
 	Partitions int
 	// Leaderless and UnderReplicated count partitions. One may be both.
 	Leaderless, UnderReplicated int
 	// Sufferers counts the partitions that are one or both.
 	Sufferers int
-	// UnderReplicatedHere counts the under-replicated partitions that this node leads. Its sum over all nodes is that of the cluster.
+	// UnderReplicatedHere counts the under-replicated partitions that this node leads. Its sum over
+	// all nodes is that of the cluster.
 	UnderReplicatedHere int
-	// Suffering has some of these partitions, those without a leader first, then by topic and partition.
+	// Suffering has some of these partitions, those without a leader first, then by topic and
+	// partition.
 	Suffering []Suffering
 }
 
@@ -138,7 +143,8 @@ func Examine(o Observer, self int32, img *metadata.Image, most int) Health {
 	return h
 }
 
-// note keeps the first partitions in the order of compare, so that the list is the same each time although that of a map is not.
+// note keeps the first partitions in the order of compare, so that the list is the same each time
+// although that of a map is not.
 func (h *Health) note(s Suffering, most int) {
 	if n := len(h.Suffering); n == most && (n == 0 || s.compare(h.Suffering[n-1]) > 0) {
 		return
@@ -160,7 +166,8 @@ func (s Suffering) compare(t Suffering) int {
 	return cmp.Or(cmp.Compare(leads(s), leads(t)), cmp.Compare(s.Topic, t.Topic), cmp.Compare(s.Partition, t.Partition))
 }
 
-// lacksReplica says whether ReplicasOf(…).Missing has any. It allocates nothing for a partition that is not being changed.
+// lacksReplica says whether ReplicasOf(…).Missing has any. It allocates nothing for a partition
+// that is not being changed.
 func lacksReplica(o Observer, img *metadata.Image, p *metadata.Partition) bool {
 	if p.Change != nil {
 		return len(ReplicasOf(o, img, p).Missing()) > 0
@@ -173,7 +180,8 @@ func lacksReplica(o Observer, img *metadata.Image, p *metadata.Partition) bool {
 	return false
 }
 
-// snapshot is an Observer that asks once who is alive, because there are many partitions and few nodes.
+// snapshot is an Observer that asks once who is alive, because there are many partitions and few
+// nodes.
 type snapshot struct {
 	Observer
 	live map[int32]bool

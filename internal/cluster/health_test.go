@@ -27,7 +27,8 @@ func (o observed) Lags(raftGroup uint64, node int32) bool { return o.lagging[raf
 
 func (o observed) Live(node int32) bool { return slices.Contains(o.live, node) }
 
-// imageOf returns an image with a topic whose partitions have replicas on these nodes. Their Raft groups count from 2.
+// imageOf returns an image with a topic whose partitions have replicas on these nodes. Their Raft
+// groups count from 2.
 func imageOf(nodes int32, partitions ...[]int32) *metadata.Image {
 	img := metadata.Empty()
 	for id := int32(1); id <= nodes; id++ {

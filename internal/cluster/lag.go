@@ -13,17 +13,21 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Leaders know which replicas lack records (multiraft.Config.OnLag), and nodes tell each other, so that every node can say which replicas are in sync. Each
-// node sends the whole list of what lags behind it, because it is empty nearly always.
+// Leaders know which replicas lack records (multiraft.Config.OnLag), and nodes tell each other, so
+// that every node can say which replicas are in sync. Each node sends the whole list of what lags
+// behind it, because it is empty nearly always.
 
 const (
-	// lagPause is the time between two lists, since thousands of partitions may catch up at the same time.
+	// lagPause is the time between two lists, since thousands of partitions may catch up at the
+	// same time.
 	lagPause = 250 * time.Millisecond
-	// maxLagging is how many Raft groups a list has at most. Of more than that, some seem to be in sync.
+	// maxLagging is how many Raft groups a list has at most. Of more than that, some seem to be in
+	// sync.
 	maxLagging = 50_000
 )
 
-// ObserveLag takes the nodes whose replicas lack records of a Raft group that this node leads. It does not block.
+// ObserveLag takes the nodes whose replicas lack records of a Raft group that this node leads. It
+// does not block.
 func (v *View) ObserveLag(r *multiraft.Replica, nodes []int32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -98,8 +102,8 @@ func (v *View) HandleLag(from int32, body []byte) error {
 	return nil
 }
 
-// encodeLag encodes who lags: the version, and the number of Raft groups, then for each, by ascending id: its id, the number of nodes, and those. All but the
-// version are uvarints.
+// encodeLag encodes who lags: the version, and the number of Raft groups, then for each, by
+// ascending id: its id, the number of nodes, and those. All but the version are uvarints.
 func encodeLag(lagging map[uint64][]int32) []byte {
 	groups := slices.Sorted(maps.Keys(lagging))
 	groups = groups[:min(len(groups), maxLagging)]

@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Releases knows which nodes run an older release, as each said when it last connected. The zero value is ready for use.
+// Releases knows which nodes run an older release, as each said when it last connected. The zero
+// value is ready for use.
 type Releases struct {
 	any atomic.Bool // older is not empty; read without the lock
 	mu  sync.Mutex
@@ -16,7 +17,8 @@ type Releases struct {
 	seen  map[int32]bool // nodes that have connected since this node started
 }
 
-// Unproven returns those of the nodes that run an older release, or that have not connected since this node started.
+// Unproven returns those of the nodes that run an older release, or that have not connected since
+// this node started.
 func (r *Releases) Unproven(nodes []int32) (out []int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -28,7 +30,8 @@ func (r *Releases) Unproven(nodes []int32) (out []int32) {
 	return out
 }
 
-// Observe takes what a peer says when it connects. It returns nil always: no peer is refused for its release.
+// Observe takes what a peer says when it connects. It returns nil always: no peer is refused for
+// its release.
 func (r *Releases) Observe(peer transport.PeerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -5,10 +5,12 @@ import (
 	"errors"
 )
 
-// ReportMethod is the number of the call by which a node asks another for its Report (transport.Client.Call).
+// ReportMethod is the number of the call by which a node asks another for its Report
+// (transport.Client.Call).
 const ReportMethod uint16 = 0x0302
 
-// TimeMethod is the number of the call by which a node asks another for its time. The answer is a varint of milliseconds since 1970.
+// TimeMethod is the number of the call by which a node asks another for its time. The answer is a
+// varint of milliseconds since 1970.
 const TimeMethod uint16 = 0x0303
 
 // Report is what a node tells the controller of itself, for the balance of the cluster.
@@ -21,13 +23,15 @@ type Report struct {
 // ReplicaReport is a replica of a partition on that node.
 type ReplicaReport struct {
 	RaftGroup uint64
-	// Bytes is its size on disk, and Written how many bytes were written to it since the node has it open.
+	// Bytes is its size on disk, and Written how many bytes were written to it since the node has
+	// it open.
 	Bytes, Written uint64
 }
 
 const reportVersion = 1
 
-// Encode returns the version, the disk's size and free space, the number of replicas, and the three numbers of each. All but the version are uvarints.
+// Encode returns the version, the disk's size and free space, the number of replicas, and the three
+// numbers of each. All but the version are uvarints.
 func (r *Report) Encode() []byte {
 	b := make([]byte, 0, 32+12*len(r.Replicas))
 	b = append(b, reportVersion)

@@ -1,6 +1,7 @@
-// Package cluster is what a node observes of the other nodes: who leads what, who can be reached, how far each node's
-// metadata has come, and which release it runs. Nodes learn this from their Raft groups and from each other by gossip, so it
-// may be out of date. It tells clients which node to ask. Decisions are the Raft groups' own.
+// Package cluster is what a node observes of the other nodes: who leads what, who can be reached,
+// how far each node's metadata has come, and which release it runs. Nodes learn this from their
+// Raft groups and from each other by gossip, so it may be out of date. It tells clients which node
+// to ask. Decisions are the Raft groups' own.
 package cluster
 
 import (
@@ -24,15 +25,15 @@ type Sender interface {
 
 // View is one node's picture of the cluster. It is safe for concurrent use.
 //
-// A leadership enters the View when the leader can serve, which is once it has applied the no-op of its term: from this
-// node's own replicas, or from the leader's gossip, sent at that moment. So a client that is sent to a leader finds it
-// serving. A leadership is only replaced by one of a later term, so the epochs that clients see never fall (rule 23 of
-// docs/raft.md).
+// A leadership enters the View when the leader can serve, which is once it has applied the no-op of
+// its term: from this node's own replicas, or from the leader's gossip, sent at that moment. So a
+// client that is sent to a leader finds it serving. A leadership is only replaced by one of a later
+// term, so the epochs that clients see never fall (rule 23 of docs/raft.md).
 //
-// While a Raft group has no leader, its last one is named for up to successorWait, because an election is shorter than that.
-// After it, no leader is named, since a Raft group that has lost its majority gets none. A local replica notices that a
-// leadership has ended, and so does a node that receives the complete list of what another node leads (see Refresh). The
-// epoch stays.
+// While a Raft group has no leader, its last one is named for up to successorWait, because an
+// election is shorter than that. After it, no leader is named, since a Raft group that has lost its
+// majority gets none. A local replica notices that a leadership has ended, and so does a node that
+// receives the complete list of what another node leads (see Refresh). The epoch stays.
 type View struct {
 	self   int32
 	images metadata.Source
@@ -65,7 +66,8 @@ type leadership struct {
 	ended time.Time // when this node learned that the leadership has ended; zero: it has not
 }
 
-// successorWait is how long a Raft group's last leader is named while there is no new one. An election takes a fraction of it.
+// successorWait is how long a Raft group's last leader is named while there is no new one. An
+// election takes a fraction of it.
 const successorWait = time.Second
 
 // NewView makes an empty view of node self.
@@ -94,8 +96,8 @@ func (v *View) ImageIndex(node int32) uint64 {
 	return v.indexes[node]
 }
 
-// Leader returns the last known leader of a Raft group and its epoch. node is -1 if none is known, or if the last one no
-// longer leads.
+// Leader returns the last known leader of a Raft group and its epoch. node is -1 if none is known,
+// or if the last one no longer leads.
 func (v *View) Leader(raftGroup uint64) (node int32, epoch int32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -144,7 +146,8 @@ func (v *View) Await(ctx context.Context, cond func() bool) error {
 	}
 }
 
-// Observe takes the state of a local replica whenever its leader changes (multiraft.Config.OnLeader). It does not block.
+// Observe takes the state of a local replica whenever its leader changes
+// (multiraft.Config.OnLeader). It does not block.
 func (v *View) Observe(r *multiraft.Replica, st multiraft.Status) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -211,8 +214,8 @@ func (v *View) PeerDown(node int32) {
 	v.notify()
 }
 
-// PeerHangs says that the process of a connected peer stands still, or that it goes on. Until the connection ends, which may take long, nothing
-// waits for such a peer, and it gets no new replicas.
+// PeerHangs says that the process of a connected peer stands still, or that it goes on. Until the
+// connection ends, which may take long, nothing waits for such a peer, and it gets no new replicas.
 func (v *View) PeerHangs(node int32, hangs bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

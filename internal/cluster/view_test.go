@@ -137,8 +137,8 @@ func status(term uint64, leader int32, ready bool) multiraft.Status {
 	return multiraft.Status{Term: term, LeaderNode: leader, IsLeader: ready || leader == 1, Ready: ready} // the views are node 1's
 }
 
-// In whichever order reports arrive, the leader epoch that clients see never decreases (rule 23 of docs/raft.md), and a
-// term has one leader.
+// In whichever order reports arrive, the leader epoch that clients see never decreases (rule 23 of
+// docs/raft.md), and a term has one leader.
 func TestEpochsNeverFall(t *testing.T) {
 	rs := replicas(t, 2, 3)
 	for seed := range uint64(200) {
@@ -181,7 +181,8 @@ func TestEpochsNeverFall(t *testing.T) {
 	}
 }
 
-// The metadata indexes of other nodes never decrease either, although gossip may arrive in another order.
+// The metadata indexes of other nodes never decrease either, although gossip may arrive in another
+// order.
 func TestImageIndexNeverFalls(t *testing.T) {
 	v := NewView(1, newImages(1, 2), &outbox{}, clock.System{})
 	for _, step := range []struct{ told, want uint64 }{{5, 5}, {9, 9}, {7, 9}, {0, 9}, {10, 10}} {
@@ -200,7 +201,8 @@ func TestImageIndexNeverFalls(t *testing.T) {
 	}
 }
 
-// Only changes are sent, and only to live peers. A peer that connects gets everything, and so do all peers at a refresh.
+// Only changes are sent, and only to live peers. A peer that connects gets everything, and so do
+// all peers at a refresh.
 func TestGossipIsIncrementalAndPeersThatReturnAreToldAll(t *testing.T) {
 	rs := replicas(t, 2, 3, 4)
 	img, out := newImages(1, 2, 3), &outbox{}
@@ -252,9 +254,10 @@ func TestGossipIsIncrementalAndPeersThatReturnAreToldAll(t *testing.T) {
 	}
 }
 
-// One view receives the leaders and the metadata index that another one sends. A node that is still starting drops such
-// messages, and sends none. So its first message makes its peers send everything again. Otherwise it would not know the
-// leaders of Raft groups without a replica here until the next refresh.
+// One view receives the leaders and the metadata index that another one sends. A node that is still
+// starting drops such messages, and sends none. So its first message makes its peers send
+// everything again. Otherwise it would not know the leaders of Raft groups without a replica here
+// until the next refresh.
 func TestAPeersFirstWordHasItToldAllAgain(t *testing.T) {
 	out := &outbox{}
 	v := NewView(1, newImages(1, 2), out, clock.System{})
@@ -308,8 +311,8 @@ func TestGossipBetweenViews(t *testing.T) {
 	}
 }
 
-// Refresh forgets the leaders of deleted Raft groups only. A Raft group whose id is not below NextGroup is newer than this
-// node's image.
+// Refresh forgets the leaders of deleted Raft groups only. A Raft group whose id is not below
+// NextGroup is newer than this node's image.
 func TestRefreshForgetsDeletedGroups(t *testing.T) {
 	img := newImages(1, 2)
 	v := NewView(1, img, &outbox{}, clock.System{})
@@ -423,8 +426,8 @@ func FuzzDecodeGossip(f *testing.F) {
 	})
 }
 
-// A leader is announced only when it serves. Before its no-op is applied it refuses requests, and clients would wait before
-// they try again.
+// A leader is announced only when it serves. Before its no-op is applied it refuses requests, and
+// clients would wait before they try again.
 func TestLeaderIsKnownOnlyOnceItServes(t *testing.T) {
 	rs := replicas(t, 2)
 	v := NewView(1, newImages(1, 2), discard{}, clock.System{})
@@ -442,8 +445,8 @@ func TestLeaderIsKnownOnlyOnceItServes(t *testing.T) {
 	}
 }
 
-// A Raft group without a majority has no leader, although the node that led it is alive. That node tells clients so at once,
-// the others once it has sent them everything that it leads.
+// A Raft group without a majority has no leader, although the node that led it is alive. That node
+// tells clients so at once, the others once it has sent them everything that it leads.
 func TestALeaderWithoutSuccessorIsForgotten(t *testing.T) {
 	rs := replicas(t, 2, 3)
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))

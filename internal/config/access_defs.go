@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Broker configs that decide who may do what. Kafka has all of them but the first, which switches ACLs on for the whole cluster at run time.
+// Broker configs that decide who may do what. Kafka has all of them but the first, which switches
+// ACLs on for the whole cluster at run time.
 const (
 	AuthorizerMode     = "authorizer.mode"
 	AuthorizerClass    = "authorizer.class.name"
@@ -14,7 +15,8 @@ const (
 	AllowWithoutACL    = "allow.everyone.if.no.acl.found"
 	SASLMechanisms     = "sasl.enabled.mechanisms"
 	MaxReauthenticated = "connections.max.reauth.ms"
-	// NodePorts follows from the node's flags, and tells clients and other nodes about them (Node.Ports).
+	// NodePorts follows from the node's flags, and tells clients and other nodes about them
+	// (Node.Ports).
 	NodePorts = "node.ports"
 )
 
@@ -62,7 +64,8 @@ var principals = &rule{accepts: "principals such as User:admin, with semicolons 
 	return true
 }}
 
-// reauthentication refuses sessions that are too short for clients to log in again in time: kafkajs begins ten seconds before the end.
+// reauthentication refuses sessions that are too short for clients to log in again in time: kafkajs
+// begins ten seconds before the end.
 var reauthentication = &rule{accepts: "0, or at least 30000", why: "clients begin to log in again some seconds before the end", holds: func(value string) bool {
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 	return err != nil || n == 0 || n >= 30_000

@@ -9,8 +9,9 @@ import (
 	"strings"
 )
 
-// adopt sets the settings that Kafka's broker configs stand for, unless they were given themselves. What an operator should know goes into notes, and
-// what must keep the node from starting into problems. hostname is os.Hostname.
+// adopt sets the settings that Kafka's broker configs stand for, unless they were given themselves.
+// What an operator should know goes into notes, and what must keep the node from starting into
+// problems. hostname is os.Hostname.
 func (n *Node) adopt(hostname func() (string, error)) {
 	n.adoptListeners(hostname)
 	n.takeName("log.dirs", "log.dir")
@@ -78,8 +79,8 @@ func (n *Node) note(format string, args ...any) {
 // Notes returns lines for the log about settings that were given and are not used as given.
 func (n *Node) Notes() []string { return n.notes }
 
-// requirePeers refuses to start a node without --peers if Kafka's configs say that it forms a cluster with others: each node would found a cluster of
-// its own.
+// requirePeers refuses to start a node without --peers if Kafka's configs say that it forms a
+// cluster with others: each node would found a cluster of its own.
 func (n *Node) requirePeers() {
 	for _, name := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
 		if others := SplitList(n.Kafka[name]); len(others) > 1 && len(n.Peers) == 0 {
@@ -107,8 +108,8 @@ func parseListeners(value string) (out []listener, err error) {
 	return out, nil
 }
 
-// adoptListeners sets --kafka-addr and --advertised-kafka-addr from Kafka's listeners and advertised.listeners. Of several listeners for clients the
-// first one is used.
+// adoptListeners sets --kafka-addr and --advertised-kafka-addr from Kafka's listeners and
+// advertised.listeners. Of several listeners for clients the first one is used.
 func (n *Node) adoptListeners(hostname func() (string, error)) {
 	protocols := map[string]string{}
 	for _, pair := range SplitList(n.Kafka["listener.security.protocol.map"]) {

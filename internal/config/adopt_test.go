@@ -9,7 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// loadProperties returns the configuration from a server.properties and flags, on a machine with the name "host".
+// loadProperties returns the configuration from a server.properties and flags, on a machine with
+// the name "host".
 func loadProperties(t *testing.T, file string, args ...string) *Node {
 	t.Helper()
 	n := Default()
@@ -120,7 +121,8 @@ func TestOldAndForeignNamesDoNotKeepANodeFromStarting(t *testing.T) {
 	}
 }
 
-// These settings ask for protected listeners, so the node must not start. The error must not show their values.
+// These settings ask for protected listeners, so the node must not start. The error must not show
+// their values.
 func TestSecurityThatIsNotThereStopsTheStart(t *testing.T) {
 	const jaas = `org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="hunter2";`
 	for _, setting := range []string{
@@ -184,7 +186,8 @@ func TestListeners(t *testing.T) {
 	}
 }
 
-// Three brokers that are started with the unchanged files of a Kafka cluster must not form three clusters.
+// Three brokers that are started with the unchanged files of a Kafka cluster must not form three
+// clusters.
 func TestMembersOfAClusterNeedPeers(t *testing.T) {
 	for _, file := range []string{"controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093", "controller.quorum.bootstrap.servers=a:9093,b:9093"} {
 		n := loadProperties(t, "node.id=2\n"+file)

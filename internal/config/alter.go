@@ -25,8 +25,9 @@ type Op struct {
 	Value *string // nil only for OpDelete
 }
 
-// AlterTopic applies ops to what is set on a topic and returns the result, which is valid, as a new map. Appending and subtracting start from the value
-// in force, as in Kafka. The error matches ErrNullValue (a bad request), or ErrUnknownName or ErrInvalidValue (a bad config).
+// AlterTopic applies ops to what is set on a topic and returns the result, which is valid, as a new
+// map. Appending and subtracting start from the value in force, as in Kafka. The error matches
+// ErrNullValue (a bad request), or ErrUnknownName or ErrInvalidValue (a bad config).
 func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, error) {
 	next, err := alter(Topics, set, ops, func(d *Def) string { return l.entry(d, set).Value })
 	if err != nil {
@@ -35,8 +36,8 @@ func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	return next, ValidateTopic(next, l)
 }
 
-// AlterBroker applies ops to what is set at run time on a broker or for all brokers, as AlterTopic does. base has the values in force of lists. The error
-// may also match ErrReadOnly.
+// AlterBroker applies ops to what is set at run time on a broker or for all brokers, as AlterTopic
+// does. base has the values in force of lists. The error may also match ErrReadOnly.
 func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]string, error) {
 	next, err := alter(Brokers, set, ops, func(d *Def) string { return base.entry(d, nil).Value })
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Broker configs that Kafka does not have: how fast and how often the node reads back what is on its disk, to find damage.
+// Broker configs that Kafka does not have: how fast and how often the node reads back what is on
+// its disk, to find damage.
 const (
 	ScrubRate     = "log.scrub.bytes.per.second"
 	ScrubInterval = "log.scrub.interval.ms"
@@ -37,18 +38,21 @@ const (
 	CleanerBackoff   = "log.cleaner.backoff.ms"
 )
 
-// Brokers is the table of broker configs: the defaults of topic configs, under Kafka's names for brokers, and the broker's own. A change of one that is
-// not ReadOnly takes effect at once. Inert ones can be changed where Kafka allows it, so that its tools work, and change nothing.
+// Brokers is the table of broker configs: the defaults of topic configs, under Kafka's names for
+// brokers, and the broker's own. A change of one that is not ReadOnly takes effect at once. Inert
+// ones can be changed where Kafka allows it, so that its tools work, and change nothing.
 var Brokers = newTable("broker", brokerDefs())
 
-// ReplicaSelector is the broker config that says which replica consumers read from. Its values are the names of Kafka's own classes (KIP-392).
+// ReplicaSelector is the broker config that says which replica consumers read from. Its values are
+// the names of Kafka's own classes (KIP-392).
 const (
 	ReplicaSelector   = "replica.selector.class"
 	RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 	LeaderSelector    = "org.apache.kafka.common.replica.LeaderSelector"
 )
 
-// brokerDefs returns all broker configs. One that gives a topic config its default has the type, limits and default of that.
+// brokerDefs returns all broker configs. One that gives a topic config its default has the type,
+// limits and default of that.
 func brokerDefs() []*Def {
 	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), balanceDefs())
 	for _, t := range topicDefs() {
@@ -103,7 +107,8 @@ func brokerDefs() []*Def {
 	return defs
 }
 
-// unlimitedOrSome refuses a retention of 0, which deletes all records at once: a topic may have it, but it must not be the default of all topics.
+// unlimitedOrSome refuses a retention of 0, which deletes all records at once: a topic may have it,
+// but it must not be the default of all topics.
 var unlimitedOrSome = &rule{accepts: "negative, for no limit, or at least 1", holds: func(value string) bool {
 	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
 	return err != nil || n != 0
@@ -175,7 +180,8 @@ func brokerOwnDefs() []*Def {
 		dynamic(ranged(ro(CleanerStepBytes, Int, "524288", "About how many bytes compaction reads or writes before it checks its rate again."), 0, maxInt)),
 		inert(ranged(ro("log.cleaner.io.buffer.load.factor", Double, "0.9", "Without effect: the memory for keys is filled to three quarters."), 0, 1)),
 		dynamic(ranged(ro(CleanerBackoff, Long, "15000", "How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
-		// kafka-reassign-partitions sets the first two for its --throttle, and --verify takes all three away, whether set or not (AlterBroker).
+		// kafka-reassign-partitions sets the first two for its --throttle, and --verify takes all
+		// three away, whether set or not (AlterBroker).
 		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "How many bytes a second this node sends to replicas that are catching up, for the partitions in leader.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "How many bytes a second this node receives for its replicas that are catching up, for the partitions in follower.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", "Without effect: a node has one data directory."), 0, maxLong)),

@@ -13,8 +13,8 @@ func (n *Node) Reject(flag, text string) {
 	n.problems = append(n.problems, Problem{Flag: flag, Text: text})
 }
 
-// Unread returns the error of Load together with what was wrong with the rest. Settings are not checked against each other then, because those of the file
-// are missing.
+// Unread returns the error of Load together with what was wrong with the rest. Settings are not
+// checked against each other then, because those of the file are missing.
 func (n *Node) Unread(err error) error {
 	if len(n.problems) == 0 {
 		return err
@@ -32,7 +32,8 @@ func (n *Node) Ineffective() (lines []string) {
 	return lines
 }
 
-// Given returns a line for each setting that was given, with its value in force and where that came from.
+// Given returns a line for each setting that was given, with its value in force and where that came
+// from.
 func (n *Node) Given() (lines []string) {
 	for _, s := range settings() {
 		if !n.given[s.name] || s.name == kafkaSetting {

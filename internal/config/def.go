@@ -1,10 +1,12 @@
-// Package config defines every setting of Chronik: the topic, broker and group configs that Kafka clients see, and the settings of a node (flags,
-// environment, file).
+// Package config defines every setting of Chronik: the topic, broker and group configs that Kafka
+// clients see, and the settings of a node (flags, environment, file).
 //
-// To add a topic config, add it to the table in topic_defs.go and read it where it is obeyed, by its name, with Layers.Topic. The values of partitions
-// are read in package partition (NewTopicConfig). "make docs" updates the manual.
+// To add a topic config, add it to the table in topic_defs.go and read it where it is obeyed, by
+// its name, with Layers.Topic. The values of partitions are read in package partition
+// (NewTopicConfig). "make docs" updates the manual.
 //
-// Tables are built once and never change, so that concurrent readers need no lock. Only Load reads a file.
+// Tables are built once and never change, so that concurrent readers need no lock. Only Load reads
+// a file.
 package config
 
 import (
@@ -30,8 +32,8 @@ const (
 	List    Type = 7 // comma-separated
 )
 
-// Source says where a config's value comes from, numbered as in DescribeConfigs (KIP-226). Of several values of a topic or broker config, the one with
-// the lowest number is in force.
+// Source says where a config's value comes from, numbered as in DescribeConfigs (KIP-226). Of
+// several values of a topic or broker config, the one with the lowest number is in force.
 type Source int8
 
 // The sources of a config's value.
@@ -49,10 +51,11 @@ var (
 	ErrUnknownName = errors.New("unknown config name")
 	// ErrInvalidValue matches the error for a value that a config does not accept.
 	ErrInvalidValue = errors.New("invalid config value")
-	// ErrReadOnly matches the error for changing a broker config that can't change while the broker runs.
+	// ErrReadOnly matches the error for changing a broker config that can't change while the broker
+	// runs.
 	ErrReadOnly = errors.New("config is read-only")
-	// ErrNullValue matches the error for an operation that makes no sense: it has no value and needs one, is of an unknown kind, or is the second
-	// one on its config.
+	// ErrNullValue matches the error for an operation that makes no sense: it has no value and
+	// needs one, is of an unknown kind, or is the second one on its config.
 	ErrNullValue = errors.New("null config value")
 )
 
@@ -73,7 +76,8 @@ func (e *Error) Unwrap() error { return e.kind }
 // Synonym is a broker config that gives a topic or group config its default.
 type Synonym struct {
 	Name string
-	// Factor converts the broker config's unit to the topic config's, for example 3600000 from hours to milliseconds.
+	// Factor converts the broker config's unit to the topic config's, for example 3600000 from
+	// hours to milliseconds.
 	Factor int64
 }
 
@@ -94,7 +98,8 @@ type Def struct {
 	anyCase bool
 	// Repeats accepts a List that contains an element twice, which then counts once.
 	Repeats bool
-	// Synonyms are the broker configs that give a topic or group config its default; earlier ones win.
+	// Synonyms are the broker configs that give a topic or group config its default; earlier ones
+	// win.
 	Synonyms []Synonym
 	// fallbacks are the broker configs that count, in this order, if this broker config is not set.
 	fallbacks []string
@@ -108,7 +113,8 @@ type Def struct {
 	Internal bool
 	// Secret marks a config whose value is never shown.
 	Secret bool
-	// Security marks a config that would protect listeners. A value that asks for protection is refused (refuseSecurity).
+	// Security marks a config that would protect listeners. A value that asks for protection is
+	// refused (refuseSecurity).
 	Security bool
 	// check refuses values that the fields above accept; nil: none.
 	check *rule
@@ -121,7 +127,8 @@ type rule struct {
 	holds   func(value string) bool
 }
 
-// Valid describes the accepted values, for messages and the manual; "" if every value of the type is accepted.
+// Valid describes the accepted values, for messages and the manual; "" if every value of the type
+// is accepted.
 func (d *Def) Valid() string {
 	switch {
 	case d.check != nil:
@@ -165,8 +172,8 @@ func limits(t Type) (lo, hi float64) {
 	}
 }
 
-// Validate checks a value as Kafka does: it ignores white space around numbers, booleans and list elements, and the case of booleans. The error is an
-// *Error that matches ErrInvalidValue.
+// Validate checks a value as Kafka does: it ignores white space around numbers, booleans and list
+// elements, and the case of booleans. The error is an *Error that matches ErrInvalidValue.
 func (d *Def) Validate(value string) error {
 	if d.Security {
 		return refuseSecurity(d.Name, value)

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/docpage"
 )
 
-// TestDocs fails when a page of the manual differs from the tables of this package. With CHRONIK_WRITE_DOCS it writes the pages.
+// TestDocs fails when a page of the manual differs from the tables of this package. With
+// CHRONIK_WRITE_DOCS it writes the pages.
 func TestDocs(t *testing.T) {
 	for name, tables := range map[string]map[string]string{
 		"configuration.md": {"Topics": topicsTable(), "Flags": flagNames(), "Brokers": brokersTable(), "Inert": inertTable(t), "Groups": groupsTable()},
@@ -101,7 +102,8 @@ func flagNames() string {
 	return strings.Join(out, ", ")
 }
 
-// brokersTable leaves out the configs that stand for a flag, and those that only give topics a default.
+// brokersTable leaves out the configs that stand for a flag, and those that only give topics a
+// default.
 func brokersTable() string {
 	t := newDocsTable("name", "default", "accepts", "at run time", "meaning")
 	for _, d := range Brokers.Defs() {
@@ -117,7 +119,8 @@ func brokersTable() string {
 	return t.String()
 }
 
-// inertTable has the topic and broker configs that change nothing, by reason, without those that Kafka has removed.
+// inertTable has the topic and broker configs that change nothing, by reason, without those that
+// Kafka has removed.
 func inertTable(t *testing.T) string {
 	names := map[string][]string{}
 	for _, d := range slices.Concat(Topics.Defs(), Brokers.Defs()) {
@@ -144,7 +147,8 @@ func inertTable(t *testing.T) string {
 	return out.String()
 }
 
-// byPrefix sorts names of configs. One like `zookeeper.*` stands for three or more of them if no other config begins so.
+// byPrefix sorts names of configs. One like `zookeeper.*` stands for three or more of them if no
+// other config begins so.
 func byPrefix(names []string) (out []string) {
 	count := func(all []string, prefix string) (n int) {
 		for _, name := range all {

@@ -5,9 +5,11 @@ import (
 	"slices"
 )
 
-// This file is for programs that embed a node: they have no flags, and set the same things in other places.
+// This file is for programs that embed a node: they have no flags, and set the same things in other
+// places.
 
-// Set sets what the flag of this name, without its dashes, sets. Validate reports bad names and values.
+// Set sets what the flag of this name, without its dashes, sets. Validate reports bad names and
+// values.
 func (n *Node) Set(flag, value string) {
 	for _, s := range settings() {
 		if s.name == flag {
@@ -23,7 +25,8 @@ func IsFlag(name string) bool {
 	return slices.ContainsFunc(settings(), func(s setting) bool { return s.name == name })
 }
 
-// KafkaName returns the broker config with which SetKafka sets what a flag would set, or "" if there is none.
+// KafkaName returns the broker config with which SetKafka sets what a flag would set, or "" if
+// there is none.
 func KafkaName(flag string) string {
 	for _, name := range asFlags {
 		if ownFlags[name] == flag {
@@ -36,8 +39,9 @@ func KafkaName(flag string) string {
 // flagInText finds the flags that an error speaks of. A path such as /srv/a--b has none.
 var flagInText = regexp.MustCompile(`(^|[^\w/.-])--([a-z][a-z-]*[a-z])`)
 
-// Renamed returns an error that is err, with other names for the flags in its text. name returns the name for a flag, which it is given without its dashes, or
-// "" to leave it as it is. So every check is written once, in the words of the command line.
+// Renamed returns an error that is err, with other names for the flags in its text. name returns
+// the name for a flag, which it is given without its dashes, or "" to leave it as it is. So every
+// check is written once, in the words of the command line.
 func Renamed(err error, name func(flag string) string) error {
 	if err == nil {
 		return nil

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// Machine is what the process may use of the machine that it runs on. Zero means unknown: no limit is adapted to it.
+// Machine is what the process may use of the machine that it runs on. Zero means unknown: no limit
+// is adapted to it.
 type Machine struct {
 	Memory int64 // bytes: the machine's, or its control group's if that is less
 	Files  int64 // open descriptors (RLIMIT_NOFILE)
@@ -19,8 +20,8 @@ const (
 	everydayMemory = 80 << 20
 	// MinMemory is the least memory that a node runs with.
 	MinMemory = 256 << 20
-	// leastInflateMemory is enough to decompress what client libraries send at their usual levels: zstd with windows of up to 8 MiB, lz4 with blocks of
-	// 4 MiB.
+	// leastInflateMemory is enough to decompress what client libraries send at their usual levels:
+	// zstd with windows of up to 8 MiB, lz4 with blocks of 4 MiB.
 	leastInflateMemory = 20 << 20
 	// connectionMemory is what an idle connection takes: two stacks, a read buffer, its queue.
 	connectionMemory = 40 << 10
@@ -46,8 +47,9 @@ const (
 	leastExtents, mostExtents = 32, 4096
 )
 
-// Fit reduces the limits that were not given to what the memory and the file descriptors of the process allow. Where the given limits do not fit, it
-// adds a problem, which Validate reports: call Validate after it. Each of the notes is a line for the log.
+// Fit reduces the limits that were not given to what the memory and the file descriptors of the
+// process allow. Where the given limits do not fit, it adds a problem, which Validate reports: call
+// Validate after it. Each of the notes is a line for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
 	return append(n.fitMemory(m.Memory), n.fitFiles(m.Files)...)
 }
@@ -132,10 +134,13 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 	return total, strings.Join(text, ", ")
 }
 
-// MemoryGoal returns the number of bytes that the garbage collector should keep the process below. It is the sum of what everyday work needs and of
-// held, the memory that compaction's keys and idempotent producers take at the moment. It leaves room for as much garbage as there are live bytes,
-// which grow with partitions, groups and connections: with less the collector would run all the time. It is at most nine tenths of what the process
-// may use, because freed memory counts until it is returned to the system, less the program's own code, which the collector does not count.
+// MemoryGoal returns the number of bytes that the garbage collector should keep the process below.
+// It is the sum of what everyday work needs and of held, the memory that compaction's keys and
+// idempotent producers take at the moment. It leaves room for as much garbage as there are live
+// bytes, which grow with partitions, groups and connections: with less the collector would run all
+// the time. It is at most nine tenths of what the process may use, because freed memory counts
+// until it is returned to the system, less the program's own code, which the collector does not
+// count.
 func (n *Node) MemoryGoal(held, live int64) int64 {
 	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+held, everydayMemory+live*5/2) // half of live for what is not the heap's
 	if n.Limits.MemoryLimit > 0 {
@@ -148,8 +153,8 @@ func (n *Node) MemoryGoal(held, live int64) int64 {
 func (n *Node) mostGoal() int64 { return n.Limits.MemoryLimit/10*9 - codeMemory }
 
 const (
-	// idleReplicaMemory is the memory of a partition's replica without traffic, measured with 10,000 replicas on each node by
-	// go run ./bench -partitions 10000 restart.
+	// idleReplicaMemory is the memory of a partition's replica without traffic, measured with
+	// 10,000 replicas on each node by go run ./bench -partitions 10000 restart.
 	idleReplicaMemory = 16 << 10
 	// replicaMemory includes garbage and records in flight.
 	replicaMemory = 40 << 10
@@ -163,9 +168,9 @@ func (n *Node) Room() int {
 	return int(n.Limits.MemoryLimit / 2 / replicaMemory)
 }
 
-// MostReplicas returns how many replicas of partitions the node opens at most. With more it would run out of memory before it serves a request.
-// The limit is higher than Room: a node that has more replicas than that, for example because its memory was reduced, still serves as many as
-// it can.
+// MostReplicas returns how many replicas of partitions the node opens at most. With more it would
+// run out of memory before it serves a request. The limit is higher than Room: a node that has more
+// replicas than that, for example because its memory was reduced, still serves as many as it can.
 func (n *Node) MostReplicas() int {
 	if n.Limits.MemoryLimit <= 0 {
 		return math.MaxInt
@@ -200,8 +205,9 @@ func (n *Node) fitFiles(files int64) (notes []string) {
 	return notes
 }
 
-// useSpareFiles has more segment files stay open if the process may have them and --max-open-files is not set. Whoever opens one beyond
-// the limit has to close another first, and to sync it if it has new records.
+// useSpareFiles has more segment files stay open if the process may have them and --max-open-files
+// is not set. Whoever opens one beyond the limit has to close another first, and to sync it if it
+// has new records.
 func (n *Node) useSpareFiles(files int64) {
 	if n.given["max-open-files"] {
 		return

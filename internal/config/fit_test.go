@@ -87,7 +87,8 @@ func TestWhatDoesNotFitIsSaid(t *testing.T) {
 	}
 }
 
-// The usual limits of 1,024 and 4,096 descriptors are enough to start. Limits that were not set are reduced to fit, with a note.
+// The usual limits of 1,024 and 4,096 descriptors are enough to start. Limits that were not set are
+// reduced to fit, with a note.
 func TestLimitsFitTheDescriptors(t *testing.T) {
 	for _, files := range []int64{1024, 4096} {
 		n, notes := fitted(t, Machine{Files: files})

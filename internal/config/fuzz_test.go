@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// FuzzLoad loads a configuration from arbitrary bytes of a file and an arbitrary variable. The result must be an error, a list of problems, or a valid
-// configuration.
+// FuzzLoad loads a configuration from arbitrary bytes of a file and an arbitrary variable. The
+// result must be an error, a list of problems, or a valid configuration.
 func FuzzLoad(f *testing.F) {
 	f.Add([]byte("node-id = 1\npeers = \"1@h1:5001\"\n[kafka-config]\nlog.retention.ms = 5\n"), "CHRONIK_WAL_FILE_BYTES", "64MiB")
 	f.Add([]byte("idle-timeout = \"10m\"\nmax-connections = 99999999999\n"), "CHRONIK_KAFKA_CONFIG", "a=b;c")

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for share groups and streams groups have no effect. What is not
-// set on a group has the value of the broker config behind it.
+// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for share
+// groups and streams groups have no effect. What is not set on a group has the value of the broker
+// config behind it.
 var Groups = newTable("group", groupDefs())
 
 func groupDefs() []*Def {
@@ -50,8 +51,8 @@ func AlterGroup(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	return next, validateGroup(next, l)
 }
 
-// validateGroup checks all configs of a group: names, values, the bounds that the broker configs set, and that the session timeout is longer than the
-// heartbeat interval.
+// validateGroup checks all configs of a group: names, values, the bounds that the broker configs
+// set, and that the session timeout is longer than the heartbeat interval.
 func validateGroup(set map[string]string, l Layers) error {
 	v := l.Group(set)
 	for _, name := range slices.Sorted(maps.Keys(set)) {

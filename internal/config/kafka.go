@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// kafkaTable lists the configs of Apache Kafka 4.4.0, one a line. Its columns, separated by tabs, are the kind (broker, topic or group), name, type,
-// default, accepted values, and flags: i for an internal config, d for a broker config that can be changed at run time. It is the output of
+// kafkaTable lists the configs of Apache Kafka 4.4.0, one a line. Its columns, separated by tabs,
+// are the kind (broker, topic or group), name, type, default, accepted values, and flags: i for an
+// internal config, d for a broker config that can be changed at run time. It is the output of
 // testdata/KafkaConfigs.java:
 //
 //	java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp 'LIBS/*' testdata/KafkaConfigs.java >kafka.tsv
@@ -44,7 +45,8 @@ func kafkaDefs() (defs []kafkaDef) {
 	return defs
 }
 
-// parseValid reads Kafka's description of the accepted values: [1,...,9] for numbers, [a, b] for names.
+// parseValid reads Kafka's description of the accepted values: [1,...,9] for numbers, [a, b] for
+// names.
 func (d *Def) parseValid(valid string) {
 	open, end := strings.Index(valid, "["), strings.LastIndex(valid, "]")
 	if open < 0 || end < open {
@@ -79,8 +81,8 @@ func ofTLS(name string) bool {
 	return strings.HasPrefix(name, "ssl.") || strings.Contains(name, ".ssl.")
 }
 
-// inertDefs returns Kafka's configs of one kind that are not in own, the table of those that Chronik obeys. They are accepted, stored and shown, but
-// change nothing.
+// inertDefs returns Kafka's configs of one kind that are not in own, the table of those that
+// Chronik obeys. They are accepted, stored and shown, but change nothing.
 func inertDefs(kind string, own []*Def) (defs []*Def) {
 	have := map[string]bool{}
 	for _, d := range own {
@@ -112,7 +114,8 @@ func inertDefs(kind string, own []*Def) (defs []*Def) {
 	return defs
 }
 
-// inertReasons says why a config of Kafka's changes nothing here, by the beginning of its name. The longest match counts.
+// inertReasons says why a config of Kafka's changes nothing here, by the beginning of its name. The
+// longest match counts.
 var inertReasons = map[string]string{
 	"": "Chronik has nothing that this could set",
 
@@ -173,8 +176,9 @@ func whyInert(name string) string {
 	return why
 }
 
-// ofSecurity reports whether a broker config, Kafka's or a plugin's, makes an operator believe that a listener is protected. Kafka accepts such configs
-// for a single listener too, behind the prefix listener.name.NAME.
+// ofSecurity reports whether a broker config, Kafka's or a plugin's, makes an operator believe that
+// a listener is protected. Kafka accepts such configs for a single listener too, behind the prefix
+// listener.name.NAME.
 func ofSecurity(name string) bool {
 	switch name {
 	case AuthorizerMode, AuthorizerClass, SuperUsers, AllowWithoutACL, SASLMechanisms, MaxReauthenticated,
@@ -192,7 +196,8 @@ func ofSecurity(name string) bool {
 	return false
 }
 
-// protects reports whether a value of such a config asks for protection. Some of them have values that do not.
+// protects reports whether a value of such a config asks for protection. Some of them have values
+// that do not.
 func protects(name, value string) bool {
 	value = strings.TrimSpace(value)
 	switch name {
@@ -206,8 +211,9 @@ func protects(name, value string) bool {
 	return value != ""
 }
 
-// refuseSecurity returns an error for a config that asks for protection, because its operator would believe that an open listener is protected. The
-// error does not repeat the value, which may be a secret.
+// refuseSecurity returns an error for a config that asks for protection, because its operator would
+// believe that an open listener is protected. The error does not repeat the value, which may be a
+// secret.
 func refuseSecurity(name, value string) error {
 	if !ofSecurity(name) || !protects(name, value) {
 		return nil
@@ -220,7 +226,8 @@ func refuseSecurity(name, value string) error {
 		"remove it, and let users log in on a listener of --kafka-addr sasl_ssl://host:port (--bootstrap-user-file)", clip(name))}
 }
 
-// removedNames are broker configs that Kafka had in version 2.8 or later and no longer has in 4.4. Configuration files still contain them.
+// removedNames are broker configs that Kafka had in version 2.8 or later and no longer has in 4.4.
+// Configuration files still contain them.
 const removedNames = `
 advertised.host.name advertised.port auto.include.jmx.reporter broker.id.generation.enable control.plane.listener.name
 controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms delegation.token.master.key eligible.leader.replicas.enable
@@ -235,8 +242,9 @@ zookeeper.ssl.client.enable zookeeper.ssl.crl.enable zookeeper.ssl.enabled.proto
 zookeeper.ssl.keystore.location zookeeper.ssl.keystore.password zookeeper.ssl.keystore.type zookeeper.ssl.ocsp.enable zookeeper.ssl.protocol
 zookeeper.ssl.truststore.location zookeeper.ssl.truststore.password zookeeper.ssl.truststore.type zookeeper.sync.time.ms`
 
-// removedDefs returns definitions of removedNames. They are accepted in files and flags, but not listed. Only inter.broker.protocol.version is
-// listed, because consoles derive the cluster's version from it.
+// removedDefs returns definitions of removedNames. They are accepted in files and flags, but not
+// listed. Only inter.broker.protocol.version is listed, because consoles derive the cluster's
+// version from it.
 func removedDefs() (defs []*Def) {
 	for _, name := range strings.Fields(removedNames) {
 		d := &Def{Name: name, Type: String, NullDefault: true, Inert: true, Internal: true, Doc: "Without effect: it was removed from Kafka."}

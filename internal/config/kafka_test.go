@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// differs lists the configs that differ from Kafka's, and what differs: type, default, values or dynamic.
+// differs lists the configs that differ from Kafka's, and what differs: type, default, values or
+// dynamic.
 var differs = map[string]map[string]string{
 	"topic": {
 		"max.message.bytes":      "values", // a batch is one raft entry
@@ -40,8 +41,9 @@ var differs = map[string]map[string]string{
 	},
 }
 
-// Chronik must have every config of Kafka's, with the same type, default and accepted values, and with the same answer to whether it can change while a
-// broker runs, except for the differences above.
+// Chronik must have every config of Kafka's, with the same type, default and accepted values, and
+// with the same answer to whether it can change while a broker runs, except for the differences
+// above.
 func TestConfigsAreKafkas(t *testing.T) {
 	tables := map[string]*Table{"topic": Topics, "broker": Brokers, "group": Groups}
 	seen := map[string]int{}

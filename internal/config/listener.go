@@ -39,12 +39,14 @@ const (
 
 // Listener is an address at which a node serves Kafka clients.
 type Listener struct {
-	// Name distinguishes the listeners of a node. Nodes tell a client the addresses of their listeners of the same name.
+	// Name distinguishes the listeners of a node. Nodes tell a client the addresses of their
+	// listeners of the same name.
 	Name     string
 	Protocol Protocol
 	// Addr is the host:port to listen on. The host "localhost" means both 127.0.0.1 and ::1.
 	Addr string
-	// Host and Port are the address that clients are told to connect to. Port 0 stands for the port that the listener was given.
+	// Host and Port are the address that clients are told to connect to. Port 0 stands for the port
+	// that the listener was given.
 	Host string
 	Port int32
 	// OneAddress is Node.OneAddress for this listener.
@@ -61,8 +63,8 @@ func (n *Node) Listeners() []Listener {
 	return out
 }
 
-// listeners reads KafkaAddr, and completes it with what other settings say. It returns an error for each listener that can't be
-// read.
+// listeners reads KafkaAddr, and completes it with what other settings say. It returns an error for
+// each listener that can't be read.
 func (n *Node) listeners() (out []Listener, errs []error) {
 	advertised := n.AdvertisedKafkaAddr
 	for _, text := range strings.Split(n.kafkaAddr(), ",") {
@@ -93,8 +95,9 @@ func (n *Node) listeners() (out []Listener, errs []error) {
 	return out, errs
 }
 
-// kafkaAddr returns KafkaAddr. If it was not given, a node with certificates listens with TLS. Releases up to e197422 took the default address in Kafka's
-// listeners for one that was not given, and this one must not open a port without TLS there.
+// kafkaAddr returns KafkaAddr. If it was not given, a node with certificates listens with TLS.
+// Releases up to e197422 took the default address in Kafka's listeners for one that was not given,
+// and this one must not open a port without TLS there.
 func (n *Node) kafkaAddr() string {
 	given := n.given["kafka-addr"] && !strings.HasSuffix(n.origins["kafka-addr"], "listeners")
 	if n.CertsDir != "" && n.KafkaAddr == DefaultKafkaAddr && !given {
@@ -103,8 +106,8 @@ func (n *Node) kafkaAddr() string {
 	return n.KafkaAddr
 }
 
-// parseListener reads an element of --kafka-addr: protocol://host:port?option=value&option=value. Without a protocol it is
-// PLAINTEXT.
+// parseListener reads an element of --kafka-addr: protocol://host:port?option=value&option=value.
+// Without a protocol it is PLAINTEXT.
 func parseListener(text string) (l Listener, err error) {
 	l.Protocol = Plaintext
 	rest := text
@@ -141,8 +144,8 @@ func parseListener(text string) (l Listener, err error) {
 	return l, nil
 }
 
-// addListeners adds listeners to those that were given before. One with the same name replaces the earlier one, as the last
-// --kafka-addr always did.
+// addListeners adds listeners to those that were given before. One with the same name replaces the
+// earlier one, as the last --kafka-addr always did.
 func addListeners(before, value string) string {
 	names := map[string]bool{}
 	for _, text := range strings.Split(value, ",") {
@@ -221,8 +224,8 @@ const (
 	PeerTLSRequired = "required"
 )
 
-// PeerSecurity returns the value of PeerTLS in force: with certificates, connections between nodes need them unless PeerTLS says
-// otherwise.
+// PeerSecurity returns the value of PeerTLS in force: with certificates, connections between nodes
+// need them unless PeerTLS says otherwise.
 func (n *Node) PeerSecurity() string {
 	switch {
 	case n.PeerTLS != "":
@@ -249,8 +252,8 @@ const (
 	ForLocal = "local"
 )
 
-// MetricsFor returns the value of MetricsAccess in force: with certificates, metrics are for users unless only programs on this machine
-// reach them.
+// MetricsFor returns the value of MetricsAccess in force: with certificates, metrics are for users
+// unless only programs on this machine reach them.
 func (n *Node) MetricsFor() string {
 	switch {
 	case n.MetricsAccess != "":

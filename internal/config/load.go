@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Flags registers the flags of a node, and --config for a file, on fs. A bad value does not end the parsing: Validate reports it together with
-// everything else that is wrong.
+// Flags registers the flags of a node, and --config for a file, on fs. A bad value does not end the
+// parsing: Validate reports it together with everything else that is wrong.
 func Flags(fs *pflag.FlagSet, n *Node) {
 	for _, s := range settings() {
 		f := fs.VarPF(&flagValue{n: n, s: s}, s.name, "", s.usage+" ("+s.env()+")")
@@ -59,7 +59,8 @@ func (f *flagValue) Type() string {
 	return f.s.kind
 }
 
-// apply sets one setting. If the value can't be read, it adds a problem that names the value's origin.
+// apply sets one setting. If the value can't be read, it adds a problem that names the value's
+// origin.
 func (n *Node) apply(s setting, value, origin string) {
 	if n.given == nil {
 		n.given, n.origins = map[string]bool{}, map[string]string{}
@@ -84,7 +85,8 @@ func (n *Node) understood(name, typed string) {
 	}
 }
 
-// Sizes returns a line for the log about each size whose unit others count differently, such as 1GB.
+// Sizes returns a line for the log about each size whose unit others count differently, such as
+// 1GB.
 func (n *Node) Sizes() []string { return n.sizes }
 
 // setBroker sets a broker config. A value may be written as people type it.
@@ -108,8 +110,8 @@ func (n *Node) setBroker(name, value string) {
 // asFlags are the broker configs that take the same values as their flags.
 var asFlags = []string{"num.partitions", "default.replication.factor", "auto.create.topics.enable", "broker.rack", "socket.request.max.bytes", "max.connections", "max.connections.per.ip"}
 
-// SetKafka sets a broker config by Kafka's name, for programs that embed a node and have no flags. A config in asFlags sets what its flag would set.
-// Validate reports bad names and values.
+// SetKafka sets a broker config by Kafka's name, for programs that embed a node and have no flags.
+// A config in asFlags sets what its flag would set. Validate reports bad names and values.
 func (n *Node) SetKafka(name, value string) {
 	if slices.Contains(asFlags, name) {
 		for _, s := range settings() {
@@ -122,12 +124,14 @@ func (n *Node) SetKafka(name, value string) {
 	n.setBroker(name, value)
 }
 
-// Load completes the configuration of a node whose flags were parsed on fs: from the environment (environ is os.Environ()), then from the file that
-// --config or CHRONIK_CONFIG names, which readFile (os.ReadFile) reads. A flag wins over a variable, and a variable over the file.
+// Load completes the configuration of a node whose flags were parsed on fs: from the environment
+// (environ is os.Environ()), then from the file that --config or CHRONIK_CONFIG names, which
+// readFile (os.ReadFile) reads. A flag wins over a variable, and a variable over the file.
 //
-// The error says why the file can't be read or understood; the rest has been read then, for Unread. Validate reports bad values and unknown keys. The
-// warnings are for the log: they name variables that begin with CHRONIK_ and are no settings. These are no errors, because Kubernetes sets such variables
-// for a service named chronik.
+// The error says why the file can't be read or understood; the rest has been read then, for Unread.
+// Validate reports bad values and unknown keys. The warnings are for the log: they name variables
+// that begin with CHRONIK_ and are no settings. These are no errors, because Kubernetes sets such
+// variables for a service named chronik.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	env := make(map[string]string)
 	for _, e := range environ {
@@ -196,7 +200,8 @@ func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]strin
 	}
 }
 
-// completeKafka merges the broker configs of flags, environment and file. For each name, a flag wins over the environment, and that over the file.
+// completeKafka merges the broker configs of flags, environment and file. For each name, a flag
+// wins over the environment, and that over the file.
 func (n *Node) completeKafka(s setting, env, file map[string]string) {
 	flags := maps.Clone(n.Kafka)
 	n.Kafka = maps.Clone(file)
@@ -223,7 +228,8 @@ func (n *Node) completeKafka(s setting, env, file map[string]string) {
 // isProperties reports whether a file has the format of Kafka's server.properties.
 func isProperties(path string) bool { return strings.HasSuffix(strings.ToLower(path), ".properties") }
 
-// parseConfig reads the file of --config: the settings, by their flags' names, and Kafka's broker configs.
+// parseConfig reads the file of --config: the settings, by their flags' names, and Kafka's broker
+// configs.
 func parseConfig(path string, raw []byte) (file, kafka map[string]string, err error) {
 	text, err := plainText(raw, isProperties(path))
 	if err != nil {
@@ -236,7 +242,8 @@ func parseConfig(path string, raw []byte) (file, kafka map[string]string, err er
 	return parseFile(text)
 }
 
-// dropUnknown removes names that Kafka does not know either and ignores: configs of other vendors' plugins, and misspelt ones.
+// dropUnknown removes names that Kafka does not know either and ignores: configs of other vendors'
+// plugins, and misspelt ones.
 func (n *Node) dropUnknown(kafka map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(kafka)) {
 		if _, known := Brokers.Lookup(name); !known && !ofSecurity(name) {
@@ -246,13 +253,14 @@ func (n *Node) dropUnknown(kafka map[string]string) {
 	}
 }
 
-// keyErrors is the error for a file whose keys can't all be used. Those that can are returned with it.
+// keyErrors is the error for a file whose keys can't all be used. Those that can are returned with
+// it.
 type keyErrors struct{ texts []string }
 
 func (e *keyErrors) Error() string { return strings.Join(e.texts, "; ") }
 
-// parseFile reads the TOML into one string for each setting. Keys are the flags' names; [kafka-config] is a table of broker
-// configs, by Kafka's names with or without quotes.
+// parseFile reads the TOML into one string for each setting. Keys are the flags' names;
+// [kafka-config] is a table of broker configs, by Kafka's names with or without quotes.
 func parseFile(raw string) (out, kafka map[string]string, err error) {
 	var fields []reflect.StructField
 	list := settings()
@@ -291,7 +299,8 @@ func parseFile(raw string) (out, kafka map[string]string, err error) {
 	return out, kafka, nil
 }
 
-// unknownKeys returns a line for each key that is no setting, if that is what go-toml complains about.
+// unknownKeys returns a line for each key that is no setting, if that is what go-toml complains
+// about.
 func unknownKeys(err error) (texts []string) {
 	var strict *toml.StrictMissingError
 	if errors.As(err, &strict) {
@@ -324,7 +333,8 @@ func tomlError(err error) error {
 	return err
 }
 
-// flatten turns nested tables into dotted names: to TOML, log.retention.ms without quotes is a value in nested tables.
+// flatten turns nested tables into dotted names: to TOML, log.retention.ms without quotes is a
+// value in nested tables.
 func flatten(prefix string, v any, out map[string]string) error {
 	m, ok := v.(map[string]any)
 	if !ok {

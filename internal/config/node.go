@@ -37,9 +37,11 @@ const (
 	DefaultElectionTimeout       = time.Second
 	DefaultHeartbeatInterval     = 300 * time.Millisecond
 
-	// MaxPartitionsPerTopic bounds one topic, and so what a single request can make a cluster build.
+	// MaxPartitionsPerTopic bounds one topic, and so what a single request can make a cluster
+	// build.
 	MaxPartitionsPerTopic = 10000
-	// autoReplication is the replication factor of topics created without one, if the cluster has as many nodes.
+	// autoReplication is the replication factor of topics created without one, if the cluster has
+	// as many nodes.
 	autoReplication = 3
 )
 
@@ -62,8 +64,8 @@ func (p Peers) String() string {
 	return strings.Join(parts, ",")
 }
 
-// parsePeers reads "1@h1:5001,2@h2:5001". It ignores white space around elements and empty elements. The error names every element that is wrong.
-// Node.Validate finds duplicates.
+// parsePeers reads "1@h1:5001,2@h2:5001". It ignores white space around elements and empty
+// elements. The error names every element that is wrong. Node.Validate finds duplicates.
 func parsePeers(s string) (Peers, error) {
 	var peers Peers
 	var bad []string
@@ -90,20 +92,26 @@ func parsePeers(s string) (Peers, error) {
 type Limits struct {
 	// MaxFrameBytes is the largest Kafka request, checked before anything is allocated.
 	MaxFrameBytes int64
-	// MaxConnections and MaxConnectionsPerAddr bound Kafka clients' connections, in all and from one address.
+	// MaxConnections and MaxConnectionsPerAddr bound Kafka clients' connections, in all and from
+	// one address.
 	MaxConnections, MaxConnectionsPerAddr int
-	// IdleTimeout is how long a Kafka connection may go without a request before it is closed. A connection that waits for a response is not idle.
+	// IdleTimeout is how long a Kafka connection may go without a request before it is closed. A
+	// connection that waits for a response is not idle.
 	IdleTimeout time.Duration
-	// MemoryLimit is the memory that the process may use; 0 means that of the machine. Fit reduces the limits below and those on connections to fit into it.
+	// MemoryLimit is the memory that the process may use; 0 means that of the machine. Fit reduces
+	// the limits below and those on connections to fit into it.
 	MemoryLimit int64
-	// RequestMemory bounds the requests in progress. While they use it up, the node does not read from its clients.
+	// RequestMemory bounds the requests in progress. While they use it up, the node does not read
+	// from its clients.
 	RequestMemory int64
-	// FetchMemory bounds the records in responses that clients have not read yet, ResponseMemory all other responses, and DecodedMemory large requests
-	// after they are decoded.
+	// FetchMemory bounds the records in responses that clients have not read yet, ResponseMemory
+	// all other responses, and DecodedMemory large requests after they are decoded.
 	FetchMemory, ResponseMemory, DecodedMemory int64
-	// InflateMemory bounds the memory for decompressing batches. A batch that needs more by itself is refused.
+	// InflateMemory bounds the memory for decompressing batches. A batch that needs more by itself
+	// is refused.
 	InflateMemory int64
-	// CleanerMemory is the memory for the keys of compaction, unless log.cleaner.dedupe.buffer.size is set.
+	// CleanerMemory is the memory for the keys of compaction, unless log.cleaner.dedupe.buffer.size
+	// is set.
 	CleanerMemory int64
 	// GroupMemory bounds the members and offsets of the consumer groups that the node coordinates.
 	GroupMemory int64
@@ -111,7 +119,8 @@ type Limits struct {
 	ProducerMemory int64
 	// PeerMemory bounds the messages that wait for one peer, and the responses to its requests.
 	PeerMemory int64
-	// WALFileBytes is the size of one file of the write-ahead log. WALMaxBytes is the size that the log is kept within unless partitions need more of it.
+	// WALFileBytes is the size of one file of the write-ahead log. WALMaxBytes is the size that the
+	// log is kept within unless partitions need more of it.
 	WALFileBytes, WALMaxBytes int64
 	// WALCacheBytes bounds the entries kept in memory for followers and apply.
 	WALCacheBytes int64
@@ -119,40 +128,49 @@ type Limits struct {
 	MaxOpenFiles int
 	// MaxExtents bounds the open files that the write-ahead log has for busy partitions.
 	MaxExtents int
-	// ElectionTimeout is how long followers wait to hear from their leader before they elect another. HeartbeatInterval is how often a leader tells them
-	// that it is alive.
+	// ElectionTimeout is how long followers wait to hear from their leader before they elect
+	// another. HeartbeatInterval is how often a leader tells them that it is alive.
 	ElectionTimeout, HeartbeatInterval time.Duration
 }
 
-// Node is the configuration of a node and of its place in the cluster. Set its fields, or use Flags and Load; then call Validate before anything else.
+// Node is the configuration of a node and of its place in the cluster. Set its fields, or use Flags
+// and Load; then call Validate before anything else.
 type Node struct {
-	// NodeID is this node's id. No other node may ever use it, nor this one after it has lost its disk. 0 is an id only if it was set
-	// by Set, a flag, a variable or a file; otherwise the node has none.
+	// NodeID is this node's id. No other node may ever use it, nor this one after it has lost its
+	// disk. 0 is an id only if it was set by Set, a flag, a variable or a file; otherwise the node
+	// has none.
 	NodeID int32
-	// Peers are the nodes that form the cluster at its first start. If empty, this node forms a cluster by itself.
+	// Peers are the nodes that form the cluster at its first start. If empty, this node forms a
+	// cluster by itself.
 	Peers Peers
-	// RaftAddr is the address on which the node listens for its peers. It may be empty if there are none.
+	// RaftAddr is the address on which the node listens for its peers. It may be empty if there are
+	// none.
 	RaftAddr string
-	// AdvertisedRaftAddr is the address at which peers reach this node. If empty, it is the one in Peers, else RaftAddr.
+	// AdvertisedRaftAddr is the address at which peers reach this node. If empty, it is the one in
+	// Peers, else RaftAddr.
 	AdvertisedRaftAddr string
-	// KafkaAddr is the address on which the node listens for Kafka clients, or several, separated by commas. parseListener describes
-	// them. The host "localhost" means both 127.0.0.1 and ::1.
+	// KafkaAddr is the address on which the node listens for Kafka clients, or several, separated
+	// by commas. parseListener describes them. The host "localhost" means both 127.0.0.1 and ::1.
 	KafkaAddr string
-	// AdvertisedKafkaAddr is the address that clients of the first listener are told to connect to. If empty, it is that in KafkaAddr.
+	// AdvertisedKafkaAddr is the address that clients of the first listener are told to connect to.
+	// If empty, it is that in KafkaAddr.
 	AdvertisedKafkaAddr string
-	// OneAddress is for clients that can reach only one address: the node names one broker as the leader of every partition, and forwards requests to
-	// the real leaders.
+	// OneAddress is for clients that can reach only one address: the node names one broker as the
+	// leader of every partition, and forwards requests to the real leaders.
 	OneAddress bool
-	// CertsDir is the directory of the node's certificates (package certs). If empty, connections are not encrypted.
+	// CertsDir is the directory of the node's certificates (package certs). If empty, connections
+	// are not encrypted.
 	CertsDir string
 	// PeerTLS protects the connections between nodes. PeerSecurity says what an empty one means.
 	PeerTLS string
-	// PeerNames are the names in nodes' certificates, for authorities that can't put the node's id into them. Addr is the name.
+	// PeerNames are the names in nodes' certificates, for authorities that can't put the node's id
+	// into them. Addr is the name.
 	PeerNames Peers
-	// CertificateNames has the rules that turn the subject of a client's certificate into the client's name, as Kafka's
-	// ssl.principal.mapping.rules. If empty, the name is the subject.
+	// CertificateNames has the rules that turn the subject of a client's certificate into the
+	// client's name, as Kafka's ssl.principal.mapping.rules. If empty, the name is the subject.
 	CertificateNames string
-	// AdminAddr is the address that serves metrics, health and readiness over HTTP. If empty, they are not served.
+	// AdminAddr is the address that serves metrics, health and readiness over HTTP. If empty, they
+	// are not served.
 	AdminAddr string
 	// MetricsAccess says who may read the metrics. MetricsFor says what an empty one means.
 	MetricsAccess string
@@ -168,9 +186,11 @@ type Node struct {
 	NumPartitions int32
 	// ReplicationFactor is that of a topic created without one. Replication says what 0 means.
 	ReplicationFactor int16
-	// BootstrapUserFile names a file with the cluster's first administrators, one NAME:PASSWORD a line. It is read while the cluster never had any.
+	// BootstrapUserFile names a file with the cluster's first administrators, one NAME:PASSWORD a
+	// line. It is read while the cluster never had any.
 	BootstrapUserFile string
-	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. What is set at run time counts before them.
+	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. What is set at run
+	// time counts before them.
 	Kafka map[string]string
 	// AuditLog is a file for refusals, logins, and changes that affect other clients. If it is
 	// empty, the node's log has the refusals and changes.
@@ -188,8 +208,8 @@ type Node struct {
 	written  map[string]string // the names that configs in Kafka were given by, where those differ
 }
 
-// Default returns the configuration of a single node: Kafka clients connect to localhost:9092, data is in ./data, and localhost:9644 serves health and
-// metrics.
+// Default returns the configuration of a single node: Kafka clients connect to localhost:9092, data
+// is in ./data, and localhost:9644 serves health and metrics.
 func Default() *Node {
 	return &Node{
 		KafkaAddr: DefaultKafkaAddr, AdminAddr: DefaultAdminAddr, DataDir: DefaultDataDir,
@@ -230,7 +250,8 @@ func (n *Node) Members() Peers {
 	return members
 }
 
-// PeerAddr returns the address at which peers reach this node: AdvertisedRaftAddr, else its address in Peers, else RaftAddr.
+// PeerAddr returns the address at which peers reach this node: AdvertisedRaftAddr, else its address
+// in Peers, else RaftAddr.
 func (n *Node) PeerAddr() string {
 	if n.AdvertisedRaftAddr != "" {
 		return n.AdvertisedRaftAddr
@@ -243,8 +264,9 @@ func (n *Node) PeerAddr() string {
 	return n.RaftAddr
 }
 
-// Replication returns the replication factor of a topic that is created without one: ReplicationFactor, or if that is 0, three, or one replica on each
-// node if the cluster has fewer nodes.
+// Replication returns the replication factor of a topic that is created without one:
+// ReplicationFactor, or if that is 0, three, or one replica on each node if the cluster has fewer
+// nodes.
 func (n *Node) Replication(nodes int) int16 {
 	if n.ReplicationFactor > 0 {
 		return n.ReplicationFactor
@@ -252,8 +274,9 @@ func (n *Node) Replication(nodes int) int16 {
 	return int16(min(max(nodes, 1), autoReplication))
 }
 
-// Static returns the broker configs that this node was started with, by Kafka's names, for Layers.Static. It contains what was given, what identifies the
-// node, and the replication factor, which depends on the size of the cluster.
+// Static returns the broker configs that this node was started with, by Kafka's names, for
+// Layers.Static. It contains what was given, what identifies the node, and the replication factor,
+// which depends on the size of the cluster.
 func (n *Node) Static() map[string]string {
 	var listeners, advertised, protocols []string
 	for _, l := range n.Listeners() {

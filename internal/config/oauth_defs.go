@@ -52,7 +52,8 @@ var keysAddress = &rule{accepts: "an address such as https://login.example.com/k
 
 var claim = &rule{accepts: "the name of a claim", holds: func(value string) bool { return strings.TrimSpace(value) != "" }}
 
-// oauth finds out whether OAUTHBEARER has been set up by half: a token must never be accepted whoever issued it, for whomever.
+// oauth finds out whether OAUTHBEARER has been set up by half: a token must never be accepted
+// whoever issued it, for whomever.
 func (v *validator) oauth() {
 	l := Layers{Static: v.n.Kafka}
 	var missing []string
@@ -67,5 +68,6 @@ func (v *validator) oauth() {
 	}
 }
 
-// TakesTokens reports whether clients can log in by OAUTHBEARER on this node. The configuration has been validated.
+// TakesTokens reports whether clients can log in by OAUTHBEARER on this node. The configuration has
+// been validated.
 func (n *Node) TakesTokens() bool { return strings.TrimSpace(n.Kafka[OAuthKeys]) != "" }

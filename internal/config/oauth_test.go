@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Tokens are accepted of one issuer and for some audiences only, so OAUTHBEARER can't be set up without them.
+// Tokens are accepted of one issuer and for some audiences only, so OAUTHBEARER can't be set up
+// without them.
 func TestOAuthIsSetUpWhole(t *testing.T) {
 	const url, issuer, audience = OAuthKeys + "=https://login.example.com/keys", OAuthIssuer + "=https://login.example.com", OAuthAudience + "=kafka"
 	for _, c := range []struct {

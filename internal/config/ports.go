@@ -12,7 +12,8 @@ type Port struct {
 	Name string
 	// Addr is the host:port to listen on.
 	Addr string
-	// Who is ForEveryone, ForUsers (with a password or a token), ForCertified, ForAdmins, or ForNodes.
+	// Who is ForEveryone, ForUsers (with a password or a token), ForCertified, ForAdmins, or
+	// ForNodes.
 	Who string
 	// TLS reports that connections to the port are encrypted.
 	TLS bool

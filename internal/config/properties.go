@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// parseProperties reads the format of Java's properties, which Kafka's server.properties has: name=value or name:value, comments after # or !, and a
-// backslash before a literal character or before the end of a line that continues. Errors name a line and never show a value.
+// parseProperties reads the format of Java's properties, which Kafka's server.properties has:
+// name=value or name:value, comments after # or !, and a backslash before a literal character or
+// before the end of a line that continues. Errors name a line and never show a value.
 func parseProperties(text string) (map[string]string, error) {
 	out := map[string]string{}
 	lines := strings.Split(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n"), "\n")

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// setting is one thing that an operator may set: a flag, a CHRONIK_ variable and a key of the file, all of one name.
+// setting is one thing that an operator may set: a flag, a CHRONIK_ variable and a key of the file,
+// all of one name.
 type setting struct {
 	name   string // of the flag and of the file's key
 	kind   string // what a value looks like, for the help; "" for a switch
@@ -201,7 +202,8 @@ func duration(name, usage string, least time.Duration, field func(*Node) *time.D
 
 const unitsUsage = " (KiB, MiB, GiB, or KB, MB, GB for thousands, may follow the number)"
 
-// size is a number of bytes from least to most, or from least on if most is 0. A unit may follow the number (ParseBytes).
+// size is a number of bytes from least to most, or from least on if most is 0. A unit may follow
+// the number (ParseBytes).
 func size(name, usage string, least, most int64, field func(*Node) *int64) setting {
 	return setting{name: name, kind: "bytes", usage: usage + unitsUsage, limits: span(least, most, FormatBytes),
 		get:   func(n *Node) string { return FormatBytes(*field(n)) },
@@ -234,8 +236,9 @@ func checkRange(v, least, most int64) string {
 	return ""
 }
 
-// setKafka takes one name=value; a variable may hold several, separated by semicolons or lines. No name has a colon: what has one belongs to the value
-// before, because super.users has semicolons too.
+// setKafka takes one name=value; a variable may hold several, separated by semicolons or lines. No
+// name has a colon: what has one belongs to the value before, because super.users has semicolons
+// too.
 func setKafka(n *Node, v string) error {
 	last := ""
 	for _, part := range strings.FieldsFunc(v, func(r rune) bool { return r == ';' || r == '\n' }) {

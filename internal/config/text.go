@@ -14,8 +14,8 @@ import (
 // errNULs is the error for a text with NUL characters.
 var errNULs = errors.New("it has NUL characters, as a UTF-16 text without a byte-order mark does: save it as UTF-8")
 
-// PlainText returns the text of a file that people write. UTF-16, as Windows saves it, becomes UTF-8, and a byte-order mark is left out. Bytes that are
-// neither stay as they are.
+// PlainText returns the text of a file that people write. UTF-16, as Windows saves it, becomes
+// UTF-8, and a byte-order mark is left out. Bytes that are neither stay as they are.
 func PlainText(raw []byte) (string, error) {
 	text, err := io.ReadAll(Unmark(bytes.NewReader(raw)))
 	if err == nil && bytes.IndexByte(text, 0) >= 0 {
@@ -24,7 +24,8 @@ func PlainText(raw []byte) (string, error) {
 	return string(text), err
 }
 
-// plainText is PlainText for a file that must be text in UTF-8, or may be Latin-1 if latin1 is set, as Java's properties are.
+// plainText is PlainText for a file that must be text in UTF-8, or may be Latin-1 if latin1 is set,
+// as Java's properties are.
 func plainText(raw []byte, latin1 bool) (string, error) {
 	text, err := PlainText(raw)
 	switch {
@@ -42,7 +43,8 @@ func plainText(raw []byte, latin1 bool) (string, error) {
 	return runes.String(), nil
 }
 
-// Unmark returns a text without its byte-order mark, and one in UTF-16 with such a mark in UTF-8. It never waits for more than the text's first bytes.
+// Unmark returns a text without its byte-order mark, and one in UTF-16 with such a mark in UTF-8.
+// It never waits for more than the text's first bytes.
 func Unmark(r io.Reader) io.Reader { return &unmarker{in: bufio.NewReaderSize(r, 64<<10)} }
 
 type unmarker struct {

@@ -8,14 +8,17 @@ import (
 	"strings"
 )
 
-// MaxBatchBytes is the largest value of max.message.bytes. A batch is one raft entry, so it must fit into one write of the log, into one message between
-// nodes, and into what a Raft group may have uncommitted.
+// MaxBatchBytes is the largest value of max.message.bytes. A batch is one raft entry, so it must
+// fit into one write of the log, into one message between nodes, and into what a Raft group may
+// have uncommitted.
 const MaxBatchBytes = 16 << 20
 
-// DiskReserve is how many bytes of its disk a node keeps free: it refuses clients' writes while there are less.
+// DiskReserve is how many bytes of its disk a node keeps free: it refuses clients' writes while
+// there are less.
 const DiskReserve = 256 << 20
 
-// DefaultMaxMessageBytes is Kafka's default of max.message.bytes: 1 MiB and the overhead of a batch.
+// DefaultMaxMessageBytes is Kafka's default of max.message.bytes: 1 MiB and the overhead of a
+// batch.
 const DefaultMaxMessageBytes = 1<<20 + 12
 
 const (

@@ -204,7 +204,8 @@ func TestBrokerConfigsRunTimeChanges(t *testing.T) {
 	}
 }
 
-// kafka-reassign-partitions --verify removes its throttles from every broker, whether they were set or not.
+// kafka-reassign-partitions --verify removes its throttles from every broker, whether they were set
+// or not.
 func TestThrottlesThatAreNotSetCanBeTakenAway(t *testing.T) {
 	for _, name := range []string{"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second"} {
 		got, err := AlterBroker(nil, []Op{{Kind: OpDelete, Name: name}}, Layers{})
@@ -212,7 +213,8 @@ func TestThrottlesThatAreNotSetCanBeTakenAway(t *testing.T) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
-	// A broker config without effect is accepted if Kafka accepts it. A stored config that only another release knows does not prevent changes.
+	// A broker config without effect is accepted if Kafka accepts it. A stored config that only
+	// another release knows does not prevent changes.
 	had := map[string]string{"log.cleaner.threads": "2", "of.another.version": "x"}
 	if got, err := AlterBroker(nil, []Op{{OpSet, "log.cleaner.threads", val("2")}}, Layers{}); err != nil || got["log.cleaner.threads"] != "2" {
 		t.Errorf("set without effect: %v %v", got, err)
@@ -311,7 +313,8 @@ func TestDefaultsBehindAnEmptyTopic(t *testing.T) {
 	}
 }
 
-// Kafka accepts white space around numbers and booleans, and so do the tables. Whoever reads such a value must not take it for a missing one.
+// Kafka accepts white space around numbers and booleans, and so do the tables. Whoever reads such a
+// value must not take it for a missing one.
 func TestWhiteSpaceAroundAValueDoesNotMatter(t *testing.T) {
 	rate, session := " 1000 ", "\t50000\n"
 	broker, err := AlterBroker(nil, []Op{{Kind: OpSet, Name: LeaderThrottledRate, Value: &rate}}, Layers{})

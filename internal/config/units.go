@@ -20,7 +20,8 @@ var byteUnits = []struct {
 	bytes int64
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
-// byteFactors has the units of sizes, in lower case. They mean what they mean to GNU's tools: 1KB is 1000 bytes, and 1K, like 1KiB, is 1024.
+// byteFactors has the units of sizes, in lower case. They mean what they mean to GNU's tools: 1KB
+// is 1000 bytes, and 1K, like 1KiB, is 1024.
 var byteFactors = map[string]int64{
 	"": 1, "b": 1, "byte": 1, "bytes": 1,
 	"kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12,
@@ -65,7 +66,8 @@ func multiply(number string, factor int64) (int64, bool) {
 	return r.Num().Int64(), r.IsInt() && r.Num().IsInt64()
 }
 
-// FormatBytes writes a size in the largest unit that divides it. Only where that leaves a long number of KiB, it writes MB or GB.
+// FormatBytes writes a size in the largest unit that divides it. Only where that leaves a long
+// number of KiB, it writes MB or GB.
 func FormatBytes(n int64) string {
 	for _, u := range byteUnits {
 		if n < u.bytes || n%u.bytes != 0 {
@@ -82,8 +84,9 @@ func FormatBytes(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// SayBytes returns what a size that was typed means, for units that others count differently: "1GB is 1000000000 bytes, and 1GiB would be 1073741824". It
-// returns "" where there is nothing to say, and for what is no size.
+// SayBytes returns what a size that was typed means, for units that others count differently: "1GB
+// is 1000000000 bytes, and 1GiB would be 1073741824". It returns "" where there is nothing to say,
+// and for what is no size.
 func SayBytes(typed string) string {
 	typed = strings.TrimSpace(typed)
 	n, err := ParseBytes(typed)
@@ -105,7 +108,8 @@ func SayBytes(typed string) string {
 	return fmt.Sprintf("%s is %d bytes, and %s%s would be %d", typed, n, number, other, would)
 }
 
-// timeUnits has the units of durations. Those of one letter count in lower case only as time.ParseDuration reads them; an M could be a month.
+// timeUnits has the units of durations. Those of one letter count in lower case only as
+// time.ParseDuration reads them; an M could be a month.
 var timeUnits = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "millis": time.Millisecond, "millisecond": time.Millisecond, "milliseconds": time.Millisecond,
@@ -117,8 +121,8 @@ var timeUnits = map[string]time.Duration{
 
 const day = 24 * time.Hour
 
-// ParseDuration reads a duration as time.ParseDuration does, and also days, weeks and units that are written out: "7d", "1w 2d", "30 minutes". A day has
-// 24 hours.
+// ParseDuration reads a duration as time.ParseDuration does, and also days, weeks and units that
+// are written out: "7d", "1w 2d", "30 minutes". A day has 24 hours.
 func ParseDuration(s string) (time.Duration, error) {
 	text := strings.TrimSpace(s)
 	if d, err := time.ParseDuration(text); err == nil {
@@ -153,7 +157,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	return sum, nil
 }
 
-// unit is what a config counts, as its name says: one of timeUnits, or bytes if it is 0. counts is false for other numbers.
+// unit is what a config counts, as its name says: one of timeUnits, or bytes if it is 0. counts is
+// false for other numbers.
 func (d *Def) unit() (unit time.Duration, counts bool) {
 	if d.Type != Int && d.Type != Short && d.Type != Long {
 		return 0, false
@@ -173,9 +178,10 @@ func (d *Def) unit() (unit time.Duration, counts bool) {
 	return 0, false
 }
 
-// FromTyped returns a value that a person typed as Kafka takes it: 7d for a config in milliseconds becomes 604800000, 1GB for one in bytes 1000000000,
-// and ZSTD becomes zstd. A plain number means what it means to Kafka, whatever the config counts. What can't be read is returned as it is, with an error that
-// says what to write.
+// FromTyped returns a value that a person typed as Kafka takes it: 7d for a config in milliseconds
+// becomes 604800000, 1GB for one in bytes 1000000000, and ZSTD becomes zstd. A plain number means
+// what it means to Kafka, whatever the config counts. What can't be read is returned as it is, with
+// an error that says what to write.
 func (d *Def) FromTyped(value string) (string, error) {
 	if unit, counts := d.unit(); counts {
 		return d.fromUnits(value, unit)
@@ -196,7 +202,8 @@ func (d *Def) FromTyped(value string) (string, error) {
 	return value, nil
 }
 
-// InUnits returns a value as people type it, for example 7d for 604800000. It is empty if that says no more than the number.
+// InUnits returns a value as people type it, for example 7d for 604800000. It is empty if that says
+// no more than the number.
 func (d *Def) InUnits(value string) string {
 	n, err := strconv.ParseInt(value, 10, 64)
 	unit, counts := d.unit()

@@ -98,7 +98,8 @@ func TestValuesWithTheirUnits(t *testing.T) {
 	}
 }
 
-// A number whose unit is not known takes no 7d and no 1GB. The name of a new config must say what it counts, or be listed here.
+// A number whose unit is not known takes no 7d and no 1GB. The name of a new config must say what
+// it counts, or be listed here.
 func TestNumbersWithoutAUnitAreCounts(t *testing.T) {
 	for _, table := range []*Table{Topics, Brokers, Groups} {
 		for _, d := range table.Defs() {

@@ -9,7 +9,8 @@ import (
 
 // Problem is one thing wrong with a node's configuration.
 type Problem struct {
-	// Flag is the flag to change, without dashes: "raft-addr". It is empty for what belongs to none.
+	// Flag is the flag to change, without dashes: "raft-addr". It is empty for what belongs to
+	// none.
 	Flag string
 	// Text says what is wrong and what to do.
 	Text string
@@ -39,8 +40,8 @@ func (e *ValidationError) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Validate checks all of the configuration at once. The error is a *ValidationError that lists every problem found, those of
-// reading flags, environment and file first.
+// Validate checks all of the configuration at once. The error is a *ValidationError that lists
+// every problem found, those of reading flags, environment and file first.
 func (n *Node) Validate() error {
 	v := &validator{n: n, out: slices.Clone(n.problems)}
 	v.identity()
@@ -64,7 +65,8 @@ type validator struct {
 	out []Problem
 }
 
-// bad adds a problem, unless there is one already because the setting could not be read: its value is not the one that was given then.
+// bad adds a problem, unless there is one already because the setting could not be read: its value
+// is not the one that was given then.
 func (v *validator) bad(flag, format string, args ...any) {
 	for _, p := range v.n.problems {
 		if p.Flag == flag && flag != kafkaSetting { // this one may have several problems
@@ -290,7 +292,8 @@ func (v *validator) kafkaConfigs() {
 	}
 }
 
-// ownFlags are the broker configs that have a flag. They are set by it alone, so that the two can't disagree.
+// ownFlags are the broker configs that have a flag. They are set by it alone, so that the two can't
+// disagree.
 var ownFlags = map[string]string{
 	"node.id": "node-id", "broker.id": "node-id", "broker.rack": "rack", "listeners": "kafka-addr",
 	"advertised.listeners": "advertised-kafka-addr", "log.dir": "data-dir", "log.dirs": "data-dir",

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// Values are the values in force of the configs of one topic or group: what is set on it, else what the broker configs behind it say, else
-// the defaults. A value that is not valid, because another version of Chronik has stored it, is passed over for the next one behind it.
+// Values are the values in force of the configs of one topic or group: what is set on it, else what
+// the broker configs behind it say, else the defaults. A value that is not valid, because another
+// version of Chronik has stored it, is passed over for the next one behind it.
 //
 // The methods return zero for a name that does not exist and for a config that has no value.
 type Values struct {
@@ -57,10 +58,12 @@ func (v Values) Has(name, element string) bool {
 	return slices.Contains(SplitList(v.String(name)), element)
 }
 
-// Duration returns a number of milliseconds as a duration, the longest there is (292 years) if they are more.
+// Duration returns a number of milliseconds as a duration, the longest there is (292 years) if they
+// are more.
 func (v Values) Duration(name string) time.Duration { return Milliseconds(v.Int(name)) }
 
-// Milliseconds turns milliseconds into a duration, the longest there is (292 years) if they are more. A negative number gives a negative duration.
+// Milliseconds turns milliseconds into a duration, the longest there is (292 years) if they are
+// more. A negative number gives a negative duration.
 func Milliseconds(ms int64) time.Duration {
 	const most = math.MaxInt64 / int64(time.Millisecond)
 	switch {
@@ -72,8 +75,9 @@ func Milliseconds(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// ValidateTopic checks everything that is set, or would be, on a topic: names, values, and values against each other with l
-// behind them. It reports the first problem in order of name; the error is an *Error.
+// ValidateTopic checks everything that is set, or would be, on a topic: names, values, and values
+// against each other with l behind them. It reports the first problem in order of name; the error
+// is an *Error.
 func ValidateTopic(set map[string]string, l Layers) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if err := Topics.Validate(name, set[name]); err != nil {

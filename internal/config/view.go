@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// Layers are the broker configs, by Kafka's names, that count for what is not set on a topic or group. Behind them are the built-in defaults. The maps
-// are only read, and any of them may be nil.
+// Layers are the broker configs, by Kafka's names, that count for what is not set on a topic or
+// group. Behind them are the built-in defaults. The maps are only read, and any of them may be nil.
 type Layers struct {
 	Broker  map[string]string // set at run time on this broker
 	Cluster map[string]string // set at run time for all brokers
 	Static  map[string]string // from the broker's flags, environment or file
 }
 
-// Candidate is a value that a config has in one place. The best candidate is in force; the others would count without it.
+// Candidate is a value that a config has in one place. The best candidate is in force; the others
+// would count without it.
 type Candidate struct {
 	Name   string // of the config, or of a broker config that gives it its default
 	Value  string
@@ -29,11 +30,13 @@ type Entry struct {
 	Value  string
 	Null   bool
 	Source Source
-	// Synonyms are all values of the config, the one in force first (KIP-226), followed by those of the broker configs that would count without them.
+	// Synonyms are all values of the config, the one in force first (KIP-226), followed by those of
+	// the broker configs that would count without them.
 	Synonyms []Candidate
 }
 
-// resolve returns all values of a config, the best first. set holds what is set on the topic or group, and is nil for a broker.
+// resolve returns all values of a config, the best first. set holds what is set on the topic or
+// group, and is nil for a broker.
 func (l Layers) resolve(d *Def, set map[string]string) []Candidate {
 	var out []Candidate
 	if v, ok := set[d.Name]; ok {
@@ -104,8 +107,8 @@ func (l Layers) entry(d *Def, set map[string]string) Entry {
 	return e
 }
 
-// DescribeTopic returns the configs of a topic on which set is set, in order of name: those in names, or all if names is nil. Like Kafka, it leaves out
-// names that do not exist.
+// DescribeTopic returns the configs of a topic on which set is set, in order of name: those in
+// names, or all if names is nil. Like Kafka, it leaves out names that do not exist.
 func (l Layers) DescribeTopic(set map[string]string, names []string) []Entry {
 	return l.describe(Topics, set, names)
 }
@@ -113,7 +116,8 @@ func (l Layers) DescribeTopic(set map[string]string, names []string) []Entry {
 // DescribeBroker returns a broker's configs, as DescribeTopic does.
 func (l Layers) DescribeBroker(names []string) []Entry { return l.describe(Brokers, nil, names) }
 
-// DescribeClusterDefault returns what has been set at run time for all brokers. Kafka describes the broker with an empty name so.
+// DescribeClusterDefault returns what has been set at run time for all brokers. Kafka describes the
+// broker with an empty name so.
 func (l Layers) DescribeClusterDefault(names []string) []Entry {
 	var out []Entry
 	for _, name := range slices.Sorted(maps.Keys(l.Cluster)) {
@@ -140,7 +144,8 @@ func (l Layers) describe(t *Table, set map[string]string, names []string) []Entr
 
 func wanted(names []string, name string) bool { return names == nil || slices.Contains(names, name) }
 
-// BrokerValue returns the value in force of one broker config, without white space around it; "" if there is none.
+// BrokerValue returns the value in force of one broker config, without white space around it; "" if
+// there is none.
 func (l Layers) BrokerValue(name string) string {
 	d, ok := Brokers.Lookup(name)
 	if !ok {
@@ -155,7 +160,8 @@ func (l Layers) IsSet(name string) bool {
 	return ok && l.entry(d, nil).Source != SourceDefault
 }
 
-// BrokerNumber returns the value in force of a broker config that is a whole number; 0 if there is none.
+// BrokerNumber returns the value in force of a broker config that is a whole number; 0 if there is
+// none.
 func (l Layers) BrokerNumber(name string) int64 {
 	n, err := strconv.ParseInt(l.BrokerValue(name), 10, 64)
 	if err != nil {

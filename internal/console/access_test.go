@@ -16,7 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Names of groups may end in *, which does not make their ACLs those of a prefix. A second click on the same button removes nothing.
+// Names of groups may end in *, which does not make their ACLs those of a prefix. A second click on
+// the same button removes nothing.
 func TestOnlyTheACLOfTheButtonIsRemoved(t *testing.T) {
 	s := serve(t, func(c *config.Node) {
 		c.Kafka = map[string]string{config.SuperUsers: "User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce}
@@ -42,7 +43,8 @@ type idle struct{ Node }
 
 func (idle) ConsoleBrokers() string { return "1@(console):1" }
 
-// Visitors who have left do not keep others out, however many addresses they had. Those who wait for answers keep their places.
+// Visitors who have left do not keep others out, however many addresses they had. Those who wait
+// for answers keep their places.
 func TestVisitorsWhoHaveLeftMakeRoom(t *testing.T) {
 	var p people
 	p.start(idle{})
@@ -77,7 +79,8 @@ func (lobby) Users() *auth.Users {
 	return (*auth.Users)(nil).With([]byte("secret"), auth.UserChange{User: "ann", Mechanism: auth.SCRAM256, Credential: &auth.Credential{StoredKey: []byte("key")}})
 }
 
-// While many log in at once, a password may not be checked in time. That says nothing about the password.
+// While many log in at once, a password may not be checked in time. That says nothing about the
+// password.
 func TestOnlyWrongPasswordsAreCalledWrong(t *testing.T) {
 	c := New(lobby{})
 	defer c.Close()
@@ -99,7 +102,8 @@ func TestOnlyWrongPasswordsAreCalledWrong(t *testing.T) {
 	}
 }
 
-// One person can't take all places for pages that follow topics, and a place that is left is free again.
+// One person can't take all places for pages that follow topics, and a place that is left is free
+// again.
 func TestOnePersonLeavesPlacesToOthers(t *testing.T) {
 	var s seats
 	var leave []func()

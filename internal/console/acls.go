@@ -120,7 +120,8 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	}
 }
 
-// aclCommand returns the command that adds or removes a rule, empty if its flags can't name the rule.
+// aclCommand returns the command that adds or removes a rule, empty if its flags can't name the
+// rule.
 func aclCommand(a auth.ACL, add bool) string {
 	flag := map[auth.ResourceType]string{auth.Topic: "--topic", auth.Group: "--group", auth.TransactionalID: "--transactional-id"}[a.Resource.Type]
 	name := a.Resource.Name

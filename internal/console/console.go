@@ -1,10 +1,12 @@
-// Package console serves web pages on which people see their cluster, read its records, and change it. A node serves them on its admin address.
+// Package console serves web pages on which people see their cluster, read its records, and change
+// it. A node serves them on its admin address.
 //
-// The server makes whole pages. Without JavaScript every page shows its data and every form works; ui/console.js keeps an open page up to date. With the
-// header "Accept: application/json" a page answers with its data, in the form of chronik … -o json.
+// The server makes whole pages. Without JavaScript every page shows its data and every form works;
+// ui/console.js keeps an open page up to date. With the header "Accept: application/json" a page
+// answers with its data, in the form of chronik … -o json.
 //
-// All that a page shows is asked for by Kafka's protocol, as the person who looks at it (people.go). So the permissions, quotas and logs of the cluster hold
-// here too.
+// All that a page shows is asked for by Kafka's protocol, as the person who looks at it
+// (people.go). So the permissions, quotas and logs of the cluster hold here too.
 package console
 
 import (
@@ -32,7 +34,8 @@ import (
 type Node interface {
 	ID() int32
 	ClusterID() string
-	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for the console: ID@HOST:PORT.
+	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for
+	// the console: ID@HOST:PORT.
 	ConsoleBrokers() string
 	// ConsoleAccess is everyone or users.
 	ConsoleAccess() string
@@ -40,7 +43,8 @@ type Node interface {
 	Users() *auth.Users
 	// EndLogin ends a login to the console on all nodes before its time.
 	EndLogin(ctx context.Context, id []byte, ends time.Time) error
-	// Answer has a node of the cluster answer a request of Kafka's protocol, without its size, for the person in as.
+	// Answer has a node of the cluster answer a request of Kafka's protocol, without its size, for
+	// the person in as.
 	Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error)
 	// Reaches returns an error if a node can't answer now.
 	Reaches(node int32) error
@@ -92,7 +96,8 @@ func versionOf(files fs.FS) string {
 	return base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:6])
 }
 
-// policy lets pages load nothing but this server's own files, and run no script that a record or a name may contain.
+// policy lets pages load nothing but this server's own files, and run no script that a record or a
+// name may contain.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types console"
 
@@ -165,7 +170,8 @@ func (c *Console) show(path, name string, p page) {
 	})
 }
 
-// refresh returns after how many seconds an open page is made again: so late that it takes a hundredth of a processor at most.
+// refresh returns after how many seconds an open page is made again: so late that it takes a
+// hundredth of a processor at most.
 func refresh(took time.Duration) int { return int(min(max((100*took).Seconds(), 3), 60)) }
 
 // do serves a form that changes something.

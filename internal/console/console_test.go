@@ -236,7 +236,8 @@ func TestOtherSitesCannotAct(t *testing.T) {
 	}
 }
 
-// Somebody who has logged in sees and does what the ACLs allow, until the user is deleted or gets another password.
+// Somebody who has logged in sees and does what the ACLs allow, until the user is deleted or gets
+// another password.
 func TestAUserSeesWhatTheUserMay(t *testing.T) {
 	s := serve(t, func(c *config.Node) {
 		c.ConsoleAccess = config.ForUsers
@@ -290,7 +291,8 @@ func TestAUserSeesWhatTheUserMay(t *testing.T) {
 	}
 }
 
-// What another node answers is checked there, by the permissions of the person who looks and not by those of the node that asks.
+// What another node answers is checked there, by the permissions of the person who looks and not by
+// those of the node that asks.
 func TestOtherNodesCheckWhoAsks(t *testing.T) {
 	s := serveOf(t, 3, func(c *config.Node) {
 		c.ConsoleAccess = config.ForUsers
@@ -445,7 +447,8 @@ func TestFollowingSendsNewRecords(t *testing.T) {
 	}
 }
 
-// An answer that follows a topic ends with the right to read it: after a new password, and without the permission.
+// An answer that follows a topic ends with the right to read it: after a new password, and without
+// the permission.
 func TestFollowingEndsWithTheRightToRead(t *testing.T) {
 	s := serve(t, func(c *config.Node) {
 		c.ConsoleAccess = config.ForUsers

@@ -14,8 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 )
 
-// Values of Avro and Protobuf are shown as JSON. A value has its schema with it, names one of the cluster's registry, or the person gives one. What a person
-// gives stands in the addresses of pages, so it holds on every node, and can be passed on with a link.
+// Values of Avro and Protobuf are shown as JSON. A value has its schema with it, names one of the
+// cluster's registry, or the person gives one. What a person gives stands in the addresses of
+// pages, so it holds on every node, and can be passed on with a link.
 
 const (
 	// maxPacked bounds a schema in an address: the header of a request has 16 KB.
@@ -24,7 +25,8 @@ const (
 	maxGiven = 64
 )
 
-// given is a schema as a person has given it: its text, or its name in the registry. Message is the message of Protobuf, which may be empty.
+// given is a schema as a person has given it: its text, or its name in the registry. Message is the
+// message of Protobuf, which may be empty.
 type given struct{ Text, Message string }
 
 // pack writes a schema for an address.
@@ -56,7 +58,8 @@ func unpack(s string) (given, error) {
 	return given{Text: text, Message: message}, nil
 }
 
-// named says whether the text is the name of a schema in the registry: one word, which no schema is.
+// named says whether the text is the name of a schema in the registry: one word, which no schema
+// is.
 func (g given) named() bool { return !strings.ContainsAny(g.Text, " \t\n{[\"") }
 
 // givenSchemas has schemas from addresses that were read lately.
@@ -82,7 +85,8 @@ func (c *givenSchemas) parse(packed string, g given) (*schema.Schema, error) {
 	return s, nil
 }
 
-// decoder shows the values of a topic as JSON, as far as it finds their schemas. It is safe for concurrent use.
+// decoder shows the values of a topic as JSON, as far as it finds their schemas. It is safe for
+// concurrent use.
 type decoder struct {
 	r     *request
 	ctx   context.Context
@@ -97,7 +101,8 @@ type decoder struct {
 	why     error           // the first of them
 }
 
-// decoder returns the decoder for a request, whose parameter schema is one that a person has given. Programs get values as they are if they give none.
+// decoder returns the decoder for a request, whose parameter schema is one that a person has given.
+// Programs get values as they are if they give none.
 func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	d := &decoder{r: r, ctx: ctx, unknown: map[uint32]bool{}}
 	packed := r.FormValue("schema")
@@ -154,8 +159,8 @@ func (d *decoder) value(b []byte) []byte {
 	return out
 }
 
-// byID returns the schema of the registry with an id, nil if there is none. The registry is read once for a
-// page, which also checks that the person may still read it.
+// byID returns the schema of the registry with an id, nil if there is none. The registry is read
+// once for a page, which also checks that the person may still read it.
 func (d *decoder) byID(id uint32) (of *schema.Schema, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -20,7 +20,8 @@ const personSchema = `{"type":"record","name":"Person","fields":[{"name":"id","t
 // annAvro is {"id":4711,"name":"ann"} in Avro.
 var annAvro = []byte("\xce\x49\x06ann")
 
-// A person gives a schema, and the values are JSON from then on: in lists, on their own pages, in searches, and in what follows.
+// A person gives a schema, and the values are JSON from then on: in lists, on their own pages, in
+// searches, and in what follows.
 func TestValuesAreShownWithTheSchemaThatIsGiven(t *testing.T) {
 	s := serve(t)
 	s.topic("t", 1)
@@ -52,7 +53,8 @@ func TestValuesAreShownWithTheSchemaThatIsGiven(t *testing.T) {
 	}
 }
 
-// If a schema registry keeps its schemas in the cluster, values are shown without anything to do, to those who may read the schemas. Programs get them as they are.
+// If a schema registry keeps its schemas in the cluster, values are shown without anything to do,
+// to those who may read the schemas. Programs get them as they are.
 func TestValuesAreShownWithTheSchemasOfARegistry(t *testing.T) {
 	s := serve(t, func(c *config.Node) {
 		c.Kafka = map[string]string{config.SuperUsers: "User:root;User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce}

@@ -84,7 +84,8 @@ func (r *request) oneGroup() (*ops.GroupDetail, error) {
 	return &found[0], nil
 }
 
-// group shows the members of a group and how far it is behind, the partition that is furthest behind first.
+// group shows the members of a group and how far it is behind, the partition that is furthest
+// behind first.
 func group(r *request) (view, error) {
 	g, err := r.oneGroup()
 	if err != nil {
@@ -206,7 +207,8 @@ func topicFlag(topic string) string {
 	return " --topic " + topic
 }
 
-// moveOffsets commits the offsets that planOffsets has shown, unless the group has moved or a topic was created again since.
+// moveOffsets commits the offsets that planOffsets has shown, unless the group has moved or a topic
+// was created again since.
 func moveOffsets(r *request) (string, error) {
 	var move seekPlan
 	name := r.PostFormValue("name")
@@ -265,7 +267,8 @@ func deleteGroup(r *request) (string, error) {
 	return "/groups", err
 }
 
-// quote writes an argument for a shell. Characters that can't be seen are written by their bytes, as bash and zsh read them.
+// quote writes an argument for a shell. Characters that can't be seen are written by their bytes,
+// as bash and zsh read them.
 func quote(s string) string {
 	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.:/@+,=", r))

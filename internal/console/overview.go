@@ -51,7 +51,8 @@ type finding struct {
 	Button, To string
 }
 
-// withButton gives a finding the button for its step. Buttons are links: a page shows each change first.
+// withButton gives a finding the button for its step. Buttons are links: a page shows each change
+// first.
 func withButton(f ops.Finding) finding {
 	to := func(button, page string, pairs ...any) finding {
 		return finding{f, button, string(path(page, pairs...))}

@@ -28,8 +28,9 @@ const (
 	maxRequest = 8 << 20
 )
 
-// people has a client of Kafka's protocol for each person who has used the console lately. The client's connections end in this process, where the node
-// answers their requests or passes them on to other nodes.
+// people has a client of Kafka's protocol for each person who has used the console lately. The
+// client's connections end in this process, where the node answers their requests or passes them on
+// to other nodes.
 type people struct {
 	node   Node
 	ctx    context.Context
@@ -76,7 +77,8 @@ func (p *people) close() {
 	p.wg.Wait()
 }
 
-// get returns the clients of a person. put must be called after their use. entered is called if the person has asked for nothing lately, and may be nil.
+// get returns the clients of a person. put must be called after their use. entered is called if the
+// person has asked for nothing lately, and may be nil.
 func (p *people) get(as auth.Connection, entered func()) (*person, error) {
 	key := fmt.Sprintf("%q %q %s", as.User, as.Certificate, auth.HostOf(as.Remote))
 	p.mu.Lock()

@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	// recordsPerPage is how many records a page has, and clipped how many bytes of a value a list shows at most.
+	// recordsPerPage is how many records a page has, and clipped how many bytes of a value a list
+	// shows at most.
 	recordsPerPage = 50
 	clipped        = 1 << 10
 	// A search ends after searchTime or searchBytes, and can go on from there.
@@ -32,7 +33,8 @@ const (
 	maxShown = 1 << 20
 	// neighbourBytes is about how much is read to find the record before the one that a page shows.
 	neighbourBytes = 1 << 20
-	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of each.
+	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of
+	// each.
 	maxHeaders, maxHeader = 100, 4096
 	// maxAnswer bounds the records in an answer to a program.
 	maxAnswer = 64 << 20
@@ -221,7 +223,8 @@ func before(at map[int32]int64) string {
 	return "<" + strings.Join(parts, ",")
 }
 
-// before reads the parameter from: what the function before has written, or a position as people write it. An empty one stands for the end.
+// before reads the parameter from: what the function before has written, or a position as people
+// write it. An empty one stands for the end.
 func (r *request) before(topic, from string, partitions []int32) (map[int32]int64, error) {
 	out := map[int32]int64{}
 	if rest, ok := strings.CutPrefix(from, "<"); ok {
@@ -300,7 +303,8 @@ func record(r *request) (view, error) {
 	at := func(o int64) string {
 		return string(path("/record", "name", rec.Topic, "partition", partition, "offset", o, "schema", p.Schema))
 	}
-	// The offset before this one may have no record, because of compaction or a transaction's marker.
+	// The offset before this one may have no record, because of compaction or a transaction's
+	// marker.
 	q := ops.Newest{Topic: rec.Topic, Partitions: []int32{partition}, Before: map[int32]int64{partition: rec.Offset}, Most: 1, Within: time.Second, Bytes: neighbourBytes, Clip: 1}
 	if older, err := r.Newest(r.ctx, q); err == nil && len(older.Records) > 0 {
 		p.Older = at(older.Records[0].Offset)
@@ -321,7 +325,8 @@ func place(r *request) (partition int32, offset int64, err error) {
 	return int32(p), offset, nil
 }
 
-// whole returns a value for a page of its own: JSON over several lines, other text as it is, and bytes as in hexdump.
+// whole returns a value for a page of its own: JSON over several lines, other text as it is, and
+// bytes as in hexdump.
 func whole(b []byte, cut bool) (text, kind string) {
 	if b == nil {
 		return "", "null"
@@ -408,8 +413,8 @@ func writeRecord(r *request) (string, error) {
 	return string(path("/topic", "name", t.Name)), nil
 }
 
-// follow sends the records of a topic that are written from now on, until the browser leaves: rows of the table to pages, and lines as in chronik consume -o json to
-// programs.
+// follow sends the records of a topic that are written from now on, until the browser leaves: rows
+// of the table to pages, and lines as in chronik consume -o json to programs.
 func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
 	c.with(w, hr, func(r *request) {
 		leave, err := c.followers.take(r.as())
@@ -471,7 +476,8 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 		return nil
 	}
 	for r.Context().Err() == nil && c.people.ctx.Err() == nil && c.still(r) {
-		// A poll that ends without records writes an empty line, so that the connection is known to live.
+		// A poll that ends without records writes an empty line, so that the connection is known to
+		// live.
 		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
 		stop := context.AfterFunc(c.people.ctx, cancel)
 		fetches := cl.PollRecords(ctx, recordsPerPage)
@@ -508,7 +514,8 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 	return nil
 }
 
-// final says whether a topic can't be followed any more after an error: the person may not read it, or it was deleted.
+// final says whether a topic can't be followed any more after an error: the person may not read it,
+// or it was deleted.
 func final(err error) bool {
 	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
 }

@@ -55,7 +55,8 @@ func (c *Console) routes() {
 	}
 }
 
-// file serves the style sheet and the script. Their addresses change with their content, so browsers may keep them.
+// file serves the style sheet and the script. Their addresses change with their content, so
+// browsers may keep them.
 func (c *Console) file(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	kind := map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}

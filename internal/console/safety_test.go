@@ -45,7 +45,8 @@ func (s *site) permit(p auth.Permission, op auth.Operation, kind auth.ResourceTy
 		Principal: "User:ann", Host: host, Operation: op, Permission: p}}))
 }
 
-// A backup has the cluster's secret and the users' credentials. They make no cookie without the password.
+// A backup has the cluster's secret and the users' credentials. They make no cookie without the
+// password.
 func TestABackupMakesNoLogin(t *testing.T) {
 	s := serve(t, func(c *config.Node) { c.ConsoleAccess = config.ForUsers })
 	s.must(s.SetPassword(t.Context(), "root", "secret-root"))
@@ -233,7 +234,8 @@ func TestRefusalsNameThePermissionThatHelps(t *testing.T) {
 	s.commit("g", "t", 1)
 	s.logIn("ann")
 	command := regexp.MustCompile(`chronik acl allow ann ([a-z,-]+) --(topic|group|cluster) ?([a-z]*)<`)
-	// through repeats a request until it is served, and grants each permission that a refusal names.
+	// through repeats a request until it is served, and grants each permission that a refusal
+	// names.
 	through := func(method, path string, form url.Values) string {
 		t.Helper()
 		for range 3 {
@@ -328,7 +330,8 @@ func TestLagIsTheSameOnAllPages(t *testing.T) {
 	}
 }
 
-// Older and Newer pass over the markers of transactions, and are missing at the ends of a partition.
+// Older and Newer pass over the markers of transactions, and are missing at the ends of a
+// partition.
 func TestStepsLeadToRecords(t *testing.T) {
 	s := serve(t)
 	s.topic("t", 1)

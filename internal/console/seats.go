@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxFollowers is how many pages follow topics at a time, and maxFollowing how many of them one person has.
+	// maxFollowers is how many pages follow topics at a time, and maxFollowing how many of them one
+	// person has.
 	maxFollowers = 16
 	maxFollowing = 4
 )
@@ -22,7 +23,8 @@ type seats struct {
 	taken map[string]int // by person
 }
 
-// take gives a person a place, until leave is called. Visitors who have not logged in are told apart by their addresses.
+// take gives a person a place, until leave is called. Visitors who have not logged in are told
+// apart by their addresses.
 func (s *seats) take(as auth.Connection) (leave func(), err error) {
 	who := cmp.Or(as.User, as.Certificate, auth.HostOf(as.Remote).String())
 	s.mu.Lock()

@@ -169,7 +169,8 @@ type editPage struct {
 	Valid string
 }
 
-// table returns the configs that a page is about: those of a topic, or of what the parameter of names.
+// table returns the configs that a page is about: those of a topic, or of what the parameter of
+// names.
 func (r *request) configsOf(of string) (now []ops.Config, table *config.Table, back string, err error) {
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
 		all, err := r.DescribeTopics(r.ctx, []string{topic}, true)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// templates has the pages' templates for each time zone that is in use, because a template is prepared when it is first used, which costs more than a page.
+// templates has the pages' templates for each time zone that is in use, because a template is
+// prepared when it is first used, which costs more than a page.
 type templates struct {
 	mu sync.Mutex
 	by map[string]map[string]*template.Template

@@ -17,7 +17,8 @@ type pager struct {
 	Before, Behind string
 }
 
-// paged returns the rows that a request asks for: those whose name contains the parameter find, from the parameter from on.
+// paged returns the rows that a request asks for: those whose name contains the parameter find,
+// from the parameter from on.
 func paged[T any](r *request, rows []T, name func(T) string) ([]T, pager) {
 	p := pager{Find: strings.TrimSpace(r.FormValue("find"))}
 	if p.Find != "" {

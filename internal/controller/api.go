@@ -15,7 +15,8 @@ import (
 // NewTopic asks for a topic.
 type NewTopic struct {
 	Name string
-	// Partitions and ReplicationFactor may be -1 for the cluster's default. With Assignments both must be -1.
+	// Partitions and ReplicationFactor may be -1 for the cluster's default. With Assignments both
+	// must be -1.
 	Partitions        int32
 	ReplicationFactor int16
 	// Assignments, if any, names the nodes of each partition by index, the preferred leader first.
@@ -45,10 +46,11 @@ type TopicResult struct {
 	// Partitions and ReplicationFactor are those of the topic after the change.
 	Partitions        int32
 	ReplicationFactor int16
-	// Index is that of the first image with the change. A node shows the change once its Image().Index is at least as high.
+	// Index is that of the first image with the change. A node shows the change once its
+	// Image().Index is at least as high.
 	Index uint64
-	// Err is nil, an *Error if the topic was refused, or the reason why the request was not decided. If it matches multiraft.ErrUnknownOutcome, the request
-	// may have been carried out.
+	// Err is nil, an *Error if the topic was refused, or the reason why the request was not
+	// decided. If it matches multiraft.ErrUnknownOutcome, the request may have been carried out.
 	Err error
 }
 
@@ -62,7 +64,8 @@ const (
 	ResourceGroup  ResourceType = 32
 )
 
-// Resource is a topic or consumer group, by name, or a broker, by its id in decimal. The empty name stands for all brokers.
+// Resource is a topic or consumer group, by name, or a broker, by its id in decimal. The empty name
+// stands for all brokers.
 type Resource struct {
 	Type ResourceType
 	Name string
@@ -104,13 +107,15 @@ type Registered struct {
 	// Node is the node as the cluster knows it, with its replica id in the metadata group.
 	Node      metadata.Node
 	ClusterID string
-	// Members are all nodes with a replica of the metadata group, in order of id. A node that joins gets the metadata log from them.
+	// Members are all nodes with a replica of the metadata group, in order of id. A node that joins
+	// gets the metadata log from them.
 	Members []metadata.Node
 	// Index is that of the first image with the registration.
 	Index uint64
 }
 
-// CreateTopics creates topics. Each topic is created completely or not at all. It may be called on any node.
+// CreateTopics creates topics. Each topic is created completely or not at all. It may be called on
+// any node.
 func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, validateOnly bool) []TopicResult {
 	ask := &controllerpb.AskCreateTopics{Topics: make([]*controllerpb.AskCreateTopics_Topic, len(topics))}
 	for i, t := range topics {
@@ -147,7 +152,8 @@ func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartition
 	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
 }
 
-// AlterConfigs changes configurations. Each resource gets all of its changes or none. It may be called on any node.
+// AlterConfigs changes configurations. Each resource gets all of its changes or none. It may be
+// called on any node.
 func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, validateOnly bool) []ConfigResult {
 	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
 	for i, ch := range changes {
@@ -168,7 +174,8 @@ func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, v
 	return out
 }
 
-// AllocateProducerIDs reserves n producer ids for the caller, permanently, and returns the first one. It may be called on any node.
+// AllocateProducerIDs reserves n producer ids for the caller, permanently, and returns the first
+// one. It may be called on any node.
 func (c *Controller) AllocateProducerIDs(ctx context.Context, n int64) (first int64, err error) {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ProducerIds{ProducerIds: &controllerpb.AskProducerIDs{Count: n}}}, 1)
 	if err != nil {
@@ -183,10 +190,12 @@ func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
 	return err
 }
 
-// Register tells the cluster the addresses of a node. Call it at every start of the node, and when its addresses change; it may be repeated.
+// Register tells the cluster the addresses of a node. Call it at every start of the node, and when
+// its addresses change; it may be repeated.
 //
-// A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a learner there before Register returns. A node whose id
-// belongs to another data directory is refused with ErrNodeIdentity. Register ignores MetadataReplica and Voter of n.
+// A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a
+// learner there before Register returns. A node whose id belongs to another data directory is
+// refused with ErrNodeIdentity. Register ignores MetadataReplica and Voter of n.
 func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)
 	if err == nil {
@@ -210,8 +219,8 @@ func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered,
 	return r, nil
 }
 
-// Read returns an image that contains everything that was decided before the call, on any node (rule 17 of docs/raft.md). It waits until this node has
-// applied it.
+// Read returns an image that contains everything that was decided before the call, on any node
+// (rule 17 of docs/raft.md). It waits until this node has applied it.
 func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()

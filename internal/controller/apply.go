@@ -10,11 +10,12 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// applyBatch applies one entry of the metadata log. Its outcome depends only on the builder's state and the batch, so that every replica comes to the same
-// state and refuses the same commands.
+// applyBatch applies one entry of the metadata log. Its outcome depends only on the builder's state
+// and the batch, so that every replica comes to the same state and refuses the same commands.
 //
-// A refusal means that the log is sound, and that every replica refuses the command: it is checked completely before it changes anything. damage means
-// that this version cannot apply the entry, so the replica must stop, or its state would differ from that of the others.
+// A refusal means that the log is sound, and that every replica refuses the command: it is checked
+// completely before it changes anything. damage means that this version cannot apply the entry, so
+// the replica must stop, or its state would differ from that of the others.
 func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (refusal, damage error) {
 	if batch.BaseIndex != b.Index() {
 		return fmt.Errorf("%w: taken at index %d, the state is at %d", errStale, batch.BaseIndex, b.Index()), nil
@@ -25,7 +26,8 @@ func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (r
 			return nil, &CorruptError{What: "command", Index: index, Reason: fmt.Sprintf("command %d of %d", i+1, len(batch.Commands)), Err: err}
 		}
 		if refused != nil {
-			// The commands before this one stay. Those after it were decided for the state that it should have produced, and are not applied.
+			// The commands before this one stay. Those after it were decided for the state that it
+			// should have produced, and are not applied.
 			if i > 0 {
 				b.SetIndex(index)
 			}
@@ -115,7 +117,8 @@ func applyRegisterNode(b *metadata.Builder, op *controllerpb.RegisterNode) (refu
 	return nil, nil
 }
 
-// sameIdentity refuses a node id that comes with another data directory than before (rule 6 of docs/raft.md). The error is nil or an *Error.
+// sameIdentity refuses a node id that comes with another data directory than before (rule 6 of
+// docs/raft.md). The error is nil or an *Error.
 func sameIdentity(old, n *metadata.Node) error {
 	if old.Dir == n.Dir {
 		return nil
@@ -125,7 +128,8 @@ func sameIdentity(old, n *metadata.Node) error {
 		n.ID, old.Dir, n.Dir)
 }
 
-// notRetired refuses the data directory of a node that was removed, because the votes and records in its log are outdated. The error is nil or an *Error.
+// notRetired refuses the data directory of a node that was removed, because the votes and records
+// in its log are outdated. The error is nil or an *Error.
 func notRetired(b *metadata.Builder, n *metadata.Node) error {
 	if !b.Retired(n.Dir) {
 		return nil

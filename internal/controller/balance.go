@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// movesAtOnce is how many partitions get new replicas at a time. A node fills few at a time anyway, and what waits can't be planned anew.
+// movesAtOnce is how many partitions get new replicas at a time. A node fills few at a time anyway,
+// and what waits can't be planned anew.
 const movesAtOnce = 16
 
 // balancing is what the leader remembers between two calls of Balance.
@@ -29,7 +30,8 @@ type balancing struct {
 	toldAt  time.Time
 }
 
-// restInterval is the time between two plans while there is nothing to do. A plan looks at every partition.
+// restInterval is the time between two plans while there is nothing to do. A plan looks at every
+// partition.
 const restInterval = 10 * time.Second
 
 // tellInterval is the least time between two lines in the log about partitions that move.
@@ -38,8 +40,9 @@ const tellInterval = time.Minute
 // Leads says whether this node decides about the cluster.
 func (c *Controller) Leads() bool { return c.status().Ready }
 
-// Balance starts the next moves that package balance plans, if this node leads, and says whether some are under way. It is to be called every few seconds,
-// by the goroutine that calls Grow, and sooner while there are moves.
+// Balance starts the next moves that package balance plans, if this node leads, and says whether
+// some are under way. It is to be called every few seconds, by the goroutine that calls Grow, and
+// sooner while there are moves.
 func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err error) {
 	if !c.Leads() || c.cfg.Live == nil {
 		c.balancing = balancing{}
@@ -89,8 +92,9 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	return more, c.carryOut(ctx, img, plan.Moves)
 }
 
-// leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if absent ones count, those that have been away for too long. If
-// many are away, the fault is probably elsewhere, and the others could not hold everything.
+// leaving returns the nodes that are to hold nothing, ascending: those that are drained, and if
+// absent ones count, those that have been away for too long. If many are away, the fault is
+// probably elsewhere, and the others could not hold everything.
 func (c *Controller) leaving(img *metadata.Image, live []int32, now time.Time, absent bool, limit time.Duration) (out []int32) {
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		since, away := c.growth.away[id]
@@ -124,8 +128,8 @@ func (c *Controller) reassignOwn(ctx context.Context, img *metadata.Image, all [
 	})
 }
 
-// decideOwn carries out what this node has planned from img, as the leader. Unlike a client's request, it is not sent to the next leader, which
-// plans by itself.
+// decideOwn carries out what this node has planned from img, as the leader. Unlike a client's
+// request, it is not sent to the next leader, which plans by itself.
 func (c *Controller) decideOwn(ctx context.Context, img *metadata.Image, a *controllerpb.Ask) (*controllerpb.Answer, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()

@@ -16,12 +16,14 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// Everything that goes to disk or to another node is a frame: 4 bytes that identify it, of which the last is the version of the format, the CRC-32C of the
-// rest in big-endian order, and a protobuf message.
+// Everything that goes to disk or to another node is a frame: 4 bytes that identify it, of which
+// the last is the version of the format, the CRC-32C of the rest in big-endian order, and a
+// protobuf message.
 const (
 	magicBatch = "CMB\x01"
 	magicImage = "CMI\x01"
-	// magicSecuredImage begins an image with users or ACLs. Nodes that do not know these would drop them, so they must refuse the image.
+	// magicSecuredImage begins an image with users or ACLs. Nodes that do not know these would drop
+	// them, so they must refuse the image.
 	magicSecuredImage = "CMI\x02"
 	magicCall         = "CMC\x01"
 	frameHead         = 8
@@ -91,7 +93,8 @@ func EncodeImage(img *metadata.Image) ([]byte, error) {
 	return seal(magicSecuredImage, out)
 }
 
-// dirTable numbers data directories in order of first use, so that the 16 bytes of a directory's id are written once, and not for each replica.
+// dirTable numbers data directories in order of first use, so that the 16 bytes of a directory's id
+// are written once, and not for each replica.
 type dirTable struct {
 	at   map[uuid.UUID]uint32
 	list [][]byte
@@ -322,7 +325,8 @@ func configsProto(m map[string]string) []*controllerpb.Config {
 	return out
 }
 
-// configsFromProto returns nil if there are no configs. If a name occurs twice, the last value counts.
+// configsFromProto returns nil if there are no configs. If a name occurs twice, the last value
+// counts.
 func configsFromProto(in []*controllerpb.Config) map[string]string {
 	if len(in) == 0 {
 		return nil

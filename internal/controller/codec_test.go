@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// record.Checksum believes the CRC in the header of a whole record batch. If it took a command for one, the command's frame would
-// have a wrong checksum.
+// record.Checksum believes the CRC in the header of a whole record batch. If it took a command for
+// one, the command's frame would have a wrong checksum.
 func TestCommandsAreNotTakenForRecordBatches(t *testing.T) {
 	commands := []*controllerpb.Command{{Request: bytes.Repeat([]byte{record.MagicV2}, 20_000)}}
 	for _, b := range []*controllerpb.Batch{

@@ -48,7 +48,8 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
 
-// configUpdate decides one resource: what is set and what is removed, as a difference to what is set now.
+// configUpdate decides one resource: what is set and what is removed, as a difference to what is
+// set now.
 func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Change) (*controllerpb.ConfigUpdate, *Error) {
 	res := Resource{Type: ResourceType(ch.Type), Name: ch.Resource}
 	u := &controllerpb.ConfigUpdate{}
@@ -116,7 +117,8 @@ func configBytes(configs map[string]string) (n int) {
 	return n
 }
 
-// checkBrokerConfigs refuses configs that must be the same on all nodes if they are set for one, and those that a node of an older release would ignore.
+// checkBrokerConfigs refuses configs that must be the same on all nodes if they are set for one,
+// and those that a node of an older release would ignore.
 func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_Change) *Error {
 	for _, op := range ch.Ops {
 		d, ok := config.Brokers.Lookup(op.Name)
@@ -159,13 +161,14 @@ func (r *round) alteredConfigs(kind ResourceType, have map[string]string, ch *co
 	return want, nil
 }
 
-// configLayers returns the broker configs of this node, from which configs that are not set take their values.
+// configLayers returns the broker configs of this node, from which configs that are not set take
+// their values.
 func (r *round) configLayers() config.Layers {
 	return config.Layers{Broker: r.b.BrokerConfigs(r.c.cfg.NodeID), Cluster: r.b.BrokerConfigs(-1), Static: r.c.cfg.StaticConfigs}
 }
 
-// configError gives an error of package config the kind that Kafka answers with. For a broker, a bad value is a bad request; for a topic or a
-// group it is a bad config.
+// configError gives an error of package config the kind that Kafka answers with. For a broker, a
+// bad value is a bad request; for a topic or a group it is a bad config.
 func configError(kind ResourceType, err error) *Error {
 	if errors.Is(err, config.ErrNullValue) || errors.Is(err, config.ErrReadOnly) || kind == ResourceBroker && errors.Is(err, config.ErrInvalidValue) {
 		return refuse(ErrInvalidRequest, "%v", err)

@@ -120,7 +120,8 @@ func TestAllocateProducerIDsNeverTwice(t *testing.T) {
 	}
 }
 
-// A request with an unknown outcome is repeated, and carried out exactly once, whatever happened to the first attempt.
+// A request with an unknown outcome is repeated, and carried out exactly once, whatever happened to
+// the first attempt.
 func TestUnknownOutcomeIsResolved(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
@@ -177,7 +178,8 @@ func TestTimeoutAfterProposalIsUnknown(t *testing.T) {
 	wantErr(t, "cause", r.Err, context.Canceled)
 }
 
-// The leadership ends after the first part of a large request. The client is not told that nothing was done.
+// The leadership ends after the first part of a large request. The client is not told that nothing
+// was done.
 func TestARequestThatIsDoneInPartHasNotFailed(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Limits.CommandBytes = 1 }) // each topic is a part
 	ctx, cancel := context.WithCancel(testContext(t))
@@ -213,8 +215,8 @@ func TestNoLeaderIsNotUnknown(t *testing.T) {
 	mustCreate(t, fc.ctl(2), topic("t"))
 }
 
-// Requests follow the leader when it moves, one hop at a time. The leader moves more and more slowly, because on a slow machine a request may take longer than
-// the first leaders stay.
+// Requests follow the leader when it moves, one hop at a time. The leader moves more and more
+// slowly, because on a slow machine a request may take longer than the first leaders stay.
 func TestForwardingFollowsTheLeader(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	var wg sync.WaitGroup
@@ -310,7 +312,8 @@ func TestNodeZeroJoinsOnceAllNodesCanConnectToIt(t *testing.T) {
 	wantErr(t, "node 0 again", fc.ctl(1).RegisterNode(testContext(t), zero), nil)
 }
 
-// A node comes back, and hears from the metadata's leader, which has another address than when the node left. The other nodes know it.
+// A node comes back, and hears from the metadata's leader, which has another address than when the
+// node left. The other nodes know it.
 func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
 	img := testImage(3)
 	img.Nodes[3].RaftAddr = "moved:1"
@@ -362,7 +365,8 @@ func TestRegisterNodeRefusesAnotherDirectory(t *testing.T) {
 	}
 }
 
-// The configs of a consumer group are stored even if the group does not exist, survive a snapshot, and are limited in number.
+// The configs of a consumer group are stored even if the group does not exist, survive a snapshot,
+// and are limited in number.
 func TestGroupConfigs(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Limits.ConfiguredGroups = 2 })
 	c := fc.ctl(1)

@@ -13,18 +13,20 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// decision is what has been decided of a request. Its items are decided in order, in one round, or in several if there are many. It is used by one
-// goroutine at a time.
+// decision is what has been decided of a request. Its items are decided in order, in one round, or
+// in several if there are many. It is used by one goroutine at a time.
 type decision struct {
 	id  uuid.UUID
 	ask *controllerpb.Ask
 	// again: an earlier attempt of the request may have been carried out.
 	again bool
-	// planned is the image from which the leader has planned moves by itself, nil for a client's request. A partition that has changed since,
-	// because a client has ordered a move for example, is left as it is.
+	// planned is the image from which the leader has planned moves by itself, nil for a client's
+	// request. A partition that has changed since, because a client has ordered a move for example,
+	// is left as it is.
 	planned *metadata.Image
 	n       int // items
-	// next is the first item that is not decided. committed is the first one whose decision is not applied yet.
+	// next is the first item that is not decided. committed is the first one whose decision is not
+	// applied yet.
 	next, committed int
 	ans             *controllerpb.Answer
 	dups            map[string]bool // items that the request names twice, by key
@@ -77,7 +79,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 	return d, nil
 }
 
-// repeatable reports whether the request can be carried out twice without harm. The image does not remember such requests.
+// repeatable reports whether the request can be carried out twice without harm. The image does not
+// remember such requests.
 func (d *decision) repeatable() bool {
 	switch d.ask.What.(type) {
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_SetVoters,
@@ -104,7 +107,8 @@ func (d *decision) rollback() {
 	d.next = d.committed
 }
 
-// commit marks what was decided as applied: the image of index contains it. It reports whether all items are decided.
+// commit marks what was decided as applied: the image of index contains it. It reports whether all
+// items are decided.
 func (d *decision) commit(index uint64) bool {
 	d.committed = d.next
 	d.ans.Index = index
@@ -113,8 +117,8 @@ func (d *decision) commit(index uint64) bool {
 
 func (d *decision) answer() *controllerpb.Answer { return d.ans }
 
-// round decides requests from one image into one batch. It applies each decision to its builder, with the code that applies the batch later, so that the
-// next request is decided from the result.
+// round decides requests from one image into one batch. It applies each decision to its builder,
+// with the code that applies the batch later, so that the next request is decided from the result.
 type round struct {
 	c          *Controller
 	b          *metadata.Builder
@@ -191,7 +195,8 @@ func (r *round) take(d *decision) {
 	}
 	refusal, damage := applyCommand(r.b, cmd)
 	if refusal != nil || damage != nil {
-		// Every replica would refuse the command as well. This is a bug: deciding and applying disagree. Do not propose it.
+		// Every replica would refuse the command as well. This is a bug: deciding and applying
+		// disagree. Do not propose it.
 		r.c.log.Error("a decided metadata command does not apply", "refusal", refusal, "error", damage)
 		e := refuse(ErrInvalidRequest, "the request was decided and does not apply: %v", firstError(refusal, damage))
 		for i := d.committed; i < d.next; i++ {
@@ -213,8 +218,9 @@ func firstError(errs ...error) error {
 	return nil
 }
 
-// each decides the items of d in order until the batch is full. fn decides one item: already says that the log contains its change from an earlier attempt
-// of the request. It returns the answer for the item, and the size in bytes of the change that it has added to the command, 0 for none.
+// each decides the items of d in order until the batch is full. fn decides one item: already says
+// that the log contains its change from an earlier attempt of the request. It returns the answer
+// for the item, and the size in bytes of the change that it has added to the command, 0 for none.
 func (r *round) each(d *decision, mark metadata.RequestMark, done []byte, fn func(i int, already bool) (item *controllerpb.Item, bytes int, err *Error)) {
 	for first := true; d.next < d.n && (first || !r.full()); first = false {
 		i := d.next
@@ -307,7 +313,8 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 	return cmd
 }
 
-// checkEndpoints refuses several or named listeners while a node may run a release that drops them from the metadata.
+// checkEndpoints refuses several or named listeners while a node may run a release that drops them
+// from the metadata.
 func (r *round) checkEndpoints(n *metadata.Node) *Error {
 	if len(n.Endpoints) == 0 || r.c.cfg.Current == nil {
 		return nil
@@ -351,7 +358,8 @@ func checkNode(n *metadata.Node) *Error {
 	return nil
 }
 
-// derivedID computes a topic's id from the request that creates it, so that a repeated request gets the same id.
+// derivedID computes a topic's id from the request that creates it, so that a repeated request gets
+// the same id.
 func derivedID(request uuid.UUID, topic string) uuid.UUID {
 	return uuid.NewSHA1(request, []byte(topic))
 }

@@ -8,12 +8,14 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// The reasons for refusing a request. Every error about a request matches one of these, or one of multiraft's (ErrUnknownOutcome, ErrOverloaded,
-// ErrStopped). Package broker maps them to the error codes named here.
+// The reasons for refusing a request. Every error about a request matches one of these, or one of
+// multiraft's (ErrUnknownOutcome, ErrOverloaded, ErrStopped). Package broker maps them to the error
+// codes named here.
 var (
 	// ErrTopicExists: TOPIC_ALREADY_EXISTS (36).
 	ErrTopicExists = errors.New("topic exists")
-	// ErrInvalidTopic: a name that Kafka does not allow, or that collides with another one: INVALID_TOPIC_EXCEPTION (17).
+	// ErrInvalidTopic: a name that Kafka does not allow, or that collides with another one:
+	// INVALID_TOPIC_EXCEPTION (17).
 	ErrInvalidTopic = errors.New("invalid topic name")
 	// ErrUnknownTopic: UNKNOWN_TOPIC_OR_PARTITION (3).
 	ErrUnknownTopic = errors.New("unknown topic")
@@ -33,7 +35,8 @@ var (
 	ErrPolicy = errors.New("beyond a limit of this cluster")
 	// ErrUnknownNode: a broker that is not registered.
 	ErrUnknownNode = errors.New("unknown node")
-	// ErrNodeIdentity: the node id belongs to another data directory (rules 5 and 6 of docs/raft.md).
+	// ErrNodeIdentity: the node id belongs to another data directory (rules 5 and 6 of
+	// docs/raft.md).
 	ErrNodeIdentity = errors.New("node id belongs to another data directory")
 	// ErrNoReassignment: NO_REASSIGNMENT_IN_PROGRESS (85).
 	ErrNoReassignment = errors.New("no reassignment in progress")
@@ -45,7 +48,8 @@ var (
 	ErrUnknownUser = errors.New("unknown user")
 	// ErrOlderNode: a node that may not understand the change: UNSUPPORTED_VERSION (35).
 	ErrOlderNode = errors.New("a node may run an older release")
-	// ErrNoLeader: no leader of the metadata group answered in time, and nothing was done. Clients see a timeout.
+	// ErrNoLeader: no leader of the metadata group answered in time, and nothing was done. Clients
+	// see a timeout.
 	ErrNoLeader = errors.New("no leader of the metadata group answered in time, and nothing was done")
 	// ErrClosed: this node is stopping, and nothing was done.
 	ErrClosed = errors.New("controller closed")
@@ -92,8 +96,8 @@ func (e *Error) proto() *controllerpb.Error {
 	return &controllerpb.Error{Message: e.Msg}
 }
 
-// fromProto returns the error for a refusal of another node. A kind that this node does not know, because the leader runs a newer version, becomes
-// ErrInvalidRequest.
+// fromProto returns the error for a refusal of another node. A kind that this node does not know,
+// because the leader runs a newer version, becomes ErrInvalidRequest.
 func fromProto(e *controllerpb.Error) error {
 	if e == nil {
 		return nil

@@ -30,7 +30,8 @@ const (
 	commitUnknown      // in the log, reported as ErrUnknownOutcome
 )
 
-// fakeCluster is a metadata group without Raft: all nodes apply the same log at once, and the test names the leader.
+// fakeCluster is a metadata group without Raft: all nodes apply the same log at once, and the test
+// names the leader.
 type fakeCluster struct {
 	t     testing.TB
 	mu    sync.Mutex

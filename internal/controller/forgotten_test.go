@@ -20,8 +20,8 @@ func (fc *fakeCluster) change(topic string, n int) {
 	}
 }
 
-// The answer to a request is lost. Before the request is repeated, the opposite is asked for, and so many other changes are made that the cluster has
-// forgotten the first attempt.
+// The answer to a request is lost. Before the request is repeated, the opposite is asked for, and
+// so many other changes are made that the cluster has forgotten the first attempt.
 func TestARepeatedRequestTurnsNothingBackThatCameSince(t *testing.T) {
 	for _, tc := range []struct {
 		name      string
@@ -67,7 +67,8 @@ func TestARepeatedRequestTurnsNothingBackThatCameSince(t *testing.T) {
 	}
 }
 
-// A node that has just started, or lags, asks for something for the first time. By its old metadata the request began before others that are forgotten.
+// A node that has just started, or lags, asks for something for the first time. By its old metadata
+// the request began before others that are forgotten.
 func TestANodeWithOldMetadataIsHeard(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
 	mustCreate(t, fc.ctl(1), topic("t"))

@@ -19,7 +19,8 @@ func sealed(body []byte) []byte {
 	return b
 }
 
-// FuzzCall sends the controller arbitrary calls with a correct checksum. A leader must answer or refuse them, and its state must still encode and decode.
+// FuzzCall sends the controller arbitrary calls with a correct checksum. A leader must answer or
+// refuse them, and its state must still encode and decode.
 func FuzzCall(f *testing.F) {
 	id := uuid.UUID{9}
 	for _, a := range []*controllerpb.Ask{
@@ -68,7 +69,8 @@ func FuzzCall(f *testing.F) {
 	})
 }
 
-// FuzzAnswer gives the controller arbitrary answers from another node. Each must be an answer or an error.
+// FuzzAnswer gives the controller arbitrary answers from another node. Each must be an answer or an
+// error.
 func FuzzAnswer(f *testing.F) {
 	for _, ans := range []*controllerpb.Answer{{Status: statusNotLeader, Leader: 3}, {Status: statusRefused, Error: &controllerpb.Error{Message: "no"}}} {
 		b, err := seal(magicCall, ans)

@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// A client gives up while its request is being decided. It must not be told that nothing was done if the request is carried out after that.
+// A client gives up while its request is being decided. It must not be told that nothing was done
+// if the request is carried out after that.
 func TestARequestThatIsGivenUpWhileItIsDecidedIsNotCarriedOutInSecret(t *testing.T) {
 	ctx, cancel := context.WithCancel(testContext(t))
 	told := make(chan error, 1)

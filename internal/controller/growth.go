@@ -14,13 +14,15 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// A cluster that one node has founded must not depend on that node for ever. So once others have joined, the leader gives them votes on the metadata, and
-// replicas of the topics that consumer groups and transactions need. A voter that stays away gives its vote to a node without one.
+// A cluster that one node has founded must not depend on that node for ever. So once others have
+// joined, the leader gives them votes on the metadata, and replicas of the topics that consumer
+// groups and transactions need. A voter that stays away gives its vote to a node without one.
 
 // voterAbsence is how long a voter may be away until another node gets its vote.
 const voterAbsence = 5 * time.Minute
 
-// Voters returns how many of a cluster's nodes vote on the metadata: enough to survive failures, and few enough for fast commits.
+// Voters returns how many of a cluster's nodes vote on the metadata: enough to survive failures,
+// and few enough for fast commits.
 func Voters(nodes int) int {
 	switch {
 	case nodes >= 5:
@@ -36,8 +38,9 @@ type growth struct {
 	away map[int32]time.Time // since when nodes can't be reached
 }
 
-// Grow takes the next step if the cluster's own data should be on other nodes, and this node leads. It is to be called every few seconds, by one goroutine.
-// factors says how many replicas the partitions of internal topics should have; there is at most one on each node.
+// Grow takes the next step if the cluster's own data should be on other nodes, and this node leads.
+// It is to be called every few seconds, by one goroutine. factors says how many replicas the
+// partitions of internal topics should have; there is at most one on each node.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
 		c.growth.away = nil // another leader may have seen these nodes since
@@ -131,7 +134,8 @@ func inNewRack(chosen, from []*metadata.Node) (best int) {
 	return best
 }
 
-// moreReplicas returns what gives each partition of a topic want replicas, as far as there are nodes for them. Those that it has stay.
+// moreReplicas returns what gives each partition of a topic want replicas, as far as there are
+// nodes for them. Those that it has stay.
 func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (moves []Reassignment) {
 	t := img.Topics.At(topic)
 	if t == nil {

@@ -86,7 +86,8 @@ func TestGrowStepByStep(t *testing.T) {
 	}
 }
 
-// While the leader plans more replicas for a partition, an operator orders a move of it. The operator's order stays.
+// While the leader plans more replicas for a partition, an operator orders a move of it. The
+// operator's order stays.
 func TestWhatIsOrderedDuringAPlanStays(t *testing.T) {
 	var order atomic.Pointer[func()]
 	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) {

@@ -28,7 +28,8 @@ const (
 
 // Checkpointer stores checkpoints in the write-ahead log: *multiraft.Replica.
 type Checkpointer interface {
-	// Checkpoint stores state, which contains everything up to the entry (index, term). It does not block. The caller must not change state afterwards.
+	// Checkpoint stores state, which contains everything up to the entry (index, term). It does not
+	// block. The caller must not change state afterwards.
 	Checkpoint(index, term uint64, state []byte)
 	// CheckpointSynced also calls done, with nil once a restart begins there or later.
 	CheckpointSynced(index, term uint64, state []byte, done func(error))
@@ -39,14 +40,16 @@ type MachineConfig struct {
 	Logger *slog.Logger
 	// Clock is the clock of Await. Nil selects the system's.
 	Clock clock.Clock
-	// CheckpointEntries and CheckpointBytes say after how many entries, or bytes of entries, a checkpoint is stored. If twice the size of the image is more
-	// than CheckpointBytes, it counts instead.
+	// CheckpointEntries and CheckpointBytes say after how many entries, or bytes of entries, a
+	// checkpoint is stored. If twice the size of the image is more than CheckpointBytes, it counts
+	// instead.
 	CheckpointEntries int
 	CheckpointBytes   int
 }
 
-// StateMachine is the multiraft.StateMachine of the metadata group: it applies commands to the cluster image, and publishes each new image. It decides
-// nothing; the Controller does that before it proposes.
+// StateMachine is the multiraft.StateMachine of the metadata group: it applies commands to the
+// cluster image, and publishes each new image. It decides nothing; the Controller does that before
+// it proposes.
 //
 // Image, Watch, CheckpointNow and Save may be called concurrently with everything else.
 type StateMachine struct {
@@ -61,7 +64,8 @@ type StateMachine struct {
 	}
 	// size estimates the bytes of the encoded image: the last encoding, and the entries since.
 	size atomic.Int64
-	// Entries and bytes applied since the last checkpoint. Only the applier adds to them; CheckpointNow resets them.
+	// Entries and bytes applied since the last checkpoint. Only the applier adds to them;
+	// CheckpointNow resets them.
 	sinceEntries, sinceBytes atomic.Int64
 	checkpoints              atomic.Pointer[Checkpointer]
 
@@ -80,8 +84,9 @@ type applied struct {
 	img         *metadata.Image
 }
 
-// NewStateMachine returns a state machine that starts from a checkpoint, or from the first image of a new cluster. A replica that joins starts empty, with
-// index and term 0 and a nil state. The error is a *CorruptError.
+// NewStateMachine returns a state machine that starts from a checkpoint, or from the first image of
+// a new cluster. A replica that joins starts empty, with index and term 0 and a nil state. The
+// error is a *CorruptError.
 func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*StateMachine, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -138,8 +143,9 @@ type proposal struct {
 	outcome error // set by Apply before Done reads it; guarded by machine.proposals
 }
 
-// newProposal returns a proposal of batch. done is called with nil if the batch was applied, with an error that matches errStale or an *Error if it was
-// refused when it was applied, and otherwise with multiraft's error.
+// newProposal returns a proposal of batch. done is called with nil if the batch was applied, with
+// an error that matches errStale or an *Error if it was refused when it was applied, and otherwise
+// with multiraft's error.
 func (s *StateMachine) newProposal(batch *controllerpb.Batch, done func(error)) (*proposal, error) {
 	p := &proposal{machine: s, done: done}
 	s.proposals.Lock()
@@ -175,8 +181,9 @@ func (p *proposal) Done(err error) {
 // errForeign refuses proposals that do not come from the controller.
 var errForeign = errors.New("the metadata group takes proposals of its controller only")
 
-// Prepare implements multiraft.StateMachine. It keeps no state, so that Abort has nothing to undo: the controller has decided the batch, and replicas refuse
-// it if their state is not the one that it was decided for (Batch.base_index).
+// Prepare implements multiraft.StateMachine. It keeps no state, so that Abort has nothing to undo:
+// the controller has decided the batch, and replicas refuse it if their state is not the one that
+// it was decided for (Batch.base_index).
 func (s *StateMachine) Prepare(_ uint64, props []multiraft.Proposal, _ int) (data []byte, bound []multiraft.Proposal, taken int) {
 	for i, p := range props {
 		if own, ok := p.(*proposal); ok && own.machine == s {
@@ -264,7 +271,8 @@ func (s *StateMachine) Snapshot() (index, term uint64, data []byte, err error) {
 	return st.index, st.term, data, err
 }
 
-// encoded returns the encoded image, which the caller must not change. It keeps the bytes of the last image.
+// encoded returns the encoded image, which the caller must not change. It keeps the bytes of the
+// last image.
 func (s *StateMachine) encoded(img *metadata.Image) ([]byte, error) {
 	s.encode.Lock()
 	defer s.encode.Unlock()
@@ -291,8 +299,8 @@ func (s *StateMachine) exceeds(limit int) bool {
 	return len(b) > limit
 }
 
-// Stage implements multiraft.StateMachine. There is nothing to fetch, because the snapshot contains the whole image. Stage checks it, while it can still be
-// refused.
+// Stage implements multiraft.StateMachine. There is nothing to fetch, because the snapshot contains
+// the whole image. Stage checks it, while it can still be refused.
 func (s *StateMachine) Stage(snap *raftpb.Snapshot, _ multiraft.Peer, done func(error)) {
 	_, err := DecodeImage(snap.Data)
 	done(err)
@@ -337,14 +345,16 @@ func (s *StateMachine) checkpointIfDue() {
 	s.CheckpointNow()
 }
 
-// CheckpointNow stores a checkpoint of the applied state, unless nothing was applied since the last one. The node calls it before it stops, and when the
-// write-ahead log needs a checkpoint of this group to free space.
+// CheckpointNow stores a checkpoint of the applied state, unless nothing was applied since the last
+// one. The node calls it before it stops, and when the write-ahead log needs a checkpoint of this
+// group to free space.
 func (s *StateMachine) CheckpointNow() {
 	c := s.checkpoints.Load()
 	if c == nil || s.sinceEntries.Load() == 0 {
 		return
 	}
-	// Entries that are applied from here on count for the next checkpoint, even if this one contains them.
+	// Entries that are applied from here on count for the next checkpoint, even if this one
+	// contains them.
 	s.sinceEntries.Store(0)
 	s.sinceBytes.Store(0)
 	st := s.state.Load()

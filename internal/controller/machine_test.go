@@ -54,7 +54,8 @@ func producerBatch(base uint64, first, count int64) *controllerpb.Batch {
 		AllocateProducerIds: &controllerpb.AllocateProducerIDs{First: first, Count: count}}}}}
 }
 
-// randomLog decides random requests, some of them from an outdated image, and returns the resulting entries: accepted, refused and empty ones.
+// randomLog decides random requests, some of them from an outdated image, and returns the resulting
+// entries: accepted, refused and empty ones.
 func randomLog(t testing.TB, seed uint64, n int) []raftpb.Entry {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fc := newFakeCluster(t, testImage(4), 1)
@@ -95,7 +96,8 @@ func randomLog(t testing.TB, seed uint64, n int) []raftpb.Entry {
 	return fc.log
 }
 
-// Replicas that apply the same log have the same bytes, however the log is divided into calls of Apply, and even if they restart from a snapshot.
+// Replicas that apply the same log have the same bytes, however the log is divided into calls of
+// Apply, and even if they restart from a snapshot.
 func TestReplayIsDeterministic(t *testing.T) {
 	for seed := range uint64(8) {
 		log := randomLog(t, seed, 60)
@@ -307,7 +309,8 @@ func (c *checkpoints) CheckpointSynced(index, term uint64, state []byte, done fu
 	done(nil)
 }
 
-// Checkpoints let the log be shortened, and a restart from one leads to the same state (rule 7 of docs/raft.md).
+// Checkpoints let the log be shortened, and a restart from one leads to the same state (rule 7 of
+// docs/raft.md).
 func TestCheckpointsBoundTheLog(t *testing.T) {
 	var cps checkpoints
 	m := newMachine(t, MachineConfig{CheckpointEntries: 10, CheckpointBytes: 600}, testImage(1))
@@ -411,8 +414,9 @@ func TestRequestMarksAreBounded(t *testing.T) {
 	}
 }
 
-// The cost of another topic in an image of 10,000 topics. The times are only printed. The test limits the allocated memory, to find quadratic growth: with ten
-// times as many topics it may be about ten times as much, but not a hundred times.
+// The cost of another topic in an image of 10,000 topics. The times are only printed. The test
+// limits the allocated memory, to find quadratic growth: with ten times as many topics it may be
+// about ten times as much, but not a hundred times.
 func TestTenThousandTopicsStayCheap(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
 	c := fc.ctl(1)
@@ -475,7 +479,8 @@ func FuzzApplyCommand(f *testing.F) {
 			errs[i] = m.Apply([]raftpb.Entry{{Index: 2, Term: 1, Data: data}})
 			var err error
 			if _, _, states[i], err = m.Snapshot(); err != nil {
-				// Only text that is not UTF-8 can't be encoded, and a command can't contain such text.
+				// Only text that is not UTF-8 can't be encoded, and a command can't contain such
+				// text.
 				t.Fatalf("a state that can't be encoded: %v", err)
 			}
 			if errs[i] == nil {

@@ -13,7 +13,8 @@ type Reassignment struct {
 	Partition int32
 	// Nodes should hold the partition's replicas, the preferred leader first.
 	Nodes []int32
-	// Cancel, instead of Nodes, returns the partition to the replicas that it had before the current change.
+	// Cancel, instead of Nodes, returns the partition to the replicas that it had before the
+	// current change.
 	Cancel bool
 }
 
@@ -24,8 +25,9 @@ type ReassignResult struct {
 	Err   error
 }
 
-// Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided by itself. It does not wait for the moves: in the image,
-// partitions that are moving have a Change. keepFactor refuses changes of the number of replicas. It may be called on any node.
+// Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided by
+// itself. It does not wait for the moves: in the image, partitions that are moving have a Change.
+// keepFactor refuses changes of the number of replicas. It may be called on any node.
 func (c *Controller) Reassign(ctx context.Context, all []Reassignment, keepFactor bool) []ReassignResult {
 	return reassign(ctx, all, keepFactor, c.ask)
 }
@@ -47,23 +49,28 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask func
 	return out
 }
 
-// ReplaceReplica replaces a replica whose log is damaged or gone by a new one on the same node, which starts empty and catches up from the others. It
-// returns once this is decided; the node drops the old replica as soon as it has the image. If the other replicas have no sound majority, nothing is done,
-// and the error matches ErrNoQuorum. Replacing a replica again is not an error. It may be called on any node.
+// ReplaceReplica replaces a replica whose log is damaged or gone by a new one on the same node,
+// which starts empty and catches up from the others. It returns once this is decided; the node
+// drops the old replica as soon as it has the image. If the other replicas have no sound majority,
+// nothing is done, and the error matches ErrNoQuorum. Replacing a replica again is not an error. It
+// may be called on any node.
 func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64) error {
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group, Replica: replica}}})
 }
 
-// EndChange reports that the change of a partition's replicas is complete: its Raft group has exactly these voters, and no other members. number is that of
-// the change. If the partition has another change by now, even one with the same target, nothing is done. It may be called on any node.
+// EndChange reports that the change of a partition's replicas is complete: its Raft group has
+// exactly these voters, and no other members. number is that of the change. If the partition has
+// another change by now, even one with the same target, nothing is done. It may be called on any
+// node.
 func (c *Controller) EndChange(ctx context.Context, group, number uint64, voters []uint64) error {
 	voters = slices.Sorted(slices.Values(voters))
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_EndChange{EndChange: &controllerpb.EndChange{Group: group, Voters: voters, Number: number}}})
 }
 
-// RemoveNode removes a node from the cluster permanently. The cluster refuses its data directory from then on, and if the node voted on the metadata,
-// another one gets its vote if possible. The error matches ErrNodeInUse while the node is running or holds partitions, and ErrUnknownNode if it is not
-// registered. It may be called on any node.
+// RemoveNode removes a node from the cluster permanently. The cluster refuses its data directory
+// from then on, and if the node voted on the metadata, another one gets its vote if possible. The
+// error matches ErrNodeInUse while the node is running or holds partitions, and ErrUnknownNode if
+// it is not registered. It may be called on any node.
 func (c *Controller) RemoveNode(ctx context.Context, node int32) error {
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RemoveNode{RemoveNode: &controllerpb.AskRemoveNode{Node: node}}})
 }

@@ -10,11 +10,13 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// placer spreads replicas and preferred leaders over nodes. It is deterministic: the same state, reachable nodes and request give the same placement.
+// placer spreads replicas and preferred leaders over nodes. It is deterministic: the same state,
+// reachable nodes and request give the same placement.
 //
-// The replicas of a partition go to as many racks as possible. Among the nodes, the one with the fewest replicas of the topic comes first, so that each
-// topic uses all nodes evenly, however full they are. Next comes the one with the fewest replicas in all. Ties are broken by a rotation that starts at a
-// node drawn from the request and the topic.
+// The replicas of a partition go to as many racks as possible. Among the nodes, the one with the
+// fewest replicas of the topic comes first, so that each topic uses all nodes evenly, however full
+// they are. Next comes the one with the fewest replicas in all. Ties are broken by a rotation that
+// starts at a node drawn from the request and the topic.
 type placer struct {
 	nodes []*spot // by node id
 	live  int
@@ -90,8 +92,9 @@ func (p *placer) liveOf(nodes []int32) (n int) {
 // nearlyFull is the part of a node's room, in percent, from which on the log warns.
 const nearlyFull = 80
 
-// checkRoom refuses new partitions of a topic, which the placer has counted already, if a node lacks the memory for their replicas. The topics that
-// consumer groups and transactions need are always created.
+// checkRoom refuses new partitions of a topic, which the placer has counted already, if a node
+// lacks the memory for their replicas. The topics that consumer groups and transactions need are
+// always created.
 func (r *round) checkRoom(topic string, ps []*controllerpb.Placement) *Error {
 	if r.c.cfg.Room == nil || metadata.IsInternal(topic) {
 		return nil
@@ -127,8 +130,9 @@ func (p *placer) count(ps []*controllerpb.Placement, n int) {
 	}
 }
 
-// spread places n partitions of a topic, numbered from first on, with factor replicas each. Nodes that can't be reached get replicas only if there are too
-// few others, never a preferred leader, and never so many of a partition that it could not commit.
+// spread places n partitions of a topic, numbered from first on, with factor replicas each. Nodes
+// that can't be reached get replicas only if there are too few others, never a preferred leader,
+// and never so many of a partition that it could not commit.
 func (p *placer) spread(request uuid.UUID, topic string, first, n, factor int) ([]*controllerpb.Placement, *Error) {
 	switch {
 	case factor < 1:
@@ -168,7 +172,8 @@ func (p *placer) spread(request uuid.UUID, topic string, first, n, factor int) (
 	return out, nil
 }
 
-// extend adds nodes that can be reached to those of a partition, until it has factor replicas or there are none left.
+// extend adds nodes that can be reached to those of a partition, until it has factor replicas or
+// there are none left.
 func (p *placer) extend(nodes []int32, factor, rotate int) []int32 {
 	racks := make(map[string]int, factor)
 	for _, id := range nodes {
@@ -189,9 +194,10 @@ func (p *placer) extend(nodes []int32, factor, rotate int) []int32 {
 	return nodes
 }
 
-// level moves followers from the nodes that hold the most replicas of the topic to those that hold the fewest, until no two differ by more than one if
-// possible: choosing the nodes of one partition after the other can leave larger differences. A move never reduces the number of racks of a partition, and
-// both nodes must be reachable.
+// level moves followers from the nodes that hold the most replicas of the topic to those that hold
+// the fewest, until no two differ by more than one if possible: choosing the nodes of one partition
+// after the other can leave larger differences. A move never reduces the number of racks of a
+// partition, and both nodes must be reachable.
 func (p *placer) level(ps []*controllerpb.Placement) {
 	for range p.nodes {
 		if !p.levelOnce(ps) {

@@ -177,7 +177,8 @@ func TestPlacementIsDeterministic(t *testing.T) {
 	}
 }
 
-// A node takes as many replicas as it has memory for. What the cluster needs itself is created all the same.
+// A node takes as many replicas as it has memory for. What the cluster needs itself is created all
+// the same.
 func TestTopicsThatDoNotFitAreRefused(t *testing.T) {
 	room := 10
 	fc := newFakeCluster(t, testImage(3), 3, func(c *Config) { c.Room = func() int { return room } })
@@ -216,7 +217,8 @@ func TestNearlyFullNodesAreLogged(t *testing.T) {
 	}
 }
 
-// A request for more topics than fit gets as many as fit: a topic that is refused does not make room for the next.
+// A request for more topics than fit gets as many as fit: a topic that is refused does not make
+// room for the next.
 func TestARequestForTooManyTopicsGetsThoseThatFit(t *testing.T) {
 	fc := newFakeCluster(t, testImage(2), 2, func(c *Config) { c.Room = func() int { return 10 } })
 	var asked []NewTopic
@@ -234,7 +236,8 @@ func TestARequestForTooManyTopicsGetsThoseThatFit(t *testing.T) {
 	}
 }
 
-// No request gives a node more replicas than it can open. Replicas that it has already do not count twice.
+// No request gives a node more replicas than it can open. Replicas that it has already do not count
+// twice.
 func TestANodeIsNotMovedMoreThanItCanOpen(t *testing.T) {
 	fc := newFakeCluster(t, testImage(2), 2, func(c *Config) { c.MostReplicas = 12 })
 	c := fc.ctl(1)

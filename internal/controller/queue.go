@@ -19,12 +19,13 @@ type request struct {
 	once     sync.Once
 	answer   *controllerpb.Answer
 	err      error
-	// abandoned is set when the caller has stopped waiting for the answer. proposed is set when the controller begins to put
-	// the command into a batch for the log. Controller.mu guards both.
+	// abandoned is set when the caller has stopped waiting for the answer. proposed is set when the
+	// controller begins to put the command into a batch for the log. Controller.mu guards both.
 	abandoned, proposed bool
 }
 
-// finish answers a request. If a part of a large request is done, an error says that the outcome is unknown.
+// finish answers a request. If a part of a large request is done, an error says that the outcome is
+// unknown.
 func (r *request) finish(a *controllerpb.Answer, err error) {
 	r.once.Do(func() {
 		if err != nil && r.decision.committed > 0 {
@@ -41,8 +42,9 @@ func finishAll(requests []*request, err error) {
 	}
 }
 
-// decide queues a request on this node, which must lead, and waits for its outcome. The error matches ErrNotLeader,
-// ErrOverloaded or ErrClosed (nothing was done), the context's error (nothing was done), or ErrUnknownOutcome.
+// decide queues a request on this node, which must lead, and waits for its outcome. The error
+// matches ErrNotLeader, ErrOverloaded or ErrClosed (nothing was done), the context's error (nothing
+// was done), or ErrUnknownOutcome.
 func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Answer, error) {
 	r := &request{decision: d, done: make(chan struct{})}
 	c.mu.Lock()
@@ -75,8 +77,8 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 	return nil, ctx.Err()
 }
 
-// pending holds requests that wait for the log. First they wait for a read index, by which a quorum confirms that this node leads, and then for the commit
-// of their batch.
+// pending holds requests that wait for the log. First they wait for a read index, by which a quorum
+// confirms that this node leads, and then for the commit of their batch.
 type pending struct {
 	requests []*request          // of a large request, the batch may have only the first items
 	batch    *controllerpb.Batch // nil while waiting for the read index
@@ -86,10 +88,13 @@ type pending struct {
 
 // Step processes the queue as far as possible without waiting. A request takes these phases:
 //
-//  1. A quorum confirms that this node still leads. Without this, a leader that has lost its majority could append the command to its log. The command would
-//     be carried out when the other nodes are back, long after the client was told that it has failed.
-//  2. The request is decided from the image, which has everything that was committed before. If nothing has to change, it is answered.
-//  3. The commands of all requests go into the log as one batch. The requests are answered once the log has said what became of it.
+//  1. A quorum confirms that this node still leads. Without this, a leader that has lost its
+//     majority could append the command to its log. The command would be carried out when the other
+//     nodes are back, long after the client was told that it has failed.
+//  2. The request is decided from the image, which has everything that was committed before. If
+//     nothing has to change, it is answered.
+//  3. The commands of all requests go into the log as one batch. The requests are answered once the
+//     log has said what became of it.
 //
 // Step returns whether more is ready now. It never blocks, and is called by one thread at a time.
 func (c *Controller) Step() (more bool) {
@@ -111,7 +116,8 @@ func (c *Controller) Step() (more bool) {
 	return true
 }
 
-// confirm takes the requests from the queue and asks a quorum to confirm that this node leads. It returns whether Step can go on at once.
+// confirm takes the requests from the queue and asks a quorum to confirm that this node leads. It
+// returns whether Step can go on at once.
 func (c *Controller) confirm() (more bool) {
 	group, status := c.group.Load(), c.status()
 	c.mu.Lock()
@@ -133,8 +139,9 @@ func (c *Controller) confirm() (more bool) {
 	return false
 }
 
-// complete answers the requests of a batch or read that the log has answered. It puts back into the queue what must be decided again, because the
-// image has changed in between, and what has items left to decide.
+// complete answers the requests of a batch or read that the log has answered. It puts back into the
+// queue what must be decided again, because the image has changed in between, and what has items
+// left to decide.
 func (c *Controller) complete(p *pending) {
 	img := c.machine.Image()
 	var again []*request
@@ -168,7 +175,8 @@ func (c *Controller) requeue(requests []*request) {
 	}
 }
 
-// decideAll decides requests, and proposes their commands to the log as one batch. It returns whether Step can go on at once.
+// decideAll decides requests, and proposes their commands to the log as one batch. It returns
+// whether Step can go on at once.
 func (c *Controller) decideAll(requests []*request) (more bool) {
 	r := newRound(c, c.machine.Image())
 	decided, rest := c.fill(r, requests)
@@ -205,8 +213,8 @@ func (c *Controller) answerTo(p *pending) func(error) {
 	}
 }
 
-// fill decides requests until the round's batch is full, and returns those that it decided and those that are left. Requests that nobody waits for
-// any more are dropped.
+// fill decides requests until the round's batch is full, and returns those that it decided and
+// those that are left. Requests that nobody waits for any more are dropped.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
 	for i, req := range queue {
 		if r.full() {

@@ -11,8 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// ChangeQuotas sets and removes quotas. Each element of entities has the changes of one entity, which are made together or not at all.
-// validateOnly changes nothing. It may be called on any node.
+// ChangeQuotas sets and removes quotas. Each element of entities has the changes of one entity,
+// which are made together or not at all. validateOnly changes nothing. It may be called on any
+// node.
 func (c *Controller) ChangeQuotas(ctx context.Context, entities [][]quota.Change, validateOnly bool) []SecurityResult {
 	ask := &controllerpb.AskChangeQuotas{}
 	for _, changes := range entities {

@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// lateCaller loses requests and answers, and delivers some requests again after others that were sent later.
+// lateCaller loses requests and answers, and delivers some requests again after others that were
+// sent later.
 type lateCaller struct {
 	Caller
 	mu   sync.Mutex
@@ -46,8 +47,9 @@ func (l *lateCaller) Call(ctx context.Context, node int32, method uint16, body [
 	return reply, err
 }
 
-// Clients create and delete topics, each its own, in requests that are decided in parts. Requests and answers are lost, come late and come twice,
-// proposals fail, and the leader changes. Each request is carried out exactly once, and in the client's order.
+// Clients create and delete topics, each its own, in requests that are decided in parts. Requests
+// and answers are lost, come late and come twice, proposals fail, and the leader changes. Each
+// request is carried out exactly once, and in the client's order.
 func TestLateAndRepeatedRequestsChangeNothing(t *testing.T) {
 	const clients, rounds = 6, 10
 	for seed := range long.Or[uint64](1, 20) {

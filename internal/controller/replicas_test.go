@@ -92,8 +92,8 @@ func TestAnotherOrderTakesEffectAtOnce(t *testing.T) {
 	}
 }
 
-// Two cancelled changes have the same target. A late report about the first one must not end the second one, because the Raft group may already have some of
-// its new replicas.
+// Two cancelled changes have the same target. A late report about the first one must not end the
+// second one, because the Raft group may already have some of its new replicas.
 func TestALateEndOfAnEarlierChangeEndsNothing(t *testing.T) {
 	fc, _ := changing(t)
 	turnedBack := func() *metadata.Partition {
@@ -165,7 +165,8 @@ func TestReassignmentRefusals(t *testing.T) {
 	}
 }
 
-// A new replica replaces a lost one on the same node, but only if a majority of the replicas is sound.
+// A new replica replaces a lost one on the same node, but only if a majority of the replicas is
+// sound.
 func TestReplacementOfALostReplica(t *testing.T) {
 	fc, l := changing(t)
 	was := fc.part()
@@ -201,8 +202,8 @@ func TestReplacementOfALostReplica(t *testing.T) {
 	wantErr(t, "a group that has gone", fc.ctl(1).ReplaceReplica(testContext(t), 999, lost.ID), nil)
 }
 
-// The metadata vote of a removed node goes to a node that can't be reached at the moment if there is no other. It would be lost otherwise, because nodes get
-// votes at no other time.
+// The metadata vote of a removed node goes to a node that can't be reached at the moment if there
+// is no other. It would be lost otherwise, because nodes get votes at no other time.
 func TestRemovedNodesVoteWaitsForANodeThatIsAway(t *testing.T) {
 	fc, l := changing(t)
 	l.dead = []int32{3, 4}

@@ -17,11 +17,13 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// SecurityResult is the result for one item of a request about users or ACLs. Results are in the order of the request.
+// SecurityResult is the result for one item of a request about users or ACLs. Results are in the
+// order of the request.
 type SecurityResult struct {
 	// Index is that of the first image with the change.
 	Index uint64
-	// Deleted are the ACLs that a filter has removed. It is empty if the answer to the first attempt of the request was lost.
+	// Deleted are the ACLs that a filter has removed. It is empty if the answer to the first
+	// attempt of the request was lost.
 	Deleted []auth.ACL
 	Err     error
 }
@@ -31,8 +33,8 @@ func (c *Controller) ChangeUsers(ctx context.Context, changes []auth.UserChange)
 	return c.changeUsers(ctx, changes, false)
 }
 
-// CreateFirstUsers creates the cluster's first administrators and makes them super users, unless that was done before: then it changes nothing. It may be
-// called on any node, and on all.
+// CreateFirstUsers creates the cluster's first administrators and makes them super users, unless
+// that was done before: then it changes nothing. It may be called on any node, and on all.
 func (c *Controller) CreateFirstUsers(ctx context.Context, users []auth.UserChange) error {
 	var errs []error
 	for _, r := range c.changeUsers(ctx, users, true) {
@@ -41,7 +43,8 @@ func (c *Controller) CreateFirstUsers(ctx context.Context, users []auth.UserChan
 	return errors.Join(errs...)
 }
 
-// EndLogin ends a login to the console before its time. It may be called on any node, while no node runs a release without a console.
+// EndLogin ends a login to the console before its time. It may be called on any node, while no node
+// runs a release without a console.
 func (c *Controller) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	ask := &controllerpb.AskChangeUsers{Changes: []*controllerpb.AskChangeUsers_Change{{EndLogin: &controllerpb.EndedLogin{Id: id, Ends: ends.Unix()}}}}
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeUsers{ChangeUsers: ask}}, 1)
@@ -58,7 +61,8 @@ func (c *Controller) changeUsers(ctx context.Context, changes []auth.UserChange,
 	return securityResults(ans, err, len(changes))
 }
 
-// CreateACLs creates ACLs, each by itself. To create one that exists is not an error. It may be called on any node.
+// CreateACLs creates ACLs, each by itself. To create one that exists is not an error. It may be
+// called on any node.
 func (c *Controller) CreateACLs(ctx context.Context, acls []auth.ACL) []SecurityResult {
 	ask := &controllerpb.AskCreateACLs{}
 	for _, a := range acls {
@@ -95,8 +99,9 @@ func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResul
 	return out
 }
 
-// olderNode refuses the first user, ACL or quota of a cluster while a node may run a release that does not know them: such a node would stop, or ignore them. Once
-// there is one, the cluster takes no such node (node.Node.clusterVersion).
+// olderNode refuses the first user, ACL or quota of a cluster while a node may run a release that
+// does not know them: such a node would stop, or ignore them. Once there is one, the cluster takes
+// no such node (node.Node.clusterVersion).
 func (r *round) olderNode() *Error {
 	if r.c.cfg.Current == nil || r.b.Users() != nil || r.b.ACLs() != nil || r.b.Quotas() != nil || r.b.HasFirstUsers() || r.b.BrokerConfigs(-1)[config.AuthorizerMode] != "" {
 		return nil
@@ -193,9 +198,11 @@ func keyOf(c *controllerpb.Credential) credentialKey {
 	return credentialKey{c.GetUser(), c.GetMechanism()}
 }
 
-// outdated returns the credentials of a user that a new password ends: those for other mechanisms, if the user has one for this mechanism already. Otherwise the
-// change adds a mechanism, and the user keeps the others. Kafka ends none (ScramControlManager), so that the old password remains valid. It takes one mechanism
-// in a request, and a tool that sets both one after the other gets both.
+// outdated returns the credentials of a user that a new password ends: those for other mechanisms,
+// if the user has one for this mechanism already. Otherwise the change adds a mechanism, and the
+// user keeps the others. Kafka ends none (ScramControlManager), so that the old password remains
+// valid. It takes one mechanism in a request, and a tool that sets both one after the other gets
+// both.
 func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
 	if users.Credential(c.User, c.Mechanism) == nil {
 		return nil

@@ -62,7 +62,8 @@ func TestUsersAndACLsAreOnEveryNode(t *testing.T) {
 	}
 }
 
-// Every node learns that somebody has logged out of the console, also from a snapshot, and forgets it when the login would have ended by itself.
+// Every node learns that somebody has logged out of the console, also from a snapshot, and forgets
+// it when the login would have ended by itself.
 func TestEndedLoginsAreOnEveryNodeUntilTheirTime(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	ctx := testContext(t)
@@ -84,7 +85,8 @@ func TestEndedLoginsAreOnEveryNodeUntilTheirTime(t *testing.T) {
 	}
 }
 
-// The oldest thing that a node of the last release may do with an image is to drop what it does not know. So it must refuse it.
+// The oldest thing that a node of the last release may do with an image is to drop what it does not
+// know. So it must refuse it.
 func TestOlderNodesRefuseAnImageWithACLs(t *testing.T) {
 	img := testImage(1)
 	img.ACLs = img.ACLs.With([]auth.ACL{readACL("t")}, nil)
@@ -145,8 +147,8 @@ func TestLimitsOfUsersAndACLs(t *testing.T) {
 	wantErr(t, "an ACL that exists", fc.ctl(1).CreateACLs(ctx, []auth.ACL{readACL("a")})[0].Err, nil)
 }
 
-// Kafka's tools set the password for one mechanism. The old password must not remain valid for the other one, and a tool that sets both one after the other gets
-// both.
+// Kafka's tools set the password for one mechanism. The old password must not remain valid for the
+// other one, and a tool that sets both one after the other gets both.
 func TestANewPasswordEndsTheOldOne(t *testing.T) {
 	fc := newFakeCluster(t, testImage(1), 1)
 	salted := func(m auth.Mechanism, password string) auth.UserChange {

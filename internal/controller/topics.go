@@ -12,10 +12,12 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// maxTopicName is the limit that Kafka has: a directory name has 255 bytes, and "-" and a partition number follow the topic's name.
+// maxTopicName is the limit that Kafka has: a directory name has 255 bytes, and "-" and a partition
+// number follow the topic's name.
 const maxTopicName = 249
 
-// CheckTopicName returns an *Error that matches ErrInvalidTopic if Kafka does not allow a topic's name.
+// CheckTopicName returns an *Error that matches ErrInvalidTopic if Kafka does not allow a topic's
+// name.
 func CheckTopicName(name string) error {
 	if e := checkTopicName(name); e != nil {
 		return e
@@ -146,7 +148,8 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	return made, r.checkRoom(t.Name, made.Partitions)
 }
 
-// checkCount checks the limits on partitions for a topic that will have total partitions, of which added are new.
+// checkCount checks the limits on partitions for a topic that will have total partitions, of which
+// added are new.
 func (r *round) checkCount(topic string, total, added int) *Error {
 	l := &r.c.cfg.Limits
 	if total > l.PartitionsPerTopic {
@@ -158,8 +161,9 @@ func (r *round) checkCount(topic string, total, added int) *Error {
 	return nil
 }
 
-// assigned checks an assignment that the client has given. factor is the replication factor that it must have; 0 takes that of its first partition. A
-// majority of each partition's nodes must be reachable, as when the cluster chooses the nodes: the partition would have no leader otherwise.
+// assigned checks an assignment that the client has given. factor is the replication factor that it
+// must have; 0 takes that of its first partition. A majority of each partition's nodes must be
+// reachable, as when the cluster chooses the nodes: the partition would have no leader otherwise.
 func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int) *Error {
 	places := r.placer()
 	for i, p := range ps {

@@ -45,7 +45,8 @@ func TestCreateTopicsOnAnyNode(t *testing.T) {
 	fc.encodedAll(t)
 }
 
-// The ids of Raft groups and replicas are never used again, whatever is deleted (rules 4 and 5 of docs/raft.md).
+// The ids of Raft groups and replicas are never used again, whatever is deleted (rules 4 and 5 of
+// docs/raft.md).
 func TestGroupAndReplicaIDsAreNeverReused(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
 	groups, replicas, ids := map[uint64]bool{metadata.MetadataGroup: true}, map[uint64]bool{1: true, 2: true, 3: true}, map[uuid.UUID]bool{}
@@ -124,7 +125,8 @@ func TestCreateTopicsValidation(t *testing.T) {
 	if string(before) != string(fc.encodedAll(t)) {
 		t.Error("a request changed the state although all of it was refused")
 	}
-	// A refused topic does not prevent the others of the request. Names must not collide within a request either.
+	// A refused topic does not prevent the others of the request. Names must not collide within a
+	// request either.
 	rs := c.CreateTopics(testContext(t), append(ask, topic("good"), topic("x_y"), topic("x.y"), topic(strings.Repeat("x", 249))), false)
 	check(rs)
 	rs = rs[len(ask):]
@@ -183,8 +185,8 @@ func TestDeleteTopics(t *testing.T) {
 	}
 }
 
-// The number of partitions of __consumer_offsets decides which partition a consumer group uses. If it changed, every group would look for its offsets in the
-// wrong partition.
+// The number of partitions of __consumer_offsets decides which partition a consumer group uses. If
+// it changed, every group would look for its offsets in the wrong partition.
 func TestTheNumberOfOffsetPartitionsStays(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
 	c := fc.ctl(1)
@@ -233,14 +235,16 @@ func TestCreatePartitions(t *testing.T) {
 	}
 }
 
-// A request for 2,000 topics is one decision, takes bounded memory, and reaches every node completely (bug 25 in docs/reliability.md). On a machine so slow
-// that the request times out and is repeated, the test tries again.
+// A request for 2,000 topics is one decision, takes bounded memory, and reaches every node
+// completely (bug 25 in docs/reliability.md). On a machine so slow that the request times out and
+// is repeated, the test tries again.
 func TestTwoThousandTopicsInOneRequest(t *testing.T) {
 	for attempt := 1; !twoThousandTopics(t, attempt == 3); attempt++ {
 	}
 }
 
-// twoThousandTopics reports whether the result counts. It does not if the request took too long, unless anyhow is set.
+// twoThousandTopics reports whether the result counts. It does not if the request took too long,
+// unless anyhow is set.
 func twoThousandTopics(t *testing.T, anyhow bool) bool {
 	fc := newFakeCluster(t, testImage(3), 3)
 	ask := make([]NewTopic, 2000)

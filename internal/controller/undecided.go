@@ -21,9 +21,10 @@ type EntryLog interface {
 	Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error)
 }
 
-// Undecided describes the changes in this node's log that may not be committed yet, such as "remove node 3". With a leader and a majority they are committed
-// a moment later. Without them the changes stay undecided, although their clients were told of a timeout. The next leader carries out those that are in its
-// log. The others never take place.
+// Undecided describes the changes in this node's log that may not be committed yet, such as "remove
+// node 3". With a leader and a majority they are committed a moment later. Without them the changes
+// stay undecided, although their clients were told of a timeout. The next leader carries out those
+// that are in its log. The others never take place.
 func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 	st := s.state.Load()
 	if log.LastIndex() <= st.index {
@@ -45,7 +46,8 @@ func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 	return changes
 }
 
-// nameChange describes a command for an operator. It returns nothing for commands that no client requests.
+// nameChange describes a command for an operator. It returns nothing for commands that no client
+// requests.
 func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	topic := func(id []byte) string {

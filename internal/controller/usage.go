@@ -6,12 +6,14 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 )
 
-// Usage describes the nodes' disks and partitions, as far as they have reported them. The zero value knows nothing.
+// Usage describes the nodes' disks and partitions, as far as they have reported them. The zero
+// value knows nothing.
 type Usage struct {
 	// At is when the last reports were added.
 	At    time.Time
 	Disks map[int32]Disk // by node
-	// Bytes is the size of a partition's replica, and Rate the bytes a second that are written to it, by Raft group.
+	// Bytes is the size of a partition's replica, and Rate the bytes a second that are written to
+	// it, by Raft group.
 	Bytes, Rate map[uint64]int64
 
 	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
@@ -21,7 +23,8 @@ type Usage struct {
 // Disk is the disk of a node, in bytes.
 type Disk struct{ Size, Free int64 }
 
-// Add replaces what is known by the nodes' reports of now. The rates follow from the difference to the reports before.
+// Add replaces what is known by the nodes' reports of now. The rates follow from the difference to
+// the reports before.
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
 	next.held = map[int32]map[uint64]int64{}

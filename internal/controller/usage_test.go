@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 )
 
-// A partition's rate follows from two reports, changes slowly, and is not taken from a counter that began again.
+// A partition's rate follows from two reports, changes slowly, and is not taken from a counter that
+// began again.
 func TestRatesFollowFromTwoReports(t *testing.T) {
 	var u Usage
 	at := time.Unix(1000, 0)

@@ -45,15 +45,17 @@ func (w *watchers) onLeadership(f func()) {
 	w.leadershipMu.Unlock()
 }
 
-// Watch calls fn with the current image before it returns, and then with each later one, in order and one at a time. The goroutine that applies the
-// metadata log makes these calls, so fn must not block, and must neither call Watch nor a cancel function: it should only wake another goroutine. fn is not
-// called any more after cancel has returned.
+// Watch calls fn with the current image before it returns, and then with each later one, in order
+// and one at a time. The goroutine that applies the metadata log makes these calls, so fn must not
+// block, and must neither call Watch nor a cancel function: it should only wake another goroutine.
+// fn is not called any more after cancel has returned.
 func (s *StateMachine) Watch(fn func(*metadata.Image)) (cancel func()) {
 	x := &watch{fn: fn}
 	w := &s.watches
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Use the image that was published last, not the current state: an image that is not published yet follows in its turn.
+	// Use the image that was published last, not the current state: an image that is not published
+	// yet follows in its turn.
 	img := w.last
 	if img == nil {
 		img = s.Image()

@@ -7,16 +7,18 @@ import (
 	"time"
 )
 
-// A node that is cut off does not know at once that another one coordinates in its place. What it has in memory is then out of date, and
-// "it is done already", "fenced" or "unknown" may be wrong. So a State is reached through Ask only, and its answers leave the shard once
-// a quorum has confirmed, after the request came, that this node still coordinates:
+// A node that is cut off does not know at once that another one coordinates in its place. What it
+// has in memory is then out of date, and "it is done already", "fenced" or "unknown" may be wrong.
+// So a State is reached through Ask only, and its answers leave the shard once a quorum has
+// confirmed, after the request came, that this node still coordinates:
 //
-//   - A committed write of the shard confirms that. An answer that follows from a write of its own waits for nothing more.
-//   - Another answer waits for a round of messages to the other replicas (Log.Barrier), which writes nothing. All answers of a partition
-//     that wait share the next round.
+//   - A committed write of the shard confirms that. An answer that follows from a write of its own
+//     waits for nothing more.
+//   - Another answer waits for a round of messages to the other replicas (Log.Barrier), which
+//     writes nothing. All answers of a partition that wait share the next round.
 
-// confirmations says when a quorum has confirmed that this node coordinates a partition. The atomic fields may be read without the
-// shard's lock, which guards the rest.
+// confirmations says when a quorum has confirmed that this node coordinates a partition. The atomic
+// fields may be read without the shard's lock, which guards the rest.
 type confirmations struct {
 	begun   uint64        // writes and rounds that were begun
 	last    atomic.Uint64 // the last of these that a quorum has confirmed
@@ -43,14 +45,16 @@ func (c *confirmations) recently(now, age time.Duration) bool {
 	return age > 0 && c.last.Load() > 0 && now-time.Duration(c.lastAt.Load()) < age
 }
 
-// Ask has the State to which an id belongs handle a request. handle is called with the shard's lock held, and answers with the done that
-// it is given: once, at any time, with or without the lock. The client's done is called without the lock, and gets ErrNotCoordinator or
-// ErrLoading if there is no such State here, and ErrNotCoordinator or ErrNotAvailable if no quorum confirms the answer.
+// Ask has the State to which an id belongs handle a request. handle is called with the shard's lock
+// held, and answers with the done that it is given: once, at any time, with or without the lock.
+// The client's done is called without the lock, and gets ErrNotCoordinator or ErrLoading if there
+// is no such State here, and ErrNotCoordinator or ErrNotAvailable if no quorum confirms the answer.
 func Ask[T any](r *Runtime, id string, done func(T, error), handle func(st State, done func(T, error))) {
 	AskRecent(r, id, 0, done, handle)
 }
 
-// AskRecent is Ask for requests whose answer may be out of date by age, if it is not an error. In an idle partition that saves most rounds.
+// AskRecent is Ask for requests whose answer may be out of date by age, if it is not an error. In
+// an idle partition that saves most rounds.
 func AskRecent[T any](r *Runtime, id string, age time.Duration, done func(T, error), handle func(st State, done func(T, error))) {
 	n := r.cfg.Partitions()
 	if n <= 0 {
@@ -81,8 +85,9 @@ func askShard[T any](s *Shard, age time.Duration, done func(T, error), handle fu
 	})
 }
 
-// AskAll calls each with every State that serves, by partition, each with its shard's lock held. done is then called without a lock: with
-// nil if all of this was true after the call, ErrLoading if some States are not loaded yet, and ErrNotAvailable without a quorum.
+// AskAll calls each with every State that serves, by partition, each with its shard's lock held.
+// done is then called without a lock: with nil if all of this was true after the call, ErrLoading
+// if some States are not loaded yet, and ErrNotAvailable without a quorum.
 func (r *Runtime) AskAll(each func(State), done func(error)) {
 	r.Observe()
 	all := r.all()
@@ -120,7 +125,8 @@ func (r *Runtime) AskAll(each func(State), done func(error)) {
 	ended(struct{}{}, nil)
 }
 
-// confirmed returns the function that answers a request which has come now. It calls done once a quorum has confirmed the answer.
+// confirmed returns the function that answers a request which has come now. It calls done once a
+// quorum has confirmed the answer.
 func confirmed[T any](s *Shard, age time.Duration, done func(T, error)) func(T, error) {
 	run := s.run
 	c := &run.confirmed
@@ -143,8 +149,8 @@ func confirmed[T any](s *Shard, age time.Duration, done func(T, error)) func(T, 
 	}
 }
 
-// awaitConfirmation calls answer, without the lock, when a quorum has confirmed that this node coordinates in a run, or with the reason
-// why that is not known.
+// awaitConfirmation calls answer, without the lock, when a quorum has confirmed that this node
+// coordinates in a run, or with the reason why that is not known.
 func (s *Shard) awaitConfirmation(run *run, answer func(error)) {
 	if s.run != run {
 		s.Reply(func() { answer(ErrNotCoordinator) })

@@ -66,7 +66,8 @@ func TestAnswersShareARound(t *testing.T) {
 	}
 }
 
-// An answer that follows from a write waits for the write alone. That also confirms other answers, if they were requested before.
+// An answer that follows from a write waits for the write alone. That also confirms other answers,
+// if they were requested before.
 func TestWritesConfirmAnswers(t *testing.T) {
 	w := newWorld(t, 1)
 	waiting := w.await(0, "a")
@@ -89,8 +90,8 @@ func TestAnswersWithoutAQuorum(t *testing.T) {
 	behind.is("", ErrNotCoordinator)
 }
 
-// The leadership has left and returned, and another node has written in between. A quorum then confirms the new term, of which the State
-// knows nothing.
+// The leadership has left and returned, and another node has written in between. A quorum then
+// confirms the new term, of which the State knows nothing.
 func TestConfirmationIsBoundToTheTerm(t *testing.T) {
 	w := newWorld(t, 2)
 	w.put(0, "a", "1").is("", nil)

@@ -15,11 +15,12 @@ type Record struct{ Key, Value []byte }
 // size is about what the record takes in a batch, in bytes.
 func (r Record) size() int { return len(r.Key) + len(r.Value) + 32 }
 
-// compressedBytes is the size from which a batch is compressed. Large batches compress well: the members of a consumer group, for
-// example, all list the same thousands of topics.
+// compressedBytes is the size from which a batch is compressed. Large batches compress well: the
+// members of a consumer group, for example, all list the same thousands of topics.
 const compressedBytes = 64 << 10
 
-// encodeBatch makes one batch of records, with a timestamp in ms since 1970. t is the transaction to which they belong, or nil.
+// encodeBatch makes one batch of records, with a timestamp in ms since 1970. t is the transaction
+// to which they belong, or nil.
 func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
 	b, size := record.NewBuilder(), 0
 	if t != nil {
@@ -47,7 +48,8 @@ func Fits(r Record, limit int) bool {
 	return err == nil && len(batch) <= limit
 }
 
-// BatchBytes is about how large the batches of Split get, in bytes. It is far below any sensible max.message.bytes of the topic.
+// BatchBytes is about how large the batches of Split get, in bytes. It is far below any sensible
+// max.message.bytes of the topic.
 const BatchBytes = 256 << 10
 
 // Split divides records into batches of about BatchBytes. A larger record has a batch of its own.
@@ -63,13 +65,16 @@ func Split(records []Record) (batches [][]Record) {
 	return batches
 }
 
-// Append writes records as one batch. When the outcome is known, it calls one of two functions with the shard's lock held:
-//   - then, if the State is still in use. base is the offset of the first record. With an err the batch is certainly not in the
-//     log. For committed batches, then is called in the order of the log.
-//   - dropped, if the State has been dropped meanwhile. It must only answer the request, and not use the State. err is nil if the
-//     batch is committed nevertheless, else ErrNotCoordinator.
+// Append writes records as one batch. When the outcome is known, it calls one of two functions with
+// the shard's lock held:
+//   - then, if the State is still in use. base is the offset of the first record. With an err the
+//     batch is certainly not in the log. For committed batches, then is called in the order of the
+//     log.
+//   - dropped, if the State has been dropped meanwhile. It must only answer the request, and not
+//     use the State. err is nil if the batch is committed nevertheless, else ErrNotCoordinator.
 //
-// If the outcome stays unknown, Append first drops the State and begins to replay the log again, and then calls dropped.
+// If the outcome stays unknown, Append first drops the State and begins to replay the log again,
+// and then calls dropped.
 func (s *Shard) Append(records []Record, then func(base int64, err error), dropped func(err error)) {
 	batch, err := encodeBatch(s.runtime.WallTime(), records, nil)
 	if err != nil {
@@ -80,7 +85,8 @@ func (s *Shard) Append(records []Record, then func(base int64, err error), dropp
 	s.run.log.Append(s.run.term, batch, done)
 }
 
-// beginWrite returns the function that the log must call with the outcome of a write. That calls then or dropped, as Append says.
+// beginWrite returns the function that the log must call with the outcome of a write. That calls
+// then or dropped, as Append says.
 func (s *Shard) beginWrite(then func(at int64, err error), dropped func(err error)) (done func(at int64, err error)) {
 	run, confirm := s.run, s.begin()
 	s.appending++
@@ -94,7 +100,8 @@ func (s *Shard) beginWrite(then func(at int64, err error), dropped func(err erro
 	}
 }
 
-// appended is called with the outcome of an append. began is the run in which the State requested it.
+// appended is called with the outcome of an append. began is the run in which the State requested
+// it.
 func (s *Shard) appended(began *run, base int64, err error, then func(base int64, err error), dropped func(err error)) {
 	if s.appending--; s.appending == 0 && s.run != nil && s.run.load != nil {
 		s.runtime.scheduleLoad(s) // A load begins only after the last append of earlier runs. See loadChunk.
@@ -124,11 +131,13 @@ func droppedError(err error) error {
 	return ErrNotCoordinator
 }
 
-// AppendAll writes several batches (see Split). All functions are called with the shard's lock held:
-//   - each, for every batch that is committed while the State is in use. The batch has count records. Among the records of all
-//     batches, the first one is at position first. It has the offset base.
-//   - then or dropped, as by Append, when the outcome of all batches is known. err is the first error. It is nil only if all
-//     batches are committed.
+// AppendAll writes several batches (see Split). All functions are called with the shard's lock
+// held:
+//   - each, for every batch that is committed while the State is in use. The batch has count
+//     records. Among the records of all batches, the first one is at position first. It has the
+//     offset base.
+//   - then or dropped, as by Append, when the outcome of all batches is known. err is the first
+//     error. It is nil only if all batches are committed.
 func (s *Shard) AppendAll(batches [][]Record, each func(first, count int, base int64), then func(err error), dropped func(err error)) {
 	left, stateDropped := len(batches), false
 	var firstErr error

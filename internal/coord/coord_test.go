@@ -56,8 +56,8 @@ func TestRequestsAreRefusedUntilTheLogIsReplayed(t *testing.T) {
 	}
 }
 
-// An append whose outcome is unknown may be in the log or not. The client gets an error that leaves this open, and the new State
-// is that of the log.
+// An append whose outcome is unknown may be in the log or not. The client gets an error that leaves
+// this open, and the new State is that of the log.
 func TestUnknownOutcomeReplaysTheLog(t *testing.T) {
 	for _, committed := range []bool{false, true} {
 		w := newWorld(t, 1)
@@ -79,8 +79,8 @@ func TestUnknownOutcomeReplaysTheLog(t *testing.T) {
 	}
 }
 
-// An append belongs to the State that decided it. A later State of the same node does not begin to load before its outcome is
-// known, so that the replay includes it.
+// An append belongs to the State that decided it. A later State of the same node does not begin to
+// load before its outcome is known, so that the replay includes it.
 func TestLoadWaitsForAppendsOfAnEarlierState(t *testing.T) {
 	w := newWorld(t, 1)
 	w.log.hold = true
@@ -263,7 +263,8 @@ func TestCloseAnswersWhoeverWaits(t *testing.T) {
 	w.nodes[0].Close()
 }
 
-// A function that is posted while another goroutine holds the lock must run when that goroutine releases it.
+// A function that is posted while another goroutine holds the lock must run when that goroutine
+// releases it.
 func TestNothingStaysInTheInbox(t *testing.T) {
 	w := newWorld(t, 1)
 	var shard *Shard
@@ -286,7 +287,8 @@ func TestNothingStaysInTheInbox(t *testing.T) {
 	})
 }
 
-// What a transaction writes is pending until its marker, also if the coordinator has moved in between.
+// What a transaction writes is pending until its marker, also if the coordinator has moved in
+// between.
 func TestTransactionsOutliveTheirCoordinator(t *testing.T) {
 	for _, commit := range []bool{true, false} {
 		w := newWorld(t, 2)
@@ -331,7 +333,8 @@ func TestStateWithoutTransactionsIgnoresThem(t *testing.T) {
 	}
 }
 
-// A State that writes when it is loaded, and never learns the outcome, must not be loaded again and again without a pause.
+// A State that writes when it is loaded, and never learns the outcome, must not be loaded again and
+// again without a pause.
 func TestReloadsPause(t *testing.T) {
 	w := newWorld(t, 1)
 	loads, log := 0, &noOutcome{replica: replica{w.log, 0}}

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// registry is a simple State that uses most of what a Shard offers. It has names with values, and requests that wait for a name.
+// registry is a simple State that uses most of what a Shard offers. It has names with values, and
+// requests that wait for a name.
 type registry struct {
 	*Shard
 	names   map[string]string
@@ -96,7 +97,8 @@ func (r *registry) putIn(producer int64, name, value string, done func(error)) {
 
 var errTooLarge = errors.New("too large")
 
-// world has several nodes with a coordinator on replicas of one partition. Everything runs on one thread.
+// world has several nodes with a coordinator on replicas of one partition. Everything runs on one
+// thread.
 type world struct {
 	t     *testing.T
 	clock *clock.Sim

@@ -2,8 +2,9 @@ package coord
 
 import "testing"
 
-// kafka has the result of Kafka's Utils.abs(id.hashCode()) % 50, and earlier that of the rule of an earlier version. The hash of
-// "polygenelubricants" is the least int32, which has no absolute value. U+1F600 has two UTF-16 code units.
+// kafka has the result of Kafka's Utils.abs(id.hashCode()) % 50, and earlier that of the rule of an
+// earlier version. The hash of "polygenelubricants" is the least int32, which has no absolute
+// value. U+1F600 has two UTF-16 code units.
 func TestIDsBelongToThePartitionsThatKafkaHasThemIn(t *testing.T) {
 	for _, c := range []struct {
 		id             string

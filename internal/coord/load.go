@@ -41,8 +41,8 @@ func (s *Shard) loadChunk() (more bool) {
 			s.SetTimer(&s.retryLoad, s.loadAfter)
 			return false
 		}
-		// What earlier leaders committed is below the high watermark by the time this replica leads, and nothing else is written
-		// until the load is done.
+		// What earlier leaders committed is below the high watermark by the time this replica
+		// leads, and nothing else is written until the load is done.
 		l.next, l.end = s.run.log.Bounds()
 	}
 	if l.next < l.end {
@@ -93,13 +93,15 @@ func (s *Shard) replayBatch(l *load, h record.Header, batch []byte) {
 		return nil
 	})
 	if err != nil {
-		// The batch's CRC is right, so it was written like this, and reading it again would not help.
+		// The batch's CRC is right, so it was written like this, and reading it again would not
+		// help.
 		s.logger.Error("a batch can't be read to its end, and the rest of it is skipped",
 			"offset", h.BaseOffset, "last", h.LastOffset(), "error", err)
 	}
 }
 
-// loadFailed decides how a load continues after an error of the log. It returns whether the load can continue at once.
+// loadFailed decides how a load continues after an error of the log. It returns whether the load
+// can continue at once.
 func (s *Shard) loadFailed(err error) (more bool) {
 	run := s.run
 	if errors.Is(err, multiraft.ErrNotLeader) || errors.Is(err, multiraft.ErrStopped) {

@@ -8,19 +8,23 @@ import (
 type Log interface {
 	// Leading returns the term in which this replica leads and serves, 0 if it does not.
 	Leading() uint64
-	// Append writes one batch, but only while this replica leads in the given term. done is called once: with the first record's
-	// offset when the batch is committed, or with an error. For committed batches it is called in the log's order. It may be called
-	// before Append returns, and must not block.
+	// Append writes one batch, but only while this replica leads in the given term. done is called
+	// once: with the first record's offset when the batch is committed, or with an error. For
+	// committed batches it is called in the log's order. It may be called before Append returns,
+	// and must not block.
 	Append(term uint64, batch []byte, done func(base int64, err error))
 	// AppendTransactional is Append for a batch of a producer's transaction.
 	AppendTransactional(term uint64, t partition.Transaction, batch []byte, done func(base int64, err error))
-	// EndTransaction is Append for the marker that ends a producer's transaction. Without an error, an offset of -1 means that the
-	// log had the marker already. Only then done may be called out of the log's order.
+	// EndTransaction is Append for the marker that ends a producer's transaction. Without an error,
+	// an offset of -1 means that the log had the marker already. Only then done may be called out
+	// of the log's order.
 	EndTransaction(term uint64, e partition.Ending, done func(offset int64, err error))
-	// Barrier calls done with nil once a quorum has confirmed that this replica leads and everything committed before the call is
-	// applied here, otherwise with the reason. It does not block.
+	// Barrier calls done with nil once a quorum has confirmed that this replica leads and
+	// everything committed before the call is applied here, otherwise with the reason. It does not
+	// block.
 	Barrier(done func(error))
-	// Read returns whole committed batches from an offset on, about maxBytes in total. It uses buf if that is large enough.
+	// Read returns whole committed batches from an offset on, about maxBytes in total. It uses buf
+	// if that is large enough.
 	Read(offset int64, maxBytes int, buf []byte) (batches []byte, err error)
 	// Bounds returns the offsets of the first record and after the last committed one.
 	Bounds() (start, end int64)

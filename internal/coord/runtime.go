@@ -12,17 +12,20 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// State is what a coordinator has in memory for one partition. A State is created for each replay of the log. Its methods are called
-// with the shard's lock held.
+// State is what a coordinator has in memory for one partition. A State is created for each replay
+// of the log. Its methods are called with the shard's lock held.
 type State interface {
-	// Replay applies a committed record. offset is the record's offset in the log, and a nil value is a tombstone. key and value are
-	// valid during the call only. If Replay returns an error, the record is skipped and the error is logged, so that one unreadable
-	// record does not make the whole partition unavailable.
+	// Replay applies a committed record. offset is the record's offset in the log, and a nil value
+	// is a tombstone. key and value are valid during the call only. If Replay returns an error, the
+	// record is skipped and the error is logged, so that one unreadable record does not make the
+	// whole partition unavailable.
 	Replay(offset int64, key, value []byte) error
-	// Loaded is called when the log has been replayed up to end. The State serves requests from then on.
+	// Loaded is called when the log has been replayed up to end. The State serves requests from
+	// then on.
 	Loaded(end int64)
-	// Unloaded is called when the State is dropped, loaded or not: the leadership has ended, or the log has to be replayed again.
-	// The State must answer every request that waits, and must not change anything afterwards.
+	// Unloaded is called when the State is dropped, loaded or not: the leadership has ended, or the
+	// log has to be replayed again. The State must answer every request that waits, and must not
+	// change anything afterwards.
 	Unloaded()
 }
 
@@ -34,11 +37,13 @@ type Config struct {
 	Topic string
 	// Partitions returns how many partitions the topic has, 0 while it does not exist.
 	Partitions func() int32
-	// PartitionOf returns which of n partitions an id belongs to; default PartitionOf. It must be the same on all nodes of a cluster.
+	// PartitionOf returns which of n partitions an id belongs to; default PartitionOf. It must be
+	// the same on all nodes of a cluster.
 	PartitionOf func(id string, n int32) int32
 	// Log returns this node's replica of a partition; false if there is none.
 	Log func(partition int32) (Log, bool)
-	// New returns an empty State for a shard whose log is about to be replayed. It is called with the shard's lock held.
+	// New returns an empty State for a shard whose log is about to be replayed. It is called with
+	// the shard's lock held.
 	New func(*Shard) State
 	// LoadBytes is about how much one step of loading reads, in bytes; default 1 MiB.
 	LoadBytes int
@@ -78,7 +83,8 @@ func (r *Runtime) Now() time.Duration { return r.cfg.Clock.Now().Sub(r.base) }
 // WallTime returns the time in ms since 1970, for records.
 func (r *Runtime) WallTime() int64 { return r.cfg.Clock.Now().UnixMilli() }
 
-// Wake makes Run call Observe soon. It is called when leaderships or the topic may have changed, and does not block.
+// Wake makes Run call Observe soon. It is called when leaderships or the topic may have changed,
+// and does not block.
 func (r *Runtime) Wake() {
 	select {
 	case r.wake <- struct{}{}:
@@ -86,7 +92,8 @@ func (r *Runtime) Wake() {
 	}
 }
 
-// Run loads the partitions that this node comes to lead, until ctx ends. Then it answers every request that waits.
+// Run loads the partitions that this node comes to lead, until ctx ends. Then it answers every
+// request that waits.
 func (r *Runtime) Run(ctx context.Context) {
 	for {
 		r.Observe()
@@ -109,8 +116,8 @@ func (r *Runtime) Close() {
 	}
 }
 
-// Observe finds out which partitions this node leads now. It begins to load those that it did not lead before, and drops the States of
-// those that it does not lead any more.
+// Observe finds out which partitions this node leads now. It begins to load those that it did not
+// lead before, and drops the States of those that it does not lead any more.
 func (r *Runtime) Observe() {
 	n := r.cfg.Partitions()
 	for i := range n {
@@ -139,7 +146,8 @@ func (r *Runtime) Step() (more bool) {
 	return len(r.loading) > 0
 }
 
-// scheduleLoad adds a shard to the queue of Step. A load that has already begun continues where it stopped.
+// scheduleLoad adds a shard to the queue of Step. A load that has already begun continues where it
+// stopped.
 func (r *Runtime) scheduleLoad(s *Shard) {
 	r.mu.Lock()
 	if !slices.Contains(r.loading, s) {
@@ -168,7 +176,8 @@ func (r *Runtime) shard(partition int32) *Shard {
 	return s
 }
 
-// all returns the shards in order of their partitions. Nothing may depend on the order of a map, so that simulations repeat exactly.
+// all returns the shards in order of their partitions. Nothing may depend on the order of a map, so
+// that simulations repeat exactly.
 func (r *Runtime) all() []*Shard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -183,8 +192,8 @@ func (r *Runtime) all() []*Shard {
 // PartitionOf returns which of n partitions an id belongs to in this cluster.
 func (r *Runtime) PartitionOf(id string, n int32) int32 { return r.cfg.PartitionOf(id, n) }
 
-// EachServing calls f with every State that serves, by partition, each with its shard's lock held. It is for metrics: a node that is cut
-// off may not know it. Clients are answered through AskAll.
+// EachServing calls f with every State that serves, by partition, each with its shard's lock held.
+// It is for metrics: a node that is cut off may not know it. Clients are answered through AskAll.
 func (r *Runtime) EachServing(f func(State)) {
 	r.Observe()
 	for _, s := range r.all() {

@@ -7,13 +7,15 @@ import (
 	"time"
 )
 
-// Shard runs the State of one partition. Exported methods are for the State, which calls them with the shard's lock held.
+// Shard runs the State of one partition. Exported methods are for the State, which calls them with
+// the shard's lock held.
 //
 // Callbacks in both directions avoid deadlocks:
-//   - The State does not answer requests itself, because an answer may lead to the next request. It queues the answers (Reply), which
-//     are called after the lock is released.
-//   - The log and the clock may call the shard back while the lock is held, even on the goroutine that holds it. These calls go into
-//     the inbox (post) and never wait for the lock. The goroutine that holds the lock runs them before or after releasing it.
+//   - The State does not answer requests itself, because an answer may lead to the next request. It
+//     queues the answers (Reply), which are called after the lock is released.
+//   - The log and the clock may call the shard back while the lock is held, even on the goroutine
+//     that holds it. These calls go into the inbox (post) and never wait for the lock. The
+//     goroutine that holds the lock runs them before or after releasing it.
 type Shard struct {
 	runtime   *Runtime
 	partition int32
@@ -36,8 +38,9 @@ type Shard struct {
 	futile    bool          // the last run ended because of a write, and had none whose outcome is known
 }
 
-// run is the use of one State, from its creation until it is dropped. A callback remembers the run in which it was created. If the
-// shard has another run when the callback is called, the callback must not use the State.
+// run is the use of one State, from its creation until it is dropped. A callback remembers the run
+// in which it was created. If the shard has another run when the callback is called, the callback
+// must not use the State.
 type run struct {
 	state State
 	log   Log    // the replica whose log the State replays
@@ -66,15 +69,16 @@ func (s *Shard) Partition() int32 { return s.partition }
 // Term returns the term in which the State's replica leads.
 func (s *Shard) Term() uint64 { return s.run.term }
 
-// do calls f with mu held, and then runs the inbox and sends the answers. The caller must not hold mu.
+// do calls f with mu held, and then runs the inbox and sends the answers. The caller must not hold
+// mu.
 func (s *Shard) do(f func()) {
 	s.mu.Lock()
 	f()
 	s.unlock()
 }
 
-// post calls f with mu held: at once if mu is free, otherwise the goroutine that holds mu does so. It does not block, and may be
-// called with mu held.
+// post calls f with mu held: at once if mu is free, otherwise the goroutine that holds mu does so.
+// It does not block, and may be called with mu held.
 func (s *Shard) post(f func()) {
 	s.inboxMu.Lock()
 	s.inbox = append(s.inbox, f)
@@ -94,8 +98,8 @@ func (s *Shard) takeInbox() []func() {
 
 // unlock runs what is in the inbox, releases mu and sends the answers.
 //
-// It looks into the inbox again after it has released mu. Another goroutine may have posted a function shortly before, when mu was
-// still held, and then nobody else would run it.
+// It looks into the inbox again after it has released mu. Another goroutine may have posted a
+// function shortly before, when mu was still held, and then nobody else would run it.
 func (s *Shard) unlock() {
 	for {
 		for in := s.takeInbox(); len(in) > 0; in = s.takeInbox() {
@@ -122,8 +126,8 @@ func (s *Shard) unlock() {
 // Reply calls f after the shard's lock is released. Every answer to a request goes through it.
 func (s *Shard) Reply(f func()) { s.replies = append(s.replies, f) }
 
-// checkLeadership checks whether the replica still leads in the State's term. It drops the State of a leadership that has ended, and
-// begins to load a State for a new leadership.
+// checkLeadership checks whether the replica still leads in the State's term. It drops the State of
+// a leadership that has ended, and begins to load a State for a new leadership.
 func (s *Shard) checkLeadership() {
 	log := *s.replica.Load()
 	term := log.Leading()
@@ -151,7 +155,8 @@ func (s *Shard) ready() error {
 	return nil
 }
 
-// Reload drops the State and begins to replay the log into a new one. A State calls it when it does not know what the log holds.
+// Reload drops the State and begins to replay the log into a new one. A State calls it when it does
+// not know what the log holds.
 func (s *Shard) Reload() {
 	s.unload()
 	s.checkLeadership()
@@ -171,10 +176,10 @@ func (s *Shard) unload() {
 	s.timers.clear()
 }
 
-// Barrier asks a quorum whether this node still coordinates the partition. Then it calls one of two functions with the shard's lock
-// held:
-//   - then, if the State is still in use. If err is nil, the State has everything that was committed before the call of Barrier.
-//     Otherwise err says why there is no confirmation.
+// Barrier asks a quorum whether this node still coordinates the partition. Then it calls one of two
+// functions with the shard's lock held:
+//   - then, if the State is still in use. If err is nil, the State has everything that was
+//     committed before the call of Barrier. Otherwise err says why there is no confirmation.
 //   - dropped, if the State has been dropped meanwhile.
 func (s *Shard) Barrier(then func(err error), dropped func()) {
 	run := s.run
@@ -190,8 +195,8 @@ func (s *Shard) Barrier(then func(err error), dropped func()) {
 	})
 }
 
-// Callback returns a function that calls f with the shard's lock held, unless the State has been dropped meanwhile. It may be called
-// from any goroutine, and does not block.
+// Callback returns a function that calls f with the shard's lock held, unless the State has been
+// dropped meanwhile. It may be called from any goroutine, and does not block.
 func (s *Shard) Callback(f func()) func() {
 	run := s.run
 	return func() {

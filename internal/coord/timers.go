@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Timer calls a function of a State when its deadline has come. A State sets it with Shard.SetTimer. It must not be copied while
-// it is set.
+// Timer calls a function of a State when its deadline has come. A State sets it with
+// Shard.SetTimer. It must not be copied while it is set.
 type Timer struct {
 	due func(now time.Duration)
 	at  time.Duration // on the runtime's clock
@@ -25,9 +25,10 @@ func (t *Timer) IsSet() bool { return t.pos > 0 }
 // SetTimer sets the deadline of a timer, in place of the one it may have.
 func (s *Shard) SetTimer(t *Timer, at time.Duration) { s.timers.set(t, at) }
 
-// SetTimerNoLater makes sure that a timer is due at a time or earlier. A timer that is due earlier stays as it is. This is for
-// deadlines that are often extended, like the end of a session: when the timer is due, its function compares the time with the
-// deadline, and sets the timer again if the deadline is later. So a heartbeat does not change the heap.
+// SetTimerNoLater makes sure that a timer is due at a time or earlier. A timer that is due earlier
+// stays as it is. This is for deadlines that are often extended, like the end of a session: when
+// the timer is due, its function compares the time with the deadline, and sets the timer again if
+// the deadline is later. So a heartbeat does not change the heap.
 func (s *Shard) SetTimerNoLater(t *Timer, at time.Duration) {
 	if !t.IsSet() || t.at > at {
 		s.timers.set(t, at)
@@ -107,7 +108,8 @@ func (h *timerHeap) Pop() any {
 	return t
 }
 
-// alarm is the one timer of the clock that a shard uses for all its Timers. It is due with the earliest of them, or before.
+// alarm is the one timer of the clock that a shard uses for all its Timers. It is due with the
+// earliest of them, or before.
 type alarm struct {
 	timer clock.Timer // nil until it is first needed
 	at    time.Duration

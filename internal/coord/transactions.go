@@ -16,8 +16,9 @@ type Transaction struct {
 
 // Transactional is a State that clients can change in their transactions.
 //
-// A producer has one transaction at a time in a partition. Its records are pending until the log has its marker. The first records
-// may be missing, or all of them: the log may begin later, and compaction removes what is out of date.
+// A producer has one transaction at a time in a partition. Its records are pending until the log
+// has its marker. The first records may be missing, or all of them: the log may begin later, and
+// compaction removes what is out of date.
 type Transactional interface {
 	State
 	// ReplayPending is Replay for a record of a producer's transaction.
@@ -26,8 +27,8 @@ type Transactional interface {
 	ReplayMarker(m record.Marker)
 }
 
-// AppendTransactional is Append for records that are pending until the transaction ends. Errors are also those of
-// partition.ProduceTransactional.
+// AppendTransactional is Append for records that are pending until the transaction ends. Errors are
+// also those of partition.ProduceTransactional.
 func (s *Shard) AppendTransactional(t Transaction, records []Record, then func(base int64, err error), dropped func(err error)) {
 	batch, err := encodeBatch(s.runtime.WallTime(), records, &t)
 	if err != nil {
@@ -38,8 +39,9 @@ func (s *Shard) AppendTransactional(t Transaction, records []Record, then func(b
 	s.run.log.AppendTransactional(s.run.term, t.Transaction, batch, done)
 }
 
-// EndTransaction writes the marker that ends a producer's transaction. When the outcome is known, it calls one of two functions, as
-// Append does. Without an error then gets the marker's offset, or -1 if the marker was in the log before and the State knows it.
+// EndTransaction writes the marker that ends a producer's transaction. When the outcome is known,
+// it calls one of two functions, as Append does. Without an error then gets the marker's offset, or
+// -1 if the marker was in the log before and the State knows it.
 func (s *Shard) EndTransaction(e partition.Ending, then func(offset int64, err error), dropped func(err error)) {
 	done := s.beginWrite(func(offset int64, err error) {
 		if offset >= 0 || err != nil {

@@ -1,4 +1,5 @@
-// Package cow has a map for state that readers use while it changes: each change makes a new version and copies a small part of the map.
+// Package cow has a map for state that readers use while it changes: each change makes a new
+// version and copies a small part of the map.
 package cow
 
 import (
@@ -13,7 +14,8 @@ const parts = 256
 
 var seed = maphash.MakeSeed()
 
-// Map is one version of a map. It never changes, so any number of goroutines may read it. The zero value is empty.
+// Map is one version of a map. It never changes, so any number of goroutines may read it. The zero
+// value is empty.
 type Map[K comparable, V any] struct {
 	len   int
 	parts *[parts]map[K]V
@@ -65,8 +67,9 @@ func (m Map[K, V]) Keys() iter.Seq[K] {
 	}
 }
 
-// Changed returns the keys whose values differ between two maps, in no particular order. If one of them was made from the other, the cost depends on the changes
-// in between and not on the number of keys: parts that both have are not read.
+// Changed returns the keys whose values differ between two maps, in no particular order. If one of
+// them was made from the other, the cost depends on the changes in between and not on the number of
+// keys: parts that both have are not read.
 func Changed[K, V comparable](old, now Map[K, V]) iter.Seq[K] {
 	return func(yield func(K) bool) {
 		if old.parts == now.parts {
@@ -116,7 +119,8 @@ func (e *Editor[K, V]) At(k K) V { return e.next.At(k) }
 // Len returns the number of keys, as changed so far.
 func (e *Editor[K, V]) Len() int { return e.next.Len() }
 
-// All returns the keys and values as changed so far, in no particular order. The map must not be changed meanwhile.
+// All returns the keys and values as changed so far, in no particular order. The map must not be
+// changed meanwhile.
 func (e *Editor[K, V]) All() iter.Seq2[K, V] { return e.next.All() }
 
 // Put sets the value of a key.

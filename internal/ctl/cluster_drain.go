@@ -159,7 +159,8 @@ func clusterRestartReady(o *options) *cobra.Command {
 	return cmd
 }
 
-// restartReady looks twice, because a node that has just come back may seem to have everything for a moment.
+// restartReady looks twice, because a node that has just come back may seem to have everything for
+// a moment.
 func (s *session) restartReady(ctx context.Context, node int32, wait bool) error {
 	said := ""
 	for good := 0; good < 2; {

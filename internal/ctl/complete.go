@@ -16,7 +16,8 @@ import (
 // completeWait is how long a shell waits for the names of topics and groups.
 const completeWait = 2 * time.Second
 
-// completing lets shells complete the arguments of a command and its subcommands to the names that the cluster has.
+// completing lets shells complete the arguments of a command and its subcommands to the names that
+// the cluster has.
 func completing(cmd *cobra.Command) *cobra.Command {
 	for _, c := range cmd.Commands() {
 		completing(c)

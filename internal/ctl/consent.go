@@ -10,8 +10,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// consent is the flag --execute of commands whose effect can't be undone. At a terminal such a command only shows what it would do, until the flag is
-// given. In a script it acts without the flag, with a warning, because scripts that are older than the flag must go on working.
+// consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
+// command only shows what it would do, until the flag is given. In a script it acts without the
+// flag, with a warning, because scripts that are older than the flag must go on working.
 type consent struct {
 	given bool // the flag was given, as true or false
 	yes   bool
@@ -50,11 +51,13 @@ func (s *session) mayAct(c *consent) bool {
 	return true
 }
 
-// mustShow reports whether a command that is often harmless has to find out first what it would change: the change may lose records, or be only shown.
+// mustShow reports whether a command that is often harmless has to find out first what it would
+// change: the change may lose records, or be only shown.
 func (c *consent) mustShow(s *session) bool { return c.given && !c.yes || !c.given && s.typed }
 
-// typedByHand reports whether a person typed the command: its input is a terminal, and it leads its own process group. Interactive shells give each
-// command a process group; the commands of a script that was started at a terminal share the script's.
+// typedByHand reports whether a person typed the command: its input is a terminal, and it leads its
+// own process group. Interactive shells give each command a process group; the commands of a script
+// that was started at a terminal share the script's.
 func typedByHand(in io.Reader) bool {
 	f, ok := in.(*os.File)
 	return ok && leadsTerminal(f)

@@ -33,7 +33,8 @@ type consuming struct {
 	format     string
 	null       bool
 	layout     format // nil without --format
-	// uncommitted has the last printed record of each partition whose offset is not committed yet. The client's callbacks change it during polls only.
+	// uncommitted has the last printed record of each partition whose offset is not committed yet.
+	// The client's callbacks change it during polls only.
 	uncommitted map[ops.TopicPartition]*kgo.Record
 	// member is true while the consumer has an assignment of its group.
 	member atomic.Bool
@@ -87,7 +88,8 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 	default:
 		return nil, errors.New("with --group, --from is start or end; to move the group's offsets, use: chronik group seek")
 	}
-	// This member must not commit offsets of partitions that it has lost: other members read on from the group's offsets there.
+	// This member must not commit offsets of partitions that it has lost: other members read on
+	// from the group's offsets there.
 	forget := func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
 		c.member.Store(false)
 		for topic, partitions := range lost {
@@ -129,7 +131,8 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	}
 	err = r.loop(ctx)
 	if c.group != "" {
-		// Commit what was printed, also after Ctrl-C, and leave the group, so that other members take over at once.
+		// Commit what was printed, also after Ctrl-C, and leave the group, so that other members
+		// take over at once.
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 		defer cancel()
 		err = errors.Join(err, r.commit(last))
@@ -275,13 +278,15 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 	return fetches, nil
 }
 
-// joinsAgain says whether the client has lost its group for a reason that passes, such as a coordinator that moves. It joins again by itself.
+// joinsAgain says whether the client has lost its group for a reason that passes, such as a
+// coordinator that moves. It joins again by itself.
 func joinsAgain(err error) bool {
 	var lost *kgo.ErrGroupSession
 	return errors.As(err, &lost) && comesBack(lost.Err)
 }
 
-// comesBack says whether a group's member can go on after an error: the coordinator has moved or hangs, or the member must join the group again.
+// comesBack says whether a group's member can go on after an error: the coordinator has moved or
+// hangs, or the member must join the group again.
 func comesBack(err error) bool {
 	if passes(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) {
 		return true
@@ -319,7 +324,8 @@ func (r *reader) print(rec *kgo.Record) error {
 	return err
 }
 
-// readFormat reads --format. Without it, a record is printed as its value, or with --verbose as a line with its other parts.
+// readFormat reads --format. Without it, a record is printed as its value, or with --verbose as a
+// line with its other parts.
 func (c *consuming) readFormat() (err error) {
 	null := ""
 	if c.null {

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// unescape replaces \n, \r, \t, \\, \xNN and \NNN (decimal, or octal if it begins with 0) by the characters that they stand for, as kcat does. Other
-// backslashes stay.
+// unescape replaces \n, \r, \t, \\, \xNN and \NNN (decimal, or octal if it begins with 0) by the
+// characters that they stand for, as kcat does. Other backslashes stay.
 func unescape(s string) string {
 	var out strings.Builder
 	for s != "" {
@@ -50,7 +50,8 @@ const formatHelp = `%s and %v stand for the value, %S for its length (-1: null),
 // format writes a record behind what it is given, as kcat's option -f does.
 type format []func(out []byte, r *kgo.Record) []byte
 
-// parseFormat reads a format as formatHelp describes it. null is written for a key or a value that is null.
+// parseFormat reads a format as formatHelp describes it. null is written for a key or a value that
+// is null.
 func parseFormat(text, null string) (f format, err error) {
 	orNull := func(b []byte) []byte {
 		if b == nil {
@@ -102,7 +103,8 @@ func parseFormat(text, null string) (f format, err error) {
 	return f, nil
 }
 
-// appendHeaders writes name=value pairs with commas between them, and NULL for a value that is null.
+// appendHeaders writes name=value pairs with commas between them, and NULL for a value that is
+// null.
 func appendHeaders(out []byte, r *kgo.Record) []byte {
 	for i, h := range r.Headers {
 		if i > 0 {

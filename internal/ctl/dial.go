@@ -18,11 +18,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A broker that hangs still accepts connections, because its kernel does. A client that waits for its answer may use up the time of the whole command.
-// So a broker must answer the first request on each connection soon. If it does not, the client does not connect to it for a while, and asks another
-// broker.
+// A broker that hangs still accepts connections, because its kernel does. A client that waits for
+// its answer may use up the time of the whole command. So a broker must answer the first request on
+// each connection soon. If it does not, the client does not connect to it for a while, and asks
+// another broker.
 
-// answersWithin is the timeout for a broker's first answer on a connection. It doubles each time that the broker exceeds it, because some are only slow.
+// answersWithin is the timeout for a broker's first answer on a connection. It doubles each time
+// that the broker exceeds it, because some are only slow.
 const answersWithin = 2 * time.Second
 
 var errSilent = errors.New("it accepts connections, but does not answer")
@@ -39,7 +41,8 @@ type dialer struct {
 	ends   map[string]time.Time // when the certificate of each broker ends, by address
 }
 
-// silence says when to connect again to a broker that has not answered in time, and how long to wait for its answer then.
+// silence says when to connect again to a broker that has not answered in time, and how long to
+// wait for its answer then.
 type silence struct {
 	patience time.Duration // the timeout for the first answer on the next connection
 	until    time.Time     // before this time, no connection is attempted
@@ -68,7 +71,8 @@ func (d *dialer) fail(addr string, err error) {
 	d.failed[addr] = reason(err)
 }
 
-// quickest asks all brokers at the same time. It returns them with the first one that answers in front, or unchanged if none answers.
+// quickest asks all brokers at the same time. It returns them with the first one that answers in
+// front, or unchanged if none answers.
 func (d *dialer) quickest(ctx context.Context, brokers []string) []string {
 	answers := make(chan int, len(brokers))
 	for i, addr := range brokers {
@@ -145,7 +149,8 @@ func (d *dialer) dial(ctx context.Context, network, addr string) (conn net.Conn,
 	return t, nil
 }
 
-// certificates returns when the certificates of the brokers end that the client has connected to, by their addresses.
+// certificates returns when the certificates of the brokers end that the client has connected to,
+// by their addresses.
 func (d *dialer) certificates() map[string]time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -176,7 +181,8 @@ func (d *dialer) note(addr string) {
 	d.silent[addr] = silence{patience: min(2*s.patience, time.Minute), until: time.Now().Add(s.patience)}
 }
 
-// firstAnswer is a connection on which reads fail at limit if the broker has sent nothing until then.
+// firstAnswer is a connection on which reads fail at limit if the broker has sent nothing until
+// then.
 type firstAnswer struct {
 	net.Conn
 	d        *dialer

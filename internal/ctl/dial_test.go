@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// listen returns the address of a broker that accepts connections, and answers requests only if it is told to.
+// listen returns the address of a broker that accepts connections, and answers requests only if it
+// is told to.
 func listen(t *testing.T, answers bool) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -214,7 +214,8 @@ type accepted struct {
 	keeps time.Duration
 }
 
-// accepted returns what the topic accepts. The client puts no more into a batch, because the cluster would refuse it even if its records are small.
+// accepted returns what the topic accepts. The client puts no more into a batch, because the
+// cluster would refuse it even if its records are small.
 func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	s, ctx, done, err := p.open(cmd, false)
 	if err != nil {
@@ -282,8 +283,8 @@ func (w *writer) failure() error {
 	return w.failed
 }
 
-// send gives a record with its key and value to the client. It waits while the client's buffer is full.
-// The record may be nil if --skip leaves it out.
+// send gives a record with its key and value to the client. It waits while the client's buffer is
+// full. The record may be nil if --skip leaves it out.
 func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	if err := w.failure(); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
-// table turns the rows of a table into records. Each value is a JSON object with the text of the cells, by column. The text stays as it is:
-// numbers keep their leading zeros and decimal commas.
+// table turns the rows of a table into records. Each value is a JSON object with the text of the
+// cells, by column. The text stays as it is: numbers keep their leading zeros and decimal commas.
 type table struct {
 	columns []string // nil until the row with the names has come
 	cells   int      // in most rows
@@ -27,7 +27,8 @@ type table struct {
 	now     time.Time
 }
 
-// rows sends a record for each row of a CSV table: RFC 4180, and the variants that spreadsheets write.
+// rows sends a record for each row of a CSV table: RFC 4180, and the variants that spreadsheets
+// write.
 func (w *writer) rows(ctx context.Context, r io.Reader) error {
 	buffered := bufio.NewReaderSize(r, sampleBytes)
 	sample, err := tableSample(buffered)
@@ -155,7 +156,8 @@ func (t *table) record(row []string, w *writer) (*kgo.Record, error) {
 	return rec, nil
 }
 
-// cellTime reads a time: a date, a date and a time of day, or seconds or milliseconds since 1970. A time without a zone is in the zone of now.
+// cellTime reads a time: a date, a date and a time of day, or seconds or milliseconds since 1970. A
+// time without a zone is in the zone of now.
 func cellTime(text string, now time.Time) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	// Other numbers are in other units: 20260131, a spreadsheet's days, or microseconds.

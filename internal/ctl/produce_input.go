@@ -131,7 +131,8 @@ func (w *writer) lines(ctx context.Context, r io.Reader) error {
 	return in.Err()
 }
 
-// untilNewline is bufio.ScanLines, but keeps a carriage return before the newline: it belongs to the record.
+// untilNewline is bufio.ScanLines, but keeps a carriage return before the newline: it belongs to
+// the record.
 func untilNewline(data []byte, atEOF bool) (advance int, token []byte, err error) {
 	if i := bytes.IndexByte(data, '\n'); i >= 0 {
 		return i + 1, data[:i], nil
@@ -142,7 +143,8 @@ func untilNewline(data []byte, atEOF bool) (advance int, token []byte, err error
 	return 0, nil, nil
 }
 
-// inspect finds out from the first line whether the input is probably not what its lines would make of it.
+// inspect finds out from the first line whether the input is probably not what its lines would make
+// of it.
 func (w *writer) inspect(line []byte) error {
 	if w.p.raw {
 		return nil

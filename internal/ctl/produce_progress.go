@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// progress tracks which records of an input are written. Records of different partitions may be acknowledged in another order than they
-// were sent.
+// progress tracks which records of an input are written. Records of different partitions may be
+// acknowledged in another order than they were sent.
 type progress struct {
 	mu     sync.Mutex
 	first  int          // so many records from the beginning of the input are written without a gap

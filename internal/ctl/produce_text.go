@@ -13,13 +13,15 @@ const (
 	encodingWindows = "windows-1252"
 )
 
-// windows1252 has the characters for the bytes 0x80 to 0x9f. Every other byte stands for the Unicode character with the same number.
+// windows1252 has the characters for the bytes 0x80 to 0x9f. Every other byte stands for the
+// Unicode character with the same number.
 const windows1252 = "€\ufffd‚ƒ„…†‡ˆ‰Š‹Œ\ufffdŽ\ufffd\ufffd‘’“”•–—˜™š›œ\ufffdžŸ"
 
 var windowsCharacters = []rune(windows1252)
 
-// decoder converts a text to UTF-8. With encodingAuto the first character beyond ASCII decides whether the text is in UTF-8 or in Windows-1252,
-// in which spreadsheets save tables. Bytes that are not valid in the text's encoding are an error, so the output is always UTF-8.
+// decoder converts a text to UTF-8. With encodingAuto the first character beyond ASCII decides
+// whether the text is in UTF-8 or in Windows-1252, in which spreadsheets save tables. Bytes that
+// are not valid in the text's encoding are an error, so the output is always UTF-8.
 type decoder struct {
 	in       io.Reader
 	encoding string

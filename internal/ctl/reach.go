@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// reachPause is the time between two attempts to connect, and sayWaiting how long they go on before the command says so.
+	// reachPause is the time between two attempts to connect, and sayWaiting how long they go on
+	// before the command says so.
 	reachPause = 200 * time.Millisecond
 	sayWaiting = 2 * time.Second
 )
@@ -32,7 +33,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// reach waits until a broker answers. It tries again while connections fail in a way that passes when a cluster has started, until ctx ends.
+// reach waits until a broker answers. It tries again while connections fail in a way that passes
+// when a cluster has started, until ctx ends.
 func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.Writer) error {
 	for began, said := time.Now(), false; ; {
 		err := ping(ctx, cl)
@@ -51,7 +53,8 @@ func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.
 	}
 }
 
-// ping returns when ctx ends. The client alone goes on waiting for a broker that accepts connections and does not answer.
+// ping returns when ctx ends. The client alone goes on waiting for a broker that accepts
+// connections and does not answer.
 func ping(ctx context.Context, cl *kgo.Client) error {
 	answered := make(chan error, 1)
 	go func() { answered <- cl.Ping(ctx) }()
@@ -63,7 +66,8 @@ func ping(ctx context.Context, cl *kgo.Client) error {
 	}
 }
 
-// passes reports whether a failed connection may succeed later: the server or its machine may be starting, and have no name yet.
+// passes reports whether a failed connection may succeed later: the server or its machine may be
+// starting, and have no name yet.
 func passes(err error) bool {
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
 		return false
@@ -72,7 +76,8 @@ func passes(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || kerr.IsRetriable(err)
 }
 
-// explain returns what an attempt to reach the cluster that has failed for good means, and what to do.
+// explain returns what an attempt to reach the cluster that has failed for good means, and what to
+// do.
 func (o *options) explain(err error, d *dialer) error {
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("%s refuses the user %q: is there such a user, and is the password in %s the right one?", o.brokers, o.user, o.secret)

@@ -23,8 +23,8 @@ func reassignCommand() *cobra.Command {
 	return cmd
 }
 
-// plan says which nodes should hold the replicas of partitions. It has the format of Kafka's kafka-reassign-partitions, so that each tool reads the
-// other's plans.
+// plan says which nodes should hold the replicas of partitions. It has the format of Kafka's
+// kafka-reassign-partitions, so that each tool reads the other's plans.
 type plan struct {
 	Version    int           `json:"version"`
 	Partitions []planElement `json:"partitions"`
@@ -76,8 +76,10 @@ func reassignPlan(o *options) *cobra.Command {
 // spread chooses the replicas of each partition, in three steps:
 //
 //  1. Replicas on the given nodes stay. Missing ones go to the nodes that hold the fewest.
-//  2. Single replicas move from the fullest node to the emptiest until no two nodes differ by more than one.
-//  3. The preferred leaders, which are the first of each partition's replicas, are spread in the same way.
+//  2. Single replicas move from the fullest node to the emptiest until no two nodes differ by more
+//     than one.
+//  3. The preferred leaders, which are the first of each partition's replicas, are spread in the
+//     same way.
 func spread(parts []kadm.PartitionDetail, brokers []int32, replication int) (plan, error) {
 	slices.Sort(brokers)
 	brokers = slices.Compact(brokers)
@@ -116,7 +118,8 @@ func spread(parts []kadm.PartitionDetail, brokers []int32, replication int) (pla
 	return out, nil
 }
 
-// level moves one replica from a fuller node to an emptier one, and reports whether it found one to move.
+// level moves one replica from a fuller node to an emptier one, and reports whether it found one to
+// move.
 func level(parts []planElement, brokers []int32, held map[int32]int) bool {
 	byLoad := slices.Clone(brokers)
 	slices.SortStableFunc(byLoad, func(a, b int32) int { return held[b] - held[a] })
@@ -138,7 +141,8 @@ func level(parts []planElement, brokers []int32, held map[int32]int) bool {
 	return false
 }
 
-// levelLeaders replaces one preferred leader by another replica whose node leads at least two partitions fewer, and reports whether it found one.
+// levelLeaders replaces one preferred leader by another replica whose node leads at least two
+// partitions fewer, and reports whether it found one.
 func levelLeaders(parts []planElement, led map[int32]int) bool {
 	for _, e := range parts {
 		i := slices.Index(e.Replicas, extreme(e.Replicas, func(a, b int32) bool { return led[a] < led[b] }, nil))

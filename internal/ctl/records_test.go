@@ -25,7 +25,8 @@ func TestEscapes(t *testing.T) {
 	}
 }
 
-// The expected texts are what kcat 1.7.1 prints for the same records, except for %v, which it does not have.
+// The expected texts are what kcat 1.7.1 prints for the same records, except for %v, which it does
+// not have.
 func TestFormatsAreKcats(t *testing.T) {
 	at := time.UnixMilli(1797910386591)
 	full := &kgo.Record{Topic: "k", Partition: 3, Offset: 7, Key: []byte("key"), Value: []byte("value"), Timestamp: at,
@@ -105,7 +106,8 @@ func TestRefusedKeylessRecordsAreExplained(t *testing.T) {
 	}
 }
 
-// A coordinator that moves does not end a command that consumes for a group; a group that it may not use does.
+// A coordinator that moves does not end a command that consumes for a group; a group that it may
+// not use does.
 func TestAGroupIsJoinedAgain(t *testing.T) {
 	for _, c := range []struct {
 		err   error

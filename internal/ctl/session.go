@@ -1,8 +1,9 @@
-// Package ctl implements the commands that work with a running cluster: topics, records, consumer groups, and the placement of partitions. They are
-// ordinary Kafka clients, so they work with every version of Chronik, and with Kafka itself.
+// Package ctl implements the commands that work with a running cluster: topics, records, consumer
+// groups, and the placement of partitions. They are ordinary Kafka clients, so they work with every
+// version of Chronik, and with Kafka itself.
 //
-// Every command prints a table for people, or JSON for programs (-o json), to its standard output. Progress and warnings go to standard error. Errors say
-// what to do next.
+// Every command prints a table for people, or JSON for programs (-o json), to its standard output.
+// Progress and warnings go to standard error. Errors say what to do next.
 package ctl
 
 import (
@@ -34,7 +35,8 @@ import (
 // BrokersVariable is the environment variable that gives --brokers its default.
 const BrokersVariable = "CHRONIK_BROKERS"
 
-// UserVariable and PasswordVariable are the environment variables that give --user and --password-file their defaults.
+// UserVariable and PasswordVariable are the environment variables that give --user and
+// --password-file their defaults.
 const (
 	UserVariable     = "CHRONIK_USER"
 	PasswordVariable = "CHRONIK_PASSWORD_FILE"
@@ -42,8 +44,8 @@ const (
 
 const defaultBrokers = "localhost:9092"
 
-// certsVariable is the environment variable that gives --certs-dir its default. It is not that of the server, so that both can be
-// started in one shell.
+// certsVariable is the environment variable that gives --certs-dir its default. It is not that of
+// the server, so that both can be started in one shell.
 const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
 // Commands returns the commands that talk to a cluster.
@@ -109,7 +111,8 @@ func (s *session) note(text string) {
 	s.told[text] = true
 }
 
-// open checks the options and connects. The context ends with the command's context, at Ctrl-C, and after the timeout unless endless is set.
+// open checks the options and connects. The context ends with the command's context, at Ctrl-C, and
+// after the timeout unless endless is set.
 func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*session, context.Context, func(), error) {
 	o.output = strings.ToLower(o.output)
 	if o.output != "table" && o.output != "json" {

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// stall ends a context when records wait for an acknowledgement and none has come for limit. The client has a limit of its own, but counts it from the time that
-// a record carries, so that it would give up on every old record that is copied.
+// stall ends a context when records wait for an acknowledgement and none has come for limit. The
+// client has a limit of its own, but counts it from the time that a record carries, so that it
+// would give up on every old record that is copied.
 type stall struct {
 	limit time.Duration
 

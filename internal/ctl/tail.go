@@ -15,16 +15,19 @@ import (
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
-// There may be no record just before the end of a partition: compaction removes records, transactions end with control batches, and records can be
-// deleted while they are read. The client skips all that silently, so a reader that waited for the record before the end would wait for ever. When no
-// records have come for quietFor, the reader asks the leaders what lies between its position and the end.
+// There may be no record just before the end of a partition: compaction removes records,
+// transactions end with control batches, and records can be deleted while they are read. The client
+// skips all that silently, so a reader that waited for the record before the end would wait for
+// ever. When no records have come for quietFor, the reader asks the leaders what lies between its
+// position and the end.
 
 const (
 	quietFor   = 250 * time.Millisecond
 	probeBytes = 1 << 20
 )
 
-// skipTails removes from r.ends the partitions that have no record left before their end. If a leader does not answer, the next call tries again.
+// skipTails removes from r.ends the partitions that have no record left before their end. If a
+// leader does not answer, the next call tries again.
 func (r *reader) skipTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()
@@ -43,7 +46,8 @@ func (r *reader) skipTails(ctx context.Context) {
 	}
 }
 
-// skipTail moves a partition's position behind one response that has no records, and reports whether to ask for what follows.
+// skipTail moves a partition's position behind one response that has no records, and reports
+// whether to ask for what follows.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp ops.TopicPartition) (again bool) {
 	at, end := r.next[tp], r.ends[tp]
 	req := kmsg.NewPtrFetchRequest()

@@ -14,9 +14,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ballast is a file that only takes up space. Another program may fill the disk between two checks of a Guard, and committed
-// entries must be written all the same (rule 11 of docs/raft.md: no entry is ever skipped). The file is deleted for
-// them then. Writes are refused until there is space for the file again.
+// ballast is a file that only takes up space. Another program may fill the disk between two checks
+// of a Guard, and committed entries must be written all the same (rule 11 of docs/raft.md: no entry
+// is ever skipped). The file is deleted for them then. Writes are refused until there is space for
+// the file again.
 type ballast struct {
 	fs    vfs.FS
 	clk   clock.Clock
@@ -40,7 +41,8 @@ func newBallast(fsys vfs.FS, clk clock.Clock, dir string, bytes int64, log *slog
 	return b
 }
 
-// held returns how many bytes the ballast holds back. A copy of a data directory may have holes in place of the file's blocks.
+// held returns how many bytes the ballast holds back. A copy of a data directory may have holes in
+// place of the file's blocks.
 func held(fsys vfs.FS, name string) int64 {
 	info, err := fsys.Stat(name)
 	if err != nil {
@@ -49,8 +51,9 @@ func held(fsys vfs.FS, name string) int64 {
 	return min(info.Size, info.Allocated)
 }
 
-// MakeRoom deletes the ballast of a node that is about to start, if the disk has less free space than the ballast takes. A start writes a new file of
-// the write-ahead log, so without this a node that has stopped on a full disk could not start again.
+// MakeRoom deletes the ballast of a node that is about to start, if the disk has less free space
+// than the ballast takes. A start writes a new file of the write-ahead log, so without this a node
+// that has stopped on a full disk could not start again.
 func MakeRoom(fsys vfs.FS, dir string, log *slog.Logger) {
 	name := filepath.Join(dir, ballastName)
 	holds := held(fsys, name)
@@ -80,7 +83,8 @@ func (b *ballast) release() bool {
 	return true
 }
 
-// refill writes the file unless it exists, or too little is free: the reserve and twice the file's size are needed.
+// refill writes the file unless it exists, or too little is free: the reserve and twice the file's
+// size are needed.
 func (b *ballast) refill(ctx context.Context, free, reserve uint64) {
 	b.mu.Lock()
 	exists := b.exists
@@ -104,7 +108,8 @@ func (b *ballast) write(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	// Zeros would take no space on a file system that compresses, nor in a copy that has holes in their place.
+	// Zeros would take no space on a file system that compresses, nor in a copy that has holes in
+	// their place.
 	noise := make([]byte, min(ballastChunk, b.bytes))
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
 	for off := int64(0); off < b.bytes; off += ballastChunk {

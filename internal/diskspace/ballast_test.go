@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The ballast is written if there is enough space, deleted once when it is needed, and found again after a restart.
+// The ballast is written if there is enough space, deleted once when it is needed, and found again
+// after a restart.
 func TestBallastIsWrittenAndReleased(t *testing.T) {
 	disk := vfs.NewMem(1)
 	if err := disk.MkdirAll("/d"); err != nil {
@@ -37,7 +38,8 @@ func TestBallastIsWrittenAndReleased(t *testing.T) {
 	}
 }
 
-// A copy of a data directory may have holes in place of the ballast's blocks. Such a file holds back no space, and the node writes it again.
+// A copy of a data directory may have holes in place of the ballast's blocks. Such a file holds
+// back no space, and the node writes it again.
 func TestABallastWithHolesIsNone(t *testing.T) {
 	disk := vfs.NewMem(1)
 	if err := disk.MkdirAll("/d"); err != nil {
@@ -77,7 +79,8 @@ func TestAStartUsesTheBallastOnAFullDisk(t *testing.T) {
 	}
 }
 
-// Copies and compactions leave the reserve to committed records. Compaction also leaves space for the next writes of clients.
+// Copies and compactions leave the reserve to committed records. Compaction also leaves space for
+// the next writes of clients.
 func TestCopiesLeaveTheReserve(t *testing.T) {
 	disk := vfs.NewMem(1)
 	disk.SetCapacity(100 << 20)

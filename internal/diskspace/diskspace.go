@@ -1,7 +1,8 @@
-// Package diskspace refuses writes while a node's disk is nearly full, so that what was accepted before can still be
-// written: committed entries must be applied, and the write-ahead log must go on (rule 11 of docs/raft.md). Reads go
-// on, and writes resume once there is space again. Consumer groups and transactions may use most of the reserve meanwhile,
-// so that clients can read, commit their offsets, and end open transactions.
+// Package diskspace refuses writes while a node's disk is nearly full, so that what was accepted
+// before can still be written: committed entries must be applied, and the write-ahead log must go
+// on (rule 11 of docs/raft.md). Reads go on, and writes resume once there is space again. Consumer
+// groups and transactions may use most of the reserve meanwhile, so that clients can read, commit
+// their offsets, and end open transactions.
 package diskspace
 
 import (
@@ -19,8 +20,9 @@ import (
 )
 
 const (
-	// Reserve is how many bytes a node keeps free: it refuses clients' writes while there are less. It has space for the uncommitted
-	// entries of many Raft groups, their segments, and two files of the write-ahead log.
+	// Reserve is how many bytes a node keeps free: it refuses clients' writes while there are less.
+	// It has space for the uncommitted entries of many Raft groups, their segments, and two files
+	// of the write-ahead log.
 	Reserve = config.DiskReserve
 	// checkInterval is the time between two checks of the free space.
 	checkInterval = time.Second
@@ -36,7 +38,8 @@ type Config struct {
 	Dir    string // the data directory
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Reserve is how many bytes are kept free, and Ballast the size of the file that holds back more. 0 takes the defaults.
+	// Reserve is how many bytes are kept free, and Ballast the size of the file that holds back
+	// more. 0 takes the defaults.
 	Reserve, Ballast int64
 	// LogError returns why the write-ahead log has no space, nil if it has.
 	LogError func() error
@@ -65,8 +68,8 @@ func New(cfg Config) *Guard {
 // Writable returns why clients may write nothing at the moment, nil if writes are taken.
 func (g *Guard) Writable() error { return g.Takes(false) }
 
-// Takes returns why writes are refused, nil if they are taken. With internal it is about the cluster's own topics,
-// which may use most of the reserve, and otherwise about clients' writes.
+// Takes returns why writes are refused, nil if they are taken. With internal it is about the
+// cluster's own topics, which may use most of the reserve, and otherwise about clients' writes.
 func (g *Guard) Takes(internal bool) error {
 	e := g.err.Load()
 	if internal {
@@ -93,11 +96,12 @@ func (g *Guard) Room(bytes int64, canWait bool) error {
 	return fmt.Errorf("%w: %d MiB are free, %d more are needed, and %d are kept in reserve", syscall.ENOSPC, free>>20, bytes>>20+1, keep>>20)
 }
 
-// ReleaseBallast frees the space that the ballast holds back, and says whether there was any. It is for committed entries
-// that find the disk full.
+// ReleaseBallast frees the space that the ballast holds back, and says whether there was any. It is
+// for committed entries that find the disk full.
 func (g *Guard) ReleaseBallast() bool { return g.ballast.release() }
 
-// Watch checks the disk until ctx ends, and calls writable after each check that finds enough space.
+// Watch checks the disk until ctx ends, and calls writable after each check that finds enough
+// space.
 func (g *Guard) Watch(ctx context.Context, writable func()) {
 	for clock.Sleep(ctx, g.cfg.Clock, checkInterval) == nil {
 		g.ballast.refill(ctx, g.check(), g.reserve)
@@ -133,8 +137,8 @@ func (g *Guard) check() (free uint64) {
 	return free
 }
 
-// look returns the free space, and why writes of clients (refusal) and to the cluster's own topics (own) are refused;
-// nil: they are taken.
+// look returns the free space, and why writes of clients (refusal) and to the cluster's own topics
+// (own) are refused; nil: they are taken.
 func (g *Guard) look() (free uint64, refusal, own error) {
 	cfg := &g.cfg
 	if err := cfg.LogError(); err != nil {

@@ -1,5 +1,6 @@
-// Package extent owns the files that hold the records of busy partitions: extents. The write-ahead log appends the data of one Raft group's entries
-// to an extent. The partition links the same file under the name of its next segment, and so need not write the records again.
+// Package extent owns the files that hold the records of busy partitions: extents. The write-ahead
+// log appends the data of one Raft group's entries to an extent. The partition links the same file
+// under the name of its next segment, and so need not write the records again.
 //
 // An extent has one of these states, and its methods refuse what the state does not allow:
 //
@@ -12,13 +13,19 @@
 // The rules, each of which the comment of its method explains:
 //
 //  1. Only the log appends, and only while the extent is being written.
-//  2. End and Cut remove everything behind the valid entries. A segment never cuts an extent that the log has not released.
-//  3. The log cuts off replaced entries only once a durable block states that the group commit with them was durable. Otherwise a
-//     restart would look for these entries, not find them, and take the group commit for an unfinished write.
-//  4. A segment appends to an extent only once the extent has ended, and only if the segment has all records in it.
-//  5. The name in the log's directory is removed once the log needs none of the entries and no follower is being sent any.
-//  6. A deleted segment's file is written over only if it has no other name, and the kernel can't be sending it any more.
+//  2. End and Cut remove everything behind the valid entries. A segment never cuts an extent that
+//     the log has not released.
+//  3. The log cuts off replaced entries only once a durable block states that the group commit with
+//     them was durable. Otherwise a restart would look for these entries, not find them, and take
+//     the group commit for an unfinished write.
+//  4. A segment appends to an extent only once the extent has ended, and only if the segment has
+//     all records in it.
+//  5. The name in the log's directory is removed once the log needs none of the entries and no
+//     follower is being sent any.
+//  6. A deleted segment's file is written over only if it has no other name, and the kernel can't
+//     be sending it any more.
 //
-// The names in the log's directory end in ".lane", because release e197422 called extents lanes. No extent outlives its process: at a start the log
-// copies the entries that it needs, and removes the names from its directory.
+// The names in the log's directory end in ".lane", because release e197422 called extents lanes. No
+// extent outlives its process: at a start the log copies the entries that it needs, and removes the
+// names from its directory.
 package extent

@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ErrState is matched by the error of a call that the extent's state does not allow. Such a call is a bug in the caller, and changes nothing. The log
-// and the segments stop on it, like on a failed write.
+// ErrState is matched by the error of a call that the extent's state does not allow. Such a call is
+// a bug in the caller, and changes nothing. The log and the segments stop on it, like on a failed
+// write.
 var ErrState = errors.New("extent: not allowed in this state")
 
 type state uint8
@@ -28,7 +29,8 @@ type Place struct {
 	Off  int64 // in bytes
 }
 
-// File is an extent. Its methods are safe for concurrent use, except that only the log's writer calls Size, Stage, Write, End and Cut.
+// File is an extent. Its methods are safe for concurrent use, except that only the log's writer
+// calls Size, Stage, Write, End and Cut.
 type File struct {
 	number uint32
 	name   string
@@ -57,8 +59,8 @@ func (f *File) Name() string { return f.name }
 // Size returns how many bytes the extent has, with those that are staged.
 func (f *File) Size() int64 { return f.next }
 
-// Stage queues data for the next Write, and returns the offset that the data will have. The extent keeps the slice
-// until then.
+// Stage queues data for the next Write, and returns the offset that the data will have. The extent
+// keeps the slice until then.
 func (f *File) Stage(data []byte) (off int64) {
 	off = f.next
 	f.staged = append(f.staged, data)
@@ -69,8 +71,9 @@ func (f *File) Stage(data []byte) (off int64) {
 // Staged says whether there is something to write.
 func (f *File) Staged() bool { return len(f.staged) > 0 }
 
-// Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After an error the extent has the entries that it had
-// before, and nothing is staged. early asks the kernel to begin writing to the disk.
+// Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After
+// an error the extent has the entries that it had before, and nothing is staged. early asks the
+// kernel to begin writing to the disk.
 func (f *File) Write(early bool) (n int64, err error) {
 	f.mu.Lock()
 	from, st := f.size, f.state
@@ -107,8 +110,9 @@ func (f *File) Write(early bool) (n int64, err error) {
 // Unsynced returns the file, for the log to sync it together with its blocks.
 func (f *File) Unsynced() vfs.File { return f.f }
 
-// End ends the extent: the log writes nothing more to it. The file is truncated behind the last entry, where old data or parts of a failed write may
-// be. The length becomes durable with the next flush of the segment, which syncs the file once more (TakeOver).
+// End ends the extent: the log writes nothing more to it. The file is truncated behind the last
+// entry, where old data or parts of a failed write may be. The length becomes durable with the next
+// flush of the segment, which syncs the file once more (TakeOver).
 func (f *File) End() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -119,8 +123,9 @@ func (f *File) End() error {
 	return f.cutLocked(f.size)
 }
 
-// Cut truncates an extent that has ended to size bytes, because a new leader has replaced the entries behind them. By then a durable block must state
-// that the group commit with these entries was durable (rule 3). No segment has them, because they were never committed.
+// Cut truncates an extent that has ended to size bytes, because a new leader has replaced the
+// entries behind them. By then a durable block must state that the group commit with these entries
+// was durable (rule 3). No segment has them, because they were never committed.
 func (f *File) Cut(size int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -142,12 +147,14 @@ func (f *File) cutLocked(size int64) error {
 	return nil
 }
 
-// Link gives the file another name, in the directory of a log of segments. The error is that of vfs.FS.Link.
+// Link gives the file another name, in the directory of a log of segments. The error is that of
+// vfs.FS.Link.
 func (f *File) Link(name string) error { return f.fs.Link(f.name, name) }
 
-// TakeOver hands the file over to a segment that has its first size bytes, so that the segment may append to it (rule 4). It returns false if the log
-// has not ended the extent, or if the segment lacks a part of it. The file may have been truncated since the segment last synced it, so the segment
-// must sync it again.
+// TakeOver hands the file over to a segment that has its first size bytes, so that the segment may
+// append to it (rule 4). It returns false if the log has not ended the extent, or if the segment
+// lacks a part of it. The file may have been truncated since the segment last synced it, so the
+// segment must sync it again.
 func (f *File) TakeOver(size int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -158,14 +165,16 @@ func (f *File) TakeOver(size int64) bool {
 	return true
 }
 
-// Released says whether the log needs nothing in the extent any more. Then the segment with this file may truncate it and append to it.
+// Released says whether the log needs nothing in the extent any more. Then the segment with this
+// file may truncate it and append to it.
 func (f *File) Released() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.free && f.reads.Load() == 0 // a follower may still be sent entries
 }
 
-// OverOld says whether the extent was written over an old file. Until the extent ends, old records may follow its own.
+// OverOld says whether the extent was written over an old file. Until the extent ends, old records
+// may follow its own.
 func (f *File) OverOld() bool { return f.over }
 
 // BeginRead keeps the file until EndRead, so that entries can be read (rule 5).
@@ -183,23 +192,26 @@ func (f *File) refuse(what string, st state) error {
 
 const (
 	pageBytes = 4096
-	// zerosBehind is the least number of zeros between the last entry and old data. So no complete header of an old batch can follow the last entry
-	// directly, and old data never looks like a continuation.
+	// zerosBehind is the least number of zeros between the last entry and old data. So no complete
+	// header of an old batch can follow the last entry directly, and old data never looks like a
+	// continuation.
 	zerosBehind = 64
 )
 
 var zeros [2 * pageBytes]byte
 
-// alignUp returns n, rounded up to whole pages: the kernel need not read a page that is written completely.
+// alignUp returns n, rounded up to whole pages: the kernel need not read a page that is written
+// completely.
 func alignUp(n int64) int64 { return (n + pageBytes - 1) &^ (pageBytes - 1) }
 
-// Left returns an extent that an earlier process has left. Only reads are allowed, once Open has returned nil.
+// Left returns an extent that an earlier process has left. Only reads are allowed, once Open has
+// returned nil.
 func Left(fsys vfs.FS, dir string, number uint32) *File {
 	return &File{number: number, name: Path(dir, number), fs: fsys, state: taken}
 }
 
-// Open opens an extent that an earlier process has left. The error matches fs.ErrNotExist if the log has removed it, because a durable
-// record says that nothing in it is needed.
+// Open opens an extent that an earlier process has left. The error matches fs.ErrNotExist if the
+// log has removed it, because a durable record says that nothing in it is needed.
 func (f *File) Open() (err error) {
 	f.f, err = f.fs.OpenReadWrite(f.name)
 	return err

@@ -7,8 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The names of two old files are not durable yet. The sync for the first file fails, and the file is given up. The second file must not be used
-// before its name is durable: after a power cut the log would not find the entries in it.
+// The names of two old files are not durable yet. The sync for the first file fails, and the file
+// is given up. The second file must not be used before its name is durable: after a power cut the
+// log would not find the entries in it.
 func TestAFailedSyncOfNamesIsRepeatedForTheNextOldFile(t *testing.T) {
 	x := newFixture(t)
 	x.take()
@@ -33,8 +34,8 @@ func TestAFailedSyncOfNamesIsRepeatedForTheNextOldFile(t *testing.T) {
 	}
 }
 
-// An extent is being read when it is released. It must be removed once the read ends, even if nothing else happens on
-// the node.
+// An extent is being read when it is released. It must be removed once the read ends, even if
+// nothing else happens on the node.
 func TestAReleasedExtentThatWasBeingReadGoesOnceThatEnds(t *testing.T) {
 	x := newFixture(t)
 	f := x.take()

@@ -30,17 +30,19 @@ const (
 	// beginWindow is the period over which Take counts new extents, to make as many at a time.
 	beginWindow = time.Second
 
-	// reuseFor is how long old files are kept after the log last needed an extent. A node without busy partitions keeps
-	// none.
+	// reuseFor is how long old files are kept after the log last needed an extent. A node without
+	// busy partitions keeps none.
 	reuseFor = 5 * time.Minute
 	// reuseCheck is the interval at which the pool looks whether old files are still of use.
 	reuseCheck = 30 * time.Second
 
-	// readCheck is the interval at which the pool looks whether released extents are still being read.
+	// readCheck is the interval at which the pool looks whether released extents are still being
+	// read.
 	readCheck = time.Second
 
-	// SentFor is how long the kernel may still need a part of a file after it was sent. The kernel sends from the page cache, and keeps the pages
-	// until the client has acknowledged them. The server breaks a connection that has taken nothing for half of that time.
+	// SentFor is how long the kernel may still need a part of a file after it was sent. The kernel
+	// sends from the page cache, and keeps the pages until the client has acknowledged them. The
+	// server breaks a connection that has taken nothing for half of that time.
 	SentFor = 30 * time.Minute
 )
 
@@ -63,7 +65,8 @@ type Config struct {
 	FreeSpace  int64 // no old file waits while the disk has less free space
 }
 
-// Pool makes the extents of a log, and removes what the log has released. It is safe for concurrent use.
+// Pool makes the extents of a log, and removes what the log has released. It is safe for concurrent
+// use.
 type Pool struct {
 	cfg Config
 
@@ -80,7 +83,8 @@ type Pool struct {
 	begunAt  time.Time
 }
 
-// NewPool returns a pool without files. The log itself deals with the extents of an earlier process.
+// NewPool returns a pool without files. The log itself deals with the extents of an earlier
+// process.
 func NewPool(cfg Config) *Pool { return &Pool{cfg: cfg} }
 
 // Path returns the path of the extent with a number.
@@ -88,15 +92,16 @@ func Path(dir string, number uint32) string {
 	return filepath.Join(dir, fmt.Sprintf("%010d%s", number, suffix))
 }
 
-// ParseName returns the number of the extent that has a name in the log's directory. ok is false if the name is not an extent's.
+// ParseName returns the number of the extent that has a name in the log's directory. ok is false if
+// the name is not an extent's.
 func ParseName(name string) (number uint32, ok bool) {
 	digits, found := strings.CutSuffix(name, suffix)
 	n, err := strconv.ParseUint(digits, 10, 32)
 	return uint32(n), found && len(digits) == 10 && err == nil && n > 0
 }
 
-// Take returns an empty extent with a durable name. If none is ready, it makes as many as were taken within the last second: each time costs a sync
-// of the directory, for which all writes wait.
+// Take returns an empty extent with a durable name. If none is ready, it makes as many as were
+// taken within the last second: each time costs a sync of the directory, for which all writes wait.
 func (p *Pool) Take() (*File, error) {
 	now := p.cfg.Clock.Now()
 	p.mu.Lock()
@@ -168,7 +173,8 @@ func (p *Pool) takeReady() (f *File) {
 	return f
 }
 
-// takeOld opens the old file that was added last, and makes its name durable. It returns nil if there is none.
+// takeOld opens the old file that was added last, and makes its name durable. It returns nil if
+// there is none.
 func (p *Pool) takeOld() (*File, error) {
 	p.mu.Lock()
 	all := slices.Clone(p.old)
@@ -197,7 +203,8 @@ func (p *Pool) takeOld() (*File, error) {
 	return f, nil
 }
 
-// popOld removes the old file that was added last from the list, and returns it; nil if there is none.
+// popOld removes the old file that was added last from the list, and returns it; nil if there is
+// none.
 func (p *Pool) popOld() (f *File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -208,8 +215,8 @@ func (p *Pool) popOld() (f *File) {
 	return f
 }
 
-// Release lets the pool remove the extents' names from the log's directory (rule 5). By then a durable block must state that the log needs nothing in
-// them.
+// Release lets the pool remove the extents' names from the log's directory (rule 5). By then a
+// durable block must state that the log needs nothing in them.
 func (p *Pool) Release(files []*File) {
 	for _, f := range files {
 		f.mu.Lock()
@@ -222,12 +229,14 @@ func (p *Pool) Release(files []*File) {
 	p.cfg.TidyAfter(0)
 }
 
-// Reuse takes over the file of a deleted segment, to write an extent over it later. Its disk blocks are allocated already, which saves allocations
-// and commits of the file system's journal. Reuse returns false if the file is not needed, or must not be written over (rule 6). Then the file is
+// Reuse takes over the file of a deleted segment, to write an extent over it later. Its disk blocks
+// are allocated already, which saves allocations and commits of the file system's journal. Reuse
+// returns false if the file is not needed, or must not be written over (rule 6). Then the file is
 // unchanged, and the caller removes it.
 //
-// sent is when a part of the file was last sent to a client, zero if never. For a file of an earlier process this is not known, so the caller gives
-// the time at which it found the file. No reader in this process may use the file any more.
+// sent is when a part of the file was last sent to a client, zero if never. For a file of an
+// earlier process this is not known, so the caller gives the time at which it found the file. No
+// reader in this process may use the file any more.
 func (p *Pool) Reuse(name string, sent time.Time) bool {
 	now := p.cfg.Clock.Now()
 	if now.Sub(sent) <= SentFor {
@@ -264,8 +273,9 @@ func (p *Pool) Reuse(name string, sent time.Time) bool {
 	return true
 }
 
-// evicted drops a file from the page cache, and says whether all of it is gone. Pages that the kernel still has to send stay. That can take longer
-// than SentFor if the client takes a few bytes now and then.
+// evicted drops a file from the page cache, and says whether all of it is gone. Pages that the
+// kernel still has to send stay. That can take longer than SentFor if the client takes a few bytes
+// now and then.
 func (p *Pool) evicted(name string, size int64) bool {
 	f, err := p.cfg.FS.Open(name)
 	if err != nil {
@@ -293,8 +303,8 @@ func (p *Pool) room(size int64) bool {
 	return size <= p.cfg.MostReuse && err == nil && free >= uint64(p.cfg.FreeSpace)
 }
 
-// Tidy removes one file that is not needed any more. It returns false if there is none. After a power cut a removed name may be back; the
-// next start removes it.
+// Tidy removes one file that is not needed any more. It returns false if there is none. After a
+// power cut a removed name may be back; the next start removes it.
 func (p *Pool) Tidy() (done bool, err error) {
 	p.tidying.Lock()
 	defer p.tidying.Unlock()
@@ -317,7 +327,8 @@ func (p *Pool) Tidy() (done bool, err error) {
 	return false, nil
 }
 
-// removeReleased removes a released extent that is not being read, or one that was made ahead if the log has no extents.
+// removeReleased removes a released extent that is not being read, or one that was made ahead if
+// the log has no extents.
 func (p *Pool) removeReleased() (done bool, err error) {
 	p.mu.Lock()
 	var f *File

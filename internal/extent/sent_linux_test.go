@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A client has been taking an answer for longer than SentFor, a few bytes at a time, so that its connection never counts as stalled. The kernel still
-// sends the file from the page cache. If new records were written over the file, the client would get them.
+// A client has been taking an answer for longer than SentFor, a few bytes at a time, so that its
+// connection never counts as stalled. The kernel still sends the file from the page cache. If new
+// records were written over the file, the client would get them.
 func TestAFileIsNotWrittenOverWhileAClientStillTakesIt(t *testing.T) {
 	dir, number := t.TempDir(), uint32(0)
 	pool := NewPool(Config{

@@ -12,9 +12,10 @@ import (
 	"syscall"
 )
 
-// Ports finds n ports that nobody listens on, below those that the kernel gives to outgoing connections: while a server is
-// down its peers and clients dial its port, and one of those dials could otherwise take it. A port belongs to this process
-// until it ends: go test runs packages side by side, and a port whose server has been killed for a while is still taken.
+// Ports finds n ports that nobody listens on, below those that the kernel gives to outgoing
+// connections: while a server is down its peers and clients dial its port, and one of those dials
+// could otherwise take it. A port belongs to this process until it ends: go test runs packages side
+// by side, and a port whose server has been killed for a while is still taken.
 func Ports(n int) ([]int, error) {
 	return keep(func() ([]int, []*os.File, error) { return singles(n) })
 }
@@ -22,7 +23,8 @@ func Ports(n int) ([]int, error) {
 // Run is Ports with n ports in a row.
 func Run(n int) ([]int, error) { return keep(func() ([]int, []*os.File, error) { return find(n) }) }
 
-// kept holds the claims of Ports and Run: a file that nobody knows would be closed, and its lock lost.
+// kept holds the claims of Ports and Run: a file that nobody knows would be closed, and its lock
+// lost.
 var kept struct {
 	mu     sync.Mutex
 	claims []*os.File
@@ -54,7 +56,8 @@ func singles(n int) (ports []int, claims []*os.File, err error) {
 	return ports, claims, nil
 }
 
-// find claims n ports in a row. They belong to this process until their files are given back or it ends.
+// find claims n ports in a row. They belong to this process until their files are given back or it
+// ends.
 func find(n int) (ports []int, claims []*os.File, err error) {
 	// Each user has a directory: nobody can lock the files of another.
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-test-ports-%d", os.Getuid()))
@@ -94,8 +97,8 @@ func claimRun(dir string, base, n int) (ports []int, claims []*os.File, err erro
 	return ports, claims, nil
 }
 
-// claim locks a port's file; nil: another process, or this one, has it. The kernel lets go of the lock when the process ends,
-// however it does.
+// claim locks a port's file; nil: another process, or this one, has it. The kernel lets go of the
+// lock when the process ends, however it does.
 func claim(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
@@ -112,8 +115,8 @@ func claim(name string) (*os.File, error) {
 	return nil, nil
 }
 
-// current reports whether a file still has its name. Its last owner may have removed it between open and lock, and somebody else may have locked a new file of
-// that name since.
+// current reports whether a file still has its name. Its last owner may have removed it between
+// open and lock, and somebody else may have locked a new file of that name since.
 func current(f *os.File, name string) bool {
 	mine, err := f.Stat()
 	if err != nil {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// A port is given once, also while nobody listens on it: a server that is down between a kill and a restart must find its port
-// free.
+// A port is given once, also while nobody listens on it: a server that is down between a kill and a
+// restart must find its port free.
 func TestPortsAreGivenOnce(t *testing.T) {
 	seen := map[int]bool{}
 	for range 8 {

@@ -16,7 +16,8 @@ type Description struct {
 	Members                []DescribedMember
 }
 
-// DescribedMember describes a member. Metadata is set only while the group is stable. During a rebalance, Assignment is the previous one.
+// DescribedMember describes a member. Metadata is set only while the group is stable. During a
+// rebalance, Assignment is the previous one.
 type DescribedMember struct {
 	ID                   string
 	Instance             *string
@@ -68,9 +69,9 @@ type Listed struct {
 	ID, ProtocolType, State, Type string
 }
 
-// List answers with the groups that this node coordinates, sorted by id. If states or types are given, it lists only groups that
-// have one of them; upper and lower case do not matter. The answer is ErrLoading while a partition is still loading, because its
-// groups are not known yet.
+// List answers with the groups that this node coordinates, sorted by id. If states or types are
+// given, it lists only groups that have one of them; upper and lower case do not matter. The answer
+// is ErrLoading while a partition is still loading, because its groups are not known yet.
 func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 	among := func(list []string, name string) bool {
 		return len(list) == 0 || slices.ContainsFunc(list, func(x string) bool { return strings.EqualFold(x, name) })
@@ -107,8 +108,8 @@ func (c *Coordinator) Delete(id string, done func(error)) {
 	})
 }
 
-// deleteGroup writes tombstones for all records of a group, and then removes the group from memory. Until then nothing can be
-// added to the group. done is called without the lock, and may be nil.
+// deleteGroup writes tombstones for all records of a group, and then removes the group from memory.
+// Until then nothing can be added to the group. done is called without the lock, and may be nil.
 func (s *shard) deleteGroup(g *group, done func(error)) {
 	if done == nil {
 		done = func(error) {}
@@ -127,7 +128,8 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 		s.AppendAll(coord.Split(records), func(int, int, int64) {}, func(err error) {
 			g.deleting = false
 			if err != nil {
-				// Some of the tombstones may be in the log. Loading the partition again shows which.
+				// Some of the tombstones may be in the log. Loading the partition again shows
+				// which.
 				s.log.Warn("a group could not be deleted as a whole", "group", g.id, "error", err)
 				s.Reload()
 				s.Reply(func() { done(coord.ClientError(err, ErrNotAvailable)) })

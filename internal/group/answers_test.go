@@ -27,7 +27,8 @@ func (c *cutOff) Append(_ uint64, _ []byte, done func(int64, error)) {
 
 func (c *cutOff) Barrier(done func(error)) { done(&multiraft.NotLeaderError{LeaderNode: -1}) }
 
-// A coordinator that is cut off must not answer that a group, a member or an offset is unknown: the new coordinator may know it.
+// A coordinator that is cut off must not answer that a group, a member or an offset is unknown: the
+// new coordinator may know it.
 func TestNodeThatIsCutOffAnswersNothing(t *testing.T) {
 	var log *cutOff
 	w := newWorld(t, 1, func(c *Config) {

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// BenchmarkHeartbeats has 1,000 groups of 10 members each. It reports the memory of a member, and how many cores heartbeats and
-// timers take if each member sends a heartbeat every 3 s.
+// BenchmarkHeartbeats has 1,000 groups of 10 members each. It reports the memory of a member, and
+// how many cores heartbeats and timers take if each member sends a heartbeat every 3 s.
 func BenchmarkHeartbeats(b *testing.B) {
 	const groups, members = 1000, 10
 	var before, after runtime.MemStats
@@ -65,8 +65,8 @@ func BenchmarkHeartbeats(b *testing.B) {
 	runtime.KeepAlive(w)
 }
 
-// BenchmarkConsumerHeartbeat has 1,000 consumer groups of 10 members each. It reports the cost of a heartbeat and the memory of a
-// member.
+// BenchmarkConsumerHeartbeat has 1,000 consumer groups of 10 members each. It reports the cost of a
+// heartbeat and the memory of a member.
 func BenchmarkConsumerHeartbeat(b *testing.B) {
 	var before, after runtime.MemStats
 	w, _ := newConsumerWorld(b, 1, map[string]int{"t": 20})
@@ -107,8 +107,8 @@ func BenchmarkConsumerHeartbeat(b *testing.B) {
 	b.ReportMetric(float64(after.HeapAlloc-before.HeapAlloc)/10_000, "B/member")
 }
 
-// BenchmarkConsumerRebalance measures the coordinator's work when a member joins a group of n, until all members have their new
-// target assignment.
+// BenchmarkConsumerRebalance measures the coordinator's work when a member joins a group of n,
+// until all members have their new target assignment.
 func BenchmarkConsumerRebalance(b *testing.B) {
 	for _, n := range []int{3, 300} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

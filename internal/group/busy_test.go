@@ -36,7 +36,8 @@ func (b *busyGroup) commits() {
 	}
 }
 
-// Offsets are deleted from a group that always has a commit under way: on request, because their time is over, and because their topic was deleted.
+// Offsets are deleted from a group that always has a commit under way: on request, because their
+// time is over, and because their topic was deleted.
 func TestOffsetsAreDeletedFromABusyGroup(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -79,7 +80,8 @@ func TestOffsetsAreDeletedFromABusyGroup(t *testing.T) {
 	}
 }
 
-// Some offset is to be deleted, or written again with its topic's id. Meanwhile the group commits the next one, which must stay.
+// Some offset is to be deleted, or written again with its topic's id. Meanwhile the group commits
+// the next one, which must stay.
 func TestACommitUnderWayIsNotReplaced(t *testing.T) {
 	old := at("t", 0, 1)
 	for _, c := range []struct {

@@ -34,7 +34,8 @@ var stateNames = [...]string{"Empty", "PreparingRebalance", "CompletingRebalance
 // String returns Kafka's name.
 func (s State) String() string { return stateNames[s] }
 
-// consumerProtocol is the protocol type of consumers, whose metadata has the topics that they subscribe to.
+// consumerProtocol is the protocol type of consumers, whose metadata has the topics that they
+// subscribe to.
 const consumerProtocol = "consumer"
 
 // classicGroup is the state of a group under the classic protocol.
@@ -53,32 +54,37 @@ type classicGroup struct {
 	bytes     int                // size of the members' protocols
 	joining   int                // number of members that wait for the next generation
 
-	// pendingIDs has the member ids that the coordinator has assigned and that no member has used yet (KIP-394).
+	// pendingIDs has the member ids that the coordinator has assigned and that no member has used
+	// yet (KIP-394).
 	pendingIDs map[string]*member
 	awaitedIDs int // number of pendingIDs that a rebalance waits for
 
 	joinTimer coord.Timer // ends the wait for members to join
 	syncTimer coord.Timer // ends the wait for members to request their assignments
-	// initial: this rebalance is the first since the group was Empty. When joinTimer is due and members have joined since it was
-	// set (newcomers), the wait is extended, at most until initialEnd.
+	// initial: this rebalance is the first since the group was Empty. When joinTimer is due and
+	// members have joined since it was set (newcomers), the wait is extended, at most until
+	// initialEnd.
 	initial, newcomers bool
 	initialEnd         time.Duration
-	// assigned: the leader has sent the assignments of this generation. While they are being written, they can't be replaced.
+	// assigned: the leader has sent the assignments of this generation. While they are being
+	// written, they can't be replaced.
 	assigned bool
 
-	// emptyUnwritten: the group has become empty, and the log does not say so yet. Until it does, the group's offsets do not expire.
+	// emptyUnwritten: the group has become empty, and the log does not say so yet. Until it does,
+	// the group's offsets do not expire.
 	emptyUnwritten bool
 	// consumersLeft is when the last member left the consumer group that this group was before its
 	// first generation, in ms since 1970; 0: not known. The record of generation 0 has this time.
 	consumersLeft  int64
 	unwrittenJoins int           // generations that are being written, and whose joins are not answered yet
 	onJoinsWritten []func(error) // called when unwrittenJoins is 0 again
-	// subscribed has the topics that the members subscribe to, for protocol type "consumer" from the choice of a protocol on.
-	// nil: they are not known.
+	// subscribed has the topics that the members subscribe to, for protocol type "consumer" from
+	// the choice of a protocol on. nil: they are not known.
 	subscribed map[string]bool
 }
 
-// Protocol is a protocol that a member supports, with the member's metadata for it. The coordinator does not interpret the metadata.
+// Protocol is a protocol that a member supports, with the member's metadata for it. The coordinator
+// does not interpret the metadata.
 type Protocol struct {
 	Name     string
 	Metadata []byte
@@ -97,7 +103,8 @@ type member struct {
 	synced bool                    // has requested its assignment in this generation
 	// awaited: it has only an id so far, and a rebalance waits until it joins with it.
 	awaited bool
-	// told is the member's last epoch from when this group was a consumer group; 0: none. It is valid until the next generation begins.
+	// told is the member's last epoch from when this group was a consumer group; 0: none. It is
+	// valid until the next generation begins.
 	told int32
 	last []byte // the assignment of the previous generation, until the leader sends a new one
 
@@ -105,8 +112,8 @@ type member struct {
 	timer    coord.Timer
 }
 
-// incarnation is the part of a static member that changes when its process is restarted and joins with the same group.instance.id
-// (KIP-345).
+// incarnation is the part of a static member that changes when its process is restarted and joins
+// with the same group.instance.id (KIP-345).
 type incarnation struct {
 	id         string
 	clientID   string
@@ -187,7 +194,8 @@ func protocolBytes(protocols []Protocol) (n int) {
 	return n
 }
 
-// accepts reports whether a member with these protocols can join. It must support a protocol that all members support.
+// accepts reports whether a member with these protocols can join. It must support a protocol that
+// all members support.
 func (c *classicGroup) accepts(protocolType string, protocols []Protocol) bool {
 	if c.state == Empty {
 		return protocolType != "" && len(protocols) > 0
@@ -197,8 +205,9 @@ func (c *classicGroup) accepts(protocolType string, protocols []Protocol) bool {
 	})
 }
 
-// chooseProtocol returns the protocol with the most votes. Each member votes for the first protocol on its list that all members
-// support. If two have the same number of votes, the one that got its first vote earlier wins.
+// chooseProtocol returns the protocol with the most votes. Each member votes for the first protocol
+// on its list that all members support. If two have the same number of votes, the one that got its
+// first vote earlier wins.
 func (c *classicGroup) chooseProtocol() string {
 	votes := map[string]int{}
 	best := ""
@@ -230,7 +239,8 @@ func (c *classicGroup) rebalanceTimeout() time.Duration {
 	return time.Duration(most) * time.Millisecond
 }
 
-// allJoined reports whether all members have joined, and no member is expected that has just got its id.
+// allJoined reports whether all members have joined, and no member is expected that has just got
+// its id.
 func (c *classicGroup) allJoined() bool { return c.joining == len(c.members) && c.awaitedIDs == 0 }
 
 // metadata returns the member's metadata for a protocol.
@@ -250,12 +260,14 @@ func (m *member) sameProtocols(protocols []Protocol) bool {
 	})
 }
 
-// isCurrent reports whether a generation that a member sends is the current one, or the epoch that the member still has (told).
+// isCurrent reports whether a generation that a member sends is the current one, or the epoch that
+// the member still has (told).
 func (c *classicGroup) isCurrent(m *member, generation int32) bool {
 	return generation == c.generation || m.told > 0 && generation == m.told
 }
 
-// find returns the member that sends a request. If the request has an instance id, it must be that of the member (KIP-345).
+// find returns the member that sends a request. If the request has an instance id, it must be that
+// of the member (KIP-345).
 func (c *classicGroup) find(id string, instance *string) (*member, error) {
 	if instance != nil {
 		m := c.instances[*instance]
@@ -301,7 +313,8 @@ func (c *classicGroup) checkDeleteOffsets() error {
 	return nil
 }
 
-// subscribes reports whether a member subscribes to the topic, or may do so because the subscriptions are not known.
+// subscribes reports whether a member subscribes to the topic, or may do so because the
+// subscriptions are not known.
 func (c *classicGroup) subscribes(topic string) bool {
 	if c.state == Empty || c.protocolType != consumerProtocol {
 		return false
@@ -309,7 +322,8 @@ func (c *classicGroup) subscribes(topic string) bool {
 	return c.subscribed == nil || c.subscribed[topic]
 }
 
-// unusedSince returns since when (ms since 1970) no member has needed an offset. ok is false while a member needs it.
+// unusedSince returns since when (ms since 1970) no member has needed an offset. ok is false while
+// a member needs it.
 func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok bool) {
 	switch {
 	case c.protocolType == "":

@@ -41,12 +41,13 @@ type JoinedMember struct {
 	Metadata []byte
 }
 
-// newMemberTimeout is how long a member that joins for the first time stays in the group without a sign of life. It sends no
-// heartbeats while its join waits, so nothing else shows that its process has ended.
+// newMemberTimeout is how long a member that joins for the first time stays in the group without a
+// sign of life. It sends no heartbeats while its join waits, so nothing else shows that its process
+// has ended.
 const newMemberTimeout = 5 * time.Minute
 
-// Join adds a member to a group, or to its next generation. done is called when the generation begins, or with an error. Errors
-// of the group come with the member's id.
+// Join adds a member to a group, or to its next generation. done is called when the generation
+// begins, or with an error. Errors of the group come with the member's id.
 func (c *Coordinator) Join(req JoinRequest, done func(JoinResult, error)) {
 	fail := func(err error) { done(JoinResult{Member: req.Member, Generation: -1}, err) }
 	set := &c.cfg.Settings
@@ -62,7 +63,8 @@ func (c *Coordinator) Join(req JoinRequest, done func(JoinResult, error)) {
 	if req.RebalanceTimeout < 0 {
 		req.RebalanceTimeout = req.SessionTimeout
 	}
-	// The protocols are kept as long as the member exists. The copy does not keep the request's whole frame in memory.
+	// The protocols are kept as long as the member exists. The copy does not keep the request's
+	// whole frame in memory.
 	protocols := make([]Protocol, len(req.Protocols))
 	for i, p := range req.Protocols {
 		protocols[i] = Protocol{p.Name, bytes.Clone(p.Metadata)}
@@ -132,18 +134,19 @@ func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
 	case Empty:
 		return true
 	case PreparingRebalance:
-		// Members that have not joined yet do not count. They are removed if they do not join in time.
+		// Members that have not joined yet do not count. They are removed if they do not join in
+		// time.
 		return m != nil && m.onJoin != nil || c.joining < most
 	}
 	return replaces || len(c.members) < most
 }
 
-// maxMemberName is the longest name in a member id. A string of Kafka's protocol has at most 32,767 bytes, and the id's unique
-// part needs some of them.
+// maxMemberName is the longest name in a member id. A string of Kafka's protocol has at most 32,767
+// bytes, and the id's unique part needs some of them.
 const maxMemberName = 1<<15 - 1 - 64
 
-// newMemberID returns an id for the new member that sends a join. The id begins with the instance id or the client id, so that people
-// can recognize the member.
+// newMemberID returns an id for the new member that sends a join. The id begins with the instance
+// id or the client id, so that people can recognize the member.
 func (c *Coordinator) newMemberID(req *JoinRequest) string {
 	name := req.ClientID
 	if req.Instance != nil {
@@ -204,7 +207,8 @@ func (s *shard) joinKnown(g *group, req *JoinRequest, done func(JoinResult, erro
 		s.rejoin(g, m, req, done)
 	case CompletingRebalance:
 		if m.sameProtocols(req.Protocols) {
-			// The member did not get the answer to its last join. Nothing has changed, so it gets the same answer again.
+			// The member did not get the answer to its last join. Nothing has changed, so it gets
+			// the same answer again.
 			s.answerJoin(g, m, done)
 			return nil
 		}
@@ -221,7 +225,8 @@ func (s *shard) joinKnown(g *group, req *JoinRequest, done func(JoinResult, erro
 	return nil
 }
 
-// dropPendingID removes a member id that was assigned and not used yet. It returns false if there is no such id.
+// dropPendingID removes a member id that was assigned and not used yet. It returns false if there
+// is no such id.
 func (s *shard) dropPendingID(c *classicGroup, id string) bool {
 	p := c.pendingIDs[id]
 	if p == nil {
@@ -255,8 +260,9 @@ func (s *shard) answerJoin(g *group, m *member, done func(JoinResult, error)) {
 	})
 }
 
-// result returns what a member is told of the present generation. If the leader is a static member that was restarted, and its new
-// member id is not committed yet, the others are told its earlier id.
+// result returns what a member is told of the present generation. If the leader is a static member
+// that was restarted, and its new member id is not committed yet, the others are told its earlier
+// id.
 func (c *classicGroup) result(m *member) JoinResult {
 	r := JoinResult{Generation: c.generation, ProtocolType: c.protocolType, Protocol: c.protocol, Leader: c.leader, Member: m.id}
 	if l := c.members[c.leader]; l != nil && l.written != nil && c.unwrittenJoins == 0 && c.state == Stable {
@@ -320,8 +326,8 @@ func (s *shard) update(g *group, m *member, req *JoinRequest) {
 	}
 }
 
-// waitForGeneration keeps done until the next generation begins. If an earlier join of the member still waits, the client has given
-// that up, and it is answered with an error.
+// waitForGeneration keeps done until the next generation begins. If an earlier join of the member
+// still waits, the client has given that up, and it is answered with an error.
 func (s *shard) waitForGeneration(c *classicGroup, m *member, done func(JoinResult, error)) {
 	s.failJoin(c, m, ErrRebalanceInProgress)
 	m.onJoin = done
@@ -346,8 +352,8 @@ func (s *shard) failSync(m *member, err error) {
 	}
 }
 
-// failSyncAndRenew is failSync for a member that stays in the group. A member sends no heartbeats while its sync waits, so its
-// session is renewed.
+// failSyncAndRenew is failSync for a member that stays in the group. A member sends no heartbeats
+// while its sync waits, so its session is renewed.
 func (s *shard) failSyncAndRenew(m *member, err error) {
 	if m.onSync != nil {
 		s.renewSession(m)
@@ -355,12 +361,14 @@ func (s *shard) failSyncAndRenew(m *member, err error) {
 	s.failSync(m, err)
 }
 
-// replaceStatic handles the join of a static member whose process was restarted (KIP-345). The new incarnation gets another
-// member id and takes the place of the old one:
+// replaceStatic handles the join of a static member whose process was restarted (KIP-345). The new
+// incarnation gets another member id and takes the place of the old one:
 //
-//  1. If the group is not stable, or its protocol changes, the new incarnation joins the next generation like any member.
-//  2. Otherwise the generation continues, and the other members notice nothing. The new incarnation is written and then answered.
-//     If it can't be written, the member is the old incarnation again, as in the log (staticMemberWritten).
+//  1. If the group is not stable, or its protocol changes, the new incarnation joins the next
+//     generation like any member.
+//  2. Otherwise the generation continues, and the other members notice nothing. The new incarnation
+//     is written and then answered. If it can't be written, the member is the old incarnation
+//     again, as in the log (staticMemberWritten).
 func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, done func(JoinResult, error)) {
 	c := g.classic
 	oldID, oldProtocol := m.id, c.protocol
@@ -391,8 +399,8 @@ func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, 
 	case wasLeader && req.CanSkipAssignment:
 		r.SkipAssignment, r.Members = true, c.joinedMembers()
 	case wasLeader:
-		// This client would send a new assignment if it were the leader. With the old member id as the leader it does not, and
-		// the present assignment stays valid.
+		// This client would send a new assignment if it were the leader. With the old member id as
+		// the leader it does not, and the present assignment stays valid.
 		r.Leader = oldID
 	}
 	restarted, generation := m.incarnation, c.generation
@@ -408,8 +416,9 @@ func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, 
 	}, answer)
 }
 
-// staticMemberWritten is called when it is known whether a static member's new incarnation (restarted) was written. A member may be
-// restarted again before that, so several writes may be in progress.
+// staticMemberWritten is called when it is known whether a static member's new incarnation
+// (restarted) was written. A member may be restarted again before that, so several writes may be in
+// progress.
 func (s *shard) staticMemberWritten(g *group, c *classicGroup, m *member, restarted incarnation, generation int32, err error) {
 	written := m.written
 	if written == nil || g.classic != c || c.instances[*m.instance] != m {
@@ -444,8 +453,9 @@ func (c *classicGroup) changeID(m *member, id string) {
 	c.members[id] = m
 }
 
-// writeGroup writes the group's generation and members. It calls then with the outcome, with the lock held. If the partition was
-// unloaded meanwhile, it calls dropped instead, without the lock. See coord.Shard.Append.
+// writeGroup writes the group's generation and members. It calls then with the outcome, with the
+// lock held. If the partition was unloaded meanwhile, it calls dropped instead, without the lock.
+// See coord.Shard.Append.
 func (s *shard) writeGroup(g *group, then, dropped func(error)) {
 	s.Append([]coord.Record{g.classic.record(g.id)}, func(_ int64, err error) {
 		if err != nil {

@@ -24,8 +24,8 @@ func (s *shard) rebalance(g *group) {
 	c.setState(PreparingRebalance, s.coordinator.WallTime())
 	now, timeout := s.coordinator.Now(), c.rebalanceTimeout()
 	if c.initial {
-		// The first members of an application start one after the other. Waiting a little lets them all join the first generation
-		// (KIP-134).
+		// The first members of an application start one after the other. Waiting a little lets them
+		// all join the first generation (KIP-134).
 		c.initialEnd = now + timeout
 		delay := s.coordinator.cfg.Settings.InitialRebalanceDelay
 		s.SetTimer(&c.joinTimer, now+min(delay, timeout))
@@ -57,12 +57,12 @@ func (s *shard) joinTimeout(g *group) {
 	s.completeJoin(g)
 }
 
-// rebalancePause is the shortest wait of a rebalance that no member has joined. A member's rebalance timeout may be 0, and the
-// timer would never pause.
+// rebalancePause is the shortest wait of a rebalance that no member has joined. A member's
+// rebalance timeout may be 0, and the timer would never pause.
 const rebalancePause = time.Second
 
-// completeJoin begins the next generation with the members that have joined. It removes the others, except for static members,
-// which stay until their sessions end.
+// completeJoin begins the next generation with the members that have joined. It removes the others,
+// except for static members, which stay until their sessions end.
 func (s *shard) completeJoin(g *group) {
 	c := g.classic
 	s.StopTimer(&c.joinTimer)
@@ -92,8 +92,9 @@ func (s *shard) completeJoin(g *group) {
 	s.beginGeneration(g)
 }
 
-// writeEmptyGroup writes that the group has no members any more. If that fails, expire tries it again before it deletes any
-// offsets: as long as the log has the members, the next coordinator would take them for live ones.
+// writeEmptyGroup writes that the group has no members any more. If that fails, expire tries it
+// again before it deletes any offsets: as long as the log has the members, the next coordinator
+// would take them for live ones.
 func (s *shard) writeEmptyGroup(g *group) {
 	c, generation := g.classic, g.classic.generation
 	c.emptyUnwritten = true
@@ -104,7 +105,8 @@ func (s *shard) writeEmptyGroup(g *group) {
 	}, func(error) {})
 }
 
-// electLeader makes sure that the leader is a member that has joined. It returns false if no member has joined.
+// electLeader makes sure that the leader is a member that has joined. It returns false if no member
+// has joined.
 func (c *classicGroup) electLeader() bool {
 	if m := c.members[c.leader]; m != nil && m.onJoin != nil {
 		return true
@@ -118,8 +120,8 @@ func (c *classicGroup) electLeader() bool {
 	return false
 }
 
-// beginGeneration writes the new generation, and then answers its members' joins. Because it is written first, no later
-// coordinator gives the same generation to other members.
+// beginGeneration writes the new generation, and then answers its members' joins. Because it is
+// written first, no later coordinator gives the same generation to other members.
 func (s *shard) beginGeneration(g *group) {
 	c := g.classic
 	type join struct {
@@ -168,7 +170,8 @@ func (s *shard) beginGeneration(g *group) {
 	}, answer)
 }
 
-// syncTimeout is called when the time to sync is over. It removes the members that have not requested their assignment.
+// syncTimeout is called when the time to sync is over. It removes the members that have not
+// requested their assignment.
 func (s *shard) syncTimeout(g *group) {
 	c := g.classic
 	if c.state != CompletingRebalance && c.state != Stable {
@@ -188,7 +191,8 @@ func (s *shard) syncTimeout(g *group) {
 	}
 }
 
-// renewSession extends a member's session from now on. Its timer is set only if it would be due too late.
+// renewSession extends a member's session from now on. Its timer is set only if it would be due too
+// late.
 func (s *shard) renewSession(m *member) {
 	m.deadline = s.coordinator.Now() + time.Duration(m.sessionTimeout)*time.Millisecond
 	s.SetTimerNoLater(&m.timer, m.deadline)
@@ -199,8 +203,8 @@ func (s *shard) sessionTimer(g *group, m *member) coord.Timer {
 	return coord.NewTimer(func(now time.Duration) { s.checkSession(g, m, now); s.updateMemory(g) })
 }
 
-// checkSession removes a member whose session has ended. A session does not end while the member waits for an answer of the
-// coordinator.
+// checkSession removes a member whose session has ended. A session does not end while the member
+// waits for an answer of the coordinator.
 func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 	if g.classic.members[m.id] != m {
 		return // The group has become a consumer group.
@@ -217,8 +221,9 @@ func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 	s.expel(g, m, ErrUnknownMember)
 }
 
-// idWait is how long a rebalance waits for a member that has got its id. Clients join with it at once. If the answer was lost, the client
-// asks for another id. Apache Kafka's rebalances wait for the session timeout then.
+// idWait is how long a rebalance waits for a member that has got its id. Clients join with it at
+// once. If the answer was lost, the client asks for another id. Apache Kafka's rebalances wait for
+// the session timeout then.
 const idWait = 3 * time.Second
 
 // pendingIDDue is called after idWait, and again when the id has expired, if no member has used it.

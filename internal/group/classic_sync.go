@@ -5,7 +5,8 @@ import (
 	"errors"
 )
 
-// SyncRequest requests a member's assignment. The leader's request has the assignments of all members.
+// SyncRequest requests a member's assignment. The leader's request has the assignments of all
+// members.
 type SyncRequest struct {
 	Group      string
 	Generation int32
@@ -28,7 +29,8 @@ type SyncResult struct {
 	Assignment             []byte
 }
 
-// Sync returns a member's assignment, once the leader has sent the assignments and they are committed.
+// Sync returns a member's assignment, once the leader has sent the assignments and they are
+// committed.
 func (c *Coordinator) Sync(req SyncRequest, done func(SyncResult, error)) {
 	if req.Group == "" {
 		done(SyncResult{}, ErrInvalidGroupID)
@@ -186,7 +188,8 @@ func (s *shard) heartbeat(req *HeartbeatRequest) error {
 	return nil
 }
 
-// LeaveMember identifies a member that leaves. A static member may be identified by its instance id alone.
+// LeaveMember identifies a member that leaves. A static member may be identified by its instance id
+// alone.
 type LeaveMember struct {
 	Member   string
 	Instance *string
@@ -245,7 +248,8 @@ func (s *shard) leaveGroup(g *group, members []LeaveMember, each []error) {
 	s.discardUnused(g)
 }
 
-// checkClassicCommit returns nil if the sender of a commit may commit offsets of a classic group. It renews the session of a member.
+// checkClassicCommit returns nil if the sender of a commit may commit offsets of a classic group.
+// It renews the session of a member.
 func (s *shard) checkClassicCommit(g *group, req *CommitRequest) error {
 	c := g.classic
 	if req.Generation < 0 && c.state == Empty {

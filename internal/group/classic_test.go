@@ -69,7 +69,8 @@ func TestMemberIDIsRequiredOfNewDynamicMembers(t *testing.T) {
 	if got := j.ok(); got.Member != r.Member || got.Leader != r.Member {
 		t.Fatalf("%+v", got)
 	}
-	// A member id that is not used in time is discarded, and the rebalance does not wait for it longer than that.
+	// A member id that is not used in time is discarded, and the rebalance does not wait for it
+	// longer than that.
 	lost := w.join(request("", need)).is(ErrMemberIDRequired)
 	for range 3 {
 		w.clock.Advance(5 * time.Second)
@@ -153,8 +154,9 @@ func TestGroupBytesAreBounded(t *testing.T) {
 	w.join(request("", need)).is(ErrNotAvailable)
 }
 
-// Many groups that are each within their own limits can't exceed the limit of the node. Groups that are deleted free memory,
-// members stay in their groups, and groups that a coordinator loads count but are not refused.
+// Many groups that are each within their own limits can't exceed the limit of the node. Groups that
+// are deleted free memory, members stay in their groups, and groups that a coordinator loads count
+// but are not refused.
 func TestMemoryOfAllGroupsIsBounded(t *testing.T) {
 	const limit = 100_000
 	w := newWorld(t, 1, func(c *Config) { c.Limits.Bytes = limit })
@@ -311,7 +313,8 @@ func TestMemberThatDoesNotSyncIsRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The leader syncs and the other member does not. So the other is removed, and the rebalance ends the leader's assignment.
+	// The leader syncs and the other member does not. So the other is removed, and the rebalance
+	// ends the leader's assignment.
 	w.assign(ra).ok()
 	w.clock.Advance(4 * time.Second)
 	if err := w.beat(rb.Member, 1); !errors.Is(err, ErrUnknownMember) {
@@ -483,7 +486,8 @@ func TestStaticMemberIsWhoTheLogSays(t *testing.T) {
 	b.is(ErrNotAvailable)
 	was("two lives", first, ids[0])
 
-	// The member is restarted twice, and only the first of these incarnations is written. It is the member then.
+	// The member is restarted twice, and only the first of these incarnations is written. It is the
+	// member then.
 	w = newWorld(t, 1)
 	w.stable(1, static("i"))
 	w.log.hold = true
@@ -517,8 +521,8 @@ func TestStaticMemberIsWhoTheLogSays(t *testing.T) {
 	}
 }
 
-// Another member joins again while the new incarnation of a static leader is being written. Its answer has the leader's id that
-// is in the log.
+// Another member joins again while the new incarnation of a static leader is being written. Its
+// answer has the leader's id that is in the log.
 func TestALeadersNextLifeIsToldOnceItIsWritten(t *testing.T) {
 	w := newWorld(t, 1)
 	var dynamic bool
@@ -595,8 +599,8 @@ func TestStaticMemberIsKeptThroughARebalanceUntilItsSessionEnds(t *testing.T) {
 	}
 }
 
-// The length of a member id is written with two bytes. The id has only the beginning of a client id or instance id that is too
-// long for that.
+// The length of a member id is written with two bytes. The id has only the beginning of a client id
+// or instance id that is too long for that.
 func TestMemberOfAClientWithALongNameSurvivesAMove(t *testing.T) {
 	for _, change := range []func(*JoinRequest){func(r *JoinRequest) { r.ClientID = strings.Repeat("é", 1<<15/2-1) }, static(strings.Repeat("i", 1<<15-1))} {
 		w := newWorld(t, 2)

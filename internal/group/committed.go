@@ -14,9 +14,10 @@ type Committed struct {
 	Offset       int64
 }
 
-// Committed returns the offsets of the groups that this node coordinates, by group, topic and partition. It returns those of whole
-// groups, as long as they are no more than most altogether, and how many groups it has left out. Partitions of __consumer_offsets that
-// are still loading are missing.
+// Committed returns the offsets of the groups that this node coordinates, by group, topic and
+// partition. It returns those of whole groups, as long as they are no more than most altogether,
+// and how many groups it has left out. Partitions of __consumer_offsets that are still loading are
+// missing.
 func (c *Coordinator) Committed(most int) (all []Committed, left int) {
 	c.EachServing(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {

@@ -6,9 +6,11 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// This file handles the requests of classic members in a consumer group. See migrate.go for how they get there.
+// This file handles the requests of classic members in a consumer group. See migrate.go for how
+// they get there.
 
-// joinConsumer handles a join of the classic protocol in a consumer group. It returns an error, or answers with done.
+// joinConsumer handles a join of the classic protocol in a consumer group. It returns an error, or
+// answers with done.
 func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, error)) error {
 	c, set := g.consumer, &s.coordinator.cfg.Settings
 	again := *req
@@ -100,7 +102,8 @@ func (s *shard) syncConsumer(g *group, req *SyncRequest, done func(SyncResult, e
 	return nil
 }
 
-// expectRejoin renews a classic member's session, and gives the member its rebalance timeout to join again.
+// expectRejoin renews a classic member's session, and gives the member its rebalance timeout to
+// join again.
 func (s *shard) expectRejoin(g *group, id string) {
 	s.renewConsumerSession(g, id)
 	if se := g.consumer.sessions[id]; !se.rebalance.IsSet() || se.wait == waitSync {

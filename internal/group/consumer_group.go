@@ -9,14 +9,14 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// consumerGroup is the state of a group under the consumer protocol (KIP-848): its state machine, the operations that wait to
-// change it, and the sessions of its members.
+// consumerGroup is the state of a group under the consumer protocol (KIP-848): its state machine,
+// the operations that wait to change it, and the sessions of its members.
 //
 // The group is changed in these steps:
 //
 //  1. The operations of clients wait in the queue while an earlier change is being written.
-//  2. runQueue runs many of them as one change, and changes the group in memory at once. So a few writes and computed assignments are
-//     enough when thousands of members join at the same time.
+//  2. runQueue runs many of them as one change, and changes the group in memory at once. So a few
+//     writes and computed assignments are enough when thousands of members join at the same time.
 //  3. writeChange writes the change. If that fails, the change is undone.
 //  4. The clients are answered.
 type consumerGroup struct {
@@ -24,8 +24,8 @@ type consumerGroup struct {
 	sessions map[string]*session
 	queue    []consumerOp
 	writing  bool
-	// replacesClassic: the group is still a classic group, possibly with members. The first change that is written makes it a
-	// consumer group.
+	// replacesClassic: the group is still a classic group, possibly with members. The first change
+	// that is written makes it a consumer group.
 	replacesClassic bool
 	downgradeTried  int32 // the group's epoch at the last attempt to become a classic group
 	// downgrading: the change that makes the group a classic group is being written.
@@ -34,14 +34,17 @@ type consumerGroup struct {
 
 // consumerOp is an operation on a consumer group.
 type consumerOp struct {
-	// member is the id of the member that the operation is about, empty if it is about the group. A change has at most one operation
-	// per member: the next operation must see the result of this one's assigned function.
+	// member is the id of the member that the operation is about, empty if it is about the group. A
+	// change has at most one operation per member: the next operation must see the result of this
+	// one's assigned function.
 	member string
-	// run reads or changes the group. An error is the client's answer. It does not undo what run has added to the change: run either
-	// has undone that itself (Change.Try), or it is to be written in any case, like a new epoch.
+	// run reads or changes the group. An error is the client's answer. It does not undo what run
+	// has added to the change: run either has undone that itself (Change.Try), or it is to be
+	// written in any case, like a new epoch.
 	run func(ch *consumer.Change) error
-	// assigned is called after run, if run succeeded, and after the run functions of all other operations of the change. By then the
-	// group has an epoch and a target that include all these operations. It may be nil.
+	// assigned is called after run, if run succeeded, and after the run functions of all other
+	// operations of the change. By then the group has an epoch and a target that include all these
+	// operations. It may be nil.
 	assigned func(ch *consumer.Change) error
 	// then is called once the changes of run are committed, if run succeeded. It may be nil.
 	then func()
@@ -63,13 +66,15 @@ func (c *Coordinator) env() *consumer.Env {
 		Assignors: set.ConsumerAssignors, NewID: c.cfg.NewID, NoNewTopics: c.cfg.HidesTopics != nil && c.cfg.HidesTopics()}
 }
 
-// enqueue adds an operation to a consumer group's queue. It runs at once if no change is being written.
+// enqueue adds an operation to a consumer group's queue. It runs at once if no change is being
+// written.
 func (s *shard) enqueue(g *group, op consumerOp) {
 	g.consumer.queue = append(g.consumer.queue, op)
 	s.runQueue(g)
 }
 
-// maxOps is the maximum number of operations in one change. Other groups wait while a change is computed.
+// maxOps is the maximum number of operations in one change. Other groups wait while a change is
+// computed.
 const maxOps = 500
 
 // runQueue runs the operations that wait, as one change, and writes that.
@@ -126,18 +131,21 @@ func (s *shard) runOps(g *group, w *changeWrite, ops []consumerOp) {
 	}
 }
 
-// changeWrite is a change of a consumer group that is being written, with the operations that made it.
+// changeWrite is a change of a consumer group that is being written, with the operations that made
+// it.
 type changeWrite struct {
 	change *consumer.Change
 	ops    []consumerOp
 	errs   []error // by operation: what its run returned
 }
 
-// writeChange writes a change of a consumer group, which is already made in memory. There are three outcomes:
+// writeChange writes a change of a consumer group, which is already made in memory. There are three
+// outcomes:
 //
 //   - It is committed (changeCommitted).
 //   - It is not in the log. Then it is undone (changeRefused).
-//   - The shard's state is dropped meanwhile. Then there is nothing to undo, and the operations are only answered (changeDropped).
+//   - The shard's state is dropped meanwhile. Then there is nothing to undo, and the operations are
+//     only answered (changeDropped).
 //
 // No other change of the group is made until the outcome is known.
 func (s *shard) writeChange(g *group, w *changeWrite) {
@@ -157,8 +165,8 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 			s.changeCommitted(g, c, w)
 		}
 	}
-	// A batch is written after the one before is committed. The log could otherwise refuse a batch and
-	// take the next one.
+	// A batch is written after the one before is committed. The log could otherwise refuse a batch
+	// and take the next one.
 	var write func(i int)
 	write = func(i int) {
 		last := i == len(batches)-1
@@ -169,8 +177,8 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 			case err == nil || i == 0:
 				ended(err)
 			default:
-				// The log has a group that a coordinator can load (Change.EpochFirst). It is not the
-				// group in memory, neither with the change nor without it.
+				// The log has a group that a coordinator can load (Change.EpochFirst). It is not
+				// the group in memory, neither with the change nor without it.
 				s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
 				s.Reload()
 				s.changeDropped(w, ErrNotCoordinator)
@@ -185,8 +193,9 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 	write(0)
 }
 
-// changeRecords returns what is written for a change. The first change of a group that was a classic one also removes the classic
-// group's record. If that has members, the tombstone comes last and completes the upgrade (dropUnfinishedUpgrade).
+// changeRecords returns what is written for a change. The first change of a group that was a
+// classic one also removes the classic group's record. If that has members, the tombstone comes
+// last and completes the upgrade (dropUnfinishedUpgrade).
 func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	records := make([]coord.Record, 0, len(ch.Records)+1)
 	for _, r := range ch.Records {
@@ -202,7 +211,8 @@ func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	return slices.Insert(records, at, coord.Record{Key: groupKey(g.id)})
 }
 
-// changeCommitted answers the operations of a change that is in the log, and runs those that have arrived meanwhile.
+// changeCommitted answers the operations of a change that is in the log, and runs those that have
+// arrived meanwhile.
 func (s *shard) changeCommitted(g *group, c *consumerGroup, w *changeWrite) {
 	if c.replacesClassic {
 		c.replacesClassic = false
@@ -213,12 +223,14 @@ func (s *shard) changeCommitted(g *group, c *consumerGroup, w *changeWrite) {
 	s.writeEnded(g)
 }
 
-// changeRefused undoes a change that could not be written, and runs the operations that have arrived meanwhile.
+// changeRefused undoes a change that could not be written, and runs the operations that have
+// arrived meanwhile.
 func (s *shard) changeRefused(g *group, c *consumerGroup, w *changeWrite, err error) {
 	s.log.Warn("a consumer group's change could not be written", "group", g.id, "error", err)
 	w.change.Undo()
-	// The classic group still has members if the change should have made it a consumer group (upgrade). It stays a classic group then,
-	// and the requests in the queue are handled again from the beginning (errNowClassic).
+	// The classic group still has members if the change should have made it a consumer group
+	// (upgrade). It stays a classic group then, and the requests in the queue are handled again
+	// from the beginning (errNowClassic).
 	staysClassic := len(g.classic.members) > 0
 	var waiting []consumerOp
 	if staysClassic {
@@ -234,15 +246,16 @@ func (s *shard) changeRefused(g *group, c *consumerGroup, w *changeWrite, err er
 	}
 }
 
-// changeDropped answers the operations of a change whose shard has dropped its state. err is nil if the change is committed
-// nevertheless.
+// changeDropped answers the operations of a change whose shard has dropped its state. err is nil if
+// the change is committed nevertheless.
 func (s *shard) changeDropped(w *changeWrite, err error) {
 	for i, op := range w.ops {
 		s.Reply(func() { op.done(cmp.Or(w.errs[i], err)) })
 	}
 }
 
-// answerOps answers the operations of a change. err says why the change is not in the log, nil if it is.
+// answerOps answers the operations of a change. err says why the change is not in the log, nil if
+// it is.
 func (s *shard) answerOps(w *changeWrite, err error) {
 	for i, op := range w.ops {
 		e := cmp.Or(w.errs[i], err)
@@ -253,7 +266,8 @@ func (s *shard) answerOps(w *changeWrite, err error) {
 	}
 }
 
-// DescribeConsumer describes a consumer group. If there is none with this id, done gets ErrGroupNotFound.
+// DescribeConsumer describes a consumer group. If there is none with this id, done gets
+// ErrGroupNotFound.
 func (c *Coordinator) DescribeConsumer(id string, done func(consumer.Description, error)) {
 	if id == "" {
 		done(consumer.Description{}, ErrInvalidGroupID)

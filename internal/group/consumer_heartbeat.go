@@ -34,7 +34,8 @@ type ConsumerAnswer struct {
 	Interval time.Duration
 }
 
-// ConsumerHeartbeat handles a member's heartbeat. With heartbeats a member also joins, leaves, and says which partitions it has.
+// ConsumerHeartbeat handles a member's heartbeat. With heartbeats a member also joins, leaves, and
+// says which partitions it has.
 func (c *Coordinator) ConsumerHeartbeat(hb consumer.Heartbeat, done func(ConsumerAnswer, error)) {
 	if err := hb.Check(c.env()); err != nil {
 		done(ConsumerAnswer{}, err)
@@ -100,8 +101,8 @@ func (s *shard) consumerHeartbeat(hb *consumer.Heartbeat, done func(ConsumerAnsw
 	return nil
 }
 
-// consumerGroupOf returns the group of a heartbeat. If the member joins, it creates the group if needed, and prepares a classic
-// group to become a consumer group.
+// consumerGroupOf returns the group of a heartbeat. If the member joins, it creates the group if
+// needed, and prepares a classic group to become a consumer group.
 func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	if hb.Epoch == 0 {
 		g, err = s.findOrCreate(hb.Group)
@@ -121,8 +122,8 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	return g, nil
 }
 
-// renewConsumerSession extends a member's session from now on. It also starts or stops the time that the member has to give up
-// partitions.
+// renewConsumerSession extends a member's session from now on. It also starts or stops the time
+// that the member has to give up partitions.
 func (s *shard) renewConsumerSession(g *group, id string) {
 	c := g.consumer
 	se := c.sessions[id]
@@ -159,8 +160,8 @@ func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
 	s.SetTimer(&se.rebalance, s.coordinator.Now()+time.Duration(st.Member(se.id).RebalanceTimeout)*time.Millisecond)
 }
 
-// checkConsumerTimer is called when a timer of a member is due. It removes the member if its session has ended, or if it has not
-// done in time what a rebalance needs.
+// checkConsumerTimer is called when a timer of a member is due. It removes the member if its
+// session has ended, or if it has not done in time what a rebalance needs.
 func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now time.Duration) {
 	c := g.consumer
 	if c == nil || c.sessions[se.id] != se {
@@ -193,8 +194,9 @@ func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now ti
 	}, then: forget, done: func(error) {}})
 }
 
-// overdue reports whether a member must be removed because a timer was due. The member's requests that were in the queue at that time
-// have been handled since, and may have made the removal unnecessary.
+// overdue reports whether a member must be removed because a timer was due. The member's requests
+// that were in the queue at that time have been handled since, and may have made the removal
+// unnecessary.
 func (s *shard) overdue(g *group, se *session, t *coord.Timer) bool {
 	cur := g.consumer.state.Current(se.id)
 	if t == &se.timer {

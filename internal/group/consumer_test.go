@@ -46,7 +46,8 @@ func joining(member string, topics ...string) consumer.Heartbeat {
 	return consumer.Heartbeat{Version: 1, Group: "g", Member: member, ClientID: "client", RebalanceTimeout: 10_000, Topics: topics, HasOwned: true}
 }
 
-// staying returns the heartbeat of a member that stays in the group, with the partitions that the member has.
+// staying returns the heartbeat of a member that stays in the group, with the partitions that the
+// member has.
 func staying(member string, a ConsumerAnswer) consumer.Heartbeat {
 	return consumer.Heartbeat{Version: 1, Group: "g", Member: member, ClientID: "client", Epoch: a.Epoch, RebalanceTimeout: -1, Owned: a.Assignment, HasOwned: true}
 }
@@ -136,7 +137,8 @@ func TestConsumerThatDoesNotGiveBackIsRemoved(t *testing.T) {
 	}
 }
 
-// A member must give up more partitions when it has just given up some. It has its rebalance timeout for each step, and keeps its epoch until the last one.
+// A member must give up more partitions when it has just given up some. It has its rebalance
+// timeout for each step, and keeps its epoch until the last one.
 func TestConsumerHasTimeForEachStep(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 6})
 	a := w.consume(joining("a", "t")).ok()

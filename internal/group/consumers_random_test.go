@@ -175,8 +175,10 @@ func (l *lives) disturb() {
 	}
 }
 
-// Consumers join, go on, give up on requests, are closed with a heartbeat under way and restarted, while writes of their group wait, fail, and the
-// coordinator moves. No partition has two consumers, no consumer that is heard from is expelled or kept out, and at the end every partition is consumed.
+// Consumers join, go on, give up on requests, are closed with a heartbeat under way and restarted,
+// while writes of their group wait, fail, and the coordinator moves. No partition has two
+// consumers, no consumer that is heard from is expelled or kept out, and at the end every partition
+// is consumed.
 func TestConsumersAndTheirWaitingRequests(t *testing.T) {
 	long.OneThread(t)
 	seeds, first := long.Or(60, 300), 0

@@ -1,21 +1,26 @@
-// Package group is the coordinator of consumer groups: their members, generations and committed offsets.
+// Package group is the coordinator of consumer groups: their members, generations and committed
+// offsets.
 //
-// A group belongs to one partition of __consumer_offsets, and the node that leads this partition coordinates the group. Package
-// coord loads the partition, calls the group's shard for each request, and drops the shard when the leadership ends.
+// A group belongs to one partition of __consumer_offsets, and the node that leads this partition
+// coordinates the group. Package coord loads the partition, calls the group's shard for each
+// request, and drops the shard when the leadership ends.
 //
-// What a new coordinator must know is written to the partition in Kafka's record formats, and clients are answered once it is
-// committed. This is true for committed offsets and for a group's generations. A generation is written twice: when all members
-// have joined, and when their assignment is known. Kafka writes it only the second time, and there a new coordinator can give the
-// same generation to other members.
+// What a new coordinator must know is written to the partition in Kafka's record formats, and
+// clients are answered once it is committed. This is true for committed offsets and for a group's
+// generations. A generation is written twice: when all members have joined, and when their
+// assignment is known. Kafka writes it only the second time, and there a new coordinator can give
+// the same generation to other members.
 //
-// A shard has no goroutine and never blocks. It runs when it is called, when a write completes and when a timer is due. A join or
-// a sync that must wait is kept as a callback. Methods of shard are called with the shard's lock held. Answers are sent after the
-// lock was released (Shard.Reply).
+// A shard has no goroutine and never blocks. It runs when it is called, when a write completes and
+// when a timer is due. A join or a sync that must wait is kept as a callback. Methods of shard are
+// called with the shard's lock held. Answers are sent after the lock was released (Shard.Reply).
 //
 // There are two types of groups:
 //   - Groups of the classic protocol are in the files classic*.go.
-//   - Groups of the consumer protocol (KIP-848) are in consumer_*.go. Their state machine is package consumer.
+//   - Groups of the consumer protocol (KIP-848) are in consumer_*.go. Their state machine is
+//     package consumer.
 //
-// A group can change from one type to the other while it has members (migrate.go). The other files are for both types, and use the
-// type group: loading, offsets and their expiry, lists and deletion.
+// A group can change from one type to the other while it has members (migrate.go). The other files
+// are for both types, and use the type group: loading, offsets and their expiry, lists and
+// deletion.
 package group

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// If only a static member is left that does not join, the rebalance continues. It must pause between its attempts, even if the
-// member's rebalance timeout is 0.
+// If only a static member is left that does not join, the rebalance continues. It must pause
+// between its attempts, even if the member's rebalance timeout is 0.
 func TestRebalanceOfAnAbsentStaticMemberIsNotABusyLoop(t *testing.T) {
 	w := newWorld(t, 1)
 	a, b := w.join(request("", static("i"))), w.join(request(""))
@@ -30,7 +30,8 @@ func TestRebalanceOfAnAbsentStaticMemberIsNotABusyLoop(t *testing.T) {
 	}
 }
 
-// A group is deleted only when all of its tombstones are committed. This is also true if the leadership ends in between.
+// A group is deleted only when all of its tombstones are committed. This is also true if the
+// leadership ends in between.
 func TestDeleteIsNotAnsweredByItsFirstBatch(t *testing.T) {
 	w := newWorld(t, 2)
 	var parts []CommitPartition
@@ -57,7 +58,8 @@ func TestDeleteIsNotAnsweredByItsFirstBatch(t *testing.T) {
 	del.is(ErrNotCoordinator)
 }
 
-// A member that repeats its join is answered when its own generation is committed, not when the one before is.
+// A member that repeats its join is answered when its own generation is committed, not when the one
+// before is.
 func TestLostJoinAnswerWaitsForItsOwnGeneration(t *testing.T) {
 	w := newWorld(t, 1)
 	a, b := w.join(request("")), w.join(request(""))
@@ -82,7 +84,8 @@ func TestLostJoinAnswerWaitsForItsOwnGeneration(t *testing.T) {
 	}
 }
 
-// A write of a classic group fails after the group has begun to become a consumer group. The members' timers must not stay set.
+// A write of a classic group fails after the group has begun to become a consumer group. The
+// members' timers must not stay set.
 func TestFailedWriteOfAGroupThatIsUpgraded(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
 	instance := "i"
@@ -107,7 +110,8 @@ func TestFailedWriteOfAGroupThatIsUpgraded(t *testing.T) {
 	}
 }
 
-// The work for a request must grow with the request's size and not with its square, because other groups wait meanwhile.
+// The work for a request must grow with the request's size and not with its square, because other
+// groups wait meanwhile.
 func TestManyProtocolsAreCountedOnce(t *testing.T) {
 	many := func(r *JoinRequest) {
 		r.Protocols = make([]Protocol, 150_000)
@@ -124,8 +128,8 @@ func TestManyProtocolsAreCountedOnce(t *testing.T) {
 	}
 }
 
-// A leader that gets no answer to its sync sends another one, which may have other assignments. The members must get the assignments
-// that are committed, and the next coordinator must have the same.
+// A leader that gets no answer to its sync sends another one, which may have other assignments. The
+// members must get the assignments that are committed, and the next coordinator must have the same.
 func TestSecondSyncOfTheLeaderDoesNotReplaceAssignmentsThatAreBeingWritten(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.join(request("")), w.join(request(""))
@@ -151,7 +155,8 @@ func TestSecondSyncOfTheLeaderDoesNotReplaceAssignmentsThatAreBeingWritten(t *te
 	}
 }
 
-// The next generation gets assignments of its own, also if those of the last one could not be written.
+// The next generation gets assignments of its own, also if those of the last one could not be
+// written.
 func TestLeaderAssignsAgainAfterAFailedWrite(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.join(request(""))
@@ -167,7 +172,8 @@ func TestLeaderAssignsAgainAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-// A rebalance waits for the members that have been given an id. If one is refused when it joins with its id, the wait ends.
+// A rebalance waits for the members that have been given an id. If one is refused when it joins
+// with its id, the wait ends.
 func TestRebalanceDoesNotWaitForAMemberThatWasRefused(t *testing.T) {
 	need := func(r *JoinRequest) { r.RequireMemberID = true }
 	sticky := func(r *JoinRequest) { r.Protocols = []Protocol{{"sticky", nil}} }
@@ -196,8 +202,8 @@ func TestRebalanceDoesNotWaitForAMemberThatWasRefused(t *testing.T) {
 	}
 }
 
-// The answer with a new member's id is lost, and the client asks for another id. The first id is valid until the session timeout, but the
-// other members do not wait that long.
+// The answer with a new member's id is lost, and the client asks for another id. The first id is
+// valid until the session timeout, but the other members do not wait that long.
 func TestRebalanceDoesNotWaitLongForALostMemberID(t *testing.T) {
 	slow := func(r *JoinRequest) { r.RequireMemberID, r.SessionTimeout = true, 45_000 }
 	w := newWorld(t, 1)

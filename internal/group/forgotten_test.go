@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// Nothing refers to a deleted group any more, though its members had deadlines and requests that waited.
+// Nothing refers to a deleted group any more, though its members had deadlines and requests that
+// waited.
 func TestDeletedGroupsLeaveMemory(t *testing.T) {
 	w := newWorld(t, 1)
 	ids, _ := w.stable(3)

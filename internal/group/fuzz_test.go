@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// FuzzReplay has a coordinator load a record of arbitrary bytes together with valid records. The coordinator must not panic. It
-// must load, and know what the valid records say, unless the arbitrary one belongs to the same group.
+// FuzzReplay has a coordinator load a record of arbitrary bytes together with valid records. The
+// coordinator must not panic. It must load, and know what the valid records say, unless the
+// arbitrary one belongs to the same group.
 func FuzzReplay(f *testing.F) {
 	w := newWorld(f, 1)
 	w.stable(2)

@@ -5,12 +5,14 @@ type group struct {
 	id string
 	// classic is the state of a classic group. A group that has only offsets is a classic group.
 	classic *classicGroup
-	// consumer is the state of a consumer group, nil for a classic group. While it is set, classic has no members, except while a
-	// classic group is being changed into a consumer group (migrate.go).
+	// consumer is the state of a consumer group, nil for a classic group. While it is set, classic
+	// has no members, except while a classic group is being changed into a consumer group
+	// (migrate.go).
 	consumer *consumerGroup
 	offsets  map[topicPartition]*offset
 	pending  pendingOffsets
-	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of Coordinator.usedBytes. See memory.
+	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
+	// Coordinator.usedBytes. See memory.
 	offsetBytes, countedBytes int
 
 	writes    []*write // on their way into the log, in the order in which they began

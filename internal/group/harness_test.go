@@ -106,7 +106,8 @@ func (l *memLog) producer(id int64) *memProducer {
 	return l.producers[id]
 }
 
-// write writes the batch that prepare returns when its turn comes. Without a batch and an error, there is nothing to write.
+// write writes the batch that prepare returns when its turn comes. Without a batch and an error,
+// there is nothing to write.
 func (r *replica) write(term uint64, done func(int64, error), prepare func() ([]byte, error)) {
 	l := r.log
 	finish := func(err error) {
@@ -415,7 +416,8 @@ func static(instance string) func(*JoinRequest) {
 	return func(r *JoinRequest) { r.Instance = &instance }
 }
 
-// stable creates a group with n members that have their assignments, and returns their ids, the leader first.
+// stable creates a group with n members that have their assignments, and returns their ids, the
+// leader first.
 func (w *world) stable(n int, change ...func(*JoinRequest)) (ids []string, generation int32) {
 	w.t.Helper()
 	var joins []*call[JoinResult]

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// kind is the part of a group that depends on its protocol. Code for all groups (offsets, retention,
-// deletion, loading) knows a group only by its kind. The methods are called with the shard's lock.
+// kind is the part of a group that depends on its protocol. Code for all groups (offsets,
+// retention, deletion, loading) knows a group only by its kind. The methods are called with the
+// shard's lock.
 type kind interface {
 	listed() Listed
 	// hasOnlyOffsets reports whether nothing but offsets, if any, is known of the group.
@@ -30,7 +31,8 @@ type kind interface {
 
 	// changing reports whether a write is under way that gives the group another kind.
 	changing() bool
-	// checkCommit returns nil if the sender may commit offsets. It renews a classic member's session.
+	// checkCommit returns nil if the sender may commit offsets. It renews a classic member's
+	// session.
 	checkCommit(s *shard, req *CommitRequest) error
 	// checkTransactional is the same for a member's commit in a transaction.
 	checkTransactional(s *shard, req *TxnCommitRequest) error

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// joinMany lets members join a consumer group at the same time. The log needs two milliseconds for each write. pause is the longest time for which
-// another group's commit had to wait.
+// joinMany lets members join a consumer group at the same time. The log needs two milliseconds for
+// each write. pause is the longest time for which another group's commit had to wait.
 func joinMany(tb testing.TB, members int) (writes int, took, pause time.Duration) {
 	w, _ := newConsumerWorld(tb, 1, map[string]int{"t": members})
 	start := time.Now()
@@ -45,7 +45,8 @@ func joinMany(tb testing.TB, members int) (writes int, took, pause time.Duration
 	return writes, time.Since(start), pause
 }
 
-// Members that join at the same time share writes and computed assignments. Otherwise the work would grow with the square of their number.
+// Members that join at the same time share writes and computed assignments. Otherwise the work
+// would grow with the square of their number.
 func TestManyMembersJoinTogether(t *testing.T) {
 	if writes, _, _ := joinMany(t, 1000); writes > 10 {
 		t.Errorf("%d writes for 1000 members", writes)

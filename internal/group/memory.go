@@ -1,7 +1,8 @@
 package group
 
-// About how many bytes of memory groups take in addition to what clients send: for each group, each member with its session, each
-// offset, each offset of a transaction that has not ended, and each member id that was assigned and is not used yet.
+// About how many bytes of memory groups take in addition to what clients send: for each group, each
+// member with its session, each offset, each offset of a transaction that has not ended, and each
+// member id that was assigned and is not used yet.
 const (
 	groupBytes         = 1 << 10
 	memberBytes        = 512
@@ -10,7 +11,8 @@ const (
 	pendingIDBytes     = 256
 )
 
-// memory returns about how many bytes the group takes. It is cheap, because the parts keep their sizes up to date.
+// memory returns about how many bytes the group takes. It is cheap, because the parts keep their
+// sizes up to date.
 func (g *group) memory() int {
 	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
 	return n + g.kind().memory()
@@ -20,8 +22,8 @@ func offsetSize(tp topicPartition, o *offset) int {
 	return offsetBytes + len(tp.topic) + len(o.metadata)
 }
 
-// updateMemory updates the group's part of Coordinator.usedBytes. It is called after everything that may have changed the group's
-// size. A change that is missed is included the next time.
+// updateMemory updates the group's part of Coordinator.usedBytes. It is called after everything
+// that may have changed the group's size. A change that is missed is included the next time.
 func (s *shard) updateMemory(g *group) {
 	if s.groups[g.id] != g {
 		return
@@ -51,5 +53,6 @@ func (s *shard) addMemory(by int) {
 // Memory returns about how many bytes the groups that this node coordinates take.
 func (c *Coordinator) Memory() int64 { return c.usedBytes.Load() }
 
-// freeMemory returns how many more bytes the groups of this node may take. Loading ignores this limit.
+// freeMemory returns how many more bytes the groups of this node may take. Loading ignores this
+// limit.
 func (c *Coordinator) freeMemory() int { return int(max(c.cfg.Limits.Bytes-c.usedBytes.Load(), 0)) }

@@ -9,14 +9,15 @@ import (
 
 // A group can change its protocol while it has members (KIP-848, group.consumer.migration.policy):
 //
-//   - A classic group becomes a consumer group when the first member joins with the consumer protocol (upgrade).
+//   - A classic group becomes a consumer group when the first member joins with the consumer
+//     protocol (upgrade).
 //   - A consumer group becomes a classic group when the last of these members has left (downgrade).
 //
-// In between the group has members of both protocols. Classic members join, sync and send heartbeats as before
-// (consumer_classic.go).
+// In between the group has members of both protocols. Classic members join, sync and send
+// heartbeats as before (consumer_classic.go).
 
-// These errors mean that the group has changed while a request waited in the queue of a consumer group. The request is then handled
-// again from the beginning.
+// These errors mean that the group has changed while a request waited in the queue of a consumer
+// group. The request is then handled again from the beginning.
 var (
 	errHasMembers = errors.New("the consumer group has members now")
 	errNoMembers  = errors.New("the consumer group has no members now")
@@ -29,7 +30,8 @@ func (s *shard) mayUpgrade(g *group) bool {
 	return set.ConsumerUpgrade && c.protocolType == consumerProtocol && len(c.members) > 0 && len(c.members) <= set.ConsumerMaxSize
 }
 
-// upgrade adds the members of the classic group to the consumer group, if that has not happened yet.
+// upgrade adds the members of the classic group to the consumer group, if that has not happened
+// yet.
 func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	c := g.consumer
 	if !c.replacesClassic || len(g.classic.members) == 0 || c.state.Written() {
@@ -39,7 +41,8 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	for _, m := range g.classic.order {
 		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.told, Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
 			ClientHost: m.clientHost, RebalanceTimeout: m.rebalanceTimeout, Classic: &consumer.Classic{SessionTimeout: m.sessionTimeout}}}
-		// The protocol that the classic group uses comes first, because the member's assignment is encoded for it.
+		// The protocol that the classic group uses comes first, because the member's assignment is
+		// encoded for it.
 		for _, first := range []bool{true, false} {
 			for _, p := range m.protocols {
 				if (p.Name == g.classic.protocol) == first {
@@ -56,8 +59,8 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	return nil
 }
 
-// endClassicWaits ends the timers and answers the requests of a classic group that becomes a consumer group. Its members must
-// join again.
+// endClassicWaits ends the timers and answers the requests of a classic group that becomes a
+// consumer group. Its members must join again.
 func (s *shard) endClassicWaits(g *group) {
 	c := g.classic
 	if !g.consumer.replacesClassic {
@@ -84,7 +87,8 @@ func (s *shard) endClassicWaits(g *group) {
 	}
 }
 
-// revertToClassic restores a classic group that could not become a consumer group. Its members must join again.
+// revertToClassic restores a classic group that could not become a consumer group. Its members must
+// join again.
 func (s *shard) revertToClassic(g *group) {
 	if g.consumer != nil && (g.consumer.inUse() || g.consumer.state.Written()) {
 		return // Another attempt is in progress.
@@ -115,7 +119,8 @@ func (g *group) dropUnfinishedUpgrade(s *shard) {
 	}, func(error) {})
 }
 
-// mayDowngrade reports whether a consumer group should become a classic group, because no member uses the consumer protocol any more.
+// mayDowngrade reports whether a consumer group should become a classic group, because no member
+// uses the consumer protocol any more.
 func (s *shard) mayDowngrade(g *group) bool {
 	c, set := g.consumer, &s.coordinator.cfg.Settings
 	return set.ConsumerDowngrade && !c.writing && !g.deleting && len(c.queue) == 0 && c.state.AllClassic() && c.state.Size() <= set.MaxGroupSize &&
@@ -150,8 +155,8 @@ func (s *shard) downgrade(g *group) {
 	}, done: func(error) {}})
 }
 
-// beginAnew has operations that waited in the queue of a consumer group handled again from the beginning, because the group is a
-// classic one now.
+// beginAnew has operations that waited in the queue of a consumer group handled again from the
+// beginning, because the group is a classic one now.
 func (s *shard) beginAnew(waiting []consumerOp) {
 	for _, op := range waiting {
 		s.Reply(func() { op.done(errNowClassic) })
@@ -179,8 +184,9 @@ func (s *shard) downgraded(g *group) *classicGroup {
 	return classic
 }
 
-// afterDowngrade calls f, without the lock, once it is known whether the group has become a classic group. An offset commit waits for
-// that. Its records would come after those of the classic group in the log, so the classic group must check the commit.
+// afterDowngrade calls f, without the lock, once it is known whether the group has become a classic
+// group. An offset commit waits for that. Its records would come after those of the classic group
+// in the log, so the classic group must check the commit.
 func (s *shard) afterDowngrade(g *group, f func(error)) error {
 	if len(g.consumer.queue) >= s.coordinator.cfg.Limits.MemberIDs {
 		return ErrNotAvailable
@@ -194,7 +200,8 @@ func (s *shard) afterDowngrade(g *group, f func(error)) error {
 	return nil
 }
 
-// makeEmptyClassic changes a consumer group without members into a classic group, and then calls done, without the lock.
+// makeEmptyClassic changes a consumer group without members into a classic group, and then calls
+// done, without the lock.
 func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 	c, classic := g.consumer, s.newClassicGroup(g, s.coordinator.WallTime())
 	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
@@ -215,8 +222,8 @@ func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 		return nil
 	}, then: func() {
 		if g.consumer == c && c.state.Size() == 0 {
-			// Others may wait already. If the group stayed as it is for them, two classic members that join at the same time would
-			// have it emptied for each other again and again.
+			// Others may wait already. If the group stayed as it is for them, two classic members
+			// that join at the same time would have it emptied for each other again and again.
 			waiting := c.queue
 			c.queue, g.consumer, g.classic = nil, nil, classic
 			s.beginAnew(waiting)

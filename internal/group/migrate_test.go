@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// subscribes returns the join of a classic consumer. A cooperative one says which partitions it has.
+// subscribes returns the join of a classic consumer. A cooperative one says which partitions it
+// has.
 func subscribes(member string, owned []int32, topics ...string) JoinRequest {
 	return request(member, func(r *JoinRequest) {
 		meta := kmsg.ConsumerMemberMetadata{Version: 1, Topics: topics}
@@ -127,7 +128,8 @@ func TestClassicGroupIsUpgradedAndDowngradedWithLiveMembers(t *testing.T) {
 			if _, err := w.commit(CommitRequest{Generation: gen[ids[0]] - 1, Member: ids[0], Version: 8, Partitions: at("t", 0, 7)}).get(); !errors.Is(err, ErrIllegalGeneration) {
 				t.Errorf("a commit of an old generation: %v", err)
 			}
-			// The last member by the consumer protocol leaves. The group is a classic group again, and rebalances.
+			// The last member by the consumer protocol leaves. The group is a classic group again,
+			// and rebalances.
 			w.consume(leaving("new")).ok()
 			if s := w.state("g"); s != PreparingRebalance {
 				t.Fatalf("the group is %v", s)
@@ -332,7 +334,8 @@ func TestUpgradeThatIsNotWrittenLeavesTheClassicGroup(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
-	// A classic group becomes a consumer group during a rebalance. Members that wait are told to join again.
+	// A classic group becomes a consumer group during a rebalance. Members that wait are told to
+	// join again.
 	third := w.join(subscribes("", nil, "t"))
 	third.waits()
 	w.consume(joining("a", "t")).ok()
@@ -367,8 +370,9 @@ func TestDowngradeThatIsNotWrittenIsTriedWithTheNextEpoch(t *testing.T) {
 	}
 }
 
-// beginDowngrade lets the only member by the consumer protocol leave a group of classic members. Afterwards the log holds one
-// append, which makes the group a classic group. Requests must wait for it, and are then handled by the classic group.
+// beginDowngrade lets the only member by the consumer protocol leave a group of classic members.
+// Afterwards the log holds one append, which makes the group a classic group. Requests must wait
+// for it, and are then handled by the classic group.
 func beginDowngrade(w *world) {
 	w.t.Helper()
 	w.consume(joining("a", "t")).ok()
@@ -383,8 +387,9 @@ func beginDowngrade(w *world) {
 	}
 }
 
-// A commit that arrives while a downgrade is being written would follow the classic group's generation in the log. So the classic
-// group must check it. The member has its partitions until it joins the next generation.
+// A commit that arrives while a downgrade is being written would follow the classic group's
+// generation in the log. So the classic group must check it. The member has its partitions until it
+// joins the next generation.
 func TestCommitsWaitForADowngrade(t *testing.T) {
 	for name, written := range map[string]error{"written": nil, "not written": &multiraft.NotLeaderError{LeaderNode: -1}} {
 		t.Run(name, func(t *testing.T) {
@@ -408,7 +413,8 @@ func TestCommitsWaitForADowngrade(t *testing.T) {
 	}
 }
 
-// Members that are told ILLEGAL_GENERATION would give up their partitions without a commit, and read records twice.
+// Members that are told ILLEGAL_GENERATION would give up their partitions without a commit, and
+// read records twice.
 func TestClassicMembersGoOnWhenTheLastConsumerLeaves(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
 	ids, _ := classicPair(w)
@@ -449,7 +455,8 @@ func TestClassicMembersGoOnWhenTheCoordinatorMovesAfterADowngrade(t *testing.T) 
 	w.commit(commit).is(ErrIllegalGeneration) // The next generation has begun.
 }
 
-// A consumer that is started again leaves, and joins before the classic members have heard of either.
+// A consumer that is started again leaves, and joins before the classic members have heard of
+// either.
 func TestClassicMembersGoOnWhenTheOnlyConsumerIsStartedAgain(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
 	ids, _ := classicPair(w)
@@ -501,8 +508,9 @@ func TestRequestsThatWaitForADowngradeBeginAnew(t *testing.T) {
 	}
 }
 
-// A member by a cooperative protocol gives up partitions only after it has seen its new assignment. If the group becomes a
-// consumer group before that, no other member may get these partitions until this one has joined again.
+// A member by a cooperative protocol gives up partitions only after it has seen its new assignment.
+// If the group becomes a consumer group before that, no other member may get these partitions until
+// this one has joined again.
 func TestUpgradeWaitsForWhatACooperativeMemberIsAboutToGiveBack(t *testing.T) {
 	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
 	ids, _ := classicPair(w)
@@ -543,8 +551,9 @@ func TestUpgradeWaitsForWhatACooperativeMemberIsAboutToGiveBack(t *testing.T) {
 	}
 }
 
-// A classic member of a consumer group has not given up all of its partitions when the group becomes a classic group. If the
-// group becomes a consumer group again before the member has joined, other members must still wait for these partitions.
+// A classic member of a consumer group has not given up all of its partitions when the group
+// becomes a classic group. If the group becomes a consumer group again before the member has
+// joined, other members must still wait for these partitions.
 func TestDowngradeRemembersWhatAMemberHasNotGivenBack(t *testing.T) {
 	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
 	ids, generation := classicPair(w)
@@ -580,9 +589,9 @@ func TestDowngradeRemembersWhatAMemberHasNotGivenBack(t *testing.T) {
 	}
 }
 
-// A classic member has got an id and has not joined with it yet. A consumer that joins by the consumer protocol meanwhile must be
-// accepted, and not be told that the group does not exist, which clients take for a permanent error. The classic member can still
-// join after that.
+// A classic member has got an id and has not joined with it yet. A consumer that joins by the
+// consumer protocol meanwhile must be accepted, and not be told that the group does not exist,
+// which clients take for a permanent error. The classic member can still join after that.
 func TestConsumerComesBetweenAnIDAndItsJoin(t *testing.T) {
 	for _, comes := range []bool{true, false} {
 		w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
@@ -608,8 +617,8 @@ func TestConsumerComesBetweenAnIDAndItsJoin(t *testing.T) {
 	}
 }
 
-// A classic member sends a request while its group is about to become a consumer group, and this fails. The classic group must
-// answer the request. The member must not be told that it is unknown.
+// A classic member sends a request while its group is about to become a consumer group, and this
+// fails. The classic group must answer the request. The member must not be told that it is unknown.
 func TestRequestsThatWaitForAnUpgradeThatFailsBeginAnew(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
 	ids, gen := classicPair(w)

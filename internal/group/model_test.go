@@ -27,10 +27,11 @@ type actor struct {
 
 const modelPartitions = 6
 
-// TestGroupsKeepTheirPromises runs consumers that join, leave, crash and are slow, while the coordinator moves and appends fail.
-// It checks:
+// TestGroupsKeepTheirPromises runs consumers that join, leave, crash and are slow, while the
+// coordinator moves and appends fail. It checks:
 //   - Generations never fall.
-//   - In one generation no partition has two owners. Once the group is stable, every partition has one.
+//   - In one generation no partition has two owners. Once the group is stable, every partition has
+//     one.
 //   - A committed offset never goes back.
 //   - Requests of a fenced member have no effect.
 //

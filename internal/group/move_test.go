@@ -49,8 +49,9 @@ func TestGroupSurvivesAMoveOfItsCoordinator(t *testing.T) {
 	}
 }
 
-// The coordinator moves after members were told their generation, and before the leader has sent the assignments. The new
-// coordinator must not give the generation to other members, and the leader can still send the assignments.
+// The coordinator moves after members were told their generation, and before the leader has sent
+// the assignments. The new coordinator must not give the generation to other members, and the
+// leader can still send the assignments.
 func TestGenerationSurvivesAMoveBeforeItsAssignment(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.join(request("")), w.join(request(""))
@@ -92,7 +93,8 @@ func TestWaitingMembersAreSentToTheNewCoordinator(t *testing.T) {
 	s.is(ErrNotCoordinator)
 }
 
-// Joins are answered when the generation is committed. If the leadership ends before that, no member is told the generation.
+// Joins are answered when the generation is committed. If the leadership ends before that, no
+// member is told the generation.
 func TestJoinIsAnsweredOnceTheGenerationIsCommitted(t *testing.T) {
 	w := newWorld(t, 2)
 	w.log.hold = true
@@ -172,7 +174,8 @@ func TestRecordsAreKafkas(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The records are the generation, its assignment, the commit, the empty generation and two tombstones.
+	// The records are the generation, its assignment, the commit, the empty generation and two
+	// tombstones.
 	if len(keys) != 6 || values[4] != nil || values[5] != nil {
 		t.Fatalf("%d records", len(keys))
 	}
@@ -203,7 +206,8 @@ func TestRecordsAreKafkas(t *testing.T) {
 
 func ptr[T any](v T) *T { return &v }
 
-// Records of unknown kinds, for example of a later version of Kafka, and damaged records are skipped.
+// Records of unknown kinds, for example of a later version of Kafka, and damaged records are
+// skipped.
 func TestUnknownRecordsAreSkipped(t *testing.T) {
 	w := newWorld(t, 2)
 	b := batchOf(t, 0, coord.Record{Key: []byte{0, 3, 0, 1, 'x'}, Value: []byte{0, 0}}, coord.Record{Key: []byte{1}},

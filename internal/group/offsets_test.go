@@ -154,7 +154,8 @@ func TestUnknownOutcomeIsLookedUpInTheLog(t *testing.T) {
 	}
 }
 
-// A write may be committed after the partition was unloaded. The next load must not read the log before that.
+// A write may be committed after the partition was unloaded. The next load must not read the log
+// before that.
 func TestLoadWaitsForEarlierWrites(t *testing.T) {
 	w := newWorld(t, 1)
 	w.log.hold = true
@@ -275,7 +276,8 @@ func TestDeleteThatFailsLeavesWhatTheLogHas(t *testing.T) {
 	}
 }
 
-// It could not be written that the group has become empty. As long as the log has a member, the group's offsets must not expire.
+// It could not be written that the group has become empty. As long as the log has a member, the
+// group's offsets must not expire.
 func TestNothingExpiresBeforeItIsWrittenThatTheGroupIsEmpty(t *testing.T) {
 	w := newWorld(t, 2)
 	ids, gen := w.stable(1)
@@ -341,8 +343,8 @@ func TestOffsetsExpire(t *testing.T) {
 	}
 }
 
-// A commit can set a retention time, as kafka-go's RetentionTime does. It applies only while the group has no members. Offsets
-// that the previous release wrote also have such a time.
+// A commit can set a retention time, as kafka-go's RetentionTime does. It applies only while the
+// group has no members. Offsets that the previous release wrote also have such a time.
 func TestARetentionTimeSparesARunningGroup(t *testing.T) {
 	w := newWorld(t, 2)
 	ids, gen := w.stable(1, subscribing("t"), func(r *JoinRequest) { r.SessionTimeout = 1_800_000 })
@@ -401,8 +403,9 @@ func TestOffsetsOfDeletedTopicsGo(t *testing.T) {
 	}
 }
 
-// A topic is deleted and created again, and a consumer of the new topic commits before the coordinator knows that the old topic
-// was deleted. Only the offsets of the old topic must be deleted.
+// A topic is deleted and created again, and a consumer of the new topic commits before the
+// coordinator knows that the old topic was deleted. Only the offsets of the old topic must be
+// deleted.
 func TestCommitsForATopicMadeAgainStay(t *testing.T) {
 	image := metadata.Empty()
 	is := func(id byte) {
@@ -432,8 +435,9 @@ func TestCommitsForATopicMadeAgainStay(t *testing.T) {
 	}
 }
 
-// A topic is deleted and created again. The offsets of the old topic must not be returned for the new one, even while their
-// tombstones can't be written. The next check for expired offsets writes the tombstones.
+// A topic is deleted and created again. The offsets of the old topic must not be returned for the
+// new one, even while their tombstones can't be written. The next check for expired offsets writes
+// the tombstones.
 func TestOffsetsOfADeletedTopicAreNotTheNextOnes(t *testing.T) {
 	image := metadata.Empty()
 	is := func(id byte) {
@@ -466,7 +470,8 @@ func TestOffsetsOfADeletedTopicAreNotTheNextOnes(t *testing.T) {
 	none("another coordinator")
 }
 
-// An offset is kept for as long as a client requests, even if the time is too long to be added to the present one.
+// An offset is kept for as long as a client requests, even if the time is too long to be added to
+// the present one.
 func TestRetentionBeyondTheEndOfTime(t *testing.T) {
 	w := newWorld(t, 1)
 	req := outside(at("t", 0, 1))
@@ -506,7 +511,8 @@ func TestList(t *testing.T) {
 	}
 }
 
-// Deleting many offsets takes several batches. If the log refuses one of them, the offsets in that batch stay, and only those.
+// Deleting many offsets takes several batches. If the log refuses one of them, the offsets in that
+// batch stay, and only those.
 func TestDeleteOffsetsInSeveralBatches(t *testing.T) {
 	w := newWorld(t, 2)
 	topic := strings.Repeat("t", 200)

@@ -6,9 +6,10 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// pendingOffsets are the offsets of a group that transactions commit which have not ended yet. They become the group's offsets with
-// the marker that commits the transaction. The offset of its record decides which of two commits is the later one, and not that of
-// the marker: so compaction, which keeps the last record of a partition, changes nothing.
+// pendingOffsets are the offsets of a group that transactions commit which have not ended yet. They
+// become the group's offsets with the marker that commits the transaction. The offset of its record
+// decides which of two commits is the later one, and not that of the marker: so compaction, which
+// keeps the last record of a partition, changes nothing.
 type pendingOffsets struct {
 	byPartition map[topicPartition][]pendingOffset
 	count       int
@@ -20,8 +21,8 @@ type pendingOffset struct {
 	*offset
 }
 
-// put sets the offset that a producer's transaction commits for a partition. added is false if it replaces another one of the same
-// transaction.
+// put sets the offset that a producer's transaction commits for a partition. added is false if it
+// replaces another one of the same transaction.
 func (p *pendingOffsets) put(tp topicPartition, producer int64, o *offset) (added bool) {
 	added = p.take(tp, producer) == nil
 	if p.byPartition == nil {
@@ -33,7 +34,8 @@ func (p *pendingOffsets) put(tp topicPartition, producer int64, o *offset) (adde
 	return added
 }
 
-// take removes the offset that a producer's transaction commits for a partition. It returns nil if there is none.
+// take removes the offset that a producer's transaction commits for a partition. It returns nil if
+// there is none.
 func (p *pendingOffsets) take(tp topicPartition, producer int64) (taken *offset) {
 	p.remove(tp, func(o pendingOffset) bool {
 		if o.producer != producer {
@@ -72,7 +74,8 @@ type transaction struct {
 	// number is the transaction's, 0 if it was written before the shard was loaded.
 	number  int64
 	writing int // commits on their way into the log
-	// offsets says which pending offsets the transaction has had. Tombstones may have removed some of them since.
+	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
+	// of them since.
 	offsets []pendingAt
 }
 
@@ -106,7 +109,8 @@ func (s *shard) putPending(producer int64, g *group, tp topicPartition, o *offse
 	}
 }
 
-// endTransaction makes the offsets of a producer's transaction those of their groups, or drops them if it was aborted.
+// endTransaction makes the offsets of a producer's transaction those of their groups, or drops them
+// if it was aborted.
 func (s *shard) endTransaction(producer int64, commit bool) {
 	t := s.transactions[producer]
 	if t == nil {

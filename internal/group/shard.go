@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// shard has the groups of one partition. Its methods are called with the lock of its coord.Shard held.
+// shard has the groups of one partition. Its methods are called with the lock of its coord.Shard
+// held.
 type shard struct {
 	*coord.Shard
 	coordinator *Coordinator
@@ -21,7 +22,8 @@ type shard struct {
 	groups      map[string]*group
 	// transactions has what producers commit in their open transactions, by producer id.
 	transactions map[int64]*transaction
-	// unloaded: the partition was unloaded. Callbacks of this shard may still be called, and must do nothing but answer requests.
+	// unloaded: the partition was unloaded. Callbacks of this shard may still be called, and must
+	// do nothing but answer requests.
 	unloaded     bool
 	identified   bool        // identifyTopics has ended: an offset without a topic id belongs to no topic of the cluster
 	countedBytes int         // the shard's part of Coordinator.usedBytes
@@ -56,7 +58,8 @@ func (s *shard) Unloaded() {
 	s.addMemory(-s.countedBytes)
 }
 
-// sorted returns the groups in order of their ids. Nothing may depend on the order of a map, so that simulations repeat exactly.
+// sorted returns the groups in order of their ids. Nothing may depend on the order of a map, so
+// that simulations repeat exactly.
 func (s *shard) sorted() []*group {
 	out := make([]*group, 0, len(s.groups))
 	for _, g := range s.groups {

@@ -41,7 +41,8 @@ func TestOffsetsBelongToTheTopicAndNotToItsName(t *testing.T) {
 	}
 }
 
-// A coordinator with old metadata may not know a new topic yet. It must not take this topic for a deleted one.
+// A coordinator with old metadata may not know a new topic yet. It must not take this topic for a
+// deleted one.
 func TestOffsetsOfAnUnknownTopicAreKeptUntilTheMetadataIsRead(t *testing.T) {
 	img, read := named("t", 2), error(nil)
 	w := newWorld(t, 2, func(c *Config) {
@@ -64,7 +65,8 @@ func TestOffsetsOfAnUnknownTopicAreKeptUntilTheMetadataIsRead(t *testing.T) {
 	}
 }
 
-// Offsets that earlier releases wrote have no topic id. They belong to the topic that has the name when they are loaded.
+// Offsets that earlier releases wrote have no topic id. They belong to the topic that has the name
+// when they are loaded.
 func TestOffsetsOfEarlierReleases(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
@@ -83,8 +85,9 @@ func TestOffsetsOfEarlierReleases(t *testing.T) {
 	}
 }
 
-// An earlier release has written an offset without its topic's id, and a transaction has committed the next one when another node takes over. That
-// node writes the first one again, with the id. This must not make it the later one.
+// An earlier release has written an offset without its topic's id, and a transaction has committed
+// the next one when another node takes over. That node writes the first one again, with the id.
+// This must not make it the later one.
 func TestATransactionsOffsetReplacesOneOfAnEarlierRelease(t *testing.T) {
 	for _, c := range []struct {
 		commit bool
@@ -105,7 +108,8 @@ func TestATransactionsOffsetReplacesOneOfAnEarlierRelease(t *testing.T) {
 	}
 }
 
-// A coordinator reads the metadata to write an offset of an earlier release again. Meanwhile the offset is deleted.
+// A coordinator reads the metadata to write an offset of an earlier release again. Meanwhile the
+// offset is deleted.
 func TestAnOffsetIsNotWrittenAgainBehindItsDeletion(t *testing.T) {
 	var read func(error)
 	w := newWorld(t, 2, func(c *Config) {
@@ -123,8 +127,9 @@ func TestAnOffsetIsNotWrittenAgainBehindItsDeletion(t *testing.T) {
 	w.is("after a move", 0, "none", "none")
 }
 
-// A consumer sets its own retention time, as with kafka-go's RetentionTime. The next coordinator may run release e197422, which reads an offset's
-// expiry time only from values of version 1. These have the topic's id, too: the topic is deleted and created again while no coordinator is there.
+// A consumer sets its own retention time, as with kafka-go's RetentionTime. The next coordinator
+// may run release e197422, which reads an offset's expiry time only from values of version 1. These
+// have the topic's id, too: the topic is deleted and created again while no coordinator is there.
 func TestOffsetsWithAnExpiryTimeOfTheirOwnBelongToTheTopic(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	img := named("t", 1)

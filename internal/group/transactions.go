@@ -18,8 +18,8 @@ const (
 // TxnCommitRequest is the request to commit offsets in a producer's transaction.
 type TxnCommitRequest struct {
 	Group string
-	// Generation is a generation or member epoch. Clients that do not say who they are, as those of versions below 3, send -1, no
-	// member and no instance. Any group accepts that.
+	// Generation is a generation or member epoch. Clients that do not say who they are, as those of
+	// versions below 3, send -1, no member and no instance. Any group accepts that.
 	Generation int32
 	Member     string
 	Instance   *string
@@ -27,16 +27,19 @@ type TxnCommitRequest struct {
 	TransactionalID string
 	ProducerID      int64
 	Epoch           int16
-	// Version is the version of TxnOffsetCommit. Before 5, the client has added the group to the transaction already (AddOffsetsToTxn).
+	// Version is the version of TxnOffsetCommit. Before 5, the client has added the group to the
+	// transaction already (AddOffsetsToTxn).
 	Version    int16
 	Partitions []CommitPartition
 }
 
-// CommitTransactional commits offsets which become the group's when the producer's transaction is committed. done gets an error for
-// the request, or one for each partition, which is nil if its offset is in the log.
+// CommitTransactional commits offsets which become the group's when the producer's transaction is
+// committed. done gets an error for the request, or one for each partition, which is nil if its
+// offset is in the log.
 //
-// Errors are also those of Config.Join, partition.ErrTransaction and partition.ErrInvalidProducerEpoch. ErrLoading may also mean that
-// the transaction's coordinator can't be asked at the moment.
+// Errors are also those of Config.Join, partition.ErrTransaction and
+// partition.ErrInvalidProducerEpoch. ErrLoading may also mean that the transaction's coordinator
+// can't be asked at the moment.
 func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each []error, err error)) {
 	switch {
 	case req.Group == "":
@@ -76,8 +79,8 @@ func joinError(err error) error {
 	return err
 }
 
-// checkedTransactional calls f, with the shard's lock held, if the sender of a commit may commit offsets of the group. If this check or
-// f returns an error, the error is the answer.
+// checkedTransactional calls f, with the shard's lock held, if the sender of a commit may commit
+// offsets of the group. If this check or f returns an error, the error is the answer.
 func (c *Coordinator) checkedTransactional(req *TxnCommitRequest, done func([]error, error), f func(s *shard, done func([]error, error)) error) {
 	ask(c, req.Group, done, func(s *shard, done func([]error, error)) {
 		g, err := s.find(req.Group)
@@ -109,8 +112,9 @@ func (c *Coordinator) checkedTransactional(req *TxnCommitRequest, done func([]er
 	})
 }
 
-// checkTransactional returns nil if the sender of a commit in a transaction may commit offsets of the group. Unlike other commits,
-// these are allowed during a rebalance, and do not renew a session.
+// checkTransactional returns nil if the sender of a commit in a transaction may commit offsets of
+// the group. Unlike other commits, these are allowed during a rebalance, and do not renew a
+// session.
 func (s *shard) checkTransactional(g *group, req *TxnCommitRequest) error {
 	if req.Generation < 0 && req.Member == "" && req.Instance == nil {
 		return nil
@@ -129,11 +133,11 @@ func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 	return err
 }
 
-// writePending writes the offsets of a commit that is allowed. It returns an error, or answers with done. number is that of the
-// transaction to which the coordinator has assigned the commit.
+// writePending writes the offsets of a commit that is allowed. It returns an error, or answers with
+// done. number is that of the transaction to which the coordinator has assigned the commit.
 func (s *shard) writePending(req *TxnCommitRequest, number int64, done func([]error, error)) error {
-	// The coordinator's answer may have been on its way for long. The partition refuses a commit whose transaction has ended, unless
-	// the next one has begun there with the same epoch.
+	// The coordinator's answer may have been on its way for long. The partition refuses a commit
+	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
 	defer s.forgetUnused(req.ProducerID)
 	if number < t.number {
@@ -167,9 +171,10 @@ func (s *shard) writePending(req *TxnCommitRequest, number int64, done func([]er
 	return s.writeCommit(g, w)
 }
 
-// EndTransaction ends a producer's transaction in a partition of __consumer_offsets. The offsets that it has committed become those of
-// their groups, or are dropped. done gets nil once requests for offsets see that, ErrLoading or ErrNotCoordinator, or an error of
-// partition.EndTransaction. After an error the caller asks again.
+// EndTransaction ends a producer's transaction in a partition of __consumer_offsets. The offsets
+// that it has committed become those of their groups, or are dropped. done gets nil once requests
+// for offsets see that, ErrLoading or ErrNotCoordinator, or an error of partition.EndTransaction.
+// After an error the caller asks again.
 func (c *Coordinator) EndTransaction(index int32, e partition.Ending, done func(error)) {
 	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
 		s := st.(*shard)

@@ -18,11 +18,13 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// TestGroupsAgreeWithTheLogAboutTransactions runs producers that commit offsets in transactions, between other commits and deletions.
-// The coordinator moves, writes fail, and their outcomes come late or stay unknown. The coordinators of the transactions answer late,
-// and send markers again. The log is compacted as Kafka allows it. Days pass, the topic is deleted and created again, and a coordinator of an
-// earlier release writes offsets without its id. It checks:
-//   - The coordinator's answers are those that follow from all records that were ever committed (txnModel.truth).
+// TestGroupsAgreeWithTheLogAboutTransactions runs producers that commit offsets in transactions,
+// between other commits and deletions. The coordinator moves, writes fail, and their outcomes come
+// late or stay unknown. The coordinators of the transactions answer late, and send markers again.
+// The log is compacted as Kafka allows it. Days pass, the topic is deleted and created again, and a
+// coordinator of an earlier release writes offsets without its id. It checks:
+//   - The coordinator's answers are those that follow from all records that were ever committed
+//     (txnModel.truth).
 //   - An offset is committed only by the transaction in which the client has committed it.
 //   - The end of a transaction is acknowledged only when it can be seen.
 //   - Offsets expire when their time is over, and not before.
@@ -190,7 +192,8 @@ func (m *txnModel) createAgain() {
 	m.seen["topic created again"]++
 }
 
-// earlierRelease lets a coordinator of an earlier release, which does not know topic ids, commit an offset before another node takes over.
+// earlierRelease lets a coordinator of an earlier release, which does not know topic ids, commit an
+// offset before another node takes over.
 func (m *txnModel) earlierRelease() {
 	m.move(m.rnd.IntN(3))
 	o := &offset{offset: m.newCommit(0)[0].Offset, committed: m.clock.Now().UnixMilli(), expires: -1, leaderEpoch: -1}
@@ -395,8 +398,9 @@ func (m *txnModel) mayGo(group string, p int32) {
 	}
 }
 
-// truth returns what the history says of a group's partition: the last record that is not in an open or an aborted transaction, and
-// whether there is a record of an open one after the last tombstone.
+// truth returns what the history says of a group's partition: the last record that is not in an
+// open or an aborted transaction, and whether there is a record of an open one after the last
+// tombstone.
 func (m *txnModel) truth(group string, p int32) (last txnRecord, unstable bool) {
 	last.offset = -1
 	known, deleted := false, false
@@ -454,8 +458,8 @@ func (m *txnModel) check() {
 	}
 }
 
-// compact compacts the log up to the first record of an open transaction, or less. The last batch stays, as in a log whose last segment
-// is never compacted. Removed are:
+// compact compacts the log up to the first record of an open transaction, or less. The last batch
+// stays, as in a log whose last segment is never compacted. Removed are:
 //   - records of aborted transactions, and those that are not the last ones of their keys;
 //   - tombstones, but not always: their time may not be over yet;
 //   - markers of transactions without records, likewise.

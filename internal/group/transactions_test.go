@@ -97,7 +97,8 @@ func TestOffsetsOfATransactionCountFromItsMarkerOn(t *testing.T) {
 	}
 }
 
-// The place of its record in the log decides which commit is the last one, whenever the transaction ends.
+// The place of its record in the log decides which commit is the last one, whenever the transaction
+// ends.
 func TestACommitAfterTheTransactionsIsTheLatest(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -183,7 +184,8 @@ func TestWhoMayCommitInATransaction(t *testing.T) {
 	})
 }
 
-// The coordinator of the transaction may answer late. What was true when it was asked must be true when the offsets are written.
+// The coordinator of the transaction may answer late. What was true when it was asked must be true
+// when the offsets are written.
 func TestWhatChangesWhileTheTransactionsCoordinatorIsAsked(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -304,7 +306,8 @@ func TestPendingOffsetsKeepTheirGroup(t *testing.T) {
 	w.checkMemory()
 }
 
-// Offsets of a deleted topic go before their transaction ends. Those of a new topic with its name stay.
+// Offsets of a deleted topic go before their transaction ends. Those of a new topic with its name
+// stay.
 func TestPendingOffsetsOfDeletedTopics(t *testing.T) {
 	image := metadata.Empty()
 	is := func(id byte) {

@@ -16,8 +16,9 @@ func of(name string, id byte, offset int64) []CommitPartition {
 	return []CommitPartition{{Topic: name, TopicID: uuid.UUID{id}, Offset: offset, LeaderEpoch: -1}}
 }
 
-// A commit in a transaction waits for the transaction's coordinator. Meanwhile its topic is deleted, a new topic with the same name is created,
-// and a consumer of the new topic commits an offset. This offset must stay.
+// A commit in a transaction waits for the transaction's coordinator. Meanwhile its topic is
+// deleted, a new topic with the same name is created, and a consumer of the new topic commits an
+// offset. This offset must stay.
 func TestACommitForADeletedTopicDoesNotReplaceThatOfTheNextOne(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
@@ -39,8 +40,9 @@ func TestACommitForADeletedTopicDoesNotReplaceThatOfTheNextOne(t *testing.T) {
 	w.is("with the next coordinator", 0, "7", "7")
 }
 
-// Release e197422 wrote offsets with the name of their topic alone. The next coordinator's metadata are a moment old: they still have the deleted topic
-// that had the name before. The offset was committed for the present topic, and must stay when the node learns of that.
+// Release e197422 wrote offsets with the name of their topic alone. The next coordinator's metadata
+// are a moment old: they still have the deleted topic that had the name before. The offset was
+// committed for the present topic, and must stay when the node learns of that.
 func TestOffsetsWithoutATopicIDSurviveACoordinatorWithOldMetadata(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) {
@@ -55,8 +57,8 @@ func TestOffsetsWithoutATopicIDSurviveACoordinatorWithOldMetadata(t *testing.T) 
 	w.is("after the deleted topic's offsets were dropped", 0, "7", "7")
 }
 
-// A member's heartbeat waits while a change of its group is being written, and its session would end meanwhile. The heartbeat came in time, so the member
-// stays.
+// A member's heartbeat waits while a change of its group is being written, and its session would
+// end meanwhile. The heartbeat came in time, so the member stays.
 func TestAHeartbeatThatWaitsForAWriteKeepsItsMember(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 2})
 	a := w.consume(joining("a", "t")).ok()
@@ -90,8 +92,8 @@ func TestPartitionsGivenUpDuringAWriteKeepTheirMember(t *testing.T) {
 	gives.ok()
 }
 
-// A static member's heartbeat is under way when its consumer is closed, and both wait for a write of the group. Then the restarted consumer takes
-// its place.
+// A static member's heartbeat is under way when its consumer is closed, and both wait for a write
+// of the group. Then the restarted consumer takes its place.
 func TestAStaticMemberThatLeavesDuringAWriteCanReturn(t *testing.T) {
 	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 2, "u": 2})
 	instance := "i"
@@ -109,8 +111,10 @@ func TestAStaticMemberThatLeavesDuringAWriteCanReturn(t *testing.T) {
 	w.consume(as(joining("a2", "t"))).ok()
 }
 
-// A group has not committed since the cluster was upgraded from release e197422, and its offsets were loaded since, when their topic was still there. Then
-// the topic is deleted and created again while the group has no coordinator. The next one must not take the old offset for one of the new topic.
+// A group has not committed since the cluster was upgraded from release e197422, and its offsets
+// were loaded since, when their topic was still there. Then the topic is deleted and created again
+// while the group has no coordinator. The next one must not take the old offset for one of the new
+// topic.
 func TestAnOffsetThatWasLoadedOnceBelongsToItsTopic(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })

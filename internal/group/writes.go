@@ -2,13 +2,15 @@ package group
 
 import "slices"
 
-// write is a write of a group whose outcome is not known yet: a commit, a deletion of offsets, or a change of a consumer group.
+// write is a write of a group whose outcome is not known yet: a commit, a deletion of offsets, or a
+// change of a consumer group.
 type write struct {
 	partitions []topicPartition // whose offsets it sets or deletes
 	waiting    []func()         // given to afterWrites while this was the last write
 }
 
-// beginWrite adds a write of the offsets of partitions. endWrite must follow once its outcome is known, and then writeEnded.
+// beginWrite adds a write of the offsets of partitions. endWrite must follow once its outcome is
+// known, and then writeEnded.
 func (g *group) beginWrite(partitions []topicPartition) *write {
 	w := &write{partitions: partitions}
 	g.writes = append(g.writes, w)
@@ -49,7 +51,8 @@ func (s *shard) writeEnded(g *group) {
 	}
 }
 
-// beingWritten returns the partitions whose offsets are on their way into the log, or their deletions.
+// beingWritten returns the partitions whose offsets are on their way into the log, or their
+// deletions.
 func (g *group) beingWritten() map[topicPartition]bool {
 	all := map[topicPartition]bool{}
 	for _, w := range g.writes {

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// burstQuiet ends a burst of equal messages, and burstLongest is when one that does not end is told all the same.
+	// burstQuiet ends a burst of equal messages, and burstLongest is when one that does not end is
+	// told all the same.
 	burstQuiet, burstLongest = time.Second, 10 * time.Second
 	// burstSingle is how many lines of a burst are written one by one. More become a single line.
 	burstSingle = 3
@@ -23,9 +24,10 @@ const (
 // summed are the numbers that such a line has the sums of.
 var summed = [...]string{"groups", "ids"}
 
-// partitionLines is a slog.Handler that sums up what partitions log at INFO. When a node starts, dies or stops, the same happens to
-// thousands of them, and nobody reads a line for each. A few lines are written as they are, a second late; more become one line with the
-// same message and the number of partitions. All other lines pass at once. At DEBUG nothing is summed up.
+// partitionLines is a slog.Handler that sums up what partitions log at INFO. When a node starts,
+// dies or stops, the same happens to thousands of them, and nobody reads a line for each. A few
+// lines are written as they are, a second late; more become one line with the same message and the
+// number of partitions. All other lines pass at once. At DEBUG nothing is summed up.
 type partitionLines struct {
 	slog.Handler
 	bursts    *bursts
@@ -53,7 +55,8 @@ type burst struct {
 	timer       *time.Timer
 }
 
-// Sum returns a logger that sums up, and a function that writes the lines that are held back and ends the summing.
+// Sum returns a logger that sums up, and a function that writes the lines that are held back and
+// ends the summing.
 func Sum(to *slog.Logger) (log *slog.Logger, flush func()) {
 	b := &bursts{plain: to.Handler(), open: map[string]*burst{}}
 	return slog.New(&partitionLines{Handler: to.Handler(), bursts: b, partition: -1}), b.flush

@@ -1,5 +1,5 @@
-// Package long decides how much tests do. A plain "go test ./..." takes three minutes. With CHRONIK_LONG=1, which "make long" sets, tests that need more
-// run too, and others repeat more.
+// Package long decides how much tests do. A plain "go test ./..." takes three minutes. With
+// CHRONIK_LONG=1, which "make long" sets, tests that need more run too, and others repeat more.
 package long
 
 import (
@@ -19,7 +19,8 @@ func Test(t testing.TB) {
 	}
 }
 
-// OneThread leaves a test out while the race detector is on. It is for tests that take long and run on one thread, which can have no race.
+// OneThread leaves a test out while the race detector is on. It is for tests that take long and run
+// on one thread, which can have no race.
 func OneThread(t testing.TB) {
 	t.Helper()
 	if Raced {
@@ -35,8 +36,9 @@ func Or[T any](usual, more T) T {
 	return usual
 }
 
-// Together lets n tests that call t.Parallel run side by side, in a package whose tests wait more than they compute. TestMain calls it first, so that the
-// flag -parallel takes precedence. With the race detector all tests compute much, and it changes nothing.
+// Together lets n tests that call t.Parallel run side by side, in a package whose tests wait more
+// than they compute. TestMain calls it first, so that the flag -parallel takes precedence. With the
+// race detector all tests compute much, and it changes nothing.
 func Together(n int) {
 	if Raced {
 		return

@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
-// Builder builds the next Image from a base, which readers may be using. Lookups see the changes, and the base stays as it is. The caller must not change what it
-// has given to the builder.
+// Builder builds the next Image from a base, which readers may be using. Lookups see the changes,
+// and the base stays as it is. The caller must not change what it has given to the builder.
 //
 // A Builder is not safe for concurrent use.
 type Builder struct {
@@ -213,7 +213,8 @@ func (b *Builder) DeleteTopic(t *Topic) {
 	b.changed = true
 }
 
-// BrokerConfigs returns what is set for a node, or for all nodes (node -1). The caller must not change it.
+// BrokerConfigs returns what is set for a node, or for all nodes (node -1). The caller must not
+// change it.
 func (b *Builder) BrokerConfigs(node int32) map[string]string {
 	if c, ok := b.brokers[node]; ok {
 		return c
@@ -221,7 +222,8 @@ func (b *Builder) BrokerConfigs(node int32) map[string]string {
 	return b.base.BrokerConfigs[node]
 }
 
-// PutBrokerConfigs replaces what is set for a node, or for all nodes (node -1). An empty map removes it.
+// PutBrokerConfigs replaces what is set for a node, or for all nodes (node -1). An empty map
+// removes it.
 func (b *Builder) PutBrokerConfigs(node int32, configs map[string]string) {
 	b.brokers[node], b.changed = configs, true
 }

@@ -6,22 +6,26 @@ import (
 	"github.com/google/uuid"
 )
 
-// Change is a change of a partition's replicas that is not complete: a reassignment, the replacement of a lost replica, or the return from either. It has the
-// target. The leader of the partition's Raft group changes the members of the group accordingly and reports when it is done. Then Target becomes the
-// partition's Replicas.
+// Change is a change of a partition's replicas that is not complete: a reassignment, the
+// replacement of a lost replica, or the return from either. It has the target. The leader of the
+// partition's Raft group changes the members of the group accordingly and reports when it is done.
+// Then Target becomes the partition's Replicas.
 type Change struct {
 	// Adding are the new replicas of this change, which are not in Replicas. They start empty.
 	Adding []Replica
-	// Target has the ids of the replicas that the partition will have, in order of preference. Each is in Replicas or in Adding.
+	// Target has the ids of the replicas that the partition will have, in order of preference. Each
+	// is in Replicas or in Adding.
 	Target []uint64
-	// Lost has the ids of damaged replicas in Replicas or Adding. Their nodes have dropped them, and no change returns to them.
+	// Lost has the ids of damaged replicas in Replicas or Adding. Their nodes have dropped them,
+	// and no change returns to them.
 	Lost []uint64
-	// Number distinguishes changes with the same target. It is the index of the metadata when the change was decided. A change that gets another target also
-	// gets another number.
+	// Number distinguishes changes with the same target. It is the index of the metadata when the
+	// change was decided. A change that gets another target also gets another number.
 	Number uint64
 }
 
-// All returns every replica that the Raft group may know: those from before the current change, then those that it adds.
+// All returns every replica that the Raft group may know: those from before the current change,
+// then those that it adds.
 func (p *Partition) All() []Replica {
 	if p.Change == nil {
 		return p.Replicas
@@ -51,8 +55,9 @@ func (p *Partition) Lost(id uint64) bool {
 	return p.Change != nil && slices.Contains(p.Change.Lost, id)
 }
 
-// Held returns the replica that a node's directory should hold. It never holds two: the node drops a lost replica before it creates the new one.
-// Of a partition that does not exist, nil, it holds none.
+// Held returns the replica that a node's directory should hold. It never holds two: the node drops
+// a lost replica before it creates the new one. Of a partition that does not exist, nil, it holds
+// none.
 func (p *Partition) Held(node int32, dir uuid.UUID) (Replica, bool) {
 	if p == nil {
 		return Replica{}, false
@@ -79,8 +84,8 @@ func (p *Partition) Target() []Replica {
 	return out
 }
 
-// Moves returns the nodes that get a replica in the current change, and those that lose theirs. A node on which a new replica replaces a lost one is in
-// neither list.
+// Moves returns the nodes that get a replica in the current change, and those that lose theirs. A
+// node on which a new replica replaces a lost one is in neither list.
 func (p *Partition) Moves() (adding, removing []int32) {
 	if p.Change == nil {
 		return nil, nil
@@ -99,8 +104,9 @@ func (p *Partition) Moves() (adding, removing []int32) {
 	return adding, removing
 }
 
-// Nodes returns the nodes that clients see as the partition's replicas: those that it will have, the preferred leader first, then those that it still has.
-// Kafka lists them in this way during a reassignment (KIP-455).
+// Nodes returns the nodes that clients see as the partition's replicas: those that it will have,
+// the preferred leader first, then those that it still has. Kafka lists them in this way during a
+// reassignment (KIP-455).
 func (p *Partition) Nodes() []int32 {
 	_, removing := p.Moves()
 	return append(nodesIn(p.Target()), removing...)

@@ -1,7 +1,8 @@
-// Package metadata defines the cluster image: the nodes, topics and configurations that every node knows.
+// Package metadata defines the cluster image: the nodes, topics and configurations that every node
+// knows.
 //
-// An Image never changes. The controller's state machine builds the next one with a Builder, and publishes it. Readers load the current image once per
-// request and use it to the end.
+// An Image never changes. The controller's state machine builds the next one with a Builder, and
+// publishes it. Readers load the current image once per request and use it to the end.
 package metadata
 
 import (
@@ -20,8 +21,8 @@ import (
 // MetadataTopic is the name of the metadata log. It is never listed to clients.
 const MetadataTopic = "__cluster_metadata"
 
-// TransactionTopic is the name of the topic that has the state of transactional ids. Once it exists, the cluster has transactions, and takes no node of a
-// release that does not know them.
+// TransactionTopic is the name of the topic that has the state of transactional ids. Once it
+// exists, the cluster has transactions, and takes no node of a release that does not know them.
 const TransactionTopic = "__transaction_state"
 
 // OffsetsTopic is the name of the topic that has the state of consumer groups.
@@ -42,15 +43,18 @@ type Node struct {
 	ID int32
 	// Dir identifies the node's data directory. A disk that was emptied gets another one.
 	Dir uuid.UUID
-	// KafkaHost and KafkaPort are the address that clients of the node's first listener are told to connect to.
+	// KafkaHost and KafkaPort are the address that clients of the node's first listener are told to
+	// connect to.
 	KafkaHost string
 	KafkaPort int32
-	// Endpoints are the addresses of all listeners. It is nil for a node with one listener named PLAINTEXT.
+	// Endpoints are the addresses of all listeners. It is nil for a node with one listener named
+	// PLAINTEXT.
 	Endpoints []Endpoint
 	// RaftAddr is the host:port at which peers reach the node.
 	RaftAddr string
 	Rack     string // may be empty
-	// MetadataReplica is the node's replica id in the metadata group. Voter says whether it votes there.
+	// MetadataReplica is the node's replica id in the metadata group. Voter says whether it votes
+	// there.
 	MetadataReplica uint64
 	Voter           bool
 }
@@ -90,8 +94,9 @@ type Replica struct {
 	ID   uint64
 	Node int32
 	Dir  uuid.UUID
-	// Log is the id of the replica's log in its node's write-ahead log. 0 means the id of the Raft group, which the founders of a group use. A replica that was
-	// added later has its own id, so that a node never uses what an earlier replica of the same group has left there.
+	// Log is the id of the replica's log in its node's write-ahead log. 0 means the id of the Raft
+	// group, which the founders of a group use. A replica that was added later has its own id, so
+	// that a node never uses what an earlier replica of the same group has left there.
 	Log uint64
 }
 
@@ -100,11 +105,11 @@ type Partition struct {
 	Index int32
 	// Group is the id of the Raft group, which is never used for another one.
 	Group uint64
-	// Replicas are in order of preference: the first one is the preferred leader, and campaigns when the partition is created. During a change they are the
-	// replicas from before the change.
+	// Replicas are in order of preference: the first one is the preferred leader, and campaigns
+	// when the partition is created. During a change they are the replicas from before the change.
 	Replicas []Replica
-	// Founders are the ids of the replicas that initialise the Raft group, all with the same first state. Every other replica starts empty. Nil means
-	// Replicas, which have never changed then.
+	// Founders are the ids of the replicas that initialise the Raft group, all with the same first
+	// state. Every other replica starts empty. Nil means Replicas, which have never changed then.
 	Founders []uint64
 	// Change is the current change of the replicas, or nil. See change.go.
 	Change *Change
@@ -116,7 +121,8 @@ type Topic struct {
 	ID         uuid.UUID
 	Internal   bool
 	Partitions []*Partition // by index
-	// Configs holds the configs that are set on the topic, by Kafka's names. Package config has the defaults of the others.
+	// Configs holds the configs that are set on the topic, by Kafka's names. Package config has the
+	// defaults of the others.
 	Configs map[string]string
 }
 
@@ -126,11 +132,12 @@ type PartitionRef struct {
 	Partition *Partition
 }
 
-// Load is how many replicas a node has once all changes of replicas are complete, and how many of them
-// are preferred leaders.
+// Load is how many replicas a node has once all changes of replicas are complete, and how many of
+// them are preferred leaders.
 type Load struct{ Replicas, Leaders int }
 
-// Image is the cluster's metadata at one index of the metadata log. The maps and what they point to are read-only.
+// Image is the cluster's metadata at one index of the metadata log. The maps and what they point to
+// are read-only.
 type Image struct {
 	ClusterID string
 	// Index is the raft index of the last command that was applied. It only grows.
@@ -144,28 +151,34 @@ type Image struct {
 	dotted cow.Map[string, string]
 	// loads has the nodes with replicas. It is nil if there are none.
 	loads map[int32]Load
-	// BrokerConfigs holds the configs that are set at run time, by node and name. Node -1 stands for all nodes.
+	// BrokerConfigs holds the configs that are set at run time, by node and name. Node -1 stands
+	// for all nodes.
 	BrokerConfigs map[int32]map[string]string
 	// GroupConfigs holds the configs that are set on consumer groups, by group and name.
 	GroupConfigs cow.Map[string, map[string]string]
-	// NextGroup, NextReplica and NextProducerID are the lowest ids that were never used. A Raft group below NextGroup that is not in Groups was deleted.
+	// NextGroup, NextReplica and NextProducerID are the lowest ids that were never used. A Raft
+	// group below NextGroup that is not in Groups was deleted.
 	NextGroup, NextReplica uint64
 	NextProducerID         int64
-	// Requests says which items of the latest requests were carried out, the oldest request first, so that a request that is repeated after an unknown outcome
-	// is not carried out twice. Builder.MarkRequest bounds it.
+	// Requests says which items of the latest requests were carried out, the oldest request first,
+	// so that a request that is repeated after an unknown outcome is not carried out twice.
+	// Builder.MarkRequest bounds it.
 	Requests []RequestMark
-	// Retired are the data directories of nodes that were removed from the cluster, in order of removal. They are refused when they come back.
+	// Retired are the data directories of nodes that were removed from the cluster, in order of
+	// removal. They are refused when they come back.
 	Retired []uuid.UUID
 	// Users and ACLs are nil if there never were any.
 	Users *auth.Users
 	ACLs  *auth.ACLs
 	// Quotas is nil if there never were any.
 	Quotas *quota.Set
-	// HasFirstUsers says that the cluster's first administrators were created. They are not created again, even if they were deleted since.
+	// HasFirstUsers says that the cluster's first administrators were created. They are not created
+	// again, even if they were deleted since.
 	HasFirstUsers bool
 }
 
-// Secured reports whether the image has state that decides who may do what. Nodes that do not know this state must not take part in the cluster any more.
+// Secured reports whether the image has state that decides who may do what. Nodes that do not know
+// this state must not take part in the cluster any more.
 func (img *Image) Secured() bool {
 	return img.Users != nil || img.ACLs != nil || img.Quotas != nil || img.HasFirstUsers || img.BrokerConfigs[-1][config.AuthorizerMode] != ""
 }

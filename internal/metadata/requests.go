@@ -14,11 +14,12 @@ const (
 	maxRequestMarkBytes = 256 << 10
 )
 
-// RequestMark says which items of a request were carried out. A mark without items stands for all requests that are forgotten: it has the id of the one
-// that began last.
+// RequestMark says which items of a request were carried out. A mark without items stands for all
+// requests that are forgotten: it has the id of the one that began last.
 type RequestMark struct {
 	ID uuid.UUID
-	// Done is a bit set of the request's items. Item i is bit i%8 of byte i/8, counted from the lowest.
+	// Done is a bit set of the request's items. Item i is bit i%8 of byte i/8, counted from the
+	// lowest.
 	Done []byte
 }
 
@@ -27,11 +28,12 @@ func (m RequestMark) Has(item int) bool {
 	return item >= 0 && item/8 < len(m.Done) && m.Done[item/8]&(1<<(item%8)) != 0
 }
 
-// requestVersion is the UUID version of ids that say when the request began: 8, which RFC 9562 leaves to applications. Earlier releases use version 4.
+// requestVersion is the UUID version of ids that say when the request began: 8, which RFC 9562
+// leaves to applications. Earlier releases use version 4.
 const requestVersion = 8
 
-// NewRequestID returns the id of a request that begins while the metadata are at index. The id consists of the index, in its first 6 bytes, and of random
-// bits.
+// NewRequestID returns the id of a request that begins while the metadata are at index. The id
+// consists of the index, in its first 6 bytes, and of random bits.
 func NewRequestID(index uint64, rand io.Reader) (id uuid.UUID, err error) {
 	if _, err := io.ReadFull(rand, id[6:]); err != nil {
 		return id, fmt.Errorf("random numbers: %w", err)
@@ -58,7 +60,8 @@ func (b *Builder) Request(id uuid.UUID) (RequestMark, bool) {
 	return RequestMark{}, false
 }
 
-// MayHaveForgotten reports whether a request without a mark can have been carried out: one that began later is forgotten already.
+// MayHaveForgotten reports whether a request without a mark can have been carried out: one that
+// began later is forgotten already.
 func (b *Builder) MayHaveForgotten(id uuid.UUID) bool {
 	if _, known := b.Request(id); known || len(b.requests) == 0 || len(b.requests[0].Done) > 0 {
 		return false
@@ -68,8 +71,9 @@ func (b *Builder) MayHaveForgotten(id uuid.UUID) bool {
 	return ok && at <= last
 }
 
-// MarkRequest records that the items in done have been carried out, in addition to those that are recorded already. It forgets the oldest requests beyond the
-// bounds. The caller must not change done afterwards.
+// MarkRequest records that the items in done have been carried out, in addition to those that are
+// recorded already. It forgets the oldest requests beyond the bounds. The caller must not change
+// done afterwards.
 func (b *Builder) MarkRequest(id uuid.UUID, done []byte) {
 	if !b.requestsOwned {
 		b.requests = append(make([]RequestMark, 0, len(b.requests)+1), b.requests...)
@@ -102,7 +106,8 @@ func (b *Builder) MarkRequest(id uuid.UUID, done []byte) {
 	}
 }
 
-// forget replaces the first n marks by one that stands for all forgotten requests. Requests of earlier releases leave none.
+// forget replaces the first n marks by one that stands for all forgotten requests. Requests of
+// earlier releases leave none.
 func forget(marks []RequestMark, n int) []RequestMark {
 	var last RequestMark
 	latest, some := uint64(0), false

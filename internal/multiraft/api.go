@@ -12,46 +12,54 @@ import (
 
 // StateMachine is what a Raft group replicates: a topic partition, or the cluster's metadata.
 //
-// Two goroutines call it. The replica's shard calls Prepare, Abort, LeaderReady, LeaderLost, Snapshot, Stage, Receive and
-// Translator's SnapshotFor, one at a time. The replica's applier calls Apply and Install, one at a time, and Close at the end.
-// Both run concurrently, so an implementation guards what they share. Methods called by the shard must not wait for a disk,
-// the network or another Raft group.
+// Two goroutines call it. The replica's shard calls Prepare, Abort, LeaderReady, LeaderLost,
+// Snapshot, Stage, Receive and Translator's SnapshotFor, one at a time. The replica's applier calls
+// Apply and Install, one at a time, and Close at the end. Both run concurrently, so an
+// implementation guards what they share. Methods called by the shard must not wait for a disk, the
+// network or another Raft group.
 type StateMachine interface {
-	// Prepare turns the first proposals of props into the data of one log entry. It is called only while the replica leads
-	// term and has applied the term's no-op. It makes all decisions (offsets, duplicates, time), based on the applied state
-	// and on what it has prepared before in this term.
+	// Prepare turns the first proposals of props into the data of one log entry. It is called only
+	// while the replica leads term and has applied the term's no-op. It makes all decisions
+	// (offsets, duplicates, time), based on the applied state and on what it has prepared before in
+	// this term.
 	//
-	// It takes at least one proposal, and stays within maxBytes unless the first proposal alone is larger. The results are:
+	// It takes at least one proposal, and stays within maxBytes unless the first proposal alone is
+	// larger. The results are:
 	//   - data is the entry, nil if there is nothing to propose.
-	//   - bound lists the proposals that are in the entry. The caller calls their Done when the outcome is known. bound may
-	//     share the array of props.
-	//   - taken counts all proposals that it took. Those that are not in bound need no entry, because they are refused or can
-	//     be answered from the state. Prepare itself calls their Done.
+	//   - bound lists the proposals that are in the entry. The caller calls their Done when the
+	//     outcome is known. bound may share the array of props.
+	//   - taken counts all proposals that it took. Those that are not in bound need no entry,
+	//     because they are refused or can be answered from the state. Prepare itself calls their
+	//     Done.
 	Prepare(term uint64, props []Proposal, maxBytes int) (data []byte, bound []Proposal, taken int)
-	// Abort undoes the last Prepare, because raft did not take its entry. The bound proposals are offered to Prepare again, or
-	// end with an error.
+	// Abort undoes the last Prepare, because raft did not take its entry. The bound proposals are
+	// offered to Prepare again, or end with an error.
 	Abort()
-	// Apply applies committed entries, in log order, without gaps. They include entries without data (the no-op of a term,
-	// membership changes), so that the applied index and term are known. Apply must not read a clock or configs, so that all
-	// replicas come to the same state. An error fences the replica. So it is for damage, never for a command that is refused.
+	// Apply applies committed entries, in log order, without gaps. They include entries without
+	// data (the no-op of a term, membership changes), so that the applied index and term are known.
+	// Apply must not read a clock or configs, so that all replicas come to the same state. An error
+	// fences the replica. So it is for damage, never for a command that is refused.
 	Apply(entries []raftpb.Entry) error
-	// LeaderReady says that this replica leads term and has applied the term's no-op: it may serve and prepare.
+	// LeaderReady says that this replica leads term and has applied the term's no-op: it may serve
+	// and prepare.
 	LeaderReady(term uint64)
-	// LeaderLost says that the replica no longer leads term. From now on, what was prepared and not applied must not influence
-	// a decision.
+	// LeaderLost says that the replica no longer leads term. From now on, what was prepared and not
+	// applied must not influence a decision.
 	LeaderLost(term uint64)
-	// Snapshot describes the applied state for a follower that needs entries which the log no longer has. It returns index
-	// and term of the last applied entry, and data for Stage and Install. It must be fast.
+	// Snapshot describes the applied state for a follower that needs entries which the log no
+	// longer has. It returns index and term of the last applied entry, and data for Stage and
+	// Install. It must be fast.
 	Snapshot() (index, term uint64, data []byte, err error)
-	// Stage fetches what a snapshot describes and makes it durable, without making it visible. done is called once, from any
-	// goroutine. A newer Stage replaces an older one, whose done gets an error. source is the leader's replica. Stage may
-	// complete snap.Data before it calls done with nil.
+	// Stage fetches what a snapshot describes and makes it durable, without making it visible. done
+	// is called once, from any goroutine. A newer Stage replaces an older one, whose done gets an
+	// error. source is the leader's replica. Stage may complete snap.Data before it calls done with
+	// nil.
 	Stage(snap *raftpb.Snapshot, source Peer, done func(error))
-	// Install makes a staged snapshot the state. By then the log has a durable checkpoint for the snapshot, so after a crash the
-	// replica starts with this state.
+	// Install makes a staged snapshot the state. By then the log has a durable checkpoint for the
+	// snapshot, so after a crash the replica starts with this state.
 	Install(snap raftpb.Snapshot) error
-	// Receive takes a message of a kind that only the state machine knows, from another replica. A partition, for example,
-	// asks its leader for segment bytes (transport.KindDeltaRequest).
+	// Receive takes a message of a kind that only the state machine knows, from another replica. A
+	// partition, for example, asks its leader for segment bytes (transport.KindDeltaRequest).
 	Receive(env transport.Envelope, from Peer)
 	// Close releases everything. No other call follows.
 	Close() error
@@ -59,7 +67,8 @@ type StateMachine interface {
 
 // Translator is implemented by a StateMachine whose snapshots have changed since the first release.
 type Translator interface {
-	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. 0 stands for an unknown version.
+	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. 0 stands
+	// for an unknown version.
 	SnapshotFor(version uint32, data []byte) ([]byte, error)
 }
 
@@ -67,9 +76,10 @@ type Translator interface {
 type Proposal interface {
 	// Size returns the bytes that it adds to an entry.
 	Size() int
-	// Done is called exactly once, and must not block. nil means that the entry was applied here. ErrUnknownOutcome means that
-	// the proposal may be in the log. With any other error of this package it is certainly not there. All other errors are
-	// those with which Prepare refuses a proposal.
+	// Done is called exactly once, and must not block. nil means that the entry was applied here.
+	// ErrUnknownOutcome means that the proposal may be in the log. With any other error of this
+	// package it is certainly not there. All other errors are those with which Prepare refuses a
+	// proposal.
 	Done(err error)
 }
 
@@ -79,8 +89,9 @@ type Peer struct {
 	Group   uint64
 	Self    uint64 // the id of the replica that sends to the Peer
 	Replica uint64 // the id of the Peer
-	// Throttleable says that what the Peer is sent may be throttled, because this replica leads and commits entries without
-	// waiting for the Peer. It is only set in the Receive of a transport.KindDeltaRequest.
+	// Throttleable says that what the Peer is sent may be throttled, because this replica leads and
+	// commits entries without waiting for the Peer. It is only set in the Receive of a
+	// transport.KindDeltaRequest.
 	Throttleable bool
 	sender       Sender
 }
@@ -90,13 +101,14 @@ func (p Peer) Send(kind transport.Kind, body []byte) {
 	p.sender.Send(p.Node, transport.Envelope{Kind: kind, Group: p.Group, From: p.Self, To: p.Replica, Body: body})
 }
 
-// NewPeer makes a Peer. Outside of this package it is for tests that drive a StateMachine without a Service.
+// NewPeer makes a Peer. Outside of this package it is for tests that drive a StateMachine without a
+// Service.
 func NewPeer(node int32, raftGroup, self, replica uint64, s Sender) Peer {
 	return Peer{Node: node, Group: raftGroup, Self: self, Replica: replica, sender: s}
 }
 
-// Sender sends envelopes to nodes: a transport.Client, or a simulated network. Send never blocks. What can't be sent is
-// dropped, and reported through Service.HandleDropped.
+// Sender sends envelopes to nodes: a transport.Client, or a simulated network. Send never blocks.
+// What can't be sent is dropped, and reported through Service.HandleDropped.
 type Sender interface {
 	Send(node int32, env transport.Envelope)
 }
@@ -108,7 +120,8 @@ var (
 	ErrUnknownOutcome = errors.New("outcome unknown")
 	// ErrOverloaded means that too many proposals are queued, and that this one is not in the log.
 	ErrOverloaded = errors.New("too many bytes in flight")
-	// ErrStopped means that the replica or the node is stopping, and that the proposal is not in the log.
+	// ErrStopped means that the replica or the node is stopping, and that the proposal is not in
+	// the log.
 	ErrStopped = errors.New("stopped")
 	// ErrFenced means that the replica was stopped after damage or a violated invariant.
 	ErrFenced = errors.New("replica fenced")

@@ -6,13 +6,15 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// applier gives state machines the committed entries, and answers waiters. Raft groups are spread over the appliers by a
-// hash. A slow state machine delays only the other Raft groups of its applier, but no heartbeats and no writes to the log.
+// applier gives state machines the committed entries, and answers waiters. Raft groups are spread
+// over the appliers by a hash. A slow state machine delays only the other Raft groups of its
+// applier, but no heartbeats and no writes to the log.
 type applier struct {
 	inbox mailbox[applyTask]
 }
 
-// applyTask asks for one of three things: to apply entries, to install a staged snapshot, or to close the state machine.
+// applyTask asks for one of three things: to apply entries, to install a staged snapshot, or to
+// close the state machine.
 type applyTask struct {
 	r         *Replica
 	entries   []raftpb.Entry
@@ -50,7 +52,8 @@ func (a *applier) do(t *applyTask) {
 		}
 		t.close()
 	case r.smClosed:
-		// The log finished writing a snapshot while the replica was being stopped. There is no state machine to install it in.
+		// The log finished writing a snapshot while the replica was being stopped. There is no
+		// state machine to install it in.
 	case r.fenced.Load():
 		// The entries stay in the log.
 	case t.install != nil:
@@ -68,8 +71,8 @@ func (a *applier) do(t *applyTask) {
 
 func (a *applier) apply(t *applyTask) {
 	r := t.r
-	// The shard gets membership changes before the response to this task, and before anybody can ask for a checkpoint or a
-	// snapshot at their index.
+	// The shard gets membership changes before the response to this task, and before anybody can
+	// ask for a checkpoint or a snapshot at their index.
 	var noop uint64 // the term of a no-op
 	for i := range t.entries {
 		e := &t.entries[i]

@@ -16,22 +16,24 @@ type checkpoint struct {
 	done        func(error)
 }
 
-// Checkpoint tells the log that the state machine's state at index is durable outside the log, so that a restart can begin
-// there. state describes it to the state machine. A checkpoint older than the last one is ignored. It costs no fsync: the
-// checkpoint is durable once something written later is.
+// Checkpoint tells the log that the state machine's state at index is durable outside the log, so
+// that a restart can begin there. state describes it to the state machine. A checkpoint older than
+// the last one is ignored. It costs no fsync: the checkpoint is durable once something written
+// later is.
 func (r *Replica) Checkpoint(index, term uint64, state []byte) {
 	r.CheckpointSynced(index, term, state, nil)
 }
 
-// CheckpointSynced is Checkpoint with an fsync if done is set. done is called once, from a step of the log or of the shard,
-// and must not block. nil means that a restart begins at this checkpoint or a later one, so what only older checkpoints need
-// may be deleted.
+// CheckpointSynced is Checkpoint with an fsync if done is set. done is called once, from a step of
+// the log or of the shard, and must not block. nil means that a restart begins at this checkpoint
+// or a later one, so what only older checkpoints need may be deleted.
 func (r *Replica) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
 	cp := checkpoint{index: index, term: term, state: state, done: done}
 	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {
 		if index > r.raftApplied {
-			// Raft has not been told yet that the entries up to index are applied, and may still read them. The checkpoint
-			// would allow the log to drop them. So it waits (setRaftApplied).
+			// Raft has not been told yet that the entries up to index are applied, and may still
+			// read them. The checkpoint would allow the log to drop them. So it waits
+			// (setRaftApplied).
 			r.checkpoints = append(r.checkpoints, cp)
 			return
 		}
@@ -39,7 +41,8 @@ func (r *Replica) CheckpointSynced(index, term uint64, state []byte, done func(e
 	}})
 }
 
-// writeCheckpoint gives a checkpoint to the log, with the configuration that was in force at its index.
+// writeCheckpoint gives a checkpoint to the log, with the configuration that was in force at its
+// index.
 func (r *Replica) writeCheckpoint(cp checkpoint) {
 	cs, ok := r.confs.at(cp.index)
 	if !ok {
@@ -52,8 +55,9 @@ func (r *Replica) writeCheckpoint(cp checkpoint) {
 	r.confs.trim(cp.index)
 }
 
-// confHistory has the configuration at each index that changed it, back to the last checkpoint. A checkpoint or snapshot
-// must carry the configuration of its own index, not the current one (rule 7).
+// confHistory has the configuration at each index that changed it, back to the last checkpoint. A
+// checkpoint or snapshot must carry the configuration of its own index, not the current one (rule
+// 7).
 type confHistory struct {
 	runs []confRun
 }

@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Rule 7: a checkpoint has the configuration of its own index. With a later configuration a restart would apply the
-// membership changes after the checkpoint twice.
+// Rule 7: a checkpoint has the configuration of its own index. With a later configuration a restart
+// would apply the membership changes after the checkpoint twice.
 func TestCheckpointCarriesTheMembersOfItsIndex(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()

@@ -24,45 +24,54 @@ type Config struct {
 	Shards int
 	// TickInterval is the length of a raft tick. Default 100 ms.
 	TickInterval time.Duration
-	// ElectionTicks is the election timeout. Each replica adds up to as much again at random. Default 10.
+	// ElectionTicks is the election timeout. Each replica adds up to as much again at random.
+	// Default 10.
 	ElectionTicks int
 	// HeartbeatTicks is the leader's heartbeat interval. Default 2.
 	HeartbeatTicks int
 
-	// MaxEntryBytes bounds an entry that has several proposals. A larger proposal has an entry of its own. Default 1 MiB.
+	// MaxEntryBytes bounds an entry that has several proposals. A larger proposal has an entry of
+	// its own. Default 1 MiB.
 	MaxEntryBytes int
-	// MaxUnappliedBytes bounds what the leader of a Raft group has proposed and not applied yet. Default 32 MiB.
+	// MaxUnappliedBytes bounds what the leader of a Raft group has proposed and not applied yet.
+	// Default 32 MiB.
 	MaxUnappliedBytes int64
-	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not in an entry yet. A proposal
-	// beyond it ends with ErrOverloaded. Default 128 MiB.
+	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not
+	// in an entry yet. A proposal beyond it ends with ErrOverloaded. Default 128 MiB.
 	MaxQueuedBytes int64
-	// MaxInflightBytes bounds the unacknowledged appends to one follower of one Raft group. Default 16 MiB.
+	// MaxInflightBytes bounds the unacknowledged appends to one follower of one Raft group. Default
+	// 16 MiB.
 	MaxInflightBytes uint64
-	// MaxAppendBacklog bounds the bytes of entries that were received from leaders and are not durable here yet, over all
-	// Raft groups. Appends beyond it are dropped, and raft sends them again. Default 128 MiB.
+	// MaxAppendBacklog bounds the bytes of entries that were received from leaders and are not
+	// durable here yet, over all Raft groups. Appends beyond it are dropped, and raft sends them
+	// again. Default 128 MiB.
 	MaxAppendBacklog int64
-	// PrefetchBytes is how much the leader reads from disk at a time for a follower whose next entries have left memory.
-	// Default 2 MiB.
+	// PrefetchBytes is how much the leader reads from disk at a time for a follower whose next
+	// entries have left memory. Default 2 MiB.
 	PrefetchBytes int
-	// StallLimit is the age of an unfinished write of the log at which the node hands its leaderships over. Default 1 s.
+	// StallLimit is the age of an unfinished write of the log at which the node hands its
+	// leaderships over. Default 1 s.
 	StallLimit time.Duration
 
-	// PeerVersion returns the newest protocol version that a node has in common with this one, 0 if it is unknown. May be nil.
+	// PeerVersion returns the newest protocol version that a node has in common with this one, 0 if
+	// it is unknown. May be nil.
 	PeerVersion func(node int32) uint32
 
 	// Throttle bounds the bandwidth of what learners are sent. Nil throttles nothing.
 	Throttle *throttle.Replication
 
-	// OnLeader is called when a replica has a new term or leader, or has become ready to serve. It runs on the shard and must
-	// not block. May be nil.
+	// OnLeader is called when a replica has a new term or leader, or has become ready to serve. It
+	// runs on the shard and must not block. May be nil.
 	OnLeader func(r *Replica, st Status)
-	// OnLag is called when other voters than before lack records, with their nodes. Only the leader of a Raft group reports that, and none lags when its term
-	// begins. It runs on the shard, must not block, and must not change nodes. May be nil.
+	// OnLag is called when other voters than before lack records, with their nodes. Only the leader
+	// of a Raft group reports that, and none lags when its term begins. It runs on the shard, must
+	// not block, and must not change nodes. May be nil.
 	OnLag func(r *Replica, nodes []int32)
-	// OnHang is called with hangs set when a connected node stops sending pulses, and with hangs unset when it sends them again. It must not
-	// block. May be nil.
+	// OnHang is called with hangs set when a connected node stops sending pulses, and with hangs
+	// unset when it sends them again. It must not block. May be nil.
 	OnHang func(node int32, hangs bool)
-	// OnFence is called when a replica was fenced. It runs on the shard or the applier and must not block. May be nil.
+	// OnFence is called when a replica was fenced. It runs on the shard or the applier and must not
+	// block. May be nil.
 	OnFence func(r *Replica, err error)
 }
 

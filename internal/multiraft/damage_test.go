@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Rule 8: a replica whose log has lost durable entries neither votes nor leads. The others continue while they are a
-// majority. Otherwise they stop, and do not count its vote.
+// Rule 8: a replica whose log has lost durable entries neither votes nor leads. The others continue
+// while they are a majority. Otherwise they stop, and do not count its vote.
 func TestDamagedLogFencesTheReplica(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -41,8 +41,9 @@ func TestDamagedLogFencesTheReplica(t *testing.T) {
 	}
 }
 
-// After a restart raft reads entries from the file that are not committed yet, and panics if it can't. If the file is
-// damaged, the replica must be fenced with a DamagedError, so that it is replaced.
+// After a restart raft reads entries from the file that are not committed yet, and panics if it
+// can't. If the file is damaged, the replica must be fenced with a DamagedError, so that it is
+// replaced.
 func TestDamageThatRaftReadsFencesAsDamage(t *testing.T) {
 	fenced := map[int32]error{}
 	c := newCluster(t, 3, func(c *cluster) {

@@ -1,26 +1,32 @@
 // Package multiraft drives many Raft groups with few goroutines.
 //
-// A Service holds the Replicas of a node. Each replica belongs to one shard, which alone uses its etcd RawNode, and to one
-// applier, which alone gives committed entries to its StateMachine. Shards and appliers are step functions: in production
-// each has a goroutine, and a simulator calls them on one thread in an order of its choosing.
+// A Service holds the Replicas of a node. Each replica belongs to one shard, which alone uses its
+// etcd RawNode, and to one applier, which alone gives committed entries to its StateMachine. Shards
+// and appliers are step functions: in production each has a goroutine, and a simulator calls them
+// on one thread in an order of its choosing.
 //
 //	network ─► inbox ─► shard: step, prepare+propose, Ready ─┬─► Sender   (appends leave before the local fsync)
 //	                      ▲                                  ├─► wal      (durable → responses)
 //	                      └──── responses ◄──────────────────┴─► applier  (StateMachine.Apply → waiters)
 //
 // Two terms are used throughout:
-//   - A fenced replica takes no further part in its Raft group, because of damage or a broken invariant (fence.go).
+//   - A fenced replica takes no further part in its Raft group, because of damage or a broken
+//     invariant (fence.go).
 //   - An unfit replica takes part in everything, but should not lead (package leadership).
 //
-// The raft library leaves these rules to its user. The numbers, here and in other comments, are those of docs/raft.md.
-//   - Writes to the log and to the state machine happen in order for each replica. A replica's responses to itself go
-//     straight to its shard's inbox, never through the network, and are never dropped (12).
-//   - A candidate requests votes only once its new term is on its own disk. The library would request them earlier (12).
-//   - An entry stays readable in the log until raft has been told that it is applied. Raft is told a moment after the applier
-//     has applied it (10).
-//   - The shard gives raft a membership change before it tells raft that the entry is applied (12). It ignores a change at or
-//     below a snapshot that raft has accepted.
-//   - A waiter names index and term. If the entry applied at that index has that term, the proposal succeeded. If it has
-//     another term, the proposal is lost. If a snapshot covers the index, nobody can tell (3).
+// The raft library leaves these rules to its user. The numbers, here and in other comments, are
+// those of docs/raft.md.
+//   - Writes to the log and to the state machine happen in order for each replica. A replica's
+//     responses to itself go straight to its shard's inbox, never through the network, and are
+//     never dropped (12).
+//   - A candidate requests votes only once its new term is on its own disk. The library would
+//     request them earlier (12).
+//   - An entry stays readable in the log until raft has been told that it is applied. Raft is told
+//     a moment after the applier has applied it (10).
+//   - The shard gives raft a membership change before it tells raft that the entry is applied (12).
+//     It ignores a change at or below a snapshot that raft has accepted.
+//   - A waiter names index and term. If the entry applied at that index has that term, the proposal
+//     succeeded. If it has another term, the proposal is lost. If a snapshot covers the index,
+//     nobody can tell (3).
 //   - A panic in one Raft group fences this replica and nothing else (10).
 package multiraft

@@ -31,7 +31,8 @@ func TestTransferLeadership(t *testing.T) {
 	c.expect("a", "b")
 }
 
-// Proposals wait while a transfer of the leadership is stuck. They succeed after raft has aborted the transfer (rule 18).
+// Proposals wait while a transfer of the leadership is stuck. They succeed after raft has aborted
+// the transfer (rule 18).
 func TestStuckTransferDoesNotLoseProposals(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -74,7 +75,8 @@ func TestPeerDownElectsAtOnce(t *testing.T) {
 	t.Fatal("no leader within four ticks of a dead peer")
 }
 
-// If only one connection to the leader ends, the leader stays, because the other replicas still hear from it.
+// If only one connection to the leader ends, the leader stays, because the other replicas still
+// hear from it.
 func TestOneBrokenLinkDoesNotDeposeTheLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -93,7 +95,8 @@ func TestOneBrokenLinkDoesNotDeposeTheLeader(t *testing.T) {
 	}
 }
 
-// Rule 15: the heartbeats of many Raft groups are sent in one tick, and each Raft group handles its own.
+// Rule 15: the heartbeats of many Raft groups are sent in one tick, and each Raft group handles its
+// own.
 func TestIdleGroupsKeepTheirLeaders(t *testing.T) {
 	c := newCluster(t, 3)
 	c.leader()
@@ -159,7 +162,8 @@ func TestAddLearnerCatchesUp(t *testing.T) {
 	c.expect("a", "b", "c")
 }
 
-// After a restart of all replicas the preferred one campaigns at once, without waiting for an election timeout.
+// After a restart of all replicas the preferred one campaigns at once, without waiting for an
+// election timeout.
 func TestPreferredReplicaStandsAtOnceAfterARestart(t *testing.T) {
 	c := newCluster(t, 3)
 	c.mustPropose(c.leader(), "a")
@@ -201,8 +205,9 @@ func TestPreferredReplicaDoesNotDeposeALivingLeader(t *testing.T) {
 	c.expect("a", "b")
 }
 
-// The first replica that should campaign after the leader's death may have just restarted, and not know that there was a
-// leader. Then the second one campaigns, without waiting for an election timeout.
+// The first replica that should campaign after the leader's death may have just restarted, and not
+// know that there was a leader. Then the second one campaigns, without waiting for an election
+// timeout.
 func TestSecondInLineStandsWhenTheFirstDoesNot(t *testing.T) {
 	c := newCluster(t, 3)
 	c.mustPropose(c.leader(), "a")

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A leader whose records are damaged hands over to a fit follower. No unfit replica campaigns, not even when the fit one
-// dies, until there has been no leader for a long time.
+// A leader whose records are damaged hands over to a fit follower. No unfit replica campaigns, not
+// even when the fit one dies, until there has been no leader for a long time.
 func TestUnfitReplicaLeavesTheLeadToTheOthers(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -25,7 +25,8 @@ func TestUnfitReplicaLeavesTheLeadToTheOthers(t *testing.T) {
 	// An unfit replica votes and appends, because its log is complete.
 	c.mustPropose(others[1], "b")
 	c.expect("a", "b")
-	// It refuses the leadership, and reports that it is unfit, so that the leader does not offer it again.
+	// It refuses the leadership, and reports that it is unfit, so that the leader does not offer it
+	// again.
 	c.replica(others[1]).TransferLeadership(l)
 	c.tick(30)
 	if got := c.leader(); got != others[1] {
@@ -55,7 +56,8 @@ func TestUnfitReplicaLeavesTheLeadToTheOthers(t *testing.T) {
 	c.expect("a", "b", "c", "d")
 }
 
-// A fit follower is elected with the vote of an unfit one, although raft's clock does not advance there.
+// A fit follower is elected with the vote of an unfit one, although raft's clock does not advance
+// there.
 func TestUnfitReplicaVotes(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -88,8 +90,8 @@ func TestUnfitReplicaLeadsAlone(t *testing.T) {
 	c.mustPropose(c.leader(), "b")
 }
 
-// A node without free space hands over all leaderships, and takes none until it has space again. If no node has space, one
-// of them leads all the same, after a short time.
+// A node without free space hands over all leaderships, and takes none until it has space again. If
+// no node has space, one of them leads all the same, after a short time.
 func TestUnfitNodeLeavesTheLeadOfAllItsGroups(t *testing.T) {
 	c := newCluster(t, 3)
 	const other = testGroup + 1
@@ -124,7 +126,8 @@ func TestUnfitNodeLeavesTheLeadOfAllItsGroups(t *testing.T) {
 	}
 	c.mustPropose(third, "c")
 	c.restart(now)
-	// No node has space: the leader stays, and after it dies another is elected within a few election timeouts.
+	// No node has space: the leader stays, and after it dies another is elected within a few
+	// election timeouts.
 	for _, id := range c.order {
 		svc(id).SetUnfit(true)
 	}
@@ -143,8 +146,9 @@ func TestUnfitNodeLeavesTheLeadOfAllItsGroups(t *testing.T) {
 	c.expect("a", "b", "c", "d", "e", "f")
 }
 
-// The members of a group are replaced by one on a node that became unfit meanwhile, for example because it is being drained too. It takes the
-// leadership from the leader that is to go, and keeps it. Otherwise the group would never leave the joint configuration.
+// The members of a group are replaced by one on a node that became unfit meanwhile, for example
+// because it is being drained too. It takes the leadership from the leader that is to go, and keeps
+// it. Otherwise the group would never leave the joint configuration.
 func TestUnfitReplicaLeadsWhenNoOtherStays(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()

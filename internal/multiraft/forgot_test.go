@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// spoilEnd flips a bit in the last written page of a log, and deletes its anchor. The log then looks as if a power cut had
-// interrupted its last write.
+// spoilEnd flips a bit in the last written page of a log, and deletes its anchor. The log then
+// looks as if a power cut had interrupted its last write.
 func spoilEnd(t *testing.T, fs *vfs.Mem, dir string) {
 	t.Helper()
 	names, err := fs.List(dir)
@@ -42,9 +42,9 @@ func spoilEnd(t *testing.T, fs *vfs.Mem, dir string) {
 	t.Fatal("nothing is written in the log")
 }
 
-// The last block of a log is damaged, and the anchor that would show it is lost. So recovery takes the block for an
-// unfinished write. The leader's heartbeat shows that entries are missing. Raft would panic there; instead, the replica must
-// be fenced.
+// The last block of a log is damaged, and the anchor that would show it is lost. So recovery takes
+// the block for an unfinished write. The leader's heartbeat shows that entries are missing. Raft
+// would panic there; instead, the replica must be fenced.
 func TestAReplicaThatForgotWhatItAcknowledgedIsFencedAsDamaged(t *testing.T) {
 	fenced := map[int32]error{}
 	c := newCluster(t, 3, func(c *cluster) {

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// FuzzEnvelopes gives a node messages that a faulty peer could send: raft's with any fields, and others with any body. They
-// may fence the replica that they are for. They must not stop the process or another Raft group.
+// FuzzEnvelopes gives a node messages that a faulty peer could send: raft's with any fields, and
+// others with any body. They may fence the replica that they are for. They must not stop the
+// process or another Raft group.
 func FuzzEnvelopes(f *testing.F) {
 	msg := func(m raftpb.Message) []byte {
 		b, err := m.Marshal()

@@ -6,9 +6,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A committed membership change stays committed after a restart. Raft uses the configuration that is applied, and a restart
-// applies entries up to the commit index on disk. If the end of a joint configuration were known only from heartbeats, the
-// replicas would return to the joint configuration. They would need the voters that have left, and never elect a leader.
+// A committed membership change stays committed after a restart. Raft uses the configuration that
+// is applied, and a restart applies entries up to the commit index on disk. If the end of a joint
+// configuration were known only from heartbeats, the replicas would return to the joint
+// configuration. They would need the voters that have left, and never elect a leader.
 func TestJointConfigurationThatWasLeftIsNotNeededAfterARestart(t *testing.T) {
 	c := newCluster(t, 5)
 	l := c.leader()

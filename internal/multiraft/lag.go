@@ -6,9 +6,10 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A leader knows which voters lack records. That is what Kafka's in-sync replicas are for: tools list them, and whoever wants to stop a node asks whether the
-// others have everything. A voter lags if it lacks an entry that was committed an election timeout ago. One that is down lags as soon as it lacks anything,
-// and still does when it is back, until it has caught up.
+// A leader knows which voters lack records. That is what Kafka's in-sync replicas are for: tools
+// list them, and whoever wants to stop a node asks whether the others have everything. A voter lags
+// if it lacks an entry that was committed an election timeout ago. One that is down lags as soon as
+// it lacks anything, and still does when it is back, until it has caught up.
 
 // lag is what a leader remembers of that. Only the shard uses it.
 type lag struct {
@@ -35,7 +36,8 @@ func (r *Replica) lagTick() {
 	}
 }
 
-// lookForLag reports the nodes of the voters that lack entries up to index, if there are others than at the last look.
+// lookForLag reports the nodes of the voters that lack entries up to index, if there are others
+// than at the last look.
 func (r *Replica) lookForLag(index uint64) {
 	var nodes []int32
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A leader says which followers lack records: those that are down as well, and until they have caught up.
+// A leader says which followers lack records: those that are down as well, and until they have
+// caught up.
 func TestLeaderReportsWhoLags(t *testing.T) {
 	var lagging []int32
 	reports := 0

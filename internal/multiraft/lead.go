@@ -13,8 +13,8 @@ import (
 // carries its decisions out.
 
 // TransferLeadership hands the leadership to the replica on a node, or, if node is -1, to the most
-// advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that takes
-// longer than an election timeout.
+// advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that
+// takes longer than an election timeout.
 func (r *Replica) TransferLeadership(node int32) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node)) }})
 }

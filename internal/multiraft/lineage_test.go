@@ -7,10 +7,11 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// These tests are about known bugs of earlier Raft log servers that no other test here covers (docs/reliability.md).
+// These tests are about known bugs of earlier Raft log servers that no other test here covers
+// (docs/reliability.md).
 
-// A slow state machine must not delay heartbeats, which would cause elections. Here nothing is applied at all, and the Raft
-// groups keep their leaders and replicate.
+// A slow state machine must not delay heartbeats, which would cause elections. Here nothing is
+// applied at all, and the Raft groups keep their leaders and replicate.
 func TestSlowApplyKeepsTheLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()

@@ -6,8 +6,9 @@ import (
 	"log/slog"
 )
 
-// raftLogger is raft's logger on top of slog. Raft's info and debug lines are logged at debug level or below, because those
-// of ten thousand Raft groups would hide everything else. If the level is disabled they cost a check.
+// raftLogger is raft's logger on top of slog. Raft's info and debug lines are logged at debug level
+// or below, because those of ten thousand Raft groups would hide everything else. If the level is
+// disabled they cost a check.
 type raftLogger struct {
 	l *slog.Logger
 }
@@ -23,8 +24,8 @@ func (l *raftLogger) Warningf(format string, v ...any) { l.printf(slog.LevelWarn
 func (l *raftLogger) Error(v ...any)                   { l.print(slog.LevelError, v) }
 func (l *raftLogger) Errorf(format string, v ...any)   { l.printf(slog.LevelError, format, v) }
 
-// The library reports a broken invariant with Fatal or Panic. Both panic here, and the shard recovers and fences the replica
-// (Replica.guard).
+// The library reports a broken invariant with Fatal or Panic. Both panic here, and the shard
+// recovers and fences the replica (Replica.guard).
 func (l *raftLogger) Fatal(v ...any)                 { panic(fmt.Sprint(v...)) }
 func (l *raftLogger) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)) }
 func (l *raftLogger) Panic(v ...any)                 { panic(fmt.Sprint(v...)) }

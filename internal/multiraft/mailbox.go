@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// mailbox is the inbox of a worker. Many goroutines post to it, and one takes everything in order. It uses a condition
-// variable, which costs less than a channel operation for each of many small messages.
+// mailbox is the inbox of a worker. Many goroutines post to it, and one takes everything in order.
+// It uses a condition variable, which costs less than a channel operation for each of many small
+// messages.
 type mailbox[E any] struct {
 	mu     sync.Mutex
 	cond   sync.Cond

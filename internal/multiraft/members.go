@@ -14,17 +14,19 @@ func (r *Replica) isMember(replica uint64) bool {
 	return slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext), replica)
 }
 
-// votes says whether this replica is a voter, even if only until the end of the membership change under way.
+// votes says whether this replica is a voter, even if only until the end of the membership change
+// under way.
 func (r *Replica) votes() bool {
 	cs := r.confs.last()
 	return slices.Contains(cs.Voters, r.id) || slices.Contains(cs.VotersOutgoing, r.id)
 }
 
-// impossible returns why raft can't carry out a membership change on the current configuration, nil if it can.
+// impossible returns why raft can't carry out a membership change on the current configuration, nil
+// if it can.
 //
-// Raft takes any change into the log, and panics when it is applied: on every replica, and again after each restart. The
-// current configuration is the one on which a proposed change will be applied, because raft takes no second change before
-// the first is applied.
+// Raft takes any change into the log, and panics when it is applied: on every replica, and again
+// after each restart. The current configuration is the one on which a proposed change will be
+// applied, because raft takes no second change before the first is applied.
 func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
 	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: 1}
 	var err error
@@ -43,13 +45,14 @@ func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
 	return err
 }
 
-// A replica can be the only one that knows that it has left the Raft group: the others may lose the new commit index in a
-// power cut. Then they still need its vote. It refuses the vote if its log is longer than theirs, and does not stand for
-// election itself. So it adds its commit index to each refusal (tellCommit). The candidate has the committed entry, because
-// every log that can be elected has it, and applies the membership change (learnCommit).
+// A replica can be the only one that knows that it has left the Raft group: the others may lose the
+// new commit index in a power cut. Then they still need its vote. It refuses the vote if its log is
+// longer than theirs, and does not stand for election itself. So it adds its commit index to each
+// refusal (tellCommit). The candidate has the committed entry, because every log that can be
+// elected has it, and applies the membership change (learnCommit).
 
-// tellCommit adds the commit index and the term of its entry to refused votes, if this replica is no longer a voter. Replicas
-// of earlier releases ignore both.
+// tellCommit adds the commit index and the term of its entry to refused votes, if this replica is
+// no longer a voter. Replicas of earlier releases ignore both.
 func (r *Replica) tellCommit(responses []raftpb.Message) {
 	for i := range responses {
 		m := &responses[i]
@@ -65,8 +68,9 @@ func (r *Replica) tellCommit(responses []raftpb.Message) {
 	}
 }
 
-// learnCommit takes the commit index from the refusal of a replica that has left the Raft group. Package raft accepts a
-// commit index only from a leader's heartbeat. So learnCommit passes it a heartbeat, and makes it forget this leader at once.
+// learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
+// Package raft accepts a commit index only from a leader's heartbeat. So learnCommit passes it a
+// heartbeat, and makes it forget this leader at once.
 func (r *Replica) learnCommit(m raftpb.Message) {
 	if !m.Reject || m.Index <= r.hard.Commit || r.view.Load().leader != 0 {
 		return

@@ -9,9 +9,10 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A Raft group shrinks from two voters to one, and that one loses power just when the joint configuration has been left. Its disk has the last
-// step, but not that it is committed. So it needs the vote of the replica that has left, which has a longer log and may not stand for election itself.
-// The group must find a leader all the same.
+// A Raft group shrinks from two voters to one, and that one loses power just when the joint
+// configuration has been left. Its disk has the last step, but not that it is committed. So it
+// needs the vote of the replica that has left, which has a longer log and may not stand for
+// election itself. The group must find a leader all the same.
 func TestAPowerCutAsTheJointConfigurationIsLeftDoesNotStopTheGroup(t *testing.T) {
 	c := newCluster(t, 2)
 	for c.leader() != 1 {
@@ -62,8 +63,9 @@ func TestAPowerCutAsTheJointConfigurationIsLeftDoesNotStopTheGroup(t *testing.T)
 	}
 }
 
-// A replica that has the entry of a membership change must know that the previous change is committed. Otherwise, after a restart, it could elect by a
-// configuration that is two changes old, beside the leader of the present one. This must hold whatever is kept from replicas that leave.
+// A replica that has the entry of a membership change must know that the previous change is
+// committed. Otherwise, after a restart, it could elect by a configuration that is two changes old,
+// beside the leader of the present one. This must hold whatever is kept from replicas that leave.
 func TestAnAppendWithAMembershipChangeSaysThatTheOneBeforeIsCommitted(t *testing.T) {
 	c := newCluster(t, 4)
 	for c.leader() != 1 {

@@ -19,9 +19,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// netCluster has several services in one process, connected by real sockets, each with a log and its own goroutines. The
-// disks are in memory, because on a busy disk a sync could take longer than an election timeout, and no leader would be
-// elected.
+// netCluster has several services in one process, connected by real sockets, each with a log and
+// its own goroutines. The disks are in memory, because on a busy disk a sync could take longer than
+// an election timeout, and no leader would be elected.
 type netCluster struct {
 	t     *testing.T
 	nodes map[int32]*netNode
@@ -187,7 +187,8 @@ func (c *netCluster) propose(id int32, data string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
-	// On a busy machine the leadership may move meanwhile. Then the proposal is certainly not in the log, and is made again.
+	// On a busy machine the leadership may move meanwhile. Then the proposal is certainly not in
+	// the log, and is made again.
 	for {
 		err := c.nodes[id].replica().Propose(ctx, []byte(data))
 		if err == nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The tests of this file run three services that are connected by the real transport on loopback sockets. The logs are on
-// disks in memory, and each worker has its goroutine.
+// The tests of this file run three services that are connected by the real transport on loopback
+// sockets. The logs are on disks in memory, and each worker has its goroutine.
 
 const patience = 100 * time.Second // for one condition; it must be shorter than the time that test/mutants gives a test
 
@@ -112,8 +112,8 @@ func TestNetworkPartitionMinorityNeverAcks(t *testing.T) {
 	}
 }
 
-// Rule 11: a leader whose disk hangs hands its leadership over. The Raft group can commit without that disk, but callers at
-// the old leader would wait for it.
+// Rule 11: a leader whose disk hangs hands its leadership over. The Raft group can commit without
+// that disk, but callers at the old leader would wait for it.
 func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 	t.Parallel()
 	c := startNet(t, 3, func(c *netCluster) { c.stall = 300 * time.Millisecond })

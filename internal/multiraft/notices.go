@@ -7,11 +7,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Raft sends each follower the new commit index in an append without entries, which the follower answers. In a group of three these are four
-// messages for each entry. The next append with entries has the commit index too. So a leader holds such a notice back for a moment, and sends
-// it only if no append with entries has been sent by then.
+// Raft sends each follower the new commit index in an append without entries, which the follower
+// answers. In a group of three these are four messages for each entry. The next append with entries
+// has the commit index too. So a leader holds such a notice back for a moment, and sends it only if
+// no append with entries has been sent by then.
 //
-// Followers apply entries up to twice noticeInterval later, and so do consumers that read from followers. No acknowledgement waits for a notice.
+// Followers apply entries up to twice noticeInterval later, and so do consumers that read from
+// followers. No acknowledgement waits for a notice.
 
 // noticeInterval is how often a shard looks for notices to send.
 const noticeInterval = 5 * time.Millisecond
@@ -32,7 +34,8 @@ type noticeRounds struct {
 	holding []*Replica // replicas with held notices
 }
 
-// holdBack keeps m if it only has the commit index, which a later append can carry. It returns whether it has kept m.
+// holdBack keeps m if it only has the commit index, which a later append can carry. It returns
+// whether it has kept m.
 func (r *Replica) holdBack(m *raftpb.Message) bool {
 	if m.Type != raftpb.MsgApp || len(m.Entries) > 0 || r.notices.tellAtOnce || !r.view.Load().ready {
 		return false

@@ -9,7 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// While there are writes, each append tells the followers what was committed before. They get an empty one only after the last.
+// While there are writes, each append tells the followers what was committed before. They get an
+// empty one only after the last.
 func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 	for _, atOnce := range []bool{false, true} {
 		t.Run(fmt.Sprint("at once ", atOnce), func(t *testing.T) {
@@ -55,7 +56,8 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 	}
 }
 
-// A follower that was sent nothing since gets its notice, while another one has been told by an append.
+// A follower that was sent nothing since gets its notice, while another one has been told by an
+// append.
 func TestNoticesAreKeptForEachFollower(t *testing.T) {
 	c := newCluster(t, 3)
 	r := c.replica(c.leader())

@@ -17,7 +17,8 @@ func (c *cluster) silence(node int32) {
 	}
 }
 
-// A leader whose messages are late keeps its term while its node lives, and is replaced if they never come.
+// A leader whose messages are late keeps its term while its node lives, and is replaced if they
+// never come.
 func TestSlowLeaderIsKept(t *testing.T) {
 	for _, test := range []struct {
 		name     string
@@ -49,7 +50,8 @@ func TestSlowLeaderIsKept(t *testing.T) {
 	}
 }
 
-// The other voters are slow, and a learner is not. The leader keeps its term as it would without the learner.
+// The other voters are slow, and a learner is not. The leader keeps its term as it would without
+// the learner.
 func TestALearnerDoesNotEndTheWaitForSlowVoters(t *testing.T) {
 	c := newSleepersOf(t, 4)
 	l := c.leader()
@@ -103,7 +105,8 @@ func TestLeaderThatIsRemovedIsReplacedAtOnce(t *testing.T) {
 	c.awaitOther(l, 4)
 }
 
-// What has overloaded this node may overload the others too. So their pulses may be missing for longer.
+// What has overloaded this node may overload the others too. So their pulses may be missing for
+// longer.
 func TestOverloadedNodeGivesTheOthersTime(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		c := newSleepers(t)

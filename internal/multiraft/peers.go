@@ -10,11 +10,12 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Nodes send each other pulses, so that Raft groups which sleep notice when a node hangs. A pulse says that all shards of its
-// sender have ticked since the one before. A node that is dead is noticed by the end of its connection.
+// Nodes send each other pulses, so that Raft groups which sleep notice when a node hangs. A pulse
+// says that all shards of its sender have ticked since the one before. A node that is dead is
+// noticed by the end of its connection.
 
-// pulses are those of the other nodes. Shards learn of changes by events, which are posted under the lock: each shard gets them in
-// the order in which they happened.
+// pulses are those of the other nodes. Shards learn of changes by events, which are posted under
+// the lock: each shard gets them in the order in which they happened.
 type pulses struct {
 	mu     sync.Mutex
 	ticks  uint64
@@ -40,9 +41,10 @@ func (s *Service) HandlePeerUp(node int32) {
 	s.postAll(event{kind: evPeer, node: node, peer: leadership.Connected})
 }
 
-// HandlePeerDown says that a node has died or can't be reached. Where the leader of a Raft group was on that node, its
-// followers forget it and one of them campaigns at once, without waiting for an election timeout. If the leader is alive, and
-// only the connection to this node broke, the other followers still hear from it and refuse the pre-vote (rule 16).
+// HandlePeerDown says that a node has died or can't be reached. Where the leader of a Raft group
+// was on that node, its followers forget it and one of them campaigns at once, without waiting for
+// an election timeout. If the leader is alive, and only the connection to this node broke, the
+// other followers still hear from it and refuse the pre-vote (rule 16).
 func (s *Service) HandlePeerDown(node int32) {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()
@@ -56,7 +58,8 @@ func (s *Service) postAll(ev event) {
 	}
 }
 
-// pulseReceived records a pulse. One from a node to which this one is not connected yet does not count.
+// pulseReceived records a pulse. One from a node to which this one is not connected yet does not
+// count.
 func (s *Service) pulseReceived(from int32) {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()
@@ -113,8 +116,9 @@ func (s *Service) nextPulses() []int32 {
 	return slices.Sorted(maps.Keys(s.pulses.peers))
 }
 
-// longestSilence returns for how many ticks a node's pulses may be missing until it counts as hanging. What overloads this node may
-// overload the others too: after a late tick they get more time.
+// longestSilence returns for how many ticks a node's pulses may be missing until it counts as
+// hanging. What overloads this node may overload the others too: after a late tick they get more
+// time.
 func (s *Service) longestSilence() uint64 {
 	p, election := &s.pulses, uint64(s.cfg.ElectionTicks)
 	now := s.cfg.Clock.Now()

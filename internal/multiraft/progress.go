@@ -17,11 +17,12 @@ type Progress struct {
 	Learner bool
 	// Active says that the leader has heard from the replica within the last election timeout.
 	Active bool
-	// Unfit says that the replica has reported not to be able to serve everything. It would refuse the leadership.
+	// Unfit says that the replica has reported not to be able to serve everything. It would refuse
+	// the leadership.
 	Unfit bool
-	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the replica is known to have
-	// had everything that the leader had (KIP-836). Both are zero if that has not happened in this term, or without
-	// RegisterOptions.KeepTimes.
+	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the
+	// replica is known to have had everything that the leader had (KIP-836). Both are zero if that
+	// has not happened in this term, or without RegisterOptions.KeepTimes.
 	Heard, CaughtUp time.Time
 }
 
@@ -65,9 +66,10 @@ func (r *Replica) recordContact(m raftpb.Message) {
 	r.contacts[m.From] = c
 }
 
-// Progress calls done with the progress of all replicas, this one included, by ascending replica id, and the term that it
-// belongs to. If this replica does not lead, the error matches ErrNotLeader. done is called once, from a step of the shard
-// or from the caller, and must not block.
+// Progress calls done with the progress of all replicas, this one included, by ascending replica
+// id, and the term that it belongs to. If this replica does not lead, the error matches
+// ErrNotLeader. done is called once, from a step of the shard or from the caller, and must not
+// block.
 func (r *Replica) Progress(done func(term uint64, all []Progress, err error)) {
 	refuse := func(err error) { done(0, nil, err) }
 	if !r.IsLeader() {
@@ -116,8 +118,9 @@ type Configuration struct {
 	Progress                   []Progress
 }
 
-// Configuration calls done with the Raft group's configuration. If this replica does not lead, or is not ready to serve yet,
-// the error matches ErrNotLeader. done is called once, from a step of the shard or from the caller, and must not block.
+// Configuration calls done with the Raft group's configuration. If this replica does not lead, or
+// is not ready to serve yet, the error matches ErrNotLeader. done is called once, from a step of
+// the shard or from the caller, and must not block.
 func (r *Replica) Configuration(done func(c Configuration, err error)) {
 	refuse := func(err error) { done(Configuration{}, err) }
 	if !r.Status().Ready {

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// With KeepTimes a leader knows when it last heard from each replica, and when that had last caught up. A new leader starts
-// without times.
+// With KeepTimes a leader knows when it last heard from each replica, and when that had last caught
+// up. A new leader starts without times.
 func TestLeaderKeepsTimesOfTheOthers(t *testing.T) {
 	clk := clock.NewSim(time.UnixMilli(1_000_000))
 	c := newCluster(t, 3, func(c *cluster) { c.keepTimes, c.tune = true, func(cfg *Config) { cfg.Clock = clk } })

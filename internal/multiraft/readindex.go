@@ -5,9 +5,10 @@ import (
 	"slices"
 )
 
-// readQueue batches linearizable reads. All reads that arrive while a round is under way share the next one. A round is one
-// ReadIndex of raft: the leader asks a quorum whether it still leads. Each round has a context of its own. Otherwise late
-// answers to an old round could confirm a new one (rule 17).
+// readQueue batches linearizable reads. All reads that arrive while a round is under way share the
+// next one. A round is one ReadIndex of raft: the leader asks a quorum whether it still leads. Each
+// round has a context of its own. Otherwise late answers to an old round could confirm a new one
+// (rule 17).
 type readQueue struct {
 	queued    []func(error)
 	pending   []readBatch // the round under way, at most one: a quorum has been asked
@@ -23,8 +24,9 @@ type readBatch struct {
 	waiters []func(error)
 }
 
-// ReadIndex calls done with nil once everything that was committed before the call is applied here, and this replica has
-// been the leader at some moment after the call (Raft thesis, section 6.4). done must not block.
+// ReadIndex calls done with nil once everything that was committed before the call is applied here,
+// and this replica has been the leader at some moment after the call (Raft thesis, section 6.4).
+// done must not block.
 func (r *Replica) ReadIndex(done func(error)) {
 	if !r.view.Load().isLeader {
 		done(r.notLeader())
@@ -39,8 +41,8 @@ func (b *readBatch) done(err error) {
 	}
 }
 
-// issueReads starts a round for the queued reads, unless one is under way. It waits until the term's no-op is applied,
-// because before that the leader does not know what is committed.
+// issueReads starts a round for the queued reads, unless one is under way. It waits until the
+// term's no-op is applied, because before that the leader does not know what is committed.
 func (r *Replica) issueReads() {
 	q := &r.reads
 	if len(q.queued) == 0 {
@@ -60,7 +62,8 @@ func (r *Replica) issueReads() {
 	r.rn.ReadIndex(binary.BigEndian.AppendUint64(nil, q.seq))
 }
 
-// resolve handles the answer to a round: a quorum has confirmed the leader, and index was committed.
+// resolve handles the answer to a round: a quorum has confirmed the leader, and index was
+// committed.
 func (q *readQueue) resolve(ctx []byte, index, applied uint64) {
 	if len(ctx) != 8 || len(q.pending) == 0 || q.pending[0].ctx != binary.BigEndian.Uint64(ctx) {
 		return
@@ -95,7 +98,8 @@ func (q *readQueue) fail(err error) {
 	q.queued, q.pending, q.confirmed = nil, nil, nil
 }
 
-// expire fails a round that no quorum has answered for timeout ticks. Its callers may ask another replica.
+// expire fails a round that no quorum has answered for timeout ticks. Its callers may ask another
+// replica.
 func (q *readQueue) expire(now, timeout uint64) {
 	q.now = now
 	if len(q.pending) > 0 && now > q.pending[0].since+timeout {

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Rule 17: each round of reads has a context of its own. Delayed answers to an earlier round do not show that the leader has
-// a quorum now: another leader may have been elected meanwhile.
+// Rule 17: each round of reads has a context of its own. Delayed answers to an earlier round do not
+// show that the leader has a quorum now: another leader may have been elected meanwhile.
 func TestAnswersToAnOldRoundConfirmNoNewRead(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()

@@ -29,9 +29,10 @@ func (c *cluster) campaign(id int32) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() { _ = r.rn.Campaign() }})
 }
 
-// Raft, section 5.2 and figure 2: a candidate has its term and vote on disk before it requests votes. The library requests
-// them at once, and holds back only the candidate's own vote. With the two other votes of three replicas it would lead a
-// term that a power cut can remove from its disk. Then it could win the same term again, with another log.
+// Raft, section 5.2 and figure 2: a candidate has its term and vote on disk before it requests
+// votes. The library requests them at once, and holds back only the candidate's own vote. With the
+// two other votes of three replicas it would lead a term that a power cut can remove from its disk.
+// Then it could win the same term again, with another log.
 func TestATermIsNeverLedTwice(t *testing.T) {
 	c := newCluster(t, 3)
 	c.settle()
@@ -72,8 +73,9 @@ func TestATermIsNeverLedTwice(t *testing.T) {
 	}
 }
 
-// A snapshot's configuration takes effect as soon as raft accepts it. A slow applier may pass on membership changes below
-// the snapshot after that. They must not be applied, because they could make a voter the learner that it once was.
+// A snapshot's configuration takes effect as soon as raft accepts it. A slow applier may pass on
+// membership changes below the snapshot after that. They must not be applied, because they could
+// make a voter the learner that it once was.
 func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	c := newCluster(t, 3, smallLog)
 	l := c.leader()
@@ -143,8 +145,8 @@ func (c *cluster) outgrowFrom(l int32, index uint64) {
 	}
 }
 
-// Rule 10: entries stay readable until raft knows that they are applied. For an election, raft searches those that it does
-// not know to be applied for membership changes.
+// Rule 10: entries stay readable until raft knows that they are applied. For an election, raft
+// searches those that it does not know to be applied for membership changes.
 func TestElectionBeforeRaftHearsOfApplyFencesNobody(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.walOf = func(o *wal.Options) { o.CacheBytes = 64 << 10 }
@@ -181,8 +183,9 @@ func TestElectionBeforeRaftHearsOfApplyFencesNobody(t *testing.T) {
 	c.mustPropose(c.leader(), "last")
 }
 
-// A follower that accepts a newer snapshot must not report that the older attempt has failed. The leader would take this for
-// the newer attempt, and offer yet another snapshot, for as long as there are writes.
+// A follower that accepts a newer snapshot must not report that the older attempt has failed. The
+// leader would take this for the newer attempt, and offer yet another snapshot, for as long as
+// there are writes.
 func TestSupersededStagingDoesNotEndTheNewerOne(t *testing.T) {
 	c, l, f, _ := behind(t)
 	offers := 0
@@ -217,7 +220,8 @@ func TestSupersededStagingDoesNotEndTheNewerOne(t *testing.T) {
 	}
 }
 
-// After a panic between Propose and Ready, the callers of proposals without an index get an answer, too.
+// After a panic between Propose and Ready, the callers of proposals without an index get an answer,
+// too.
 func TestFencedBetweenProposeAndReadyTellsEverybody(t *testing.T) {
 	c := newCluster(t, 1, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxEntryBytes = 4 } })
 	c.leader()
@@ -257,8 +261,9 @@ func TestWaiterAddedWhileFencingIsSettled(t *testing.T) {
 	c.noLog[1] = false
 }
 
-// If an entry of a later term is committed below a waiter's index, the waiter's entry is lost, because terms never fall
-// along a log. In an idle Raft group no other entry may ever reach that index.
+// If an entry of a later term is committed below a waiter's index, the waiter's entry is lost,
+// because terms never fall along a log. In an idle Raft group no other entry may ever reach that
+// index.
 func TestDeposedLeadersWaitersDoNotWaitForTraffic(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxEntryBytes = 1 } })
 	old := c.leader()
@@ -280,8 +285,8 @@ func TestDeposedLeadersWaitersDoNotWaitForTraffic(t *testing.T) {
 	}
 }
 
-// If the log refuses the writes of a Raft group, the replica must be fenced. Otherwise it could keep a leadership without
-// working.
+// If the log refuses the writes of a Raft group, the replica must be fenced. Otherwise it could
+// keep a leadership without working.
 func TestLogThatRefusesAGroupFencesIt(t *testing.T) {
 	c := newCluster(t, 1)
 	c.leader()
@@ -293,8 +298,8 @@ func TestLogThatRefusesAGroupFencesIt(t *testing.T) {
 	}
 }
 
-// If an entry that has left memory can't be read because of damage, the replica is fenced, and the read is not repeated for
-// ever.
+// If an entry that has left memory can't be read because of damage, the replica is fenced, and the
+// read is not repeated for ever.
 func TestDamagedColdEntryFencesAndDoesNotSpin(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.walOf = func(o *wal.Options) { o.CacheBytes = 64 << 10 }
@@ -337,7 +342,8 @@ func spoilCold(t *testing.T, n *simNode) {
 	}
 }
 
-// A membership change is not proposed before the leader's no-op is applied, because an older entry may still take its index.
+// A membership change is not proposed before the leader's no-op is applied, because an older entry
+// may still take its index.
 func TestMembershipChangeWaitsForTheNoOp(t *testing.T) {
 	c := newCluster(t, 3)
 	old := c.leader()
@@ -418,8 +424,8 @@ func TestRepeatedCampaignKeepsACandidacy(t *testing.T) {
 	}
 }
 
-// A state machine may make a checkpoint during Apply, before raft knows that the entries are applied. The log must keep them
-// until then, because raft may still read them.
+// A state machine may make a checkpoint during Apply, before raft knows that the entries are
+// applied. The log must keep them until then, because raft may still read them.
 func TestCheckpointWaitsUntilRaftKnowsOfTheApply(t *testing.T) {
 	c := newCluster(t, 1)
 	c.leader()
@@ -449,8 +455,8 @@ func TestCheckpointWaitsUntilRaftKnowsOfTheApply(t *testing.T) {
 	}
 }
 
-// Raft leaves a joint configuration by an entry of its own. A membership change that is proposed at that moment is refused,
-// and its waiter must not take raft's entry for its own.
+// Raft leaves a joint configuration by an entry of its own. A membership change that is proposed at
+// that moment is refused, and its waiter must not take raft's entry for its own.
 func TestRefusedChangeIsNotTakenForRaftsOwn(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -469,8 +475,9 @@ func TestRefusedChangeIsNotTakenForRaftsOwn(t *testing.T) {
 	}
 }
 
-// Entries that are not applied stay in memory. If they fill the cache, an older entry that is read back is evicted at once.
-// It must reach the follower all the same, because the other entries may not be committed without it.
+// Entries that are not applied stay in memory. If they fill the cache, an older entry that is read
+// back is evicted at once. It must reach the follower all the same, because the other entries may
+// not be committed without it.
 func TestColdEntriesReachAFollowerWhileTheCacheIsFull(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.walOf = func(o *wal.Options) { o.CacheBytes = 32 << 10 }
@@ -500,8 +507,8 @@ func TestColdEntriesReachAFollowerWhileTheCacheIsFull(t *testing.T) {
 	}
 }
 
-// Just after raft has checked its quorum, no follower counts as active. A transfer that is requested at that moment is tried
-// again.
+// Just after raft has checked its quorum, no follower counts as active. A transfer that is
+// requested at that moment is tried again.
 func TestTransferAskedForRightAfterCheckQuorumIsMade(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()

@@ -83,15 +83,17 @@ func (s *Service) Start() {
 	})
 }
 
-// LeadershipsTaken returns how often a replica here has become the leader of its Raft group and begun to serve, since the start.
+// LeadershipsTaken returns how often a replica here has become the leader of its Raft group and
+// begun to serve, since the start.
 func (s *Service) LeadershipsTaken() uint64 { return s.taken.Load() }
 
-// Asleep returns how many replicas here belong to a Raft group that has nothing to do and costs no ticks.
+// Asleep returns how many replicas here belong to a Raft group that has nothing to do and costs no
+// ticks.
 func (s *Service) Asleep() int { return int(s.asleep.Load()) }
 
-// StoodStill returns for how long in total, since the start, a shard did not run although it should have. The cause is a
-// paused process or an overloaded machine. Pauses below half an election timeout do not count. With several shards it is
-// the largest of their totals.
+// StoodStill returns for how long in total, since the start, a shard did not run although it should
+// have. The cause is a paused process or an overloaded machine. Pauses below half an election
+// timeout do not count. With several shards it is the largest of their totals.
 func (s *Service) StoodStill() (d time.Duration) {
 	for _, sh := range s.shards {
 		d = max(d, time.Duration(sh.standstill.Load()))
@@ -99,8 +101,8 @@ func (s *Service) StoodStill() (d time.Duration) {
 	return d
 }
 
-// Tick makes one raft tick due on every shard. Ticks do not add up while a shard is busy. Otherwise a process that was
-// paused would start elections as soon as it continues.
+// Tick makes one raft tick due on every shard. Ticks do not add up while a shard is busy. Otherwise
+// a process that was paused would start elections as soon as it continues.
 func (s *Service) Tick() {
 	s.pulseTick()
 	for _, sh := range s.shards {
@@ -142,25 +144,26 @@ type RegisterOptions struct {
 	Replica   uint64 // this replica's id
 	// Log is the id of the replica's log, which must exist. 0 stands for Group.
 	Log uint64
-	// Members are all replicas of the Raft group, this one included, as the metadata image has them. Messages from others
-	// are dropped.
+	// Members are all replicas of the Raft group, this one included, as the metadata image has
+	// them. Messages from others are dropped.
 	Members []Member
 	SM      StateMachine
-	// Campaign makes the replica campaign at once. It is set for the preferred leader, so that a new Raft group, or one
-	// whose replicas have all restarted, has a leader without waiting for a timeout. If there is a leader, the pre-vote
-	// fails.
+	// Campaign makes the replica campaign at once. It is set for the preferred leader, so that a
+	// new Raft group, or one whose replicas have all restarted, has a leader without waiting for a
+	// timeout. If there is a leader, the pre-vote fails.
 	Campaign bool
 	// Unfit is as for Replica.SetUnfit.
 	Unfit bool
-	// KeepTimes makes the replica, while it leads, record when it last heard from each follower, for Progress. It costs a
-	// reading of the clock for each answer of a follower.
+	// KeepTimes makes the replica, while it leads, record when it last heard from each follower,
+	// for Progress. It costs a reading of the clock for each answer of a follower.
 	KeepTimes bool
-	// TellAtOnce makes the replica, while it leads, send each new commit index to followers at once. Otherwise they may get it up to
-	// 10 ms later, with half as many messages.
+	// TellAtOnce makes the replica, while it leads, send each new commit index to followers at
+	// once. Otherwise they may get it up to 10 ms later, with half as many messages.
 	TellAtOnce bool
 }
 
-// Register adds a replica and starts it. A replica whose log is damaged is fenced from the start: it neither votes nor leads.
+// Register adds a replica and starts it. A replica whose log is damaged is fenced from the start:
+// it neither votes nor leads.
 func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	if o.Log == 0 {
 		o.Log = o.Group
@@ -195,9 +198,10 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	return r, nil
 }
 
-// Unregister stops the replica of a topic partition. Proposals under way end with ErrUnknownOutcome, queued ones with
-// ErrStopped. done, if set, is called once the state machine is closed, and nothing uses it from then on. While the service
-// closes, which stops all replicas, the error is ErrStopped and done is not called.
+// Unregister stops the replica of a topic partition. Proposals under way end with
+// ErrUnknownOutcome, queued ones with ErrStopped. done, if set, is called once the state machine is
+// closed, and nothing uses it from then on. While the service closes, which stops all replicas, the
+// error is ErrStopped and done is not called.
 func (s *Service) Unregister(topic string, partition int32, done func()) error {
 	key := topicPartition{topic, partition}
 	s.mu.Lock()
@@ -256,9 +260,10 @@ func (s *Service) Replicas() []*Replica {
 	return out
 }
 
-// HandleEnvelopes gives messages from another node to the shards. It locks each shard's inbox once, not once a message.
-// Messages to replicas that are not here are dropped, because only the metadata image creates replicas, never a message (rule
-// 4). Appends are dropped, too, while MaxAppendBacklog is exceeded.
+// HandleEnvelopes gives messages from another node to the shards. It locks each shard's inbox once,
+// not once a message. Messages to replicas that are not here are dropped, because only the metadata
+// image creates replicas, never a message (rule 4). Appends are dropped, too, while
+// MaxAppendBacklog is exceeded.
 func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 	lists, _ := s.eventLists.Get().(*[][]event)
 	if lists == nil {
@@ -321,8 +326,8 @@ func (s *Service) HandleDropped(_ int32, raftGroup, to uint64, snapshot bool) {
 	}
 }
 
-// Close stops all replicas, closes their state machines, and waits for the goroutines. It may be called again. The caller of
-// a service that was never started must step it to the end.
+// Close stops all replicas, closes their state machines, and waits for the goroutines. It may be
+// called again. The caller of a service that was never started must step it to the end.
 func (s *Service) Close() error {
 	s.mu.Lock()
 	if s.closed {

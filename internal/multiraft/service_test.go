@@ -144,7 +144,8 @@ func TestProposeHonoursContextWithUnknownOutcome(t *testing.T) {
 	}
 }
 
-// Rule 3: the proposal of a deposed leader is lost once another entry has its index. Then its caller gets an error.
+// Rule 3: the proposal of a deposed leader is lost once another entry has its index. Then its
+// caller gets an error.
 func TestDeposedLeadersProposalIsLostNotUnknown(t *testing.T) {
 	c := newCluster(t, 3)
 	old := c.leader()
@@ -200,7 +201,8 @@ func TestNetworkPartitionMinorityNeverAcksInSteps(t *testing.T) {
 	c.expect("after")
 }
 
-// Rules 12 and 14: the leader sends entries before its own fsync, and commits without waiting for a timer.
+// Rules 12 and 14: the leader sends entries before its own fsync, and commits without waiting for a
+// timer.
 func TestAppendsLeaveBeforeTheLocalFsync(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -226,7 +228,8 @@ func TestAppendsLeaveBeforeTheLocalFsync(t *testing.T) {
 	}
 }
 
-// Proposals are merged into entries, in order, up to the limit. A proposal that is larger has an entry of its own.
+// Proposals are merged into entries, in order, up to the limit. A proposal that is larger has an
+// entry of its own.
 func TestProposalsMergeIntoEntries(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxEntryBytes = 64 } })
 	l := c.leader()
@@ -252,7 +255,8 @@ func TestProposalsMergeIntoEntries(t *testing.T) {
 	}
 }
 
-// Rule 18: proposals that raft or the limit does not allow yet stay at the head of the queue, in order.
+// Rule 18: proposals that raft or the limit does not allow yet stay at the head of the queue, in
+// order.
 func TestUnappliedLimitKeepsTheQueueInOrder(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.tune = func(cfg *Config) { cfg.MaxEntryBytes, cfg.MaxUnappliedBytes = 8, 16 }
@@ -412,7 +416,8 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 	if rounds != 2 {
 		t.Errorf("%d heartbeats for five reads asked at once, want one for each of two followers", rounds)
 	}
-	// Rule 17: the old leader is disconnected, and must not answer, although it still considers itself the leader.
+	// Rule 17: the old leader is disconnected, and must not answer, although it still considers
+	// itself the leader.
 	got = nil
 	c.cut = func(from, to int32, _ *transport.Envelope) bool { return from == l || to == l }
 	c.replica(l).ReadIndex(func(err error) { got = append(got, err) })

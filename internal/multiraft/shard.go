@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// shard drives the RawNodes of its replicas. Nothing else touches them. A step handles the events in the inbox, ticks if a
-// tick is due, and then processes the replicas that have work.
+// shard drives the RawNodes of its replicas. Nothing else touches them. A step handles the events
+// in the inbox, ticks if a tick is due, and then processes the replicas that have work.
 type shard struct {
 	svc   *Service
 	index int
@@ -126,7 +126,8 @@ func (sh *shard) Step() (more bool) {
 // Ready says whether a step would have anything to do.
 func (sh *shard) Ready() bool { return len(sh.active) > 0 || !sh.inbox.empty() }
 
-// activate puts a replica on the list of those with work, which the current or the next step processes.
+// activate puts a replica on the list of those with work, which the current or the next step
+// processes.
 func (sh *shard) activate(r *Replica) {
 	if !r.active {
 		r.active = true
@@ -198,7 +199,8 @@ func (sh *shard) stop(r *Replica, done func()) {
 		}
 	}}
 	if !r.applier.inbox.post(t) {
-		// Close does not wait for shards that have no goroutine. It has closed the applier's inbox before this step.
+		// Close does not wait for shards that have no goroutine. It has closed the applier's inbox
+		// before this step.
 		r.applier.do(&t)
 	}
 }
@@ -238,7 +240,8 @@ func (sh *shard) tickAll() {
 	sh.awake = awake
 }
 
-// wakeSleepers wakes leaders that can't write their log, so that they hand over, and followers whose time is up.
+// wakeSleepers wakes leaders that can't write their log, so that they hand over, and followers
+// whose time is up.
 func (sh *shard) wakeSleepers(logStalled bool) {
 	if !logStalled && sh.ticks%wakeCheck != 0 {
 		return
@@ -250,8 +253,9 @@ func (sh *shard) wakeSleepers(logStalled bool) {
 	}
 }
 
-// noteStandstill counts and logs the time in which the shard should have ticked and did not. Leaders here sent no heartbeats
-// meanwhile, so after an election timeout the other nodes elected others. The log line tells an operator why.
+// noteStandstill counts and logs the time in which the shard should have ticked and did not.
+// Leaders here sent no heartbeats meanwhile, so after an election timeout the other nodes elected
+// others. The log line tells an operator why.
 func (sh *shard) noteStandstill() {
 	cfg, now := &sh.svc.cfg, sh.svc.cfg.Clock.Now()
 	late := now.Sub(sh.tickedAt) - cfg.TickInterval

@@ -9,20 +9,25 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A Raft group with nothing to do falls asleep: its replicas get no ticks and send nothing, so that it costs no CPU time. Any
-// message, proposal or read wakes it, and so does the loss of a node (peers.go).
+// A Raft group with nothing to do falls asleep: its replicas get no ticks and send nothing, so that
+// it costs no CPU time. Any message, proposal or read wakes it, and so does the loss of a node
+// (peers.go).
 //
-// The leader decides. It puts the group to sleep once everything in its log has been committed and applied for a while, and
-// every replica whose node is connected has it (rule 16). It tells the followers term and index (KindSleep). A follower that
-// is not at that point, or has something to do, answers with KindWake instead.
+// The leader decides. It puts the group to sleep once everything in its log has been committed and
+// applied for a while, and every replica whose node is connected has it (rule 16). It tells the
+// followers term and index (KindSleep). A follower that is not at that point, or has something to
+// do, answers with KindWake instead.
 //
-// While a group sleeps, nobody notices by its heartbeats that the leader is gone. These replace them:
-//   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas wake that have a member of
-//     their group there, and followers of a leader there elect another one at once.
+// While a group sleeps, nobody notices by its heartbeats that the leader is gone. These replace
+// them:
+//   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas
+//     wake that have a member of their group there, and followers of a leader there elect another
+//     one at once.
 //   - A leader that is fenced or stopped wakes the others (takeLeave).
 //   - A follower wakes by itself now and then, in case that all of this has failed.
 //
-// A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake before its election timeout ends.
+// A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake
+// before its election timeout ends.
 
 // sleepState is what a replica remembers of sleeping. Only the shard uses it.
 type sleepState struct {
@@ -31,8 +36,8 @@ type sleepState struct {
 	until  uint64 // tick of the shard at which a sleeping follower wakes by itself
 }
 
-// wakeInterval is after how many ticks a sleeping follower wakes by itself, plus up to as many again. It is long, because each
-// time the whole group stays awake for an election timeout.
+// wakeInterval is after how many ticks a sleeping follower wakes by itself, plus up to as many
+// again. It is long, because each time the whole group stays awake for an election timeout.
 const wakeInterval = 1200
 
 // wakeCheck is how often, in ticks, a shard looks for sleepers whose time is up.
@@ -57,7 +62,8 @@ func (r *Replica) fallAsleep() {
 	r.sleep.until = r.shard.ticks + wakeInterval + mix(r.raftGroup)%wakeInterval
 }
 
-// wakes says whether an event always wakes a sleeping replica. Any other event wakes it only if the replica is busy afterwards.
+// wakes says whether an event always wakes a sleeping replica. Any other event wakes it only if the
+// replica is busy afterwards.
 func (ev *event) wakes() bool {
 	if ev.kind != evMessage {
 		return false
@@ -80,7 +86,8 @@ func (r *Replica) busy() bool {
 		r.quarantine != nil || r.health() != leadership.Fit || r.lead.NeedsTicks(r.tickCount) || r.rn.HasReady()
 }
 
-// settled returns the log's last index, and whether everything up to it is committed and applied here.
+// settled returns the log's last index, and whether everything up to it is committed and applied
+// here.
 func (r *Replica) settled() (last uint64, ok bool) {
 	last, err := r.store.LastIndex()
 	return last, err == nil && r.commit.Load() == last && r.applied.Load() == last && r.raftApplied == last

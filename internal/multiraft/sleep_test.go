@@ -109,7 +109,8 @@ func TestIdleGroupSleepsUntilThereIsWork(t *testing.T) {
 	}
 }
 
-// A sleeping Raft group gets no heartbeats that could be missing. It replaces its leader all the same, whatever happens to it.
+// A sleeping Raft group gets no heartbeats that could be missing. It replaces its leader all the
+// same, whatever happens to it.
 func TestSleepingGroupReplacesItsLeader(t *testing.T) {
 	silenced := func(c *cluster, l int32, also func(*transport.Envelope) bool) {
 		c.cut = func(from, to int32, env *transport.Envelope) bool { return (from == l || to == l) && also(env) }
@@ -177,7 +178,8 @@ func TestSleepingLeaderWithoutAMajorityStepsDown(t *testing.T) {
 	}
 }
 
-// A follower that has not heard that the group sleeps must not lose sight of its leader, or depose it.
+// A follower that has not heard that the group sleeps must not lose sight of its leader, or depose
+// it.
 func TestLostWordThatTheGroupSleepsDeposesNobody(t *testing.T) {
 	c := newSleepers(t)
 	l := c.leader()
@@ -202,7 +204,8 @@ func TestLostWordThatTheGroupSleepsDeposesNobody(t *testing.T) {
 	c.fallAsleep()
 }
 
-// A replica on a node that is away does not keep the others awake, and is brought up to date when it is back.
+// A replica on a node that is away does not keep the others awake, and is brought up to date when
+// it is back.
 func TestGroupSleepsWithoutANodeThatIsAway(t *testing.T) {
 	c := newSleepers(t)
 	l := c.leader()

@@ -8,19 +8,22 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A snapshot is only a description here: index, term, configuration, and what the state machine says about its state. A
-// follower uses it in these steps:
+// A snapshot is only a description here: index, term, configuration, and what the state machine
+// says about its state. A follower uses it in these steps:
 //
 //  1. The leader offers it in a MsgSnap (snapshotOffered).
-//  2. The state machine fetches what it lacks (Stage), and reports progress to the leader meanwhile.
-//  3. The MsgSnap is given to raft, whose append makes log and state jump to the snapshot together (staged).
+//  2. The state machine fetches what it lacks (Stage), and reports progress to the leader
+//     meanwhile.
+//  3. The MsgSnap is given to raft, whose append makes log and state jump to the snapshot together
+//     (staged).
 //  4. The follower reports the outcome, and the leader tells raft (ReportSnapshot).
 //
-// Step 4 must happen for every attempt, because until then raft sends the follower no entries. So the leader reports a
-// failure if the follower is silent for snapshotTimeout (expireSnapshots), if the offer was not sent (messageLost), and if the
-// follower's node is down (peerDown) (rule 13).
+// Step 4 must happen for every attempt, because until then raft sends the follower no entries. So
+// the leader reports a failure if the follower is silent for snapshotTimeout (expireSnapshots), if
+// the offer was not sent (messageLost), and if the follower's node is down (peerDown) (rule 13).
 
-// snapshotTimeout is after how many ticks without a report from the follower an attempt counts as failed.
+// snapshotTimeout is after how many ticks without a report from the follower an attempt counts as
+// failed.
 const snapshotTimeout = 50
 
 // stagingInterval is how often, in ticks, a follower reports that it is still fetching a snapshot.
@@ -69,7 +72,8 @@ func (r *Replica) snapshotOffered(m raftpb.Message, from Peer) {
 	})
 }
 
-// translateSnapshot turns the state machine's data in a MsgSnap into the form that the follower's node understands.
+// translateSnapshot turns the state machine's data in a MsgSnap into the form that the follower's
+// node understands.
 func (r *Replica) translateSnapshot(m *raftpb.Message, node int32) error {
 	t, ok := r.sm.(Translator)
 	if !ok || m.Type != raftpb.MsgSnap || m.Snapshot == nil {
@@ -89,8 +93,9 @@ func (r *Replica) translateSnapshot(m *raftpb.Message, node int32) error {
 // staged ends the staging of a snapshot on the follower.
 func (r *Replica) staged(s *staging, err error) {
 	if r.staging != s {
-		// A newer offer has replaced it. A report about this one would end the leader's attempt with the newer one, and the
-		// leader would offer yet another, for as long as there are writes.
+		// A newer offer has replaced it. A report about this one would end the leader's attempt
+		// with the newer one, and the leader would offer yet another, for as long as there are
+		// writes.
 		return
 	}
 	r.staging = nil
@@ -101,8 +106,8 @@ func (r *Replica) staged(s *staging, err error) {
 	}
 	r.step(s.msg)
 	if !r.installing && r.rn.HasReady() {
-		// Raft already uses the snapshot's configuration. So the snapshot is given to the log before any other event is
-		// handled.
+		// Raft already uses the snapshot's configuration. So the snapshot is given to the log
+		// before any other event is handled.
 		r.ready(r.rn.Ready())
 	}
 	r.reportSnapshot(s.from, snapshotDone)

@@ -17,8 +17,8 @@ func smallLog(c *cluster) {
 	c.walOf = func(o *wal.Options) { o.FileBytes, o.MaxBytes, o.CacheBytes = 64<<10, 256<<10, 32<<10 }
 }
 
-// outgrow writes until the leader's log begins above the last entry of a stopped follower. The values are few and long,
-// because the state machine keeps them all.
+// outgrow writes until the leader's log begins above the last entry of a stopped follower. The
+// values are few and long, because the state machine keeps them all.
 func (c *cluster) outgrow(l int32, want []string) []string {
 	c.t.Helper()
 	from := c.replica(l).AppliedIndex()
@@ -83,8 +83,9 @@ func TestFollowerBehindTheLogIsBroughtUpBySnapshot(t *testing.T) {
 	c.mustPropose(c.leader(), "again")
 }
 
-// TestAnInstalledSnapshotIsToldTheLeader: the follower acknowledges the snapshot as it does appends. So the leader continues
-// to send at once, and does not wait for the answer to a heartbeat.
+// TestAnInstalledSnapshotIsToldTheLeader: the follower acknowledges the snapshot as it does
+// appends. So the leader continues to send at once, and does not wait for the answer to a
+// heartbeat.
 func TestAnInstalledSnapshotIsToldTheLeader(t *testing.T) {
 	c, l, f, _ := behind(t)
 	snaps := 0
@@ -112,8 +113,9 @@ func TestAnInstalledSnapshotIsToldTheLeader(t *testing.T) {
 	}
 }
 
-// TestASnapshotWhoseReplicaIsGoneIsNotInstalled: a snapshot becomes durable in the log while the replica is being stopped,
-// because its topic was deleted. It must be ignored, and the replica must not be fenced.
+// TestASnapshotWhoseReplicaIsGoneIsNotInstalled: a snapshot becomes durable in the log while the
+// replica is being stopped, because its topic was deleted. It must be ignored, and the replica must
+// not be fenced.
 func TestASnapshotWhoseReplicaIsGoneIsNotInstalled(t *testing.T) {
 	c, _, f, _ := behind(t)
 	c.seen = func(_, to int32, env *transport.Envelope) {
@@ -218,7 +220,8 @@ func TestFailedStagingIsReportedAndTriedAgain(t *testing.T) {
 	}
 }
 
-// Rule 10: the shard does not read entries from the files. They are read in the background, and no snapshot is sent instead.
+// Rule 10: the shard does not read entries from the files. They are read in the background, and no
+// snapshot is sent instead.
 func TestColdEntriesAreSentWithoutSnapshot(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.walOf = func(o *wal.Options) { o.CacheBytes = 64 << 10 }

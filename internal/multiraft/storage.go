@@ -11,9 +11,10 @@ import (
 
 // storage is the raft.Storage of a replica, backed by its log. Only the replica's shard uses it.
 //
-// Entries that raft does not know to be applied are read at once. They are in memory, except after a restart. Older entries,
-// which a lagging follower needs, may be only on disk. The shard must not wait for the disk, and a snapshot should be sent
-// only if the log no longer has the entries (rule 10). So they are read as follows:
+// Entries that raft does not know to be applied are read at once. They are in memory, except after
+// a restart. Older entries, which a lagging follower needs, may be only on disk. The shard must not
+// wait for the disk, and a snapshot should be sent only if the log no longer has the entries (rule
+// 10). So they are read as follows:
 //
 //  1. Entries starts a prefetch, and answers ErrCompacted.
 //  2. Raft asks for a snapshot instead. Snapshot answers that none is available at the moment.
@@ -47,7 +48,8 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 	}
 	ents, err := s.log.Entries(lo, hi, maxSize)
 	if err == nil && len(ents) > 0 {
-		// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch for each heartbeat.
+		// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch
+		// for each heartbeat.
 		if next := ents[len(ents)-1].Index + 1; next <= s.r.raftApplied && !s.log.Cached(next) {
 			s.prefetch(next)
 		}
@@ -55,8 +57,8 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 	return ents, err
 }
 
-// fromUncached returns entries of [lo, hi) from uncached, at most maxSize bytes but at least one entry. It returns nil if lo
-// is not there.
+// fromUncached returns entries of [lo, hi) from uncached, at most maxSize bytes but at least one
+// entry. It returns nil if lo is not there.
 func (s *storage) fromUncached(lo, hi, maxSize uint64) []raftpb.Entry {
 	if len(s.uncached) == 0 || lo < s.uncached[0].Index || lo > s.uncached[len(s.uncached)-1].Index {
 		return nil
@@ -81,15 +83,17 @@ func (s *storage) prefetch(lo uint64) {
 	s.log.Prefetch(lo, bytes, func() {
 		var uncached []raftpb.Entry
 		if !s.log.Cached(lo) {
-			// The cache is full of unapplied entries, which can't leave it. Perhaps they can't be committed before this
-			// follower has caught up. So what it needs is read once more, still off the shard, and kept outside of the cache.
+			// The cache is full of unapplied entries, which can't leave it. Perhaps they can't be
+			// committed before this follower has caught up. So what it needs is read once more,
+			// still off the shard, and kept outside of the cache.
 			uncached, _ = s.log.Entries(lo, to+1, bytes)
 		}
 		s.r.shard.post(event{r: s.r, kind: evFunc, fn: func() { s.fetched(lo, uncached) }})
 	})
 }
 
-// fetched has raft send again to the followers that waited for the prefetch at lo. It runs on the shard.
+// fetched has raft send again to the followers that waited for the prefetch at lo. It runs on the
+// shard.
 func (s *storage) fetched(lo uint64, uncached []raftpb.Entry) {
 	s.loading = false
 	if d := s.log.Damage(); d != nil {
@@ -123,8 +127,8 @@ func (s *storage) Snapshot() (raftpb.Snapshot, error) {
 		s.r.svc.cfg.Logger.Warn("no snapshot for a lagging follower", "topic", s.r.topic, "partition", s.r.partition, "error", err)
 		return raftpb.Snapshot{}, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	// The applier may have applied a configuration change that the shard has not handled yet. Then the configuration at
-	// index is unknown here, and raft asks again later.
+	// The applier may have applied a configuration change that the shard has not handled yet. Then
+	// the configuration at index is unknown here, and raft asks again later.
 	cs, ok := s.r.confs.at(index)
 	if index == 0 || !ok || s.r.confPosted.Load() > s.r.confApplied {
 		return raftpb.Snapshot{}, raft.ErrSnapshotTemporarilyUnavailable

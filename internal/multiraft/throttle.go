@@ -11,14 +11,17 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Replication throttles (KIP-73, package throttle) bound the bandwidth of replicas that catch up. Such a replica first fetches
-// the state that a snapshot describes, which the state machine throttles. This file throttles the log entries that follow.
+// Replication throttles (KIP-73, package throttle) bound the bandwidth of replicas that catch up.
+// Such a replica first fetches the state that a snapshot describes, which the state machine
+// throttles. This file throttles the log entries that follow.
 //
-// Only learners are throttled, because no acknowledgement waits for them. Appends to voters always pass. There are two budgets:
-//   - The leader's own. Entries of an append that exceed it are not sent. Raft is told that they were lost, and tries again
-//     when the follower next answers.
-//   - That of the learner's node, which leaders on many nodes share. So the leader asks the learner for an allowance in bytes.
-//     The learner grants it once its node's budget suffices, and takes the bytes out of the budget.
+// Only learners are throttled, because no acknowledgement waits for them. Appends to voters always
+// pass. There are two budgets:
+//   - The leader's own. Entries of an append that exceed it are not sent. Raft is told that they
+//     were lost, and tries again when the follower next answers.
+//   - That of the learner's node, which leaders on many nodes share. So the leader asks the learner
+//     for an allowance in bytes. The learner grants it once its node's budget suffices, and takes
+//     the bytes out of the budget.
 
 // maxAllowance bounds the bytes of one allowance.
 const maxAllowance = 16 << 20
@@ -32,7 +35,8 @@ type allowance struct {
 	askAgain uint64 // tick until which the leader waits for an answer
 }
 
-// allowanceRequest is the allowance for which the leader has asked this learner. bytes is 0 if there is no request.
+// allowanceRequest is the allowance for which the leader has asked this learner. bytes is 0 if
+// there is no request.
 type allowanceRequest struct {
 	by    Peer
 	bytes int64
@@ -49,9 +53,9 @@ func allowanceBody(kind byte, bytes int64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{kind}, uint64(bytes))
 }
 
-// throttleAppend removes the entries from an append to a learner that exceed the budgets, and takes the others out of the
-// budgets. The first entry is sent whole even if it is larger than what is left. send is false if nothing may be sent. complete
-// is true if nothing was removed.
+// throttleAppend removes the entries from an append to a learner that exceed the budgets, and takes
+// the others out of the budgets. The first entry is sent whole even if it is larger than what is
+// left. send is false if nothing may be sent. complete is true if nothing was removed.
 func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete bool) {
 	t := r.svc.cfg.Throttle
 	if t == nil || m.Type != raftpb.MsgApp || len(m.Entries) == 0 {
@@ -105,7 +109,8 @@ func (r *Replica) setAllowance(to uint64, a allowance) {
 	r.allowances[to] = a
 }
 
-// receiveAllowance handles a leader's request on the learner, and the learner's answer on the leader.
+// receiveAllowance handles a leader's request on the learner, and the learner's answer on the
+// leader.
 func (r *Replica) receiveAllowance(from Peer, body []byte) {
 	if len(body) != allowanceSize {
 		return
@@ -130,8 +135,8 @@ func (r *Replica) receiveAllowance(from Peer, body []byte) {
 	}
 }
 
-// grantAllowance grants the allowance for which this learner was asked, if its node's budget allows it now. It is called again
-// at every tick.
+// grantAllowance grants the allowance for which this learner was asked, if its node's budget allows
+// it now. It is called again at every tick.
 func (r *Replica) grantAllowance() {
 	if r.asked.bytes == 0 {
 		return
@@ -147,9 +152,10 @@ func (r *Replica) grantAllowance() {
 	r.asked = allowanceRequest{}
 }
 
-// resumeSending makes raft try at once to send entries to the active followers for which waiting returns true. The library has
-// no call for this, but it sends entries when a follower answers a heartbeat. So raft gets such an answer from here. That
-// claims nothing false, because an active follower has answered within the last election timeout.
+// resumeSending makes raft try at once to send entries to the active followers for which waiting
+// returns true. The library has no call for this, but it sends entries when a follower answers a
+// heartbeat. So raft gets such an answer from here. That claims nothing false, because an active
+// follower has answered within the last election timeout.
 func (r *Replica) resumeSending(waiting func(replica uint64, pr raftProgress) bool) {
 	var to []uint64
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
@@ -163,8 +169,8 @@ func (r *Replica) resumeSending(waiting func(replica uint64, pr raftProgress) bo
 	}
 }
 
-// commitsWithout says whether this replica leads and entries are committed without waiting for another replica: either that one
-// is a learner, or enough other voters keep up.
+// commitsWithout says whether this replica leads and entries are committed without waiting for
+// another replica: either that one is a learner, or enough other voters keep up.
 func (r *Replica) commitsWithout(replica uint64) bool {
 	if !r.view.Load().isLeader {
 		return false
@@ -176,8 +182,9 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 	last, _ := r.store.LastIndex()
 	keepsUp := map[uint64]bool{r.id: true}
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
-		// Raft marks all followers as inactive once every election timeout, until they answer again. So a follower that has
-		// everything counts as keeping up even if it is not marked as active.
+		// Raft marks all followers as inactive once every election timeout, until they answer
+		// again. So a follower that has everything counts as keeping up even if it is not marked as
+		// active.
 		if id != replica && pr.State == tracker.StateReplicate && (pr.RecentActive || pr.Match >= last) {
 			keepsUp[id] = true
 		}

@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// throttledLearner is a cluster of three nodes to which node 4 is added as a learner. Only the test advances its clock. The
-// leader and the learner have budgets with rates in bytes a second.
+// throttledLearner is a cluster of three nodes to which node 4 is added as a learner. Only the test
+// advances its clock. The leader and the learner have budgets with rates in bytes a second.
 type throttledLearner struct {
 	*cluster
 	clk              *clock.Sim
@@ -86,8 +86,8 @@ func (x *throttledLearner) second(tenths int) {
 	}
 }
 
-// The entries that a learner receives stay within the budget of the sender or the receiver, while voters get everything at
-// once. A higher rate takes effect at once.
+// The entries that a learner receives stay within the budget of the sender or the receiver, while
+// voters get everything at once. A higher rate takes effect at once.
 func TestLearnersAreThrottled(t *testing.T) {
 	const rate, size, count = 1000, 500, 100 // 50 s
 	for name, rates := range map[string][2]int64{"leader": {rate, math.MaxInt64}, "follower": {math.MaxInt64, rate}, "both": {rate, 2 * rate}} {
@@ -107,7 +107,8 @@ func TestLearnersAreThrottled(t *testing.T) {
 			for range 20 {
 				x.second(10)
 				elapsed := x.clk.Now().Sub(x.begun).Seconds()
-				// Each of the two budgets begins with one second's bytes, and may be exceeded by one entry.
+				// Each of the two budgets begins with one second's bytes, and may be exceeded by
+				// one entry.
 				if most := int64(rate*(elapsed+1)) + 2*size; x.bytes > most {
 					t.Fatalf("%d bytes after %v s, at most %d", x.bytes, elapsed, most)
 				}

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A vote must be durable also if the term is not new. A node learns of a term from a candidate that it refuses, votes for
-// another candidate in the same term, and loses its power. It must not vote in that term again.
+// A vote must be durable also if the term is not new. A node learns of a term from a candidate that
+// it refuses, votes for another candidate in the same term, and loses its power. It must not vote
+// in that term again.
 func TestAVoteInAKnownTermSurvivesAPowerCut(t *testing.T) {
 	c := newCluster(t, 3)
 	c.settle()
@@ -50,8 +51,8 @@ func TestAVoteInAKnownTermSurvivesAPowerCut(t *testing.T) {
 	}
 }
 
-// A replica that was disconnected sends a pre-vote before it raises its term. While there is a leader, no replica grants it.
-// Once it is connected again, it follows the leader.
+// A replica that was disconnected sends a pre-vote before it raises its term. While there is a
+// leader, no replica grants it. Once it is connected again, it follows the leader.
 func TestAReplicaThatWasCutOffDeposesNobody(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -70,8 +71,8 @@ func TestAReplicaThatWasCutOffDeposesNobody(t *testing.T) {
 	c.expect("a")
 }
 
-// Raft drops a proposal if it has stepped down, although the replica has not published that yet. The caller must get an
-// answer.
+// Raft drops a proposal if it has stepped down, although the replica has not published that yet.
+// The caller must get an answer.
 func TestProposalThatRaftDropsIsAnswered(t *testing.T) {
 	c := newCluster(t, 3)
 	l := c.leader()
@@ -97,8 +98,9 @@ func TestProposalThatRaftDropsIsAnswered(t *testing.T) {
 	}
 }
 
-// A snapshot is recorded in the log first, and then installed in the state machine. After a crash between the two, the
-// replica finds the record and the staged state. In the reverse order it could find an old log with a newer state.
+// A snapshot is recorded in the log first, and then installed in the state machine. After a crash
+// between the two, the replica finds the record and the staged state. In the reverse order it could
+// find an old log with a newer state.
 func TestSnapshotIsInstalledOnceItsMarkIsDurable(t *testing.T) {
 	c, l, f, want := behind(t)
 	c.restart(f)

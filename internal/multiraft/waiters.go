@@ -6,8 +6,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// waiterList has the waiters for entries that this replica has proposed, by ascending index. A waiter names index and term
-// of its entry (rule 3). The shard adds waiters, and the applier answers them.
+// waiterList has the waiters for entries that this replica has proposed, by ascending index. A
+// waiter names index and term of its entry (rule 3). The shard adds waiters, and the applier
+// answers them.
 type waiterList struct {
 	mu    sync.Mutex
 	list  []waiter
@@ -30,9 +31,9 @@ func (w *waiter) done(err error) {
 	}
 }
 
-// add appends a waiter. Its entry has replaced those of the waiters at or above its index, which are told that their entries
-// are lost. This is certain: the no-op of the current term is committed below this index, so no entry of an older term can
-// be committed here any more.
+// add appends a waiter. Its entry has replaced those of the waiters at or above its index, which
+// are told that their entries are lost. This is certain: the no-op of the current term is committed
+// below this index, so no entry of an older term can be committed here any more.
 func (l *waiterList) add(w waiter) {
 	l.mu.Lock()
 	cut := len(l.list)
@@ -55,8 +56,8 @@ func (l *waiterList) unapplied() int64 {
 	return l.bytes
 }
 
-// take removes and returns the waiters up to index, and those above it whose term is older than term. These are always the first
-// of the list, because terms never fall along a log.
+// take removes and returns the waiters up to index, and those above it whose term is older than
+// term. These are always the first of the list, because terms never fall along a log.
 func (l *waiterList) take(index, term uint64) []waiter {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,8 +79,9 @@ func (l *waiterList) take(index, term uint64) []waiter {
 // applied answers the waiters of applied entries:
 //   - The entry at the waiter's index has its term: success.
 //   - It has another term: the waiter's entry is lost.
-//   - The waiter is above the applied entries, with an older term than the last of them: its entry is lost, too, because
-//     terms never fall along a log. In an idle Raft group nothing else would tell the waiter.
+//   - The waiter is above the applied entries, with an older term than the last of them: its entry
+//     is lost, too, because terms never fall along a log. In an idle Raft group nothing else would
+//     tell the waiter.
 func (l *waiterList) applied(entries []raftpb.Entry) {
 	first, last := entries[0].Index, entries[len(entries)-1]
 	for _, w := range l.take(last.Index, last.Term) {
@@ -96,8 +98,8 @@ func (l *waiterList) applied(entries []raftpb.Entry) {
 	}
 }
 
-// covered answers the waiters after a snapshot was installed. What became of entries that the snapshot covers is unknown.
-// Entries above it that have an older term are lost.
+// covered answers the waiters after a snapshot was installed. What became of entries that the
+// snapshot covers is unknown. Entries above it that have an older term are lost.
 func (l *waiterList) covered(index, term uint64) {
 	for _, w := range l.take(index, term) {
 		if w.index > index {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A proposal at an index that a snapshot covers may be in the snapshot. It must not be reported as lost, because the
-// producer would write it again.
+// A proposal at an index that a snapshot covers may be in the snapshot. It must not be reported as
+// lost, because the producer would write it again.
 func TestProposalUnderASnapshotIsUnknown(t *testing.T) {
 	var l waiterList
 	got := map[uint64]error{}

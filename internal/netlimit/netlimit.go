@@ -1,6 +1,6 @@
-// Package netlimit bounds how many connections a listener accepts, in total and from one address. It serves HTTP and gRPC
-// servers, which have no such bounds themselves. Excess connections are closed at once, so a client that floods a port
-// delays others only for that long.
+// Package netlimit bounds how many connections a listener accepts, in total and from one address.
+// It serves HTTP and gRPC servers, which have no such bounds themselves. Excess connections are
+// closed at once, so a client that floods a port delays others only for that long.
 package netlimit
 
 import (
@@ -11,7 +11,8 @@ import (
 // Config has the bounds of a listener. 0 means no bound.
 type Config struct {
 	Total, PerAddr int
-	// Refused is called for every connection that is closed for its number, with the reason. It must not block. May be nil.
+	// Refused is called for every connection that is closed for its number, with the reason. It
+	// must not block. May be nil.
 	Refused func(remote net.Addr, reason string)
 }
 

@@ -46,7 +46,8 @@ func (n *testNode) readAdmin(path, user, password string, secure *tls.Config) in
 	return res.StatusCode
 }
 
-// Where others reach the admin address, profiles are for super users, who prove that by their certificate or by their password.
+// Where others reach the admin address, profiles are for super users, who prove that by their
+// certificate or by their password.
 func TestAdminAddressKnowsTheUsers(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	admins := filepath.Join(t.TempDir(), "admins")
@@ -76,7 +77,8 @@ func TestAdminAddressKnowsTheUsers(t *testing.T) {
 	}
 }
 
-// Everything that the admin address served before there were certificates and users is served as before.
+// Everything that the admin address served before there were certificates and users is served as
+// before.
 func TestLocalAdminAddressIsOpen(t *testing.T) {
 	n := newTestNode(t, 1)
 	n.start()

@@ -114,7 +114,8 @@ func (i identities) tokensOnly() bool {
 	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer })
 }
 
-// Super implements admin.Identities. Until the node is ready, only those that it was started with are super users.
+// Super implements admin.Identities. Until the node is ready, only those that it was started with
+// are super users.
 func (i identities) Super(p auth.Principal) bool {
 	if b := i.broker(); b != nil {
 		return b.Super(p)
@@ -122,7 +123,8 @@ func (i identities) Super(p auth.Principal) bool {
 	return auth.ParseSuperUsers(i.n.cfg.Static()[config.SuperUsers])[p]
 }
 
-// broker returns the broker once the node is ready, and nil before: its metadata may be old then, with users that were deleted since.
+// broker returns the broker once the node is ready, and nil before: its metadata may be old then,
+// with users that were deleted since.
 func (i identities) broker() *broker.Broker {
 	select {
 	case <-i.n.ready:

@@ -79,7 +79,8 @@ func TestTheAuditLogSaysWhoChangedWhat(t *testing.T) {
 	}
 }
 
-// A node whose certificate has expired is not ready, and says why. A client whose certificate was taken back loses its connection.
+// A node whose certificate has expired is not ready, and says why. A client whose certificate was
+// taken back loses its connection.
 func TestCertificatesEnd(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t, "ca")

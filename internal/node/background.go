@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// busyLog is the age of an unfinished write of the write-ahead log from which on scrubbing and compaction leave the disk to
-// others.
+// busyLog is the age of an unfinished write of the write-ahead log from which on scrubbing and
+// compaction leave the disk to others.
 const busyLog = 100 * time.Millisecond
 
 func (c *Core) newScrubber() *scrub.Scrubber {
@@ -58,7 +58,8 @@ func (c *Core) cleanerSettings() cleaner.Settings {
 	}
 }
 
-// cleanerMemory returns the configured memory for keys, or the node's own limit while the config has its default value.
+// cleanerMemory returns the configured memory for keys, or the node's own limit while the config
+// has its default value.
 func (c *Core) cleanerMemory() int64 {
 	if n := c.configs.number(config.CleanerMapBytes); n != config.DefaultCleanerMemory {
 		return n
@@ -73,7 +74,8 @@ func (c *Core) compact() {
 	}
 }
 
-// newThrottle makes the throttle of replicas that catch up. It follows the configs in force at each moment.
+// newThrottle makes the throttle of replicas that catch up. It follows the configs in force at each
+// moment.
 func (c *Core) newThrottle() *throttle.Replication {
 	rate := func(name string) func() int64 {
 		return func() int64 { return c.configs.number(name) }

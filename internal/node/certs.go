@@ -64,14 +64,16 @@ func (n *Node) openCertificates() (err error) {
 	return nil
 }
 
-// ReloadCertificates reads the node's certificates again, if they have changed. The node does that every minute anyway.
+// ReloadCertificates reads the node's certificates again, if they have changed. The node does that
+// every minute anyway.
 func (n *Node) ReloadCertificates() {
 	for _, s := range n.certs.stores {
 		s.Check()
 	}
 }
 
-// warnOfAddresses names what is open, and the hosts that the certificates do not name: clients would refuse them.
+// warnOfAddresses names what is open, and the hosts that the certificates do not name: clients
+// would refuse them.
 func (n *Node) warnOfAddresses() {
 	for _, l := range n.cfg.Listeners() {
 		if !l.Protocol.TLS() {
@@ -121,7 +123,8 @@ func (n *Node) securePeers(s *certs.Store) error {
 // peerListener is what the audit log calls the port for other nodes.
 const peerListener = "peer"
 
-// refusedCertificate logs a client or a node that has shown no certificate, or one that was refused.
+// refusedCertificate logs a client or a node that has shown no certificate, or one that was
+// refused.
 func (n *Node) refusedCertificate(remote net.Addr, listener string, why error) {
 	n.audit.LoginRefused(auth.Attempt{Host: auth.HostOf(remote), Resource: auth.OfListener, Name: listener}, why.Error())
 }
@@ -152,7 +155,8 @@ func (c *certificates) explain(err error) error {
 	return certs.Explain(err)
 }
 
-// servesNobody returns an error if every client refuses this node, because the certificates of all its listeners have expired.
+// servesNobody returns an error if every client refuses this node, because the certificates of all
+// its listeners have expired.
 func (n *Node) servesNobody() error {
 	for _, l := range n.cfg.Listeners() {
 		if s := n.certs.stores[l.CertsDir]; !l.Protocol.TLS() || s == nil || !s.Current().Expired() {
@@ -176,8 +180,8 @@ func (c *certificates) clientName(shown *x509.Certificate) (string, error) {
 	return c.rules.Name(subject)
 }
 
-// notCurrent returns which nodes may run a release that can't read all commands of the metadata. Only a cluster that was formed by that
-// release can have any.
+// notCurrent returns which nodes may run a release that can't read all commands of the metadata.
+// Only a cluster that was formed by that release can have any.
 func (n *Node) notCurrent(nodes []int32) []int32 {
 	if n.formation.Identity().KafkaGroups() {
 		return nil

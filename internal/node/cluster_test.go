@@ -68,7 +68,8 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	}
 }
 
-// oneCluster waits until all of these nodes, which are founders, see the same cluster of all of them with the same leader.
+// oneCluster waits until all of these nodes, which are founders, see the same cluster of all of
+// them with the same leader.
 func oneCluster(t *testing.T, nodes []*testNode) {
 	t.Helper()
 	eventually(t, func() error {
@@ -102,7 +103,8 @@ func oneCluster(t *testing.T, nodes []*testNode) {
 	})
 }
 
-// All partitions of a topic get all their replicas and a leader, in whichever way the topic is created.
+// All partitions of a topic get all their replicas and a leader, in whichever way the topic is
+// created.
 func TestMultiPartitionInit(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
@@ -164,7 +166,8 @@ func TestMultiPartitionInit(t *testing.T) {
 	}
 }
 
-// rawConn is a connection for single requests. Unlike a client, it sends none of them to another node.
+// rawConn is a connection for single requests. Unlike a client, it sends none of them to another
+// node.
 type rawConn struct {
 	t    *testing.T
 	conn net.Conn
@@ -211,7 +214,8 @@ func (c *rawConn) receive(want int32, into kmsg.Response) {
 	}
 }
 
-// produceRequest returns a request with one record. With a sequence below 0 it is that of a producer without idempotence.
+// produceRequest returns a request with one record. With a sequence below 0 it is that of a
+// producer without idempotence.
 func produceRequest(t *testing.T, topic string, partition, sequence int32, value string) *kmsg.ProduceRequest {
 	t.Helper()
 	b := record.NewBuilder()
@@ -232,9 +236,10 @@ func produceRequest(t *testing.T, topic string, partition, sequence int32, value
 	return &r
 }
 
-// A node that does not lead answers a produce request as the leader does, and keeps the order of a connection: the pipelined
-// batches of an idempotent producer reach the leader without a gap. If the leader changes or can't be reached for a moment,
-// which happens on a busy machine, the test tries again with another topic.
+// A node that does not lead answers a produce request as the leader does, and keeps the order of a
+// connection: the pipelined batches of an idempotent producer reach the leader without a gap. If
+// the leader changes or can't be reached for a moment, which happens on a busy machine, the test
+// tries again with another topic.
 func TestFollowerProxiesProduce(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
@@ -267,7 +272,8 @@ func TestFollowerProxiesProduce(t *testing.T) {
 	t.Errorf("no leader stayed for as long as its followers' requests took, %d times", attempts)
 }
 
-// refusedError is the first batch that got a wrong answer. Batches after it fail because their predecessor is missing.
+// refusedError is the first batch that got a wrong answer. Batches after it fail because their
+// predecessor is missing.
 type refusedError struct {
 	code int16
 	what string
@@ -275,8 +281,9 @@ type refusedError struct {
 
 func (e *refusedError) Error() string { return e.what }
 
-// produceThroughFollowers sends an idempotent producer's batches, without waiting for answers, through each node that does
-// not lead the topic's only partition. It returns a refusedError for the first batch that got a wrong answer.
+// produceThroughFollowers sends an idempotent producer's batches, without waiting for answers,
+// through each node that does not lead the topic's only partition. It returns a refusedError for
+// the first batch that got a wrong answer.
 func produceThroughFollowers(t *testing.T, nodes []*testNode, leader *testNode, topic string) (sent []string, err error) {
 	t.Helper()
 	for _, n := range nodes {
@@ -306,8 +313,8 @@ func produceThroughFollowers(t *testing.T, nodes []*testNode, leader *testNode, 
 	return sent, err
 }
 
-// A node with a new id joins an existing cluster: it gets the metadata and partitions of new topics, and can restart. With
-// an empty disk its id is refused.
+// A node with a new id joins an existing cluster: it gets the metadata and partitions of new
+// topics, and can restart. With an empty disk its id is refused.
 func TestNewNodeJoins(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
@@ -365,7 +372,8 @@ func TestNewNodeJoins(t *testing.T) {
 	}
 
 	n.stop()
-	// It has its place in its own metadata, so it can restart although the addresses in --peers are wrong.
+	// It has its place in its own metadata, so it can restart although the addresses in --peers are
+	// wrong.
 	n.cfg.Peers = config.Peers{{ID: 1, Addr: freePeers(t, 1)[0].Addr}}
 	n.start()
 	eventually(t, joined)
@@ -392,8 +400,8 @@ func TestNewNodeJoins(t *testing.T) {
 	}
 }
 
-// The --peers of a new node name one node of the cluster rightly, which does not lead the metadata. They lack the node that leads, or
-// have an address of it at which there is nothing.
+// The --peers of a new node name one node of the cluster rightly, which does not lead the metadata.
+// They lack the node that leads, or have an address of it at which there is nothing.
 func TestNewNodeFindsALeaderThatItsPeersDoNotName(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
@@ -447,8 +455,8 @@ func TestClusterGrownFromOneNodeSurvivesIt(t *testing.T) {
 	eventually(t, commit)
 }
 
-// The id of a founder whose disk was emptied is refused, with an error that says what to do. The machine can join under a
-// new id.
+// The id of a founder whose disk was emptied is refused, with an error that says what to do. The
+// machine can join under a new id.
 func TestEmptiedDiskIsRefusedAndJoinsUnderANewID(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
@@ -565,9 +573,10 @@ func TestCloseUnderLoadLosesNothing(t *testing.T) {
 	}
 }
 
-// Nodes that are stopped one after the other hand over to nodes that are still running, and not to one that has just
-// stopped. Raft aborts a transfer to a stopped node only after an election timeout, which is longer here than a stopping
-// node waits. On a busy machine, one successful attempt is enough.
+// Nodes that are stopped one after the other hand over to nodes that are still running, and not to
+// one that has just stopped. Raft aborts a transfer to a stopped node only after an election
+// timeout, which is longer here than a stopping node waits. On a busy machine, one successful
+// attempt is enough.
 func TestStoppingOneAfterTheOtherIsQuick(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)

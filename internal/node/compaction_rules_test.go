@@ -30,7 +30,8 @@ type movedClock struct {
 func (c *movedClock) Now() time.Time       { return c.System.Now().Add(time.Duration(c.by.Load())) }
 func (c *movedClock) move(d time.Duration) { c.by.Add(int64(d)) }
 
-// ruled is a node on the operating system's disk, with a client, for tests of the rules that say when records are compacted.
+// ruled is a node on the operating system's disk, with a client, for tests of the rules that say
+// when records are compacted.
 type ruled struct {
 	*testNode
 	clk *movedClock
@@ -61,8 +62,8 @@ func (r *ruled) topic(name string, configs map[string]*string, more ...string) {
 	}
 }
 
-// put writes records of about 100 bytes, each in a batch of its own, with the keys in turn. It returns the latest offset of
-// each key.
+// put writes records of about 100 bytes, each in a batch of its own, with the keys in turn. It
+// returns the latest offset of each key.
 func (r *ruled) put(topic string, n int, keys ...string) map[string]int64 {
 	r.t.Helper()
 	latest := map[string]int64{}
@@ -85,7 +86,8 @@ func (r *ruled) partition(topic string) *partition.Partition {
 	return p
 }
 
-// compactable waits until a part of the topic's log could be compacted if its records were old enough.
+// compactable waits until a part of the topic's log could be compacted if its records were old
+// enough.
 func (r *ruled) compactable(topic string) {
 	r.t.Helper()
 	until(r.t, topic+" is flushed", func() bool {
@@ -94,8 +96,8 @@ func (r *ruled) compactable(topic string) {
 	})
 }
 
-// round returns once another topic has been compacted, which has no restriction. By then the cleaner has examined all logs
-// since the call.
+// round returns once another topic has been compacted, which has no restriction. By then the
+// cleaner has examined all logs since the call.
 func (r *ruled) round() {
 	r.t.Helper()
 	for range 2 { // the first compaction may have begun before the call
@@ -139,8 +141,8 @@ func TestMinCompactionLagKeepsTheYoung(t *testing.T) {
 	r.wantLatest("t", 60, latest)
 }
 
-// Records older than max.compaction.lag.ms are compacted, however clean the log is. The active segment is closed for this,
-// even if nothing more is written.
+// Records older than max.compaction.lag.ms are compacted, however clean the log is. The active
+// segment is closed for this, even if nothing more is written.
 func TestMaxCompactionLagEndsTheWaiting(t *testing.T) {
 	r := newRuled(t)
 	r.topic("t", map[string]*string{"cleanup.policy": str("compact")}, "min.cleanable.dirty.ratio", "1", "max.compaction.lag.ms", "3600000")
@@ -176,7 +178,8 @@ func TestMinCleanableDirtyRatioIsWaitedFor(t *testing.T) {
 	r.wantLatest("t", 250, latest)
 }
 
-// A tombstone stays for delete.retention.ms after the records that it deletes are gone, so that slow readers still see it.
+// A tombstone stays for delete.retention.ms after the records that it deletes are gone, so that
+// slow readers still see it.
 func TestDeleteRetentionKeepsTombstones(t *testing.T) {
 	r := newRuled(t)
 	r.topic("t", smallSegments("compact"), "delete.retention.ms", "3600000")
@@ -195,8 +198,8 @@ func TestDeleteRetentionKeepsTombstones(t *testing.T) {
 	until(t, "the tombstone is gone", func() bool { return !has(1) })
 }
 
-// With compact,delete a log is compacted, and records older than retention.ms are deleted, even if they are the latest of
-// their key.
+// With compact,delete a log is compacted, and records older than retention.ms are deleted, even if
+// they are the latest of their key.
 func TestCompactAndDelete(t *testing.T) {
 	r := newRuled(t)
 	r.topic("t", smallSegments("compact,delete"), "retention.ms", "3600000")
@@ -255,8 +258,9 @@ func (p *rawProducer) send(topic, key string, seq int32) (offset int64, err erro
 	return offset, err
 }
 
-// A node knows an idempotent producer even after all its records were compacted away and the node has restarted. A repeated
-// batch is answered with its old offset, the next one in order is accepted, and one out of order is refused.
+// A node knows an idempotent producer even after all its records were compacted away and the node
+// has restarted. A repeated batch is answered with its old offset, the next one in order is
+// accepted, and one out of order is refused.
 func TestIdempotentProducerOutlivesItsCompactedRecords(t *testing.T) {
 	r := newRuled(t)
 	r.topic("t", smallSegments("compact"))
@@ -308,9 +312,9 @@ func TestIdempotentProducerOutlivesItsCompactedRecords(t *testing.T) {
 	want("restarted", "k0", 30, 150, nil)
 }
 
-// A replica was down while the others compacted, and their write-ahead logs do not have the entries that it lacks any more.
-// It catches up from the compacted segments. Then all three replicas can be read at every offset, and have the latest record
-// of each key.
+// A replica was down while the others compacted, and their write-ahead logs do not have the entries
+// that it lacks any more. It catches up from the compacted segments. Then all three replicas can be
+// read at every offset, and have the latest record of each key.
 func TestReplicaAwayDuringCompactionCatchesUpByDelta(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, compacting)

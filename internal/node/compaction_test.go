@@ -33,7 +33,8 @@ func smallSegments(policy string) map[string]*string {
 		"delete.retention.ms": str("0")}
 }
 
-// atOnce makes a node flush at once, since only flushed records can be compacted, and look for work all the time.
+// atOnce makes a node flush at once, since only flushed records can be compacted, and look for work
+// all the time.
 var atOnce = &Tuning{Partitions: func(c *partition.ManagerConfig) {
 	c.Limits.FlushInterval, c.Limits.MaintenanceInterval = 50*time.Millisecond, 50*time.Millisecond
 }}
@@ -48,7 +49,8 @@ func until(t *testing.T, what string, cond func() bool) {
 	})
 }
 
-// held reads a node's replica from every offset, and checks that the results agree. It returns the records by offset.
+// held reads a node's replica from every offset, and checks that the results agree. It returns the
+// records by offset.
 func held(t *testing.T, n *testNode, topic string) map[int64]record.Record {
 	t.Helper()
 	p, ok := n.core.Load().Partitions().Lookup(topic, 0)
@@ -78,8 +80,9 @@ func held(t *testing.T, n *testNode, topic string) map[int64]record.Record {
 	return out
 }
 
-// A topic with cleanup.policy=compact on three nodes. Each replica compacts its own log, keeps the latest record of each key
-// at its offset, and can be read at every offset. A client gets exactly those records, also after a restart.
+// A topic with cleanup.policy=compact on three nodes. Each replica compacts its own log, keeps the
+// latest record of each key at its offset, and can be read at every offset. A client gets exactly
+// those records, also after a restart.
 func TestCompactedTopicKeepsTheLatestOfEachKey(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, compacting)
@@ -172,7 +175,8 @@ func TestCompactedTopicKeepsTheLatestOfEachKey(t *testing.T) {
 	}
 }
 
-// __consumer_offsets is compacted like any other topic, and after a restart its coordinator has the latest committed offsets.
+// __consumer_offsets is compacted like any other topic, and after a restart its coordinator has the
+// latest committed offsets.
 func TestOffsetsAreLoadedFromACompactedLog(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1, compacting, func(c *config.Node) {
@@ -221,7 +225,8 @@ func TestOffsetsAreLoadedFromACompactedLog(t *testing.T) {
 	})
 }
 
-// With compact,delete records can be deleted. With compact alone DeleteRecords is refused, as in Kafka.
+// With compact,delete records can be deleted. With compact alone DeleteRecords is refused, as in
+// Kafka.
 func TestDeletionFollowsTheCleanupPolicy(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1, compacting)
@@ -257,7 +262,8 @@ type fixedImage struct{ img *metadata.Image }
 
 func (f fixedImage) Image() *metadata.Image { return f.img }
 
-// By default the cleaner's memory depends on the size of the machine. A configured value takes precedence.
+// By default the cleaner's memory depends on the size of the machine. A configured value takes
+// precedence.
 func TestCompactionFitsTheMemory(t *testing.T) {
 	cfg := config.Default()
 	cfg.Fit(config.Machine{Memory: 256 << 20})

@@ -15,8 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/version"
 )
 
-// configs turns the configs in the metadata image into the types that the parts use. Partitions ask for their topic's
-// configuration with every batch, so it is cached until a config of the topic, of this node or of all nodes changes.
+// configs turns the configs in the metadata image into the types that the parts use. Partitions ask
+// for their topic's configuration with every batch, so it is cached until a config of the topic, of
+// this node or of all nodes changes.
 type configs struct {
 	cfg    *config.Node
 	source metadata.Source
@@ -85,7 +86,8 @@ func (c *configs) keep(img *metadata.Image, t *metadata.Topic, v partition.Topic
 	}
 }
 
-// follow empties the cache if img has other broker configs than the latest image seen. An older image changes nothing.
+// follow empties the cache if img has other broker configs than the latest image seen. An older
+// image changes nothing.
 func (c *configs) follow(img *metadata.Image) {
 	c.mu.RLock()
 	current := c.index >= img.Index
@@ -111,20 +113,21 @@ func (c *configs) build(set map[string]string, img *metadata.Image) partition.To
 
 // partitionLimits returns the limits of partitions for as long as the node runs.
 func (c *Core) partitionLimits() partition.Limits {
-	// Retention is one of several tasks of a partition's maintenance. So a very long or short retention interval does not set
-	// the interval of maintenance.
+	// Retention is one of several tasks of a partition's maintenance. So a very long or short
+	// retention interval does not set the interval of maintenance.
 	const least, most = time.Second, time.Minute
 	check := config.Milliseconds(c.configs.number(config.RetentionCheck))
 	interval := min(max(check, least), most)
-	// Retention runs with the first maintenance after its interval. The interval is shortened by half of that of maintenance, so
-	// that a maintenance that comes slightly early does not delay retention by a whole round.
+	// Retention runs with the first maintenance after its interval. The interval is shortened by
+	// half of that of maintenance, so that a maintenance that comes slightly early does not delay
+	// retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
 	}
 }
 
-// millis turns milliseconds into a duration. It returns -1, which means without limit, if they are negative or more than a
-// duration holds.
+// millis turns milliseconds into a duration. It returns -1, which means without limit, if they are
+// negative or more than a duration holds.
 func millis(ms int64) time.Duration {
 	if ms < 0 || ms > int64(1<<63-1)/int64(time.Millisecond) {
 		return -1

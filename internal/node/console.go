@@ -26,7 +26,8 @@ func (n *Node) ID() int32 { return n.cfg.ID() }
 // ClusterID returns the id of the cluster, empty until the node belongs to one.
 func (n *Node) ClusterID() string { return n.formation.Identity().ClusterID }
 
-// ConsoleBrokers returns the address of this node for the console's requests, in the form that the cluster's metadata have.
+// ConsoleBrokers returns the address of this node for the console's requests, in the form that the
+// cluster's metadata have.
 func (n *Node) ConsoleBrokers() string {
 	return fmt.Sprintf("%d@%s:1", n.cfg.ID(), broker.ConsoleListener)
 }

@@ -28,7 +28,8 @@ func consumers(opts ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{kgo.ServerSideBalancer(), kgo.Balancers(kgo.StickyBalancer())}, opts...)
 }
 
-// typed waits until ListGroups and ConsumerGroupDescribe show a group with the given type, state and number of members.
+// typed waits until ListGroups and ConsumerGroupDescribe show a group with the given type, state
+// and number of members.
 func typed(t *testing.T, nodes []*testNode, id, kind string, members int) {
 	t.Helper()
 	eventually(t, func() error {
@@ -137,8 +138,9 @@ func TestConsumersSubscribeByRegularExpressionOnTheServer(t *testing.T) {
 	})
 }
 
-// TestGroupMovesBetweenProtocolsWithLiveMembers migrates an application from the classic protocol to the consumer protocol
-// and back, one member at a time, while records are written and the coordinator dies.
+// TestGroupMovesBetweenProtocolsWithLiveMembers migrates an application from the classic protocol
+// to the consumer protocol and back, one member at a time, while records are written and the
+// coordinator dies.
 func TestGroupMovesBetweenProtocolsWithLiveMembers(t *testing.T) {
 	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"eager": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {

@@ -36,7 +36,8 @@ type Peers interface {
 	broker.Forwarder
 	// Send sends an envelope, or drops it. It does not block.
 	Send(node int32, env transport.Envelope)
-	// AddPeer connects to a node by its address. Adding it again with the same address changes nothing.
+	// AddPeer connects to a node by its address. Adding it again with the same address changes
+	// nothing.
 	AddPeer(node int32, addr string) error
 	// Peers lists the nodes that were added.
 	Peers() []int32
@@ -46,8 +47,8 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// CoreConfig is what a core runs on. The caller opens and closes all of it. Functions and pointers may be nil unless they
-// say otherwise.
+// CoreConfig is what a core runs on. The caller opens and closes all of it. Functions and pointers
+// may be nil unless they say otherwise.
 type CoreConfig struct {
 	// Config has been validated.
 	Config *config.Node
@@ -66,18 +67,20 @@ type CoreConfig struct {
 	Fail func(error)
 	// Stage is called with what the core is waiting for, while it starts.
 	Stage func(waitingFor string)
-	// CleanerMemory is called when much has changed in the memory that stays in use for long: the sum of what compaction needs
-	// for keys and partitions need for idempotent producers. It must not block.
-	CleanerMemory func(bytes int64)
-	// Older says whether one of the nodes for which member returns true runs an older release. It is called often and must
+	// CleanerMemory is called when much has changed in the memory that stays in use for long: the
+	// sum of what compaction needs for keys and partitions need for idempotent producers. It must
 	// not block.
+	CleanerMemory func(bytes int64)
+	// Older says whether one of the nodes for which member returns true runs an older release. It
+	// is called often and must not block.
 	Older func(member func(node int32) bool) bool
 	// Current is that of controller.Config.
 	Current func(nodes []int32) (others []int32)
-	// Tune changes the configuration of the parts beyond what Config can set. The simulator makes everything small with it.
+	// Tune changes the configuration of the parts beyond what Config can set. The simulator makes
+	// everything small with it.
 	Tune *Tuning
-	// Opened is called when all parts are open, just before the core takes part in its first Raft group. Its Handle methods
-	// may be called from then on.
+	// Opened is called when all parts are open, just before the core takes part in its first Raft
+	// group. Its Handle methods may be called from then on.
 	Opened func(*Core)
 }
 
@@ -102,9 +105,9 @@ func tuned[T any](f func(*T), cfg T) T {
 	return cfg
 }
 
-// Core is everything that a node runs once it belongs to a cluster: Raft groups, metadata, partitions, and the APIs for
-// Kafka's clients. It opens no port itself. Its owner, a Node or the simulator, gives it the messages of peers and the requests
-// of clients.
+// Core is everything that a node runs once it belongs to a cluster: Raft groups, metadata,
+// partitions, and the APIs for Kafka's clients. It opens no port itself. Its owner, a Node or the
+// simulator, gives it the messages of peers and the requests of clients.
 type Core struct {
 	env  CoreConfig
 	cfg  *config.Node
@@ -135,8 +138,9 @@ type Core struct {
 	unwatch func() // stops watching the metadata; nil before Start
 }
 
-// openCore opens the parts, each after those that it needs. A node that joins a cluster first asks it for its place, for as
-// long as ctx lives. After an error the process must end, because parts may be left open.
+// openCore opens the parts, each after those that it needs. A node that joins a cluster first asks
+// it for its place, for as long as ctx lives. After an error the process must end, because parts
+// may be left open.
 func openCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c := &Core{env: env, cfg: env.Config, log: env.Logger, tasks: clock.Group{Clock: env.Clock}}
 	if env.Tune != nil {
@@ -188,8 +192,9 @@ func openCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	return c, nil
 }
 
-// Start runs the core: its Raft groups begin to work, and the node begins to follow the metadata. If the clock is a
-// clock.Scheduler, that steps Raft groups and partitions itself (see Steps), and they get no goroutines.
+// Start runs the core: its Raft groups begin to work, and the node begins to follow the metadata.
+// If the clock is a clock.Scheduler, that steps Raft groups and partitions itself (see Steps), and
+// they get no goroutines.
 func (c *Core) Start() {
 	if _, stepped := c.env.Clock.(clock.Scheduler); !stepped {
 		c.raft.Start()
@@ -223,7 +228,8 @@ func (c *Core) Start() {
 	}
 }
 
-// Close stops what Start began, in reverse. The node has handed its leaderships over by then, and serves no clients.
+// Close stops what Start began, in reverse. The node has handed its leaderships over by then, and
+// serves no clients.
 func (c *Core) Close() error {
 	c.cancel()
 	c.broker.Close()
@@ -236,7 +242,8 @@ func (c *Core) Close() error {
 	return errors.Join(c.controller.Close(), c.partitions.Close(), c.raft.Close())
 }
 
-// Steps are the workers of a core whose clock is a clock.Scheduler. The scheduler calls them, in an order of its choosing.
+// Steps are the workers of a core whose clock is a clock.Scheduler. The scheduler calls them, in an
+// order of its choosing.
 type Steps struct {
 	// Tick is to be called every Service.TickInterval.
 	Tick             func()
@@ -265,8 +272,8 @@ func (c *Core) Controller() *controller.Controller { return c.controller }
 // Metadata is the node's copy of the cluster's metadata.
 func (c *Core) Metadata() *controller.StateMachine { return c.metadata }
 
-// Pinned asks a replica for a checkpoint at or above index, because the oldest file of the write-ahead log can't be freed
-// without it (wal.Options.OnPinned).
+// Pinned asks a replica for a checkpoint at or above index, because the oldest file of the
+// write-ahead log can't be freed without it (wal.Options.OnPinned).
 func (c *Core) Pinned(log, index uint64) {
 	if log == metadata.MetadataGroup {
 		c.metadata.CheckpointNow()

@@ -86,9 +86,10 @@ func withOrders(t *testing.T, count, size int, change ...func(*config.Node)) ([]
 	return nodes, c
 }
 
-// Bytes of the leader's segment change while the cluster runs. The scrubber finds the damage, and the replica gets the
-// records from the other replicas again. Readers notice nothing. Often the repair ends before the leadership has moved;
-// TestUnfitReplicaLeavesTheLeadToTheOthers covers that.
+// Bytes of the leader's segment change while the cluster runs. The scrubber finds the damage, and
+// the replica gets the records from the other replicas again. Readers notice nothing. Often the
+// repair ends before the leadership has moved; TestUnfitReplicaLeavesTheLeadToTheOthers covers
+// that.
 func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 	t.Parallel()
 	nodes, c := withOrders(t, 40, 100)
@@ -127,9 +128,9 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 	}
 }
 
-// A follower's records change on its disk, and their CRC is corrected, so that the bytes themselves show no damage. When the
-// leader scrubs, the replicas are compared, and the follower gets the right records. The leader must not change during the
-// test.
+// A follower's records change on its disk, and their CRC is corrected, so that the bytes themselves
+// show no damage. When the leader scrubs, the replicas are compared, and the follower gets the
+// right records. The leader must not change during the test.
 func TestDivergedReplicaIsFoundByTheOthers(t *testing.T) {
 	t.Parallel()
 	nodes, c := withOrders(t, 20, 0, steady)
@@ -204,9 +205,9 @@ func (n *testNode) spoilLog(t *testing.T, group uint64, kinds ...wal.Kind) {
 	}
 }
 
-// If the write-ahead log of a replica is damaged, its votes and acknowledgements may be lost. The replica stops, the others
-// continue, and a new replica on the same node replaces it. If the log of the metadata is damaged, the node stops with an
-// error that says what to do.
+// If the write-ahead log of a replica is damaged, its votes and acknowledgements may be lost. The
+// replica stops, the others continue, and a new replica on the same node replaces it. If the log of
+// the metadata is damaged, the node stops with an error that says what to do.
 func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 	t.Parallel()
 	nodes, c := withOrders(t, 5, 0)

@@ -21,7 +21,8 @@ const (
 	docsTemplate = "testdata/metrics.md"
 )
 
-// sections are the tables of the page. A metric is in the first one that has the longest beginning of its name.
+// sections are the tables of the page. A metric is in the first one that has the longest beginning
+// of its name.
 var sections = map[string][]string{
 	"Cluster":      {"build_", "metadata_", "leaderships_", "raft_", "standstill_", "replicas_", "partitions"},
 	"Topics":       {"topic_"},
@@ -41,7 +42,8 @@ type metric struct{ name, labels, help string }
 
 var described = regexp.MustCompile(`^Desc\{fqName: "(.*?)", help: (".*"), constLabels: \{(.*?)\}, variableLabels: \{(.*?)\}\}$`)
 
-// allMetrics starts a node that has everything that can be measured, and returns its metrics by name.
+// allMetrics starts a node that has everything that can be measured, and returns its metrics by
+// name.
 func allMetrics(t *testing.T) map[string]metric {
 	t.Helper()
 	ca := certstest.New(t, "ca")
@@ -114,7 +116,8 @@ func metricTables(t *testing.T, all map[string]metric) map[string]string {
 	return tables
 }
 
-// TestDocs fails when docs/metrics.md differs from what the code says of its metrics. With CHRONIK_WRITE_DOCS it writes the page.
+// TestDocs fails when docs/metrics.md differs from what the code says of its metrics. With
+// CHRONIK_WRITE_DOCS it writes the page.
 func TestDocs(t *testing.T) {
 	tables := metricTables(t, allMetrics(t))
 	tables["Command"] = docpage.Command

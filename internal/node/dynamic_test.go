@@ -19,8 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// dynamicProbes has a new value for each broker config that can be changed at run time, and the value that the node's parts
-// should use then. TestDynamicConfigsAct covers those without a probe.
+// dynamicProbes has a new value for each broker config that can be changed at run time, and the
+// value that the node's parts should use then. TestDynamicConfigsAct covers those without a probe.
 func dynamicProbes(n *testNode) map[string]struct {
 	value string
 	probe func() any
@@ -75,14 +75,17 @@ func startSingle(t *testing.T, static map[string]string) (*testNode, *kgo.Client
 	return n, c
 }
 
-// accessConfigs decide who may do what, in the whole cluster. Tests of internal/broker change them and see the effect on clients.
+// accessConfigs decide who may do what, in the whole cluster. Tests of internal/broker change them
+// and see the effect on clients.
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL, config.SASLMechanisms}
 
-// balanceConfigs decide where partitions are. Tests of internal/controller change them and see the effect.
+// balanceConfigs decide where partitions are. Tests of internal/controller change them and see the
+// effect.
 var balanceConfigs = []string{config.PartitionBalance, config.PartitionAbsence, config.Drain}
 
-// Each dynamic broker config that has an effect takes effect at once, both for all brokers and for one. Once it is deleted,
-// the default applies again. A config without an entry in dynamicProbes fails this test.
+// Each dynamic broker config that has an effect takes effect at once, both for all brokers and for
+// one. Once it is deleted, the default applies again. A config without an entry in dynamicProbes
+// fails this test.
 func TestDynamicConfigsAreInForceAtOnce(t *testing.T) {
 	n, c := startSingle(t, nil)
 	admin := kadm.NewClient(c)
@@ -175,8 +178,8 @@ func TestALateLookDoesNotBringOldConfigsBack(t *testing.T) {
 	}
 }
 
-// Changed configs take effect on records, files and background work without a restart, and without waiting for the next
-// round.
+// Changed configs take effect on records, files and background work without a restart, and without
+// waiting for the next round.
 func TestDynamicConfigsAct(t *testing.T) {
 	t.Parallel()
 	n, c := startSingle(t, map[string]string{config.ScrubRate: "0", config.CleanerBackoff: "3600000", config.ScrubInterval: "3600000",

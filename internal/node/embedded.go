@@ -8,9 +8,11 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// This file has what programs do with a node of their own process that others do as Kafka's clients, or with signals.
+// This file has what programs do with a node of their own process that others do as Kafka's
+// clients, or with signals.
 
-// CreateTopics creates topics, and returns once each of their partitions has a leader that all nodes know. The node is ready.
+// CreateTopics creates topics, and returns once each of their partitions has a leader that all
+// nodes know. The node is ready.
 func (n *Node) CreateTopics(ctx context.Context, topics []controller.NewTopic) error {
 	c := n.core.Load()
 	var errs []error
@@ -26,7 +28,8 @@ func (n *Node) CreateTopics(ctx context.Context, topics []controller.NewTopic) e
 	return errors.Join(append(errs, c.broker.AwaitTopics(ctx, index, names))...)
 }
 
-// Leader returns the node that leads a partition. It waits until that is one of which up returns true. The node is ready.
+// Leader returns the node that leads a partition. It waits until that is one of which up returns
+// true. The node is ready.
 func (n *Node) Leader(ctx context.Context, topic string, partition int32, up func(node int32) bool) (leader int32, err error) {
 	c, found := n.core.Load(), true
 	err = c.view.Await(ctx, func() bool {
@@ -46,7 +49,8 @@ func (n *Node) Leader(ctx context.Context, topic string, partition int32, up fun
 	return leader, nil
 }
 
-// Kill closes the node as if its process had been killed: it hands over no leaderships, answers no request under way, and its connections break.
+// Kill closes the node as if its process had been killed: it hands over no leaderships, answers no
+// request under way, and its connections break.
 func (n *Node) Kill() error {
 	n.cancel()
 	n.wg.Wait()

@@ -29,8 +29,8 @@ type crampedFS struct {
 
 func (c *crampedFS) FreeSpace(string) (uint64, error) { return uint64(c.free.Load()), nil }
 
-// If the disk is nearly full, produce requests are refused with KAFKA_STORAGE_ERROR, and reads still work, also after a
-// restart. Writes are accepted again when there is space.
+// If the disk is nearly full, produce requests are refused with KAFKA_STORAGE_ERROR, and reads
+// still work, also after a restart. Writes are accepted again when there is space.
 func TestDiskNearlyFullRefusesWritesAndRecovers(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1)
@@ -113,8 +113,8 @@ func consumeAll(t *testing.T, n *testNode, topic string) []string {
 	return consume(t, []*testNode{n}, topic, 0, int(end))
 }
 
-// A failed fsync of the write-ahead log stops the node with an error. It acknowledges nothing more, and after a restart it
-// has all acknowledged records.
+// A failed fsync of the write-ahead log stops the node with an error. It acknowledges nothing more,
+// and after a restart it has all acknowledged records.
 func TestFailedSyncOfTheLogStopsTheNode(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem(5)
@@ -214,7 +214,8 @@ func TestReadinessSaysWhatIsMissing(t *testing.T) {
 	conn.Close()
 }
 
-// If a node can't start, the error is one line that says what to do, and the data directory is unchanged.
+// If a node can't start, the error is one line that says what to do, and the data directory is
+// unchanged.
 func TestRefusedStarts(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -41,7 +41,8 @@ func (d *deleted) kept() error {
 	return fmt.Errorf("%s is still in memory: %w", d.name, errors.Join(kept...))
 }
 
-// Nothing refers to a deleted partition any more, also if clients were writing to it and reading from it.
+// Nothing refers to a deleted partition any more, also if clients were writing to it and reading
+// from it.
 func TestDeletedPartitionsLeaveMemory(t *testing.T) {
 	long.Test(t)
 	nodes := newTestCluster(t, 3, steady)

@@ -31,8 +31,9 @@ func cramped(t *testing.T, change ...func(*config.Node)) (nodes []*testNode, dis
 	return nodes, disks
 }
 
-// A node whose disk is nearly full hands its leaderships to nodes with free space, and takes none while it is full. So
-// clients can still write to all partitions. When it has space again, it leads like the others.
+// A node whose disk is nearly full hands its leaderships to nodes with free space, and takes none
+// while it is full. So clients can still write to all partitions. When it has space again, it leads
+// like the others.
 func TestLeadershipLeavesAFullNode(t *testing.T) {
 	t.Parallel()
 	nodes, disks := cramped(t)
@@ -63,7 +64,8 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 	write := func(what string) {
 		t.Helper()
 		for p := range int32(parts) {
-			// The client may have to learn of the new leader first, but nothing is lost or refused for good.
+			// The client may have to learn of the new leader first, but nothing is lost or refused
+			// for good.
 			produce(t, c, "orders", p, what)
 		}
 	}
@@ -78,8 +80,8 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 	}
 	eventually(t, left)
 	write("while one is full")
-	// It takes no leadership back, not even if it is asked to. On a busy machine it may be elected because it does not hear
-	// from the others. Then the test tries again.
+	// It takes no leadership back, not even if it is asked to. On a busy machine it may be elected
+	// because it does not hear from the others. Then the test tries again.
 	for try := 1; ; try++ {
 		for i, n := range nodes {
 			if i == full {
@@ -128,8 +130,8 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 	write("with free space again")
 }
 
-// If all nodes are full, partitions still have leaders: reads work, writes are refused, and topics can be created from the
-// reserve. Writes are accepted again when there is space.
+// If all nodes are full, partitions still have leaders: reads work, writes are refused, and topics
+// can be created from the reserve. Writes are accepted again when there is space.
 func TestAllNodesFullServeReads(t *testing.T) {
 	t.Parallel()
 	nodes, disks := cramped(t)
@@ -167,8 +169,9 @@ func TestAllNodesFullServeReads(t *testing.T) {
 	}
 }
 
-// While clients' records are refused, consumer groups and transactions go on in the reserve: members join, read and commit, and a transaction
-// that has begun can be ended. Only when the reserve is nearly used up are they told to try again later.
+// While clients' records are refused, consumer groups and transactions go on in the reserve:
+// members join, read and commit, and a transaction that has begun can be ended. Only when the
+// reserve is nearly used up are they told to try again later.
 func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
 	t.Parallel()
 	nodes, disks := cramped(t, quickGroups)
@@ -234,7 +237,8 @@ func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
 	}
 }
 
-// A node that has crashed on a disk without a free byte can start again: it frees the space that it has reserved for this.
+// A node that has crashed on a disk without a free byte can start again: it frees the space that it
+// has reserved for this.
 func TestANodeStartsOnADiskWithoutAFreeByte(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem(9)
@@ -255,7 +259,8 @@ func TestANodeStartsOnADiskWithoutAFreeByte(t *testing.T) {
 	}
 }
 
-// A replica that could not be opened because the disk was full is opened when there is space, without a restart.
+// A replica that could not be opened because the disk was full is opened when there is space,
+// without a restart.
 func TestReplicaThatFoundNoRoomOpensLater(t *testing.T) {
 	t.Parallel()
 	disk := vfs.NewMem(9)

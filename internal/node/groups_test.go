@@ -94,7 +94,8 @@ func (m *member) owned() []int32 {
 	return slices.Sorted(maps.Keys(m.owns))
 }
 
-// shared waits until each of n partitions belongs to exactly one member, and each member has at least one.
+// shared waits until each of n partitions belongs to exactly one member, and each member has at
+// least one.
 func shared(t *testing.T, n int, members ...*member) {
 	t.Helper()
 	eventually(t, func() error {
@@ -170,8 +171,8 @@ func (s *stream) sendSeen(n int, members ...*member) {
 	seenAll(s.t, s.sent, members...)
 }
 
-// withoutCoordinator stops the coordinator of group "app". The group must continue where it was. check is called before the
-// node is started again.
+// withoutCoordinator stops the coordinator of group "app". The group must continue where it was.
+// check is called before the node is started again.
 func (s *stream) withoutCoordinator(check func(), members ...*member) {
 	s.t.Helper()
 	coordinator := leaderOf(s.t, s.nodes, group.Topic, coord.PartitionOf("app", 4))
@@ -202,7 +203,8 @@ func TestConsumerGroupRebalancesAndSurvivesItsCoordinator(t *testing.T) {
 			s.sendSeen(30, a, b)
 
 			lag := func() error {
-				// A new client each time, because franz-go keeps using a coordinator that it can't reach.
+				// A new client each time, because franz-go keeps using a coordinator that it can't
+				// reach.
 				other := client(t, slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n.Node == nil }))
 				defer other.Close()
 				ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -343,7 +345,8 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 	}
 	adm := kadm.NewClient(c)
 	ctx := longContext(t)
-	// On a busy machine the coordinator may move meanwhile, and a member may miss its heartbeats and join again.
+	// On a busy machine the coordinator may move meanwhile, and a member may miss its heartbeats
+	// and join again.
 	eventually(t, func() error {
 		list, err := adm.ListGroups(ctx)
 		if err != nil || len(list) != len(ids) {
@@ -397,8 +400,9 @@ func TestGroupsBehindOneAddress(t *testing.T) {
 	})
 }
 
-// The largest values of offsets.retention.minutes and of the interval between two checks must not overflow. Otherwise all
-// offsets would expire at once, or the coordinator would check them all the time.
+// The largest values of offsets.retention.minutes and of the interval between two checks must not
+// overflow. Otherwise all offsets would expire at once, or the coordinator would check them all the
+// time.
 func TestTimesOfGroupsHaveAnEnd(t *testing.T) {
 	t.Parallel()
 	n, _ := startSingle(t, map[string]string{"offsets.retention.minutes": "2147483647", "offsets.retention.check.interval.ms": "9223372036854775807"})
@@ -410,8 +414,8 @@ func TestTimesOfGroupsHaveAnEnd(t *testing.T) {
 	}
 }
 
-// In a cluster that an earlier version formed, a node finds the offsets of all groups in the partitions in which that
-// version wrote them. A new cluster uses the same partitions as Kafka.
+// In a cluster that an earlier version formed, a node finds the offsets of all groups in the
+// partitions in which that version wrote them. A new cluster uses the same partitions as Kafka.
 func TestGroupsStayWhereTheirClusterHasThem(t *testing.T) {
 	const id, kafka, earlier = "my-group", 12, 36 // of 50 partitions; the id's hash in Java is negative
 	for name, c := range map[string]struct {
@@ -458,7 +462,8 @@ func TestGroupsStayWhereTheirClusterHasThem(t *testing.T) {
 	}
 }
 
-// If members subscribe to thousands of topics, the record of their group is larger than other topics accept by default.
+// If members subscribe to thousands of topics, the record of their group is larger than other
+// topics accept by default.
 func TestLargeGroupsForm(t *testing.T) {
 	n := newTestNode(t, 1, quickGroups)
 	n.start()

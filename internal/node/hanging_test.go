@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// A transaction is open. Its partition's leader does not end it as long as a coordinator knows it. Then __transaction_state is lost, and the leader
-// does. A node that is down keeps it neither from asking nor from ending.
+// A transaction is open. Its partition's leader does not end it as long as a coordinator knows it.
+// Then __transaction_state is lost, and the leader does. A node that is down keeps it neither from
+// asking nor from ending.
 func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)

@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// logBuffer keeps a node's log messages, for tests that read them and for the output of failed tests.
+// logBuffer keeps a node's log messages, for tests that read them and for the output of failed
+// tests.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -64,8 +65,8 @@ type testNode struct {
 	*Node // nil while the node is stopped
 }
 
-// newTestNode returns a single node that is not started yet, with a simulated disk. Its write-ahead log is small, because
-// the files are filled with zeros when they are made.
+// newTestNode returns a single node that is not started yet, with a simulated disk. Its write-ahead
+// log is small, because the files are filled with zeros when they are made.
 func newTestNode(t *testing.T, id int32, change ...func(*config.Node)) *testNode {
 	t.Helper()
 	cfg := config.Default()
@@ -155,8 +156,8 @@ func newTestCluster(t *testing.T, n int, change ...func(*config.Node)) []*testNo
 	return nodes
 }
 
-// steady lengthens the election timeout, so that leaders do not change on a busy machine. It is for tests in which no node
-// dies.
+// steady lengthens the election timeout, so that leaders do not change on a busy machine. It is for
+// tests in which no node dies.
 func steady(c *config.Node) { c.Limits.ElectionTimeout = 90 * time.Second }
 
 // startWithOrders starts a single node on a disk, with a topic "orders" of one partition.
@@ -287,7 +288,8 @@ func consume(t *testing.T, nodes []*testNode, topic string, partition int32, cou
 	return out
 }
 
-// createTopics creates topics. On an overloaded machine a request may fail or get no answer in time, and is repeated then.
+// createTopics creates topics. On an overloaded machine a request may fail or get no answer in
+// time, and is repeated then.
 func createTopics(t *testing.T, c *kgo.Client, partitions int32, replication int16, topics ...string) {
 	t.Helper()
 	admin := kadm.NewClient(c)
@@ -339,8 +341,8 @@ func (n *testNode) metadataStatus() multiraft.Status {
 	return r.Status()
 }
 
-// allLed returns nil if each replica of these topics is open on the node that the image names, and knows the leader of its
-// Raft group.
+// allLed returns nil if each replica of these topics is open on the node that the image names, and
+// knows the leader of its Raft group.
 func allLed(nodes []*testNode, topics ...string) error {
 	byID := map[int32]*testNode{}
 	for _, n := range nodes {
@@ -353,7 +355,8 @@ func allLed(nodes []*testNode, topics ...string) error {
 				return fmt.Errorf("node %d does not know topic %s", n.cfg.ID(), name)
 			}
 			for _, p := range topic.Partitions {
-				// Requests are routed by the view, which learns of a leader a moment after the replica.
+				// Requests are routed by the view, which learns of a leader a moment after the
+				// replica.
 				if leader, _ := n.core.Load().view.Leader(p.Group); leader < 0 {
 					return fmt.Errorf("node %d has not heard who leads %s-%d", n.cfg.ID(), name, p.Index)
 				}
@@ -412,7 +415,8 @@ func wantError(t *testing.T, err error, parts ...string) {
 
 // onDisk gives the node a data directory on the operating system's disk.
 func (n *testNode) onDisk(dir string) *testNode {
-	// The directory may be removed before the node's own cleanup runs, so the node is stopped first.
+	// The directory may be removed before the node's own cleanup runs, so the node is stopped
+	// first.
 	n.t.Cleanup(func() {
 		if n.Node != nil {
 			n.stop()

@@ -9,13 +9,13 @@ import (
 )
 
 const (
-	// healthAge is for how long a judgement about all partitions is used again. Everybody may ask for /readyz, and a scrape asks for
-	// several of its figures.
+	// healthAge is for how long a judgement about all partitions is used again. Everybody may ask
+	// for /readyz, and a scrape asks for several of its figures.
 	healthAge = time.Second
 	// listedPartitions is how many partitions /readyz and /healthz name at most.
 	listedPartitions = 20
-	// watchInterval is how often the node looks whether its log should say that partitions suffer. It says what two looks have found, because
-	// elections and new topics are over by then.
+	// watchInterval is how often the node looks whether its log should say that partitions suffer.
+	// It says what two looks have found, because elections and new topics are over by then.
 	watchInterval = 5 * time.Second
 )
 
@@ -29,7 +29,8 @@ const (
 // partitionHealth is the last judgement about the partitions of the cluster.
 type partitionHealth struct{ remembered[cluster.Health] }
 
-// of returns how the partitions of the cluster are, as this node sees them. That may be a second old.
+// of returns how the partitions of the cluster are, as this node sees them. That may be a second
+// old.
 func (h *partitionHealth) of(c *Core) cluster.Health {
 	return h.get(c.env.Clock, healthAge, func() cluster.Health {
 		return cluster.Examine(c.view, c.cfg.ID(), c.metadata.Image(), listedPartitions)
@@ -42,8 +43,8 @@ func (n *Node) notes(names bool) string {
 	return n.certs.expired() + n.suffering(names)
 }
 
-// suffering says which partitions suffer, in lines for people, or only how many unless names is true. It is empty if none does, or if
-// this node knows nothing of the cluster yet.
+// suffering says which partitions suffer, in lines for people, or only how many unless names is
+// true. It is empty if none does, or if this node knows nothing of the cluster yet.
 func (n *Node) suffering(names bool) string {
 	c := n.core.Load()
 	if c == nil {
@@ -68,8 +69,8 @@ func (n *Node) suffering(names bool) string {
 	return b.String()
 }
 
-// watchPartitions logs when partitions of the cluster begin to suffer, and when that is over, until the node closes. That is one line for all
-// of them, whatever the reason was.
+// watchPartitions logs when partitions of the cluster begin to suffer, and when that is over, until
+// the node closes. That is one line for all of them, whatever the reason was.
 func (n *Node) watchPartitions(c *Core) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()

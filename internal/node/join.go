@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/reconcile"
 )
 
-// join registers a node that did not found the cluster and has none of its metadata yet. It asks the nodes of --peers.
+// join registers a node that did not found the cluster and has none of its metadata yet. It asks
+// the nodes of --peers.
 func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{Logger: c.log, Clock: c.env.Clock}, 0, 0, nil)
 	if err != nil {
@@ -52,8 +53,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 		}
 	}()
 	at := endpoints(c.cfg.Listeners(), func(l config.Listener) int32 {
-		// The cluster registers no node without a port. This one is held until the node serves clients on another, and
-		// registers that.
+		// The cluster registers no node without a port. This one is held until the node serves
+		// clients on another, and registers that.
 		bound, failed := net.Listen("tcp", l.Addr)
 		if failed != nil {
 			err = fmt.Errorf("kafka address %s: %w (another --kafka-addr)", l.Addr, failed)
@@ -75,7 +76,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	return r, err
 }
 
-// Register tells the cluster where this node is, and returns once the node has opened all replicas that the cluster gives it.
+// Register tells the cluster where this node is, and returns once the node has opened all replicas
+// that the cluster gives it.
 func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	err := reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {
 		self := c.describe(at)

@@ -31,12 +31,12 @@ func (n *Node) openKafka(c *Core) (err error) {
 	return err
 }
 
-// produceBytes bounds the bytes in flight of one connection, and of one partition. It is a third of the memory for requests,
-// so that a slow one leaves memory to the others.
+// produceBytes bounds the bytes in flight of one connection, and of one partition. It is a third of
+// the memory for requests, so that a slow one leaves memory to the others.
 func produceBytes(l config.Limits) int64 { return l.RequestMemory / 3 }
 
-// endpoints returns the addresses that clients are told to connect to. port returns the port of a listener for which the kernel
-// chooses one.
+// endpoints returns the addresses that clients are told to connect to. port returns the port of a
+// listener for which the kernel chooses one.
 func endpoints(listeners []config.Listener, port func(l config.Listener) int32) []metadata.Endpoint {
 	out := make([]metadata.Endpoint, len(listeners))
 	for i, l := range listeners {
@@ -48,8 +48,8 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 	return out
 }
 
-// serve registers the node with the cluster and opens the ports for clients. If the kernel chooses a port they are opened
-// first, because the registration names it.
+// serve registers the node with the cluster and opens the ports for clients. If the kernel chooses
+// a port they are opened first, because the registration names it.
 func (n *Node) serve(c *Core) error {
 	listeners := n.cfg.Listeners()
 	listen := func() error {
@@ -81,7 +81,8 @@ func (n *Node) serve(c *Core) error {
 	return nil
 }
 
-// KafkaAddr returns the address for Kafka clients, once the node is ready. If there are several listeners, it is that of the first.
+// KafkaAddr returns the address for Kafka clients, once the node is ready. If there are several
+// listeners, it is that of the first.
 func (n *Node) KafkaAddr() string {
 	if addr := n.kafka.addr.Load(); addr != nil {
 		return *addr

@@ -18,11 +18,12 @@ const (
 	lagAge = 5 * time.Second
 	// lagWait bounds how long a scrape waits for the other leaders.
 	lagWait = 2 * time.Second
-	// maxLags is how many pairs of a group and a topic have series, and maxLagOffsets how many committed offsets are looked at. Clients
-	// choose how many there are.
+	// maxLags is how many pairs of a group and a topic have series, and maxLagOffsets how many
+	// committed offsets are looked at. Clients choose how many there are.
 	maxLags       = 1000
 	maxLagOffsets = 100_000
-	// maxLabel is the longest group id that is a label. Kafka allows any bytes, up to 32 KiB of them.
+	// maxLabel is the longest group id that is a label. Kafka allows any bytes, up to 32 KiB of
+	// them.
 	maxLabel = 255
 )
 

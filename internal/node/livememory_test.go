@@ -34,7 +34,8 @@ type promise struct {
 	connections int64 // the number of open connections
 }
 
-// bytes returns how much memory the limits allow at the moment: the memory in use before the first step, and the limit or reported use of each part.
+// bytes returns how much memory the limits allow at the moment: the memory in use before the first
+// step, and the limit or reported use of each part.
 func (p *promise) bytes() int64 {
 	sum := p.before + leeway + p.connections*connectionPromise
 	for _, n := range p.nodes {
@@ -44,7 +45,8 @@ func (p *promise) bytes() int64 {
 	return sum
 }
 
-// keep waits until the nodes use no more memory than they may. They free the memory for requests in progress soon afterwards.
+// keep waits until the nodes use no more memory than they may. They free the memory for requests in
+// progress soon afterwards.
 func (p *promise) keep(t *testing.T, after string) {
 	t.Helper()
 	most := int64(0)
@@ -66,7 +68,8 @@ func stacksAndHeap() int64 {
 	return heap + int64(m.StackInuse)
 }
 
-// An idle node uses no more memory than docs/limits.md says, whatever it did before. Each step gives it another kind of work.
+// An idle node uses no more memory than docs/limits.md says, whatever it did before. Each step
+// gives it another kind of work.
 func TestIdleNodesUseTheMemoryThatTheLimitsPromise(t *testing.T) {
 	long.Test(t)
 	partitions, producers, keys, groups, connections := 60, 2000, 300_000, 200, 200

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// markInterval is the time between two marks of the data directory, while the node writes. A copy that is older than this is detected.
+	// markInterval is the time between two marks of the data directory, while the node writes. A
+	// copy that is older than this is detected.
 	markInterval = time.Minute
 	// learnInterval is how often the marks learnt from other nodes are made durable.
 	learnInterval = 10 * time.Second
@@ -20,7 +21,8 @@ func (n *Node) openMarks() {
 	n.marks.Store(bootstrap.OpenMarks(n.fs, n.cfg.DataDir, n.id.Dir, rand.Reader, n.log))
 }
 
-// keepMarks adds a mark at intervals, if the log has grown since the last mark. Close saves the marks learnt from other nodes since the last Save.
+// keepMarks adds a mark at intervals, if the log has grown since the last mark. Close saves the
+// marks learnt from other nodes since the last Save.
 func (n *Node) keepMarks() {
 	m := n.marks.Load()
 	written, passed := n.wal.Stats().BytesWritten, time.Duration(0)
@@ -42,8 +44,8 @@ func (p *peers) marks(peer int32) (own, known string) {
 	return "", ""
 }
 
-// verify checks the marks that a peer sends when it connects or calls. An error means that this node's data directory is an old copy. The node
-// then stops.
+// verify checks the marks that a peer sends when it connects or calls. An error means that this
+// node's data directory is an old copy. The node then stops.
 func (p *peers) verify(peer transport.PeerInfo) error {
 	p.node.releases.Observe(peer)
 	m := p.node.marks.Load()

@@ -42,7 +42,8 @@ func truth(b bool) float64 {
 	return 0
 }
 
-// registerListener registers the metrics of a listener. The listener for Kafka clients registers its own, in internal/server.
+// registerListener registers the metrics of a listener. The listener for Kafka clients registers
+// its own, in internal/server.
 func registerListener(reg prometheus.Registerer, subsystem, who string, l interface {
 	Connections() int
 	Refused(reason string) int64
@@ -54,7 +55,8 @@ func registerListener(reg prometheus.Registerer, subsystem, who string, l interf
 	}
 }
 
-// registerMetrics registers the metrics of the core's parts. health returns how the partitions of the cluster are.
+// registerMetrics registers the metrics of the core's parts. health returns how the partitions of
+// the cluster are.
 func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.Health) {
 	m := metrics{reg: reg}
 	c.registerRaft(m)

@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/version"
 )
 
-// labelled are metrics with a series for each of many things, such as topics. Only those that exist at a scrape have one. Who collects
-// them bounds their number, because clients choose how many topics and groups there are.
+// labelled are metrics with a series for each of many things, such as topics. Only those that exist
+// at a scrape have one. Who collects them bounds their number, because clients choose how many
+// topics and groups there are.
 type labelled struct {
 	all     []labelledMetric
 	collect func(emit func(labels []string, values ...float64)) // calls emit with a value for each metric
@@ -38,7 +39,8 @@ func (l *labelled) Collect(ch chan<- prometheus.Metric) {
 	})
 }
 
-// registerTopics registers the traffic of each topic. Topics above 1,000 share the series partition.OtherTopics.
+// registerTopics registers the traffic of each topic. Topics above 1,000 share the series
+// partition.OtherTopics.
 func (c *Core) registerTopics(reg prometheus.Registerer) {
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, t := range c.partitions.Traffic() {

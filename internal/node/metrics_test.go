@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 )
 
-// measured returns the sum of a metric's series on a node. want are labels that a series must have, as name=value.
+// measured returns the sum of a metric's series on a node. want are labels that a series must have,
+// as name=value.
 func measured(t *testing.T, n *testNode, name string, want ...string) (sum float64, series int) {
 	t.Helper()
 	all, err := n.reg.Gather()

@@ -19,8 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// reassign moves a partition to the given nodes. It repeats the request, because on a busy machine a node may be considered
-// dead for a moment, and is refused as a target then.
+// reassign moves a partition to the given nodes. It repeats the request, because on a busy machine
+// a node may be considered dead for a moment, and is refused as a target then.
 func reassign(t *testing.T, n *testNode, topic string, partition int32, nodes ...int32) {
 	t.Helper()
 	eventually(t, func() error {
@@ -41,8 +41,8 @@ func partitionOf(n *testNode, topic string, index int32) *metadata.Partition {
 	return t.Partitions[index]
 }
 
-// onNodes returns nil if the images of all running nodes have the partition on exactly these nodes, without a change under
-// way, and only these nodes have opened it.
+// onNodes returns nil if the images of all running nodes have the partition on exactly these nodes,
+// without a change under way, and only these nodes have opened it.
 func onNodes(nodes []*testNode, topic string, index int32, want ...int32) error {
 	for _, n := range nodes {
 		if n.Node == nil || n.core.Load() == nil {
@@ -162,7 +162,8 @@ func (s *stalled) Error() string {
 	return b.String()
 }
 
-// verify stops the producer, and checks that the partition has each acknowledged record once, in order.
+// verify stops the producer, and checks that the partition has each acknowledged record once, in
+// order.
 func (p *producer) verify(nodes []*testNode) {
 	p.t.Helper()
 	p.stop()
@@ -176,8 +177,9 @@ func (p *producer) verify(nodes []*testNode) {
 	}
 }
 
-// movable starts n nodes, with a topic of one partition on the first two, and a producer. The write-ahead logs are small, so
-// that they do not have the first entries any more when a replica is added.
+// movable starts n nodes, with a topic of one partition on the first two, and a producer. The
+// write-ahead logs are small, so that they do not have the first entries any more when a replica is
+// added.
 func movable(t *testing.T, n int) ([]*testNode, *producer) {
 	t.Helper()
 	nodes := newTestCluster(t, n)
@@ -203,8 +205,8 @@ func createOn(t *testing.T, nodes []*testNode, topic string, on ...int32) {
 	eventually(t, func() error { return allLed(nodes, topic) })
 }
 
-// A partition moves to other nodes while records are written. All records arrive once, in order, and the old replicas are
-// deleted. Then it moves back to the first nodes, with new replica ids.
+// A partition moves to other nodes while records are written. All records arrive once, in order,
+// and the old replicas are deleted. Then it moves back to the first nodes, with new replica ids.
 func TestPartitionMovesUnderLoad(t *testing.T) {
 	nodes, load := movable(t, 3)
 	before := partitionOf(nodes[0], "moving", 0)
@@ -240,8 +242,8 @@ func TestPartitionMovesUnderLoad(t *testing.T) {
 	load.verify(nodes)
 }
 
-// A move is completed even if a node dies meanwhile: the partition's leader, the controller, or the node that the partition
-// moves to.
+// A move is completed even if a node dies meanwhile: the partition's leader, the controller, or the
+// node that the partition moves to.
 func TestMoveSurvivesRestarts(t *testing.T) {
 	for _, who := range []string{"leader", "controller", "target"} {
 		t.Run(who, func(t *testing.T) {
@@ -272,8 +274,8 @@ func TestMoveSurvivesRestarts(t *testing.T) {
 	}
 }
 
-// A move to a node that is down waits, keeps the old replicas, and can be cancelled. A throttle keeps the move from ending
-// before the node is stopped.
+// A move to a node that is down waits, keeps the old replicas, and can be cancelled. A throttle
+// keeps the move from ending before the node is stopped.
 func TestMoveIsCancelled(t *testing.T) {
 	nodes, load := movable(t, 3)
 	throttleMoves(t, nodes, "moving", "0", "0")
@@ -307,8 +309,8 @@ func TestMoveIsCancelled(t *testing.T) {
 	load.verify(nodes)
 }
 
-// A replica whose log is damaged is replaced by a new one on the same node without an operator's help, and gets all records
-// from the other replicas.
+// A replica whose log is damaged is replaced by a new one on the same node without an operator's
+// help, and gets all records from the other replicas.
 func TestDamagedReplicaIsReplaced(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)

@@ -1,5 +1,5 @@
-// Package node connects the parts of a running Chronik node. It opens each part after those that it needs, and closes them
-// in reverse. No other package names the concrete types of all parts.
+// Package node connects the parts of a running Chronik node. It opens each part after those that it
+// needs, and closes them in reverse. No other package names the concrete types of all parts.
 package node
 
 import (
@@ -52,10 +52,11 @@ type Options struct {
 	Logger *slog.Logger
 	// FS has the data directory. Nil stands for the operating system's files.
 	FS vfs.FS
-	// Clock decides how old records are. Nil stands for the system's clock, which connections and the write-ahead log use in
-	// any case.
+	// Clock decides how old records are. Nil stands for the system's clock, which connections and
+	// the write-ahead log use in any case.
 	Clock clock.Clock
-	// Console makes the pages that the admin address serves to people, and is closed before the node. It may be nil.
+	// Console makes the pages that the admin address serves to people, and is closed before the
+	// node. It may be nil.
 	Console func(*Node) Console
 	// Tune changes limits that have no setting, for tests.
 	Tune *Tuning
@@ -103,8 +104,9 @@ type Node struct {
 	closeOnce sync.Once
 }
 
-// Open opens the data directory and the listeners, and starts the node in the background. Ready says when it serves clients,
-// and Failed when it can't go on. Errors are for a person to correct. After an error nothing is left open or changed.
+// Open opens the data directory and the listeners, and starts the node in the background. Ready
+// says when it serves clients, and Failed when it can't go on. Errors are for a person to correct.
+// After an error nothing is left open or changed.
 func Open(o Options) (*Node, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
@@ -185,11 +187,11 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 	return o
 }
 
-// foreignDir returns an error if a directory has files that are not a node's. It runs before the directory is locked, so that no
-// lock file is left among somebody else's files.
+// foreignDir returns an error if a directory has files that are not a node's. It runs before the
+// directory is locked, so that no lock file is left among somebody else's files.
 //
-// bootstrap.Open decides, but is asked only if there is no lock file and a name that is unknown here. Then it writes nothing: it
-// finds either an identity or foreign files.
+// bootstrap.Open decides, but is asked only if there is no lock file and a name that is unknown
+// here. Then it writes nothing: it finds either an identity or foreign files.
 func (n *Node) foreignDir(dir string) error {
 	names, err := n.fs.List(dir)
 	if err != nil || slices.Contains(names, lockName) {
@@ -205,8 +207,8 @@ func (n *Node) foreignDir(dir string) error {
 	return err
 }
 
-// openLog opens the write-ahead log. A member of a cluster whose log is missing has lost its votes, and must not start
-// again under the same id (rule 5 of docs/raft.md).
+// openLog opens the write-ahead log. A member of a cluster whose log is missing has lost its votes,
+// and must not start again under the same id (rule 5 of docs/raft.md).
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	if n.id.Member() {
@@ -249,8 +251,9 @@ func (n *Node) openPeers() (err error) {
 		members = append(members, bootstrap.Peer{Node: p.ID, Addr: p.Addr})
 		configured[p.ID] = p.Addr
 	}
-	// The metadata says where nodes are. If a majority comes back at other addresses, as after a backup was restored on new machines, nobody
-	// can write the new ones there before the nodes have found each other by --peers.
+	// The metadata says where nodes are. If a majority comes back at other addresses, as after a
+	// backup was restored on new machines, nobody can write the new ones there before the nodes
+	// have found each other by --peers.
 	tc.OtherAddr = func(node int32) string { return configured[node] }
 	n.formation, err = bootstrap.New(bootstrap.Options{FS: n.fs, Dir: n.cfg.DataDir, Identity: n.id, Peers: members,
 		Hello: n.peers.ask, Clock: clock.System{}, Logger: n.log})
@@ -335,7 +338,8 @@ func (n *Node) run() error {
 	return nil
 }
 
-// first returns the first of several joined errors. If this node's disk was emptied, all peers report the same error.
+// first returns the first of several joined errors. If this node's disk was emptied, all peers
+// report the same error.
 func first(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) > 0 && strings.Contains(err.Error(), "\n") {
 		return first(joined.Unwrap()[0])
@@ -343,7 +347,8 @@ func first(err error) error {
 	return err
 }
 
-// drain hands leaderships over, so that other nodes serve while this one stops, and then answers the requests under way.
+// drain hands leaderships over, so that other nodes serve while this one stops, and then answers
+// the requests under way.
 func (n *Node) drain(ctx context.Context, c *Core) {
 	if n.Err() == nil {
 		handover, done := context.WithTimeout(ctx, 4*time.Second)
@@ -366,8 +371,9 @@ func (n *Node) drain(ctx context.Context, c *Core) {
 	}
 }
 
-// Close hands leaderships over, answers the requests under way, writes everything to disk, and closes the parts in reverse.
-// ctx bounds the handing over and the requests. What was acknowledged is on disk in any case. Close may be called again.
+// Close hands leaderships over, answers the requests under way, writes everything to disk, and
+// closes the parts in reverse. ctx bounds the handing over and the requests. What was acknowledged
+// is on disk in any case. Close may be called again.
 func (n *Node) Close(ctx context.Context) error {
 	var errs []error
 	n.closeOnce.Do(func() {

@@ -50,9 +50,10 @@ func (f *slowFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// The producer behaves as librdkafka does by default: it has no sequences, does not wait for answers, and is faster than the
-// disk. If a batch is refused, it sends it again after later ones, or loses it with retries=0. So a cluster that is only
-// busy must not refuse batches. It reads the connection more slowly instead.
+// The producer behaves as librdkafka does by default: it has no sequences, does not wait for
+// answers, and is faster than the disk. If a batch is refused, it sends it again after later ones,
+// or loses it with retries=0. So a cluster that is only busy must not refuse batches. It reads the
+// connection more slowly instead.
 func TestABusyClusterKeepsTheOrderOfAPipeliningProducer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -106,8 +107,9 @@ func TestABusyClusterKeepsTheOrderOfAPipeliningProducer(t *testing.T) {
 	}
 }
 
-// flood sends numbered records, each in a request of its own, and checks that they are stored in this order. The requests
-// under way on the one connection exceed what a partition or a node queues.
+// flood sends numbered records, each in a request of its own, and checks that they are stored in
+// this order. The requests under way on the one connection exceed what a partition or a node
+// queues.
 func flood(t *testing.T, nodes []*testNode, each func(stored int)) {
 	t.Helper()
 	const records, size = 120, 500 << 10

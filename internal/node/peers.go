@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// peers is the node's transport.Handler. It passes everything on to the core. Until the core is open, messages are dropped,
-// and Raft sends them again. Only a Hello is answered then, by which nodes find each other before they form a cluster.
+// peers is the node's transport.Handler. It passes everything on to the core. Until the core is
+// open, messages are dropped, and Raft sends them again. Only a Hello is answered then, by which
+// nodes find each other before they form a cluster.
 type peers struct {
 	node *Node
 }

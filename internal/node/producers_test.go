@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// If there is no memory for another idempotent producer, its client tries again until others have expired, and loses no
-// record. Known producers are not affected.
+// If there is no memory for another idempotent producer, its client tries again until others have
+// expired, and loses no record. Known producers are not affected.
 func TestANewProducerWaitsForRoom(t *testing.T) {
 	n := newTestNode(t, 1, func(c *config.Node) {
 		c.Kafka = map[string]string{config.ProducerExpiryCheck: "100"}

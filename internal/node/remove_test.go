@@ -29,8 +29,9 @@ func unregister(t *testing.T, c *kgo.Client, node int32) (*kmsg.UnregisterBroker
 	return resp, kerr.ErrorForCode(resp.ErrorCode)
 }
 
-// A node that is lost is removed from the cluster. Its partitions are moved to other nodes first. Another node gets its vote
-// on the metadata, no node connects to it any more, and it can't return with its old disk.
+// A node that is lost is removed from the cluster. Its partitions are moved to other nodes first.
+// Another node gets its vote on the metadata, no node connects to it any more, and it can't return
+// with its old disk.
 func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 4)
@@ -116,7 +117,8 @@ func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
 	load.verify(up)
 }
 
-// votersOfMetadata returns nil if exactly the replicas of these nodes vote in the metadata's Raft group.
+// votersOfMetadata returns nil if exactly the replicas of these nodes vote in the metadata's Raft
+// group.
 func votersOfMetadata(t *testing.T, nodes []*testNode, want ...int32) error {
 	t.Helper()
 	l := leaderOf(t, nodes, metadata.MetadataTopic, 0)
@@ -139,7 +141,8 @@ func votersOfMetadata(t *testing.T, nodes []*testNode, want ...int32) error {
 	return nil
 }
 
-// A preferred leader election gives the preferred replica the leadership, on whichever node it is requested.
+// A preferred leader election gives the preferred replica the leadership, on whichever node it is
+// requested.
 func TestPreferredLeaderIsElected(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)

@@ -57,7 +57,8 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	}
 }
 
-// A running cluster without certificates gets them, node by node, and then another authority. A producer notices nothing.
+// A running cluster without certificates gets them, node by node, and then another authority. A
+// producer notices nothing.
 func TestClusterMovesToTLSUnderLoad(t *testing.T) {
 	t.Parallel()
 	before, after := certstest.New(t, "before"), certstest.New(t, "after")

@@ -55,9 +55,10 @@ func TestSingleNodeServesAndKeeps(t *testing.T) {
 	}
 }
 
-// When the Raft groups of a deleted topic are removed from the write-ahead log, the metadata's checkpoint there must already
-// have the deletion. Otherwise a node that restarts could begin with an older image and create the Raft groups again,
-// without their votes. Then a term could have two leaders.
+// When the Raft groups of a deleted topic are removed from the write-ahead log, the metadata's
+// checkpoint there must already have the deletion. Otherwise a node that restarts could begin with
+// an older image and create the Raft groups again, without their votes. Then a term could have two
+// leaders.
 func TestDeletionOutlivesTheGroupsLog(t *testing.T) {
 	n := newTestNode(t, 1)
 	n.start()
@@ -77,8 +78,8 @@ func TestDeletionOutlivesTheGroupsLog(t *testing.T) {
 	}
 }
 
-// If a node dies after it has removed a deleted partition's log and before it has removed the files, it removes them after
-// its restart. Directories that the metadata does not know stay.
+// If a node dies after it has removed a deleted partition's log and before it has removed the
+// files, it removes them after its restart. Directories that the metadata does not know stay.
 func TestFilesOfADeletedPartitionGoAtTheNextStart(t *testing.T) {
 	n := newTestNode(t, 1)
 	n.start()

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// A node with a thousand partitions (fewer with the race detector) has all of them after a restart, and reports the stages
-// of its start. The times in the output are for information only.
+// A node with a thousand partitions (fewer with the race detector) has all of them after a restart,
+// and reports the stages of its start. The times in the output are for information only.
 func TestRestartWithThousandPartitions(t *testing.T) {
 	dir := t.TempDir() // made first, so that it is removed after the node has stopped
 	n := newTestNode(t, 1).onDisk(dir)
@@ -67,7 +67,8 @@ func TestStartThreeEmptyNodes(t *testing.T) {
 	t.Logf("restart of all, to ready: %v", time.Since(began))
 }
 
-// A backup of all nodes is restored on new machines: every address differs from those in the metadata.
+// A backup of all nodes is restored on new machines: every address differs from those in the
+// metadata.
 func TestClusterComesBackAtOtherAddresses(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)

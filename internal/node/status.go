@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 )
 
-// status is how far a node has come. It starts, serves clients once it is ready, and may fail at any time.
+// status is how far a node has come. It starts, serves clients once it is ready, and may fail at
+// any time.
 type status struct {
 	stage    atomic.Pointer[string] // what the node waits for while it starts
 	ready    chan struct{}          // closed once the node serves clients
@@ -19,7 +20,8 @@ type status struct {
 
 func (n *Node) waitingFor(what string) { n.stage.Store(&what) }
 
-// readiness returns nil if the node serves clients, and otherwise an error that says what it is waiting for. It answers /readyz.
+// readiness returns nil if the node serves clients, and otherwise an error that says what it is
+// waiting for. It answers /readyz.
 func (n *Node) readiness() error {
 	// A failure comes first, because the node may have been ready before it.
 	if err := n.Err(); err != nil {

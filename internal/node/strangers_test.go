@@ -24,8 +24,9 @@ func (n *testNode) setForAll(name, value string) error {
 	return err
 }
 
-// ACLs would protect nothing if strangers could join the cluster through one of its nodes, here because of a forgotten
-// --peer-tls=optional. A cluster that enforces them already goes on, and says what is wrong.
+// ACLs would protect nothing if strangers could join the cluster through one of its nodes, here
+// because of a forgotten --peer-tls=optional. A cluster that enforces them already goes on, and
+// says what is wrong.
 func TestACLsAreEnforcedOnlyIfNoStrangerCanJoin(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t, "ca")

@@ -19,7 +19,8 @@ func set(name, value string) kadm.AlterConfig {
 	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
 }
 
-// alter changes configs of all brokers or of a topic through Kafka's API, and waits until all nodes' images have the change.
+// alter changes configs of all brokers or of a topic through Kafka's API, and waits until all
+// nodes' images have the change.
 func alter(t *testing.T, nodes []*testNode, topic string, ops ...kadm.AlterConfig) {
 	t.Helper()
 	admin := kadm.NewClient(client(t, nodes))
@@ -54,8 +55,8 @@ func alter(t *testing.T, nodes []*testNode, topic string, ops ...kadm.AlterConfi
 	}
 }
 
-// throttleMoves throttles all moves of a topic's partitions, with a rate for the senders and one for the receivers. An empty
-// rate does not throttle.
+// throttleMoves throttles all moves of a topic's partitions, with a rate for the senders and one
+// for the receivers. An empty rate does not throttle.
 func throttleMoves(t *testing.T, nodes []*testNode, topic, leader, follower string) {
 	t.Helper()
 	var rates, replicas []kadm.AlterConfig
@@ -83,8 +84,8 @@ func moving(t *testing.T, admin *kadm.Client, topic string) []int32 {
 	return all[topic][0].AddingReplicas
 }
 
-// A throttled move keeps to its rate, whether the sender or the receiver is throttled. Writes do not wait for it. With a
-// higher rate it ends.
+// A throttled move keeps to its rate, whether the sender or the receiver is throttled. Writes do
+// not wait for it. With a higher rate it ends.
 func TestThrottledMove(t *testing.T) {
 	t.Parallel()
 	for _, side := range []string{"leader", "follower"} {
@@ -92,8 +93,8 @@ func TestThrottledMove(t *testing.T) {
 	}
 }
 
-// Moves that a throttle delays do not delay other moves, even if there are more of them than unthrottled moves can run at a
-// time.
+// Moves that a throttle delays do not delay other moves, even if there are more of them than
+// unthrottled moves can run at a time.
 func TestThrottledMovesHoldNobodyUp(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
@@ -164,7 +165,8 @@ func testThrottledMove(t *testing.T, side string) {
 		return nil
 	})
 
-	// spent returns how many bytes have passed the throttle on all nodes, and how long replicas have waited for it.
+	// spent returns how many bytes have passed the throttle on all nodes, and how long replicas
+	// have waited for it.
 	spent := func() (bytes int64, waited time.Duration) {
 		for _, n := range nodes {
 			l := n.core.Load().throttle.Leader
@@ -182,8 +184,8 @@ func testThrottledMove(t *testing.T, side string) {
 			t.Fatalf("the move is not under way any more: to %v", to)
 		}
 		bytes, _ := spent()
-		// The bytes were read before the time, so the limit is never too strict. The one budget begins with one second's
-		// bytes, and may be exceeded by one batch.
+		// The bytes were read before the time, so the limit is never too strict. The one budget
+		// begins with one second's bytes, and may be exceeded by one batch.
 		if most := int64(rate*(time.Since(begun).Seconds()+1)) + size + 4096; bytes > most {
 			t.Fatalf("%d bytes have moved, at most %d should have", bytes, most)
 		}

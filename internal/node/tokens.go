@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// openTokens prepares the check of the tokens of OAUTHBEARER, if the node knows an identity provider.
+// openTokens prepares the check of the tokens of OAUTHBEARER, if the node knows an identity
+// provider.
 func (n *Node) openTokens() (err error) {
 	if !n.cfg.TakesTokens() {
 		return nil

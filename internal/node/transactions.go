@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// openTransactions opens the coordinator of the transactional ids whose partitions of __transaction_state this node leads. Its
-// settings are Kafka's broker configs as they are when the node starts.
+// openTransactions opens the coordinator of the transactional ids whose partitions of
+// __transaction_state this node leads. Its settings are Kafka's broker configs as they are when the
+// node starts.
 func (c *Core) openTransactions() (err error) {
 	ms := func(name string) time.Duration { return span(c.brokerInt(name), time.Millisecond) }
 	c.transactions, err = txn.New(tuned(c.tune.Transactions, txn.Config{
@@ -32,7 +33,8 @@ func (c *Core) joinTransaction(req partition.JoinRequest, done func(number int64
 const (
 	// hangingInterval is how often a node looks for transactions that hang.
 	hangingInterval = time.Minute
-	// hangingGrace is how much longer than transaction.max.timeout.ms a transaction is open when it is looked at.
+	// hangingGrace is how much longer than transaction.max.timeout.ms a transaction is open when it
+	// is looked at.
 	hangingGrace = 5 * time.Minute
 )
 
@@ -42,8 +44,8 @@ type openTransaction struct {
 	producer, start int64
 }
 
-// endHanging ends transactions in the partitions that this node leads which no coordinator would end, until the core closes. A
-// transaction's age counts from when this node saw it first.
+// endHanging ends transactions in the partitions that this node leads which no coordinator would
+// end, until the core closes. A transaction's age counts from when this node saw it first.
 func (c *Core) endHanging() {
 	since := map[openTransaction]time.Time{}
 	for clock.Sleep(c.ctx, c.env.Clock, hangingInterval) == nil {

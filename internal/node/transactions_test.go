@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// readCommitted reads the committed records of a topic up to the last stable offset, and returns their values in order of partition and
-// offset.
+// readCommitted reads the committed records of a topic up to the last stable offset, and returns
+// their values in order of partition and offset.
 func readCommitted(t *testing.T, nodes []*testNode, topic string, want int) (values []string) {
 	t.Helper()
 	c := client(t, nodes, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -35,7 +35,8 @@ func readCommitted(t *testing.T, nodes []*testNode, topic string, want int) (val
 	return values
 }
 
-// Each transaction writes to three partitions. Some are committed, some aborted, while nodes stop and start.
+// Each transaction writes to three partitions. Some are committed, some aborted, while nodes stop
+// and start.
 func TestTransactionsAreThereWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
@@ -76,7 +77,8 @@ func TestTransactionsAreThereWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-// Every record of one topic leads to one of another, although members of the group come and go and nodes stop.
+// Every record of one topic leads to one of another, although members of the group come and go and
+// nodes stop.
 func TestEveryInputHasOneOutput(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, quickGroups)
@@ -151,8 +153,9 @@ func transform(ctx context.Context, seeds []string, id string) error {
 	return nil
 }
 
-// A topic is deleted and created again during a transaction that has written to it. The new topic has nothing to do with that transaction: it gets no
-// marker, and does not keep the transaction from ending.
+// A topic is deleted and created again during a transaction that has written to it. The new topic
+// has nothing to do with that transaction: it gets no marker, and does not keep the transaction
+// from ending.
 func TestATopicThatIsCreatedAgainIsInNoEarlierTransaction(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)

@@ -14,14 +14,16 @@ import (
 )
 
 const (
-	// firstUsersWait is how long a node waits for the cluster's first users before it serves clients without them.
+	// firstUsersWait is how long a node waits for the cluster's first users before it serves
+	// clients without them.
 	firstUsersWait = 10 * time.Second
 	// firstUsersPause is the time between two attempts to create them.
 	firstUsersPause = time.Second
 )
 
-// createFirstUsers creates the users in --bootstrap-user-file, unless the cluster had first users before. It goes on in the
-// background if the cluster can't take them yet, because not all nodes are up.
+// createFirstUsers creates the users in --bootstrap-user-file, unless the cluster had first users
+// before. It goes on in the background if the cluster can't take them yet, because not all nodes
+// are up.
 func (n *Node) createFirstUsers(c *Core) error {
 	if n.cfg.BootstrapUserFile == "" {
 		return nil
@@ -77,8 +79,8 @@ func pause(ctx context.Context, d time.Duration) {
 	<-ctx.Done()
 }
 
-// warnOfOldPasswords names the users in --bootstrap-user-file who can't log in with the password there. The file creates users once, so a change
-// of it has no effect.
+// warnOfOldPasswords names the users in --bootstrap-user-file who can't log in with the password
+// there. The file creates users once, so a change of it has no effect.
 func (n *Node) warnOfOldPasswords(logins []login, users *auth.Users) {
 	for _, l := range logins {
 		if n.ctx.Err() == nil && auth.CheckPassword(l.name, l.password, users) != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// closedCluster starts nodes that enforce ACLs, and returns a function that logs in at some of them. Their first administrator has the
-// password "first".
+// closedCluster starts nodes that enforce ACLs, and returns a function that logs in at some of
+// them. Their first administrator has the password "first".
 func closedCluster(t *testing.T, size int) (nodes []*testNode, login func(password string, at ...*testNode) *kgo.Client) {
 	t.Helper()
 	ca, admins := certstest.New(t, "ca"), filepath.Join(t.TempDir(), "admins")

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// A node with a wrong clock leads nothing while others can, and joins no cluster. Once its clock is set it does both.
+// A node with a wrong clock leads nothing while others can, and joins no cluster. Once its clock is
+// set it does both.
 func TestWrongClock(t *testing.T) {
 	t.Parallel()
 	clocks := []*movedClock{{}, {}, {}}

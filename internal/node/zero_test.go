@@ -69,7 +69,8 @@ func TestAClusterWithNodeZero(t *testing.T) {
 	}
 }
 
-// Releases up to e197422 gave a single node id 1 if it was configured as node 0. Its data directory keeps this id.
+// Releases up to e197422 gave a single node id 1 if it was configured as node 0. Its data directory
+// keeps this id.
 func TestASingleNodeThatWasConfiguredAsZeroKeepsItsID(t *testing.T) {
 	n := newTestNode(t, 0)
 	n.start()

@@ -1,9 +1,11 @@
-// Package numbered checks that readers get the right records. Writers number their records. A Ledger stores the outcome of each
-// write, and a Reading stores the records that a reader gets. The package does not depend on a server, so it checks clients of the
-// simulator, of real servers and of Apache Kafka alike, by these rules:
+// Package numbered checks that readers get the right records. Writers number their records. A
+// Ledger stores the outcome of each write, and a Reading stores the records that a reader gets. The
+// package does not depend on a server, so it checks clients of the simulator, of real servers and
+// of Apache Kafka alike, by these rules:
 //
 //   - A reader gets all acknowledged and committed records, once and in order.
-//   - It gets no record of an aborted transaction if it reads committed records only, and none that was never written.
+//   - It gets no record of an aborted transaction if it reads committed records only, and none that
+//     was never written.
 //   - It does not go back, except to its committed offset.
 package numbered
 
@@ -29,14 +31,15 @@ const (
 	Aborted
 )
 
-// Ledger has the fates of all records that were written to a topic, from its creation to its deletion. It may be used from several
-// goroutines, and its zero value is empty.
+// Ledger has the fates of all records that were written to a topic, from its creation to its
+// deletion. It may be used from several goroutines, and its zero value is empty.
 type Ledger struct {
 	mu      sync.Mutex
 	records map[Stream][]Fate
 }
 
-// Next returns the number for a stream's next record. The record's fate is Unsure until Settle is called.
+// Next returns the number for a stream's next record. The record's fate is Unsure until Settle is
+// called.
 func (l *Ledger) Next(s Stream) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +82,8 @@ func (l *Ledger) Lacks(r *Reading) bool {
 	return false
 }
 
-// Judge returns the rules that were broken for a reader. If the topic was deleted, the reader need not have reached its end.
+// Judge returns the rules that were broken for a reader. If the topic was deleted, the reader need
+// not have reached its end.
 func (l *Ledger) Judge(r *Reading, deleted bool) []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -45,7 +45,8 @@ func TestTheLedgerFindsBrokenPromises(t *testing.T) {
 	}
 }
 
-// A reader of a deleted topic need not reach the topic's end. The records that it has read must have no gaps.
+// A reader of a deleted topic need not reach the topic's end. The records that it has read must
+// have no gaps.
 func TestAReaderOfADeletedTopicMayEndEarly(t *testing.T) {
 	var l Ledger
 	s := Stream{Writer: "w"}

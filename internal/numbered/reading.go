@@ -14,15 +14,16 @@ type Reading struct {
 	broken    []string
 }
 
-// step is a record that was read. before is the number of the record that was read before it from the same stream, -1 if none.
+// step is a record that was read. before is the number of the record that was read before it from
+// the same stream, -1 if none.
 type step struct {
 	stream Stream
 	before int
 	offset int64
 }
 
-// NewReading returns an empty Reading. Judge puts the name into its messages. committed says that the reader has
-// isolation.level=read_committed.
+// NewReading returns an empty Reading. Judge puts the name into its messages. committed says that
+// the reader has isolation.level=read_committed.
 func NewReading(name string, committed bool) *Reading {
 	return &Reading{name: name, committed: committed, numbers: map[Stream]int{}, missing: map[Stream][]int{}, next: map[int32]int64{},
 		mark: map[int32]int64{}, since: map[int32][]step{}}
@@ -65,7 +66,8 @@ func (r *Reading) Take(s Stream, number int, offset int64) {
 // Next returns the offset after the last record that was read of a partition.
 func (r *Reading) Next(partition int32) int64 { return r.next[partition] }
 
-// Commit notes that an offset of a partition was committed for the reader. The reader must not get records below it again.
+// Commit notes that an offset of a partition was committed for the reader. The reader must not get
+// records below it again.
 func (r *Reading) Commit(partition int32, offset int64) {
 	r.mark[partition] = max(r.mark[partition], offset)
 	steps := r.since[partition]
@@ -75,7 +77,8 @@ func (r *Reading) Commit(partition int32, offset int64) {
 	r.since[partition] = steps
 }
 
-// Resume notes that a member of a group was told to go on at an offset. It reads the records from this offset on again.
+// Resume notes that a member of a group was told to go on at an offset. It reads the records from
+// this offset on again.
 func (r *Reading) Resume(partition int32, at int64) {
 	if mark := r.mark[partition]; at < mark {
 		r.fail("partition %d: it has committed offset %d, and is to go on at %d", partition, mark, at)

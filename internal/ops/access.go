@@ -131,7 +131,8 @@ const userIterations = auth.MinIterations
 // SetPassword creates a user, or changes a user's password.
 func (s *Cluster) SetPassword(ctx context.Context, user, password string) error {
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	// One request can change only one credential of a user. A user with the stronger mechanism alone could not use clients without it.
+	// One request can change only one credential of a user. A user with the stronger mechanism
+	// alone could not use clients without it.
 	for _, m := range []auth.Mechanism{auth.SCRAM512, auth.SCRAM256} {
 		u, err := salted(user, password, m)
 		if err != nil {

@@ -19,7 +19,8 @@ func Refusal(err error, message string) error {
 	return fmt.Errorf("%w: %s", err, message)
 }
 
-// refused is an error of Kafka's protocol whose general description gives way to the message that came with it.
+// refused is an error of Kafka's protocol whose general description gives way to the message that
+// came with it.
 type refused struct {
 	code    *kerr.Error
 	message string

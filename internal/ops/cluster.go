@@ -19,7 +19,8 @@ type Cluster struct {
 	Timeout time.Duration
 	// Zone is the time zone of times without one, nil for this machine's.
 	Zone *time.Location
-	// Note takes remarks about an answer, which is valid without them. An empty text is no remark. It may be called again with the same one.
+	// Note takes remarks about an answer, which is valid without them. An empty text is no remark.
+	// It may be called again with the same one.
 	Note func(text string)
 }
 

@@ -17,7 +17,8 @@ import (
 
 const OwnersHelp = "WHAT is broker:ID for one broker, brokers for what applies to all of them, or group:NAME for a consumer group."
 
-// Owner is a broker or a group, whose configs are in table. The broker with an empty name stands for all of them.
+// Owner is a broker or a group, whose configs are in table. The broker with an empty name stands
+// for all of them.
 type Owner struct {
 	Kind  kmsg.ConfigResourceType
 	Name  string
@@ -61,7 +62,8 @@ type OwnedConfig struct {
 	ReadOnly bool `json:"read_only"` // it changes with a restart only
 }
 
-// Configs returns the configs with the given names, or those that are set if there are no names, or all.
+// Configs returns the configs with the given names, or those that are set if there are no names, or
+// all.
 func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all bool) ([]OwnedConfig, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
@@ -141,7 +143,8 @@ func topicConfig(of Owner, name string) string {
 	return name
 }
 
-// FromTyped turns values as people type them, such as 7d and 1GB, into Kafka's. It leaves configs alone that it does not know, for clusters that know more.
+// FromTyped turns values as people type them, such as 7d and 1GB, into Kafka's. It leaves configs
+// alone that it does not know, for clusters that know more.
 func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -180,7 +183,8 @@ func brokerNames(brokers kadm.BrokerDetails) (names []string) {
 	return names
 }
 
-// Alter changes the configs of topics or brokers. The broker with an empty name stands for all of them.
+// Alter changes the configs of topics or brokers. The broker with an empty name stands for all of
+// them.
 func (s *Cluster) Alter(ctx context.Context, kind kmsg.ConfigResourceType, names []string, ops ...kadm.AlterConfig) error {
 	return s.AlterOrCheck(ctx, kind, names, false, ops...)
 }
@@ -247,8 +251,8 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 	return rows, nil
 }
 
-// change completes a row whose value so far is in From. topicConfig is the topic config that decides what the change does, and set says whether the
-// config has a value of its own so far.
+// change completes a row whose value so far is in From. topicConfig is the topic config that
+// decides what the change does, and set says whether the config has a value of its own so far.
 func (r *Alteration) change(e kadm.AlterConfig, topicConfig string, set bool) {
 	switch r.To = e.Value; e.Op {
 	case kadm.AppendConfig, kadm.SubtractConfig:
@@ -275,8 +279,9 @@ func edited(from *string, e kadm.AlterConfig) *string {
 	return &to
 }
 
-// losesRecords reports whether a change may make the topic delete records that it would keep otherwise: a lower retention, a retention reset to a default
-// that is not known here, or an additional cleanup policy.
+// losesRecords reports whether a change may make the topic delete records that it would keep
+// otherwise: a lower retention, a retention reset to a default that is not known here, or an
+// additional cleanup policy.
 func losesRecords(name string, before, after *string) bool {
 	switch name {
 	case "retention.ms", "retention.bytes":

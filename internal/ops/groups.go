@@ -20,7 +20,8 @@ type Group struct {
 	Coordinator  int32  `json:"coordinator"`
 }
 
-// Groups lists the groups in some states and of some types, or in all. The error names the brokers whose groups are missing.
+// Groups lists the groups in some states and of some types, or in all. The error names the brokers
+// whose groups are missing.
 func (s *Cluster) Groups(ctx context.Context, states, types []string) ([]Group, error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
@@ -98,13 +99,15 @@ func sortBy[T any](rows []T, key func(T) string) {
 	slices.SortFunc(rows, func(a, b T) int { return strings.Compare(key(a), key(b)) })
 }
 
-// DescribeGroups describes groups of both protocols, in order of name. A group that does not use the consumer protocol (KIP-848) is described as a
-// classic group. The error names the groups that can't be described; the others are returned with it.
+// DescribeGroups describes groups of both protocols, in order of name. A group that does not use
+// the consumer protocol (KIP-848) is described as a classic group. The error names the groups that
+// can't be described; the others are returned with it.
 func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDetail, error) {
 	out := []GroupDetail{}
 	var errs []error
 	classic := slices.Clone(names)
-	// A broker that does not know the consumer protocol returns an error, and has classic groups only.
+	// A broker that does not know the consumer protocol returns an error, and has classic groups
+	// only.
 	if described, err := s.Admin.DescribeConsumerGroups(ctx, names...); err == nil {
 		classic = nil
 		var consumers []kadm.DescribedConsumerGroup
@@ -139,7 +142,8 @@ func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDe
 	return out, errors.Join(errs...)
 }
 
-// describeConsumers describes groups of the consumer protocol, with their committed offsets and their lag.
+// describeConsumers describes groups of the consumer protocol, with their committed offsets and
+// their lag.
 func (s *Cluster) describeConsumers(ctx context.Context, groups []kadm.DescribedConsumerGroup) (out []GroupDetail, err error) {
 	if len(groups) == 0 {
 		return nil, nil
@@ -276,8 +280,8 @@ type Reader struct {
 // readersAtOnce is how many groups one request asks for.
 const readersAtOnce = 500
 
-// Readers returns the groups that have committed offsets in a topic. Coordinators answer from memory, and only about this topic, so it costs little with many
-// groups.
+// Readers returns the groups that have committed offsets in a topic. Coordinators answer from
+// memory, and only about this topic, so it costs little with many groups.
 func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	groups, err := s.Groups(ctx, nil, nil)
 	if err != nil {

@@ -41,7 +41,8 @@ func ParseMatch(text string) func(*kgo.Record) bool {
 		}
 	}
 	steps := strings.Split(path, ".")
-	// Most records are sorted out by their bytes. A text with characters that JSON may write in another way is looked for in all.
+	// Most records are sorted out by their bytes. A text with characters that JSON may write in
+	// another way is looked for in all.
 	plain := []byte(want)
 	if strings.ContainsFunc(want, func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\/<>&`, r) }) {
 		plain = nil
@@ -63,7 +64,8 @@ func contains(r *kgo.Record, text []byte) bool {
 	return false
 }
 
-// at says whether the next value of d has want at a path. It reads token by token, so numbers are compared as they are written.
+// at says whether the next value of d has want at a path. It reads token by token, so numbers are
+// compared as they are written.
 func at(d *json.Decoder, path []string, want string) bool {
 	d.UseNumber()
 	t, err := d.Token()

@@ -17,8 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka reads a log forwards only. To find the newest records, a reader takes a window of offsets before the end, then the one before it, and so on. A window is
-// four times as large as the one after it if that held little, because compaction and transactions leave offsets without records.
+// Kafka reads a log forwards only. To find the newest records, a reader takes a window of offsets
+// before the end, then the one before it, and so on. A window is four times as large as the one
+// after it if that held little, because compaction and transactions leave offsets without records.
 
 // Newest asks for the newest records of a topic that match.
 type Newest struct {
@@ -27,11 +28,13 @@ type Newest struct {
 	Partitions []int32
 	// Before has the offsets below which to look, by partition. It is empty for the newest of all.
 	Before map[int32]int64
-	// Decode returns a value as it is to be matched and shown, nil for as it is. It is called by several goroutines.
+	// Decode returns a value as it is to be matched and shown, nil for as it is. It is called by
+	// several goroutines.
 	Decode func(value []byte) []byte
 	// Match says which records are wanted, nil for all.
 	Match func(*kgo.Record) bool
-	// Most is how many records to return. The search also ends after Within and after Bytes of records, and can go on from there.
+	// Most is how many records to return. The search also ends after Within and after Bytes of
+	// records, and can go on from there.
 	Most   int
 	Within time.Duration
 	Bytes  int64
@@ -42,7 +45,8 @@ type Newest struct {
 // Found are records, the newest first, and how far the search came.
 type Found struct {
 	Records []Clipped
-	// Before is where the search goes on: Newest.Before of the next one. It is empty if there is nothing older.
+	// Before is where the search goes on: Newest.Before of the next one. It is empty if there is
+	// nothing older.
 	Before map[int32]int64
 	// End has the ends of the partitions, where newer records will be.
 	End map[int32]int64
@@ -58,7 +62,8 @@ type Clipped struct {
 	*kgo.Record
 	Size int
 	Cut  bool
-	// at is the record's time, or that of a later record of the partition if that is lower. So it never grows towards older records.
+	// at is the record's time, or that of a later record of the partition if that is lower. So it
+	// never grows towards older records.
 	at int64
 }
 
@@ -261,7 +266,8 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 	return found, searched, size, nil
 }
 
-// ClipRecord copies a record with the beginning of its value, so that the batch that it came in is freed.
+// ClipRecord copies a record with the beginning of its value, so that the batch that it came in is
+// freed.
 func ClipRecord(r *kgo.Record, size, most int) Clipped {
 	c := *r
 	cut := most > 0 && len(r.Value) > most
@@ -272,7 +278,8 @@ func ClipRecord(r *kgo.Record, size, most int) Clipped {
 	return Clipped{Record: &c, Size: size, Cut: cut}
 }
 
-// fetch returns records from an offset on, and the offset that follows them. Both are as far as one answer goes.
+// fetch returns records from an offset on, and the offset that follows them. Both are as far as one
+// answer goes.
 func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *tail, at int64) ([]*kgo.Record, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, fetchBytes

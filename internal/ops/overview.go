@@ -32,7 +32,8 @@ type Overview struct {
 	cluster string
 	nodes   []*Node                      // by id
 	topics  []kmsg.MetadataResponseTopic // by name, with their partitions in order
-	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of them that lack records.
+	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of
+	// them that lack records.
 	quorum, lagging []int32
 	headless        bool                     // the metadata has no leader
 	undecided       map[int32]string         // metadata changes that may still take place, by node (listUndecided)
@@ -107,7 +108,8 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	if err := s.ListNodes(ctx, o); err != nil {
 		return nil, err
 	}
-	// A replica that is being added is not in sync. So the moves are listed before the topics and after them: one of the lists has each that counts.
+	// A replica that is being added is not in sync. So the moves are listed before the topics and
+	// after them: one of the lists has each that counts.
 	before, err := s.Moving(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -266,7 +268,8 @@ func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 	return nil
 }
 
-// listUndecided asks each node for the metadata changes in its log that it does not know to be committed. It is used while the metadata has no leader.
+// listUndecided asks each node for the metadata changes in its log that it does not know to be
+// committed. It is used while the metadata has no leader.
 func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.DescribeQuorumRequest) {
 	o.headless, o.undecided = true, map[int32]string{}
 	for _, n := range o.nodes {
@@ -307,7 +310,8 @@ func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 	}
 }
 
-// FullDisks returns an error that names the nodes whose disks are full, nil if there are none. It takes a few seconds at most.
+// FullDisks returns an error that names the nodes whose disks are full, nil if there are none. It
+// takes a few seconds at most.
 func (s *Cluster) FullDisks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -369,7 +373,8 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	}
 }
 
-// Configure changes a config of a broker, or of all brokers if name is empty. A nil value takes it back.
+// Configure changes a config of a broker, or of all brokers if name is empty. A nil value takes it
+// back.
 func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
@@ -383,7 +388,8 @@ func (s *Cluster) Configure(ctx context.Context, broker, name string, value *str
 			return err
 		}
 	}
-	// Any node takes the request. The client would send it to the broker that it is about, which may be down.
+	// Any node takes the request. The client would send it to the broker that it is about, which
+	// may be down.
 	for _, b := range s.Client.DiscoveredBrokers() {
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {

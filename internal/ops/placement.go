@@ -106,7 +106,8 @@ func (s *Cluster) Measure(ctx context.Context, rows []Move) {
 				}
 			})
 		})
-		// Replicas with the same records can differ a little in size, because of compaction, retention and different segment boundaries.
+		// Replicas with the same records can differ a little in size, because of compaction,
+		// retention and different segment boundaries.
 		r.Bytes = whole * int64(len(r.Adding))
 		r.Copied = min(copied, r.Bytes)
 	}
@@ -123,7 +124,8 @@ func (r Move) Progress() string {
 	return fmt.Sprintf("%d%% of %s", r.Copied*100/r.Bytes, Size(r.Bytes))
 }
 
-// Stuck says whether a partition can't be moved, because no majority of its replicas can be reached.
+// Stuck says whether a partition can't be moved, because no majority of its replicas can be
+// reached.
 func (o *Overview) Stuck(replicas []int32) bool {
 	up := 0
 	for _, id := range replicas {
@@ -214,7 +216,8 @@ func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataRespon
 	return out
 }
 
-// BalanceState describes the cluster to package balance, as the controller does. Traffic is not known here.
+// BalanceState describes the cluster to package balance, as the controller does. Traffic is not
+// known here.
 func (o *Overview) BalanceState() balance.State {
 	var s balance.State
 	for _, n := range o.nodes {

@@ -21,7 +21,8 @@ type Place struct {
 	Inside    bool // false if the log ends before the position; at is then the end of the log
 }
 
-// Safe reports whether a command can delete or skip everything before the place without doing harm if the position was a mistake.
+// Safe reports whether a command can delete or skip everything before the place without doing harm
+// if the position was a mistake.
 func (p Place) Safe() bool { return p.Inside || p.Log.Start == p.Log.End }
 
 // Places is one position in all partitions of a topic, in order.
@@ -31,8 +32,9 @@ type Places struct {
 	All         []Place
 }
 
-// Resolve looks up a position in the given partitions of a topic, or in all of them. It returns an error if a log that has records ends before the
-// position: a command that deletes or skips records must not mistake a wrong number for "all records".
+// Resolve looks up a position in the given partitions of a topic, or in all of them. It returns an
+// error if a log that has records ends before the position: a command that deletes or skips records
+// must not mistake a wrong number for "all records".
 func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
 	found, err := s.Lookup(ctx, topic, text, partitions)
 	if err != nil {
@@ -41,7 +43,8 @@ func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []
 	return found, found.Check(Place.Safe)
 }
 
-// Lookup is resolve without the check for positions beyond the end of a log. An offset that can't be looked up is an error.
+// Lookup is resolve without the check for positions beyond the end of a log. An offset that can't
+// be looked up is an error.
 func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
 	now := s.now()
 	pos, err := parsePosition(text, now)
@@ -55,7 +58,8 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 	if err != nil {
 		return Places{}, err
 	}
-	// Look up the ends before the offsets by time: a record that is written in between then lies behind the end, and is left alone.
+	// Look up the ends before the offsets by time: a record that is written in between then lies
+	// behind the end, and is left alone.
 	ends, err := offsets(ctx, topic, s.Admin.ListEndOffsets)
 	if err != nil {
 		return Places{}, err

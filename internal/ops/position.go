@@ -23,7 +23,8 @@ func (p Position) dayMeant() string {
 	return t.Format(time.DateOnly)
 }
 
-// timeMeant guesses the time, in milliseconds, that was meant by a plain number, or by a number behind @ that is not in milliseconds.
+// timeMeant guesses the time, in milliseconds, that was meant by a plain number, or by a number
+// behind @ that is not in milliseconds.
 func (p Position) timeMeant() (milli int64, ok bool) {
 	n := p.offset
 	switch p.kind {
@@ -57,7 +58,8 @@ type Position struct {
 	kind   positionKind
 	offset int64
 	milli  int64
-	// local is the time as text, with its offset from UTC, if the user left the zone to this machine.
+	// local is the time as text, with its offset from UTC, if the user left the zone to this
+	// machine.
 	local string
 }
 
@@ -112,7 +114,8 @@ func parsePosition(text string, now time.Time) (Position, error) {
 	return Position{}, fmt.Errorf("%q is not a position. %s", text, PositionHelp)
 }
 
-// ParseTime reads a date, or a date and a time of day. Without a zone, local is true, and the time is in the zone of now.
+// ParseTime reads a date, or a date and a time of day. Without a zone, local is true, and the time
+// is in the zone of now.
 func ParseTime(text string, now time.Time) (t time.Time, local, ok bool) {
 	switch text {
 	case "now":
@@ -145,10 +148,12 @@ func midnight(now time.Time, days int) time.Time {
 // Extent is the range of offsets in a partition's log, from start up to but not including end.
 type Extent struct{ Start, End int64 }
 
-// In returns the offset of a position in a log. later is the offset of the first record at or after the position's time, or -1 if there is none.
+// In returns the offset of a position in a log. later is the offset of the first record at or after
+// the position's time, or -1 if there is none.
 //
-// inside is false if the log ends before the position. The caller must not treat that as the end of the log, because it might delete or skip every
-// record. A position before the start becomes the start, because the records in between are gone.
+// inside is false if the log ends before the position. The caller must not treat that as the end of
+// the log, because it might delete or skip every record. A position before the start becomes the
+// start, because the records in between are gone.
 func (p Position) In(log Extent, later int64, now time.Time) (at int64, inside bool) {
 	switch p.kind {
 	case atStart:
@@ -173,17 +178,20 @@ func (p Position) In(log Extent, later int64, now time.Time) (at int64, inside b
 	return min(max(at, log.Start), log.End), at <= log.End
 }
 
-// futureSlack is how far a time may be ahead of this machine's clock before it counts as a time in the future.
+// futureSlack is how far a time may be ahead of this machine's clock before it counts as a time in
+// the future.
 const futureSlack = time.Minute
 
-// leaderWait is how long to retry a lookup of offsets while partitions have no leader, because a node starts or a leader died. topicWait is how long to
-// retry while a node does not know a topic, which may have been created a moment ago.
+// leaderWait is how long to retry a lookup of offsets while partitions have no leader, because a
+// node starts or a leader died. topicWait is how long to retry while a node does not know a topic,
+// which may have been created a moment ago.
 const (
 	leaderWait = 5 * time.Second
 	topicWait  = time.Second
 )
 
-// Settled looks up offsets, and repeats this while some fail with an error that passes. After patience it returns the offsets with their errors.
+// Settled looks up offsets, and repeats this while some fail with an error that passes. After
+// patience it returns the offsets with their errors.
 func Settled(ctx context.Context, patience time.Duration, list func() (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	for began := time.Now(); ; {
 		listed, err := list()

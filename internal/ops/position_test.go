@@ -117,7 +117,8 @@ func TestPositionsOutsideTheLogSayWhatWasMeant(t *testing.T) {
 	}
 }
 
-// After a start, a partition may have no leader for a moment, so the request is repeated. Other errors are reported at once.
+// After a start, a partition may have no leader for a moment, so the request is repeated. Other
+// errors are reported at once.
 func TestOffsetsAreAskedForUntilThereIsALeader(t *testing.T) {
 	for name, tc := range map[string]struct {
 		errs  []error

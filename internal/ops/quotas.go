@@ -133,7 +133,8 @@ func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
 	return float64(n), err
 }
 
-// SetQuotas changes quotas of an entity by Kafka's names of their kinds. A nil value removes one. All are changed or none.
+// SetQuotas changes quotas of an entity by Kafka's names of their kinds. A nil value removes one.
+// All are changed or none.
 func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
 	entry := kmsg.AlterClientQuotasRequestEntry{}
 	for _, kind := range slices.Sorted(maps.Keys(who)) {

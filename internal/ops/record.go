@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Record is a record for programs, and for chronik produce --input json, which writes it again as it was. Bytes that are not UTF-8 are given in base64,
-// and their text is null.
+// Record is a record for programs, and for chronik produce --input json, which writes it again as
+// it was. Bytes that are not UTF-8 are given in base64, and their text is null.
 type Record struct {
 	Topic     string   `json:"topic"`
 	Partition int32    `json:"partition"`
@@ -58,7 +58,8 @@ func textOf(b []byte) (*string, []byte) {
 	return nil, b
 }
 
-// Stamp is the time of a record: in RFC 3339, or in milliseconds since 1970 if its year has no four digits.
+// Stamp is the time of a record: in RFC 3339, or in milliseconds since 1970 if its year has no four
+// digits.
 type Stamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.

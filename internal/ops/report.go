@@ -122,7 +122,8 @@ func (n Named) counted(one, several string) string {
 	return fmt.Sprintf("%d %s", len(n), several)
 }
 
-// nearlyFull is from where on a full disk is a fault, in percent. Before that partitions move away, if there is a place for them.
+// nearlyFull is from where on a full disk is a fault, in percent. Before that partitions move away,
+// if there is a place for them.
 const nearlyFull = 90
 
 // freeSpace is the advice for a full disk.
@@ -220,7 +221,8 @@ func (o *Overview) Report() *Report {
 	return r
 }
 
-// full returns a message if the node's disk is full, otherwise "". A node with a full disk refuses records from producers.
+// full returns a message if the node's disk is full, otherwise "". A node with a full disk refuses
+// records from producers.
 func (n *Node) full() string {
 	if n.DiskSize <= 0 || n.DiskFree >= config.DiskReserve {
 		return ""
@@ -246,7 +248,8 @@ func (o *Overview) judgeDisks(j *judge) {
 	}
 }
 
-// judgeRacks notices nodes without a rack beside others that have one: replicas are then spread over racks that do not exist.
+// judgeRacks notices nodes without a rack beside others that have one: replicas are then spread
+// over racks that do not exist.
 func (o *Overview) judgeRacks(j *judge) {
 	var without []int32
 	for _, n := range o.nodes {

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 )
 
-// SchemasTopic is the topic in which schema registries keep their schemas: Confluent's, Karapace and Redpanda's.
+// SchemasTopic is the topic in which schema registries keep their schemas: Confluent's, Karapace
+// and Redpanda's.
 const SchemasTopic = "_schemas"
 
 // maxSchemas bounds the texts that a Registry keeps, in bytes.

@@ -15,8 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// A throttle consists of Kafka's own configs (KIP-73): two rates on each broker, and on each topic the replicas that they apply to. So
-// kafka-reassign-partitions can remove a throttle that this command has set, and the other way round.
+// A throttle consists of Kafka's own configs (KIP-73): two rates on each broker, and on each topic
+// the replicas that they apply to. So kafka-reassign-partitions can remove a throttle that this
+// command has set, and the other way round.
 
 const (
 	leaderReplicas   = "leader.replication.throttled.replicas"
@@ -38,7 +39,8 @@ func (s *Cluster) ParseRate(text string) (int64, error) {
 	return rate, nil
 }
 
-// Throttle sets the rate on all brokers, for the partitions of rows and those that are moving already.
+// Throttle sets the rate on all brokers, for the partitions of rows and those that are moving
+// already.
 func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	before, err := s.Moving(ctx, nil)
 	if err != nil {
@@ -77,10 +79,12 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	return err
 }
 
-// maxValue is the length of the longest value of a config, in bytes: that of the longest string in Kafka's protocol.
+// maxValue is the length of the longest value of a config, in bytes: that of the longest string in
+// Kafka's protocol.
 const maxValue = 1<<15 - 1
 
-// joined returns a list of replicas. If it is too long for a config, the throttle applies to all replicas of the topic.
+// joined returns a list of replicas. If it is too long for a config, the throttle applies to all
+// replicas of the topic.
 func joined(set map[string]bool) string {
 	list := strings.Join(slices.Sorted(maps.Keys(set)), ",")
 	if len(list) > maxValue {

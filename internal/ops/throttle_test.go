@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A string in Kafka's protocol has at most 32,767 bytes. If the list of replicas is longer, the throttle applies to all replicas of the topic.
+// A string in Kafka's protocol has at most 32,767 bytes. If the list of replicas is longer, the
+// throttle applies to all replicas of the topic.
 func TestManyThrottledReplicasAreAll(t *testing.T) {
 	set := map[string]bool{}
 	for i := range 10_000 {

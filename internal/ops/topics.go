@@ -28,7 +28,8 @@ type Topic struct {
 	Leaderless  int    `json:"leaderless"`
 }
 
-// Topics lists the topics that the user may see, by name. Internal topics are left out unless internal is set.
+// Topics lists the topics that the user may see, by name. Internal topics are left out unless
+// internal is set.
 func (s *Cluster) Topics(ctx context.Context, internal bool) ([]Topic, error) {
 	// Not by kadm, whose maps cost seven times as much with 10,000 topics.
 	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.Client)

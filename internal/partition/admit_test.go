@@ -26,8 +26,8 @@ func (s batchSpec) content() batchgen.Content {
 	return c
 }
 
-// A stored header agrees with the records, whatever the client had written into it, because lookups, retention and compaction
-// rely on it.
+// A stored header agrees with the records, whatever the client had written into it, because
+// lookups, retention and compaction rely on it.
 func TestStoredHeadersAreTrue(t *testing.T) {
 	for _, compressed := range []bool{false, true} {
 		c := newCluster(t, 2, func(c *cluster) { c.cfg.Recompress, c.cfg.Compression = compressed, record.LZ4 })
@@ -70,8 +70,9 @@ func TestStoredHeadersAreTrue(t *testing.T) {
 	}
 }
 
-// A batch is refused for a timestamp that is too far ahead only if a record has it. Leaving the largest timestamp out of the
-// header does not get such a record accepted, and a batch is not refused if its header alone is wrong.
+// A batch is refused for a timestamp that is too far ahead only if a record has it. Leaving the
+// largest timestamp out of the header does not get such a record accepted, and a batch is not
+// refused if its header alone is wrong.
 func TestTimesAreTheRecordsOwn(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -105,8 +106,8 @@ func TestKeysAreAskedForInEveryCodec(t *testing.T) {
 	}
 }
 
-// FuzzProduce sends batches of every shape, with changed bytes and right CRCs. What is acknowledged can be read to its end, and
-// its header agrees with its records.
+// FuzzProduce sends batches of every shape, with changed bytes and right CRCs. What is acknowledged
+// can be read to its end, and its header agrees with its records.
 func FuzzProduce(f *testing.F) {
 	for i, s := range batchgen.Shapes() {
 		f.Add(s.Batch(batchSpec{records: 3}.content()), i%3 == 0, i%4 == 0)
@@ -148,8 +149,8 @@ func FuzzProduce(f *testing.F) {
 	})
 }
 
-// If a leadership ends before a batch is in the log, the broker sends the batch to the next leader. It then has the offset, epoch
-// and time of the former one.
+// If a leadership ends before a batch is in the log, the broker sends the batch to the next leader.
+// It then has the offset, epoch and time of the former one.
 func TestAStampedBatchMayComeAgain(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Zstd} {
 		c := newCluster(t, 2, func(c *cluster) { c.cfg.TimestampType = LogAppendTime })

@@ -14,11 +14,13 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// writebackBytes is how much a partition appends before the kernel is asked to begin writing it out. Partitions with the same load
-// reach it together, and the log's next sync waits for all that they hand over then.
+// writebackBytes is how much a partition appends before the kernel is asked to begin writing it
+// out. Partitions with the same load reach it together, and the log's next sync waits for all that
+// they hand over then.
 const writebackBytes = 512 << 10
 
-// Apply implements multiraft.StateMachine: it carries out what the leader decided. If it can't, the replica is fenced.
+// Apply implements multiraft.StateMachine: it carries out what the leader decided. If it can't, the
+// replica is fenced.
 func (p *Partition) Apply(entries []raftpb.Entry) error {
 	if fault := p.fault.Load(); fault != nil {
 		return *fault
@@ -77,8 +79,9 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 	return bytes, nil
 }
 
-// appendBatches appends an entry's batches to the segments. Batches that a catch-up has already fetched are only compared. The
-// headers of all batches are left in entryHeaders, and the markers in entryMarkers.
+// appendBatches appends an entry's batches to the segments. Batches that a catch-up has already
+// fetched are only compared. The headers of all batches are left in entryHeaders, and the markers
+// in entryMarkers.
 func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	data, check := e.Data, store.CheckBatch
 	preparedHere := p.prepared(e)
@@ -136,12 +139,12 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	return len(data), nil
 }
 
-// mixedReleases says whether a leader may run an older release, which does not compare a header's largest timestamp with the
-// records.
+// mixedReleases says whether a leader may run an older release, which does not compare a header's
+// largest timestamp with the records.
 func (p *Partition) mixedReleases() bool { return p.m.cfg.Doubtful != nil && p.m.cfg.Doubtful() }
 
-// append appends data with add. If the disk is full it frees the space that is kept in reserve and tries again, since a committed
-// entry can't be skipped.
+// append appends data with add. If the disk is full it frees the space that is kept in reserve and
+// tries again, since a committed entry can't be skipped.
 func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) error) error {
 	g.SetConfig(p.m.topicConfig(p.topic).Segment)
 	err := add(data)
@@ -167,8 +170,8 @@ func (p *Partition) compare(g *store.Generation, h *record.Header, logEnd int64)
 	if h.LastOffset() < logEnd {
 		have, crc, ok := g.BatchAt(h.BaseOffset)
 		if h.LastOffset() < g.CleanPoint().Holes {
-			// The batch was fetched, ahead of the log, from a replica that had compacted it. What is left of it has the same
-			// offsets.
+			// The batch was fetched, ahead of the log, from a replica that had compacted it. What
+			// is left of it has the same offsets.
 			if !ok || have.LastOffsetDelta == h.LastOffsetDelta && have.LeaderEpoch == h.LeaderEpoch {
 				return nil
 			}
@@ -178,7 +181,8 @@ func (p *Partition) compare(g *store.Generation, h *record.Header, logEnd int64)
 			return nil
 		}
 		if !ok || same || !sound(g, h) {
-			// The batch can't be read, or a field that no CRC covers has changed. Such damage is repaired like any other.
+			// The batch can't be read, or a field that no CRC covers has changed. Such damage is
+			// repaired like any other.
 			p.health.Report(integrity.Damage{From: h.BaseOffset, To: h.LastOffset() + 1, Rough: true, File: g.Dir(), Reason: "a batch applied before a restart is not what it was"})
 			return nil
 		}
@@ -186,7 +190,8 @@ func (p *Partition) compare(g *store.Generation, h *record.Header, logEnd int64)
 	return &store.UnusableError{Dir: g.Dir(), Offset: h.BaseOffset, Reason: "the segment differs from the committed log"}
 }
 
-// sound reports whether the segments have a valid batch at the offset of h. Its content may differ from h.
+// sound reports whether the segments have a valid batch at the offset of h. Its content may differ
+// from h.
 func sound(g *store.Generation, h *record.Header) bool {
 	b, _, err := g.ReadNext(h.BaseOffset, g.EndOffset(), 1, false, nil)
 	return err == nil && len(b) > 0
@@ -236,7 +241,8 @@ func (p *Partition) publish() {
 	p.stable.Store(max(t.stable(p.st.end, -1), min(p.st.start, p.st.end)))
 }
 
-// moveLogStart lets the segments follow the applied log start. The files are removed later (removeOld).
+// moveLogStart lets the segments follow the applied log start. The files are removed later
+// (removeOld).
 func (p *Partition) moveLogStart() error {
 	start := p.st.start
 	err := p.store.With(func(l *segment.Log) error {
@@ -249,8 +255,8 @@ func (p *Partition) moveLogStart() error {
 	return err
 }
 
-// unstageBelow gives up a staged generation for a snapshot below index. Entries have been applied beyond that snapshot, so raft
-// will not install it.
+// unstageBelow gives up a staged generation for a snapshot below index. Entries have been applied
+// beyond that snapshot, so raft will not install it.
 func (p *Partition) unstageBelow(index uint64) {
 	if staged, _, ok := p.store.Staged(); ok && index > staged {
 		p.store.Unstage()

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// After a restart entries above the checkpoint are applied again. Batches that the segments hold already are compared and skipped
-// (docs/raft.md, rule 7).
+// After a restart entries above the checkpoint are applied again. Batches that the segments hold
+// already are compared and skipped (docs/raft.md, rule 7).
 func TestRestartReplaysFromTheCheckpoint(t *testing.T) {
 	for seed := range uint64(40) {
 		c := newCluster(t, 2, nil)
@@ -110,7 +110,8 @@ func TestReplayOfOtherBytesThanTheSegmentHoldsFences(t *testing.T) {
 	}
 }
 
-// After a restart the segments may hold batches that were never committed. The entries in the log replace them.
+// After a restart the segments may hold batches that were never committed. The entries in the log
+// replace them.
 func TestBytesBehindTheCheckpointAreNotBelieved(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -139,8 +140,9 @@ func TestApplySkipsRaftsOwnEntries(t *testing.T) {
 	}
 }
 
-// A checkpoint is written after the flush of what it covers, so that records that are missing below it were lost. The replica
-// still starts, since its raft log is complete. It answers that these records, and no others, can't be read.
+// A checkpoint is written after the flush of what it covers, so that records that are missing below
+// it were lost. The replica still starts, since its raft log is complete. It answers that these
+// records, and no others, can't be read.
 func TestSegmentShorterThanItsCheckpointIsDamage(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -280,7 +282,8 @@ func TestFailedFlushStopsTheNodeAndGivesNoCheckpoint(t *testing.T) {
 	}
 }
 
-// retention.ms=0 and retention.bytes=0 are used to purge a topic: the active segment is deleted too, with its file.
+// retention.ms=0 and retention.bytes=0 are used to purge a topic: the active segment is deleted
+// too, with its file.
 func TestRetentionOfNothingPurges(t *testing.T) {
 	for name, set := range map[string]func(*segment.Config){
 		"retention.ms":    func(s *segment.Config) { s.RetentionAge = 0 },
@@ -375,7 +378,8 @@ func TestRetentionIsAnEntryAndFilesGoLater(t *testing.T) {
 	c.agree()
 }
 
-// A changed segment size applies to the next batch on every replica, without waiting for the next maintenance.
+// A changed segment size applies to the next batch on every replica, without waiting for the next
+// maintenance.
 func TestAChangedSegmentSizeHoldsForTheNextBatch(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
 	c.elect(0, false)

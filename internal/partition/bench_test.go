@@ -12,9 +12,10 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// BenchmarkProduceToApplied sends 64 KB batches of 1 KB records to six partitions of one node, eight in flight each, and waits
-// for their results: validation, merging, log with fsync, apply. Compare B/op with bytes/op for the memory allocated per byte.
-// The batch itself, which the server takes from a pool, is 1.0 of it.
+// BenchmarkProduceToApplied sends 64 KB batches of 1 KB records to six partitions of one node,
+// eight in flight each, and waits for their results: validation, merging, log with fsync, apply.
+// Compare B/op with bytes/op for the memory allocated per byte. The batch itself, which the server
+// takes from a pool, is 1.0 of it.
 func BenchmarkProduceToApplied(b *testing.B) {
 	for _, disk := range []string{"mem", "os"} {
 		b.Run(disk, func(b *testing.B) { benchProduce(b, disk) })

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// A producer sends a little at once every few seconds, and the partition is flushed in between. A segment ends when it is full, not after each
-// burst.
+// A producer sends a little at once every few seconds, and the partition is flushed in between. A
+// segment ends when it is full, not after each burst.
 func TestEachBurstDoesNotCostASegment(t *testing.T) {
 	s := newSolo(t, 1, 100, wal.Limits{})
 	for range 40 {

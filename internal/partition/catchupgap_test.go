@@ -8,8 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// A follower lacks four batches. The leader's log was compacted, and has only the last of them, which the follower fetches (catchup.Stager). The node stops
-// before the snapshot is installed. Then another node leads, which still has the entries, so that the follower gets all four from the Raft log.
+// A follower lacks four batches. The leader's log was compacted, and has only the last of them,
+// which the follower fetches (catchup.Stager). The node stops before the snapshot is installed.
+// Then another node leads, which still has the entries, so that the follower gets all four from the
+// Raft log.
 func TestRecordsAfterAnInterruptedCatchUpCanBeRead(t *testing.T) {
 	s := newSolo(t, 1, 100, wal.Limits{})
 	s.write(1, 1, makeBatch(t, batchSpec{records: 3}), makeBatch(t, batchSpec{records: 3}))

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// asVersion returns a state as an earlier version of the program wrote it. For a later version only the number differs from the
-// current one.
+// asVersion returns a state as an earlier version of the program wrote it. For a later version only
+// the number differs from the current one.
 func asVersion(s *state, version byte) []byte {
 	be := binary.BigEndian
 	now := s.encode()
@@ -70,7 +70,8 @@ func TestStatesOfEarlierVersionsLoad(t *testing.T) {
 	}
 }
 
-// Every replica knows the largest timestamp in a producer's last batch, also after a restart, a snapshot and a crash.
+// Every replica knows the largest timestamp in a producer's last batch, also after a restart, a
+// snapshot and a crash.
 func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)

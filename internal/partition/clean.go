@@ -11,19 +11,21 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
-// Each replica compacts its log on its own (docs/raft.md, rule 2). Compaction changes files only: not the raft log, the applied
-// state, the high watermark or the sums that replicas compare. It is limited to records that no restart applies again, and that
-// are below the high watermark. A replica that catches up from here is told what may be missing (catchup.Chunk).
+// Each replica compacts its log on its own (docs/raft.md, rule 2). Compaction changes files only:
+// not the raft log, the applied state, the high watermark or the sums that replicas compare. It is
+// limited to records that no restart applies again, and that are below the high watermark. A
+// replica that catches up from here is told what may be missing (catchup.Chunk).
 
 // CleanState says what there is to compact in a partition.
 type CleanState struct {
 	segment.Cleanable
-	// Due: a pass is worth its cost. Urgent: it is due whatever the ratio of dirty records, because records have waited for
-	// max.compaction.lag.ms, or tombstones for delete.retention.ms.
+	// Due: a pass is worth its cost. Urgent: it is due whatever the ratio of dirty records, because
+	// records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms.
 	Due, Urgent bool
 }
 
-// rollOld begins a new segment if the active one has reached its age, because the active segment is not compacted.
+// rollOld begins a new segment if the active one has reached its age, because the active segment is
+// not compacted.
 func (u *upkeep) rollOld(now time.Time, cfg segment.Config) {
 	p := u.p
 	if cfg.SegmentAge <= 0 {
@@ -45,13 +47,15 @@ func (u *upkeep) rollOld(now time.Time, cfg segment.Config) {
 	}
 }
 
-// compactable says whether compaction waits for a durable checkpoint: the topic is compacted, and the log has sealed segments
-// above the last one. end is the offset that the next checkpoint would cover.
+// compactable says whether compaction waits for a durable checkpoint: the topic is compacted, and
+// the log has sealed segments above the last one. end is the offset that the next checkpoint would
+// cover.
 func (u *upkeep) compactable(l *segment.Log, end int64) bool {
 	return u.savedEnd.Load() < end && u.p.m.topicConfig(u.p.topic).Compaction.Enabled && l.SealedEnd() > u.savedEnd.Load()
 }
 
-// askCleaned asks how far the other replicas have compacted, if tombstones or markers wait for that.
+// askCleaned asks how far the other replicas have compacted, if tombstones or markers wait for
+// that.
 func (u *upkeep) askCleaned(now time.Time) {
 	waits := false
 	_ = u.p.store.With(func(l *segment.Log) error {
@@ -64,8 +68,9 @@ func (u *upkeep) askCleaned(now time.Time) {
 	}
 }
 
-// saveSealed asks for a checkpoint if compaction waits for one. Usually the next flush brings it, but nothing is flushed if the
-// topic's configuration has changed to compaction after the last write.
+// saveSealed asks for a checkpoint if compaction waits for one. Usually the next flush brings it,
+// but nothing is flushed if the topic's configuration has changed to compaction after the last
+// write.
 func (u *upkeep) saveSealed() {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
@@ -84,8 +89,8 @@ func (p *Partition) PauseCompaction() (resume func()) {
 	return func() { p.upkeep.compactionPauses.Add(-1) }
 }
 
-// CleanState says what there is to compact. ok is false if the topic is not compacted, or if the partition can't be at the
-// moment: damage is repaired first, or compaction is paused.
+// CleanState says what there is to compact. ok is false if the topic is not compacted, or if the
+// partition can't be at the moment: damage is repaired first, or compaction is paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction
 	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil || len(p.Damage()) > 0 {
@@ -125,8 +130,9 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	return st, true
 }
 
-// cleanLimit returns the offset up to which the log may be compacted: everything below is committed, the outcome of its transactions
-// is known, and it is covered by the checkpoint with which a restart begins.
+// cleanLimit returns the offset up to which the log may be compacted: everything below is
+// committed, the outcome of its transactions is known, and it is covered by the checkpoint with
+// which a restart begins.
 func (u *upkeep) cleanLimit() int64 {
 	return min(u.savedEnd.Load(), u.p.stable.Load())
 }
@@ -138,7 +144,8 @@ type Clean struct {
 	job *compact.Pass
 }
 
-// Clean begins to compact a partition. It uses keys until it is done. One caller at a time may use it.
+// Clean begins to compact a partition. It uses keys until it is done. One caller at a time may use
+// it.
 func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error) {
 	cfg := p.m.topicConfig(p.topic)
 	c := &Clean{p: p}
@@ -160,8 +167,9 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 	return c, nil
 }
 
-// lastOfProducer says whether a batch is the last one of a known producer. Compaction keeps such a batch, without records if none
-// survives, so that producers' sequences can be restored from the log.
+// lastOfProducer says whether a batch is the last one of a known producer. Compaction keeps such a
+// batch, without records if none survives, so that producers' sequences can be restored from the
+// log.
 func (u *upkeep) lastOfProducer(h record.Header) bool {
 	if h.ProducerID < 0 {
 		return false
@@ -173,8 +181,9 @@ func (u *upkeep) lastOfProducer(h record.Header) bool {
 	return q != nil && q.n > 0 && q.lastBase() == h.BaseOffset
 }
 
-// Step reads about max bytes and writes at most as many, or puts one file in its place. It must not be called again after an
-// error, or once done. Errors: segment.ErrReplaced (start again), *integrity.DamageError, ErrStorage.
+// Step reads about max bytes and writes at most as many, or puts one file in its place. It must not
+// be called again after an error, or once done. Errors: segment.ErrReplaced (start again),
+// *integrity.DamageError, ErrStorage.
 func (c *Clean) Step(max int64) (done bool, err error) {
 	p := c.p
 	g := p.store.Acquire()

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
-// compactedCluster returns two replicas of a compacted topic, of which the second has only applied the first batches.
+// compactedCluster returns two replicas of a compacted topic, of which the second has only applied
+// the first batches.
 func compactedCluster(t *testing.T) *cluster {
 	c := newCluster(t, 2, func(c *cluster) {
 		c.cfg.RequireKeys = true
@@ -103,8 +104,9 @@ func TestNoPassIsDueWhileCompactionIsPaused(t *testing.T) {
 	}
 }
 
-// The leader has compacted records that the follower lacks. The follower fetches what is left, at the same offsets, and then
-// continues with the log. Both replicas are readable at every offset, and know the same producers.
+// The leader has compacted records that the follower lacks. The follower fetches what is left, at
+// the same offsets, and then continues with the log. Both replicas are readable at every offset,
+// and know the same producers.
 func TestReplicaCatchesUpFromACompactedOne(t *testing.T) {
 	c := compactedCluster(t)
 	c.fill(80)
@@ -242,8 +244,8 @@ func TestATombstoneStaysUntilAllReplicasHaveRemovedTheRecord(t *testing.T) {
 	}
 }
 
-// A replica that repairs itself from one that has compacted less may have a deleted record again. Its earlier
-// answers then no longer count.
+// A replica that repairs itself from one that has compacted less may have a deleted record again.
+// Its earlier answers then no longer count.
 func TestARepairedReplicaHoldsUpTombstonesAgain(t *testing.T) {
 	c := compactedCluster(t)
 	l, f := c.nodes[0], c.nodes[1]
@@ -276,8 +278,8 @@ func TestARepairedReplicaHoldsUpTombstonesAgain(t *testing.T) {
 	}
 }
 
-// The release before has removed a tombstone on the leader, and a follower still has the record. With
-// a delta the follower would keep it for good, so it fetches a full copy.
+// The release before has removed a tombstone on the leader, and a follower still has the record.
+// With a delta the follower would keep it for good, so it fetches a full copy.
 func TestNoRecordComesBackWhoseTombstoneIsGone(t *testing.T) {
 	c := compactedCluster(t)
 	l, f := c.nodes[0], c.nodes[1]
@@ -319,8 +321,8 @@ func TestNoRecordComesBackWhoseTombstoneIsGone(t *testing.T) {
 	}
 }
 
-// The release before has removed a record together with its tombstone on a replica. Another one, from
-// which the replica repairs damage, still has both.
+// The release before has removed a record together with its tombstone on a replica. Another one,
+// from which the replica repairs damage, still has both.
 func TestRepairBringsNoDeletedRecordBack(t *testing.T) {
 	c := compactedCluster(t)
 	f := c.nodes[1]
@@ -369,8 +371,8 @@ func TestCompactionStaysBelowTheCheckpoint(t *testing.T) {
 	}
 }
 
-// If a topic's configuration changes to compaction and no record follows, it is still compacted up to the end of the last sealed
-// segment.
+// If a topic's configuration changes to compaction and no record follows, it is still compacted up
+// to the end of the last sealed segment.
 func TestIdlePartitionIsCompactedOnceItsTopicIs(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) { c.cfg.RequireKeys = true })
 	c.elect(0, false)

@@ -6,8 +6,8 @@ import (
 	"hash/crc32"
 )
 
-// A command is a raft entry that holds no record batch. Byte 16 tells the two apart: there a batch has its magic, 2, and a command
-// has 0x80. Both have their length at byte 8. Big endian:
+// A command is a raft entry that holds no record batch. Byte 16 tells the two apart: there a batch
+// has its magic, 2, and a command has 0x80. Both have their length at byte 8. Big endian:
 //
 //	 0  int64   argument
 //	 8  int32   length of what follows byte 12: 12
@@ -27,7 +27,8 @@ type commandKind uint8
 const (
 	// commandLogStart moves the log start to the argument, an offset.
 	commandLogStart commandKind = 1
-	// commandExpireProducers forgets producers whose last batch is at or below the argument, a raft index.
+	// commandExpireProducers forgets producers whose last batch is at or below the argument, a raft
+	// index.
 	commandExpireProducers commandKind = 2
 )
 
@@ -51,7 +52,8 @@ func (c command) encode(epoch int32) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeCommand refuses what it does not know: other replicas may know the command, and would apply it.
+// decodeCommand refuses what it does not know: other replicas may know the command, and would apply
+// it.
 func decodeCommand(b []byte) (command, error) {
 	if len(b) != commandSize || !isCommand(b) || binary.BigEndian.Uint32(b[8:]) != commandSize-12 || b[18] != 0 || b[19] != 0 {
 		return command{}, fmt.Errorf("%w: frame of %d bytes", errCommand, len(b))

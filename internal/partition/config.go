@@ -9,28 +9,30 @@ import (
 
 // Limits bound the memory and the background work of a node's partitions. Zero means the default.
 type Limits struct {
-	// PartitionBytes and NodeBytes bound the bytes of batches that were given to Produce and whose done has not been called.
-	// Beyond them Produce answers multiraft.ErrOverloaded. That is rare, because the server stops reading from clients earlier.
-	// Defaults 128 MiB and 512 MiB.
+	// PartitionBytes and NodeBytes bound the bytes of batches that were given to Produce and whose
+	// done has not been called. Beyond them Produce answers multiraft.ErrOverloaded. That is rare,
+	// because the server stops reading from clients earlier. Defaults 128 MiB and 512 MiB.
 	PartitionBytes, NodeBytes int64
-	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions together. Beyond it Produce
-	// answers ErrTooManyProducers to new producers. Default 128 MiB.
+	// ProducerBytes bounds the memory for the state of idempotent producers, of all partitions
+	// together. Beyond it Produce answers ErrTooManyProducers to new producers. Default 128 MiB.
 	ProducerBytes int64
-	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick access. The others are in an
-	// archive. As long as the map holds more than QuietProducers, those that have sent nothing for a MaintenanceInterval go to
-	// the archive too. Defaults 8,192 and 512.
+	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick
+	// access. The others are in an archive. As long as the map holds more than QuietProducers,
+	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
+	// and 512.
 	ActiveProducers, QuietProducers int
-	// FlushInterval is how long applied records may stay unflushed in the segments; they are durable in the write-ahead log.
-	// FlushBytes is how many bytes may. Defaults 5 s and 64 MiB.
+	// FlushInterval is how long applied records may stay unflushed in the segments; they are
+	// durable in the write-ahead log. FlushBytes is how many bytes may. Defaults 5 s and 64 MiB.
 	FlushInterval time.Duration
 	FlushBytes    int64
-	// MaintenanceInterval is how often partitions are maintained, which includes retention. Default 1 min.
+	// MaintenanceInterval is how often partitions are maintained, which includes retention. Default
+	// 1 min.
 	MaintenanceInterval time.Duration
-	// RetentionInterval is the least time between two searches of a leader for records that retention removes. They are part of
-	// the maintenance. Default 0: every time.
+	// RetentionInterval is the least time between two searches of a leader for records that
+	// retention removes. They are part of the maintenance. Default 0: every time.
 	RetentionInterval time.Duration
-	// ProofInterval is how often a leader sends its followers the sums of the batches that it has applied, if there are new ones.
-	// Default 10 s.
+	// ProofInterval is how often a leader sends its followers the sums of the batches that it has
+	// applied, if there are new ones. Default 10 s.
 	ProofInterval time.Duration
 	// DeltaBytesPerSecond bounds what this node sends to followers that catch up. Default 64 MiB/s.
 	DeltaBytesPerSecond int64
@@ -43,12 +45,14 @@ type Limits struct {
 	Staging int
 	// StageTimeout is how long a catch-up may make no progress before it fails. Default 15 s.
 	StageTimeout time.Duration
-	// PinBytes is how far a log may grow beyond retention.bytes to keep records for a follower that catches up. Default 1 GiB.
+	// PinBytes is how far a log may grow beyond retention.bytes to keep records for a follower that
+	// catches up. Default 1 GiB.
 	PinBytes int64
-	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written only once (extent.go).
-	// Default 16 MiB: every file costs something.
+	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written
+	// only once (extent.go). Default 16 MiB: every file costs something.
 	ExtentSegment int64
-	// FinishTime is how long Close flushes partitions. What is left stays in the write-ahead log. Default 3 s.
+	// FinishTime is how long Close flushes partitions. What is left stays in the write-ahead log.
+	// Default 3 s.
 	FinishTime time.Duration
 	// Workers is how many goroutines run the manager's steps. Default 4.
 	Workers int

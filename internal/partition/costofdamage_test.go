@@ -31,8 +31,8 @@ func sparse(t *testing.T) *cluster {
 	return c
 }
 
-// flipOffset flips the last bit in the offset of a batch, and returns the old offset. It takes the first batch at or after offset whose
-// changed offset falls into a gap.
+// flipOffset flips the last bit in the offset of a batch, and returns the old offset. It takes the
+// first batch at or after offset whose changed offset falls into a gap.
 func (nd *node) flipOffset(offset int64) int64 {
 	nd.c.t.Helper()
 	l := nd.p.current()
@@ -57,7 +57,8 @@ func (nd *node) flipOffset(offset int64) int64 {
 	}
 }
 
-// One bit has changed in the offset of one batch, and no other replica can help. The replica puts it right by itself.
+// One bit has changed in the offset of one batch, and no other replica can help. The replica puts
+// it right by itself.
 func TestAChangedOffsetCostsNothing(t *testing.T) {
 	c := sparse(t)
 	nd := c.nodes[0]
@@ -71,7 +72,8 @@ func TestAChangedOffsetCostsNothing(t *testing.T) {
 	}
 }
 
-// One bit has changed in another batch of the same segment on each of two replicas. They must repair each other.
+// One bit has changed in another batch of the same segment on each of two replicas. They must
+// repair each other.
 func TestTwoReplicasWithAChangedOffsetRepairEachOther(t *testing.T) {
 	c := sparse(t)
 	drop := c.drop
@@ -89,8 +91,8 @@ func TestTwoReplicasWithAChangedOffsetRepairEachOther(t *testing.T) {
 	}
 }
 
-// The offsets of two batches in one file have changed, so that nothing tells which ones are right. The other files stay readable until another replica
-// can supply the records.
+// The offsets of two batches in one file have changed, so that nothing tells which ones are right.
+// The other files stay readable until another replica can supply the records.
 func TestTwoChangedOffsetsCostOneFile(t *testing.T) {
 	c := sparse(t)
 	nd, drop := c.nodes[0], c.drop
@@ -114,8 +116,9 @@ func TestTwoChangedOffsetsCostOneFile(t *testing.T) {
 	}
 }
 
-// upgraded returns a cluster whose second replica was compacted by the release before, or has a cleaner's checkpoint that can't be
-// read. So the first replica can't combine its own records with those of the second one.
+// upgraded returns a cluster whose second replica was compacted by the release before, or has a
+// cleaner's checkpoint that can't be read. So the first replica can't combine its own records with
+// those of the second one.
 func upgraded(t *testing.T, unreadable bool) *cluster {
 	t.Helper()
 	c := compactedCluster(t)
@@ -147,7 +150,8 @@ func upgraded(t *testing.T, unreadable bool) *cluster {
 	return c
 }
 
-// answerOnly loses all answers to requests for records but the first n. It returns how many replicas have sent.
+// answerOnly loses all answers to requests for records but the first n. It returns how many
+// replicas have sent.
 func (c *cluster) answerOnly(n int) (answers *int) {
 	answers = new(int)
 	c.drop = func(env transport.Envelope) int {
@@ -162,8 +166,9 @@ func (c *cluster) answerOnly(n int) (answers *int) {
 	return answers
 }
 
-// In one segment, a bit has changed in the offset of a batch, and the header of another batch is damaged. So the sums can't tell which offset is wrong.
-// The repair must not take it over, whether the other replica has compacted as much or less.
+// In one segment, a bit has changed in the offset of a batch, and the header of another batch is
+// damaged. So the sums can't tell which offset is wrong. The repair must not take it over, whether
+// the other replica has compacted as much or less.
 func TestAChangedOffsetBesideADamagedHeaderIsFound(t *testing.T) {
 	for _, ahead := range []bool{false, true} {
 		c := sparse(t)
@@ -197,8 +202,9 @@ func TestAChangedOffsetBesideADamagedHeaderIsFound(t *testing.T) {
 	}
 }
 
-// A replica of a compacted partition has one bad block. The other replica has a cleaner's checkpoint of the release before, or one that can't be
-// read, and is lost for good after its first answer. Only the bad block may be missing then, even if the damaged replica restarts meanwhile.
+// A replica of a compacted partition has one bad block. The other replica has a cleaner's
+// checkpoint of the release before, or one that can't be read, and is lost for good after its first
+// answer. Only the bad block may be missing then, even if the damaged replica restarts meanwhile.
 func TestOneBadBlockCostsNoMoreThanItselfAfterAnUpgrade(t *testing.T) {
 	for i := range 4 {
 		unreadable, restarted := i%2 == 1, i > 1
@@ -246,8 +252,8 @@ func TestASourceThatIsLostDuringARepairCostsNoSoundRecord(t *testing.T) {
 	}
 }
 
-// A replica answers that it has removed a deleted record, and then fetches this record again from another replica, which has yet
-// to compact and to answer. The two answers must not count together.
+// A replica answers that it has removed a deleted record, and then fetches this record again from
+// another replica, which has yet to compact and to answer. The two answers must not count together.
 func TestARepairBetweenTwoAnswersHoldsUpTombstones(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) {
 		c.cfg.RequireKeys = true

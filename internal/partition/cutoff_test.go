@@ -36,8 +36,8 @@ func TestACutOffLeaderCallsNoBatchOutOfOrder(t *testing.T) {
 	r.want(t, 0, multiraft.ErrNotLeader)
 }
 
-// A producer has gone on to its next transaction, while the last one is still open on the old leader.
-// The next one must not fail for that.
+// A producer has gone on to its next transaction, while the last one is still open on the old
+// leader. The next one must not fail for that.
 func TestACutOffLeaderFailsNoTransaction(t *testing.T) {
 	c, x := newTransactional(t, 3)
 	c.sendTxn(batchSpec{producer: 7}).wantAt(c, 0)

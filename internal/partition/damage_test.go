@@ -38,7 +38,8 @@ func (nd *node) scrub() {
 	}
 }
 
-// readAll fetches like a consumer up to the high watermark, and checks every CRC. It skips and counts what can't be read.
+// readAll fetches like a consumer up to the high watermark, and checks every CRC. It skips and
+// counts what can't be read.
 func (nd *node) readAll() (unreadable int) {
 	nd.c.t.Helper()
 	for off := nd.p.LogStart(); off < nd.p.HighWatermark(); {
@@ -101,8 +102,9 @@ func (nd *node) spoilFile(rng *rand.Rand) string {
 	}
 }
 
-// One replica's files are damaged at random while it runs or while it is stopped. Every change is found and repaired, or has no
-// effect. A damaged batch is never served, and the replicas are equal in the end.
+// One replica's files are damaged at random while it runs or while it is stopped. Every change is
+// found and repaired, or has no effect. A damaged batch is never served, and the replicas are equal
+// in the end.
 func TestRandomDamageIsFoundAndMendedOrHarmless(t *testing.T) {
 	const perCluster = 25
 	repaired := int64(0)
@@ -166,7 +168,8 @@ func (nd *node) check(t *testing.T, seed uint64, what string) {
 	}
 }
 
-// A replica with damage does not lead after a restart, even before anything has read the records again.
+// A replica with damage does not lead after a restart, even before anything has read the records
+// again.
 func TestDamageIsRememberedAcrossARestart(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -214,8 +217,8 @@ func TestTwoDamagedPlacesInOneSegment(t *testing.T) {
 	bad.check(t, 0, "two flips")
 }
 
-// If the log start lies in the damaged segment, the records below it are copied too. The repair ends, and does not find the same
-// damage again and again.
+// If the log start lies in the damaged segment, the records below it are copied too. The repair
+// ends, and does not find the same damage again and again.
 func TestDamageInTheSegmentOfTheLogStart(t *testing.T) {
 	for name, batches := range map[string][]int{"above it": {8}, "around it": {4}, "above and below it": {0, 8}} {
 		t.Run(name, func(t *testing.T) {
@@ -278,7 +281,8 @@ func TestDamageInTheSegmentOfTheLogStart(t *testing.T) {
 	}
 }
 
-// startsAt deletes the records below an offset, and makes the node's checkpoint with that log start durable.
+// startsAt deletes the records below an offset, and makes the node's checkpoint with that log start
+// durable.
 func (nd *node) startsAt(offset int64) {
 	c := nd.c
 	c.t.Helper()
@@ -292,9 +296,10 @@ func (nd *node) startsAt(offset int64) {
 	nd.flush()
 }
 
-// A leader epoch, which no CRC covers, has changed in the segment of the log start, and the list of epochs was made from it. So
-// the batches after it look damaged, until the copy meets the contradiction. The repair then begins with the changed batch. No
-// replica has records below the log start, so that it must not ask for them for ever.
+// A leader epoch, which no CRC covers, has changed in the segment of the log start, and the list of
+// epochs was made from it. So the batches after it look damaged, until the copy meets the
+// contradiction. The repair then begins with the changed batch. No replica has records below the
+// log start, so that it must not ask for them for ever.
 func TestChangedEpochInTheSegmentOfTheLogStart(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -319,8 +324,9 @@ func TestChangedEpochInTheSegmentOfTheLogStart(t *testing.T) {
 	bad.check(t, 0, "epoch")
 }
 
-// Here the changed batch lies below the log start. No other replica has it, and nothing tells its epoch. It is copied as it is,
-// and does not keep the damaged batches above the log start from being repaired.
+// Here the changed batch lies below the log start. No other replica has it, and nothing tells its
+// epoch. It is copied as it is, and does not keep the damaged batches above the log start from
+// being repaired.
 func TestChangedEpochBelowTheLogStart(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		c := newCluster(t, 2, nil)
@@ -365,8 +371,8 @@ func (nd *node) firstFile() (name string, raw []byte) {
 	return name, raw
 }
 
-// changeEpoch restarts the node after it has changed a bit of the leader epoch in the batch at a byte of a file, and removed the
-// list of epochs.
+// changeEpoch restarts the node after it has changed a bit of the leader epoch in the batch at a
+// byte of a file, and removed the list of epochs.
 func (nd *node) changeEpoch(log string, at int64) {
 	nd.c.t.Helper()
 	nd.down(1, true)
@@ -380,8 +386,9 @@ func (nd *node) changeEpoch(log string, at int64) {
 	nd.apply()
 }
 
-// If the last batch of a segment has a wrong epoch, the segments after it look damaged. The records that another replica sends
-// for them show that they are not, and the batch itself is fetched. Otherwise the same segments would be fetched again and again.
+// If the last batch of a segment has a wrong epoch, the segments after it look damaged. The records
+// that another replica sends for them show that they are not, and the batch itself is fetched.
+// Otherwise the same segments would be fetched again and again.
 func TestChangedEpochInTheSegmentBeforeOthers(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -404,8 +411,8 @@ func TestChangedEpochInTheSegmentBeforeOthers(t *testing.T) {
 	bad.check(t, 0, "epoch")
 }
 
-// The process stops as soon as damage from wrong epochs is repaired. The restart must not read the old epochs from disk, because
-// no mark says any more that they are wrong.
+// The process stops as soon as damage from wrong epochs is repaired. The restart must not read the
+// old epochs from disk, because no mark says any more that they are wrong.
 func TestMendedEpochsOutliveTheProcess(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -429,8 +436,8 @@ func TestMendedEpochsOutliveTheProcess(t *testing.T) {
 	}
 }
 
-// A partition with a single replica has damage: sound records are served, and new ones accepted. A damaged one is answered with
-// an error, and its bytes stay on disk.
+// A partition with a single replica has damage: sound records are served, and new ones accepted. A
+// damaged one is answered with an error, and its bytes stay on disk.
 func TestDamageOfTheOnlyCopyDeletesNothing(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -553,8 +560,9 @@ func TestADamagedFirstBatchDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// A replica has caught up, and is killed before it has written a checkpoint of its own. Then its first file is lost. The replica must not
-// take this for a later log start: it fetches the records again.
+// A replica has caught up, and is killed before it has written a checkpoint of its own. Then its
+// first file is lost. The replica must not take this for a later log start: it fetches the records
+// again.
 func TestALostFirstFileAfterACatchUpIsNoLaterLogStart(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)

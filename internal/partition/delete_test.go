@@ -32,7 +32,8 @@ func (h *leavingHost) Remove(group uint64, done func(error)) {
 	done(nil)
 }
 
-// A partition that is being deleted is not flushed first, because other groups wait for the applier that closes it.
+// A partition that is being deleted is not flushed first, because other groups wait for the applier
+// that closes it.
 func TestWhatIsDeletedIsNotFlushed(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -51,8 +52,8 @@ func TestWhatIsDeletedIsNotFlushed(t *testing.T) {
 	}
 }
 
-// A replica's log is removed only after the replica has stopped, even if DeleteLogs is called before that because no topic names
-// the log any more.
+// A replica's log is removed only after the replica has stopped, even if DeleteLogs is called
+// before that because no topic names the log any more.
 func TestALogStaysUntilItsReplicaHasStopped(t *testing.T) {
 	m, _, _ := idleManager(t, 0)
 	h := &leavingHost{known: map[uint64]bool{}}

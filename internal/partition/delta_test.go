@@ -37,8 +37,8 @@ func (c *cluster) stage(follower, leader int) (*raftpb.Snapshot, *stageResult) {
 	return snap, r
 }
 
-// install does what multiraft does once raft has accepted the snapshot: it writes the mark to the log, and then installs the
-// state.
+// install does what multiraft does once raft has accepted the snapshot: it writes the mark to the
+// log, and then installs the state.
 func (nd *node) install(snap *raftpb.Snapshot) error {
 	nd.mark(snap)
 	if err := nd.p.Install(*snap); err != nil {
@@ -85,7 +85,8 @@ func (c *cluster) fetched(r *stageResult) {
 	}
 }
 
-// The follower fetches what it lacks, over a network that loses, duplicates and damages messages (docs/raft.md, rule 13).
+// The follower fetches what it lacks, over a network that loses, duplicates and damages messages
+// (docs/raft.md, rule 13).
 func TestDeltaCatchUp(t *testing.T) {
 	for seed := range uint64(20) {
 		c := newCluster(t, 2, nil)
@@ -348,7 +349,8 @@ func TestWholeResyncWhenTheLeaderHasDeletedEverything(t *testing.T) {
 	}
 }
 
-// A power cut at any step of a catch-up, before or after the log's snapshot mark, leaves the old state or the new one.
+// A power cut at any step of a catch-up, before or after the log's snapshot mark, leaves the old
+// state or the new one.
 func TestPowerCutDuringCatchUpGivesOldStateOrNew(t *testing.T) {
 	scenarios := map[string]func(t *testing.T) *cluster{
 		"whole": behindLogStart,
@@ -451,8 +453,8 @@ func TestFailedStagingDirectoryDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// A sync that fails while a new generation is filled stops the node like any other. Nothing may be flushed through these files
-// again, so that all later attempts would fail too.
+// A sync that fails while a new generation is filled stops the node like any other. Nothing may be
+// flushed through these files again, so that all later attempts would fail too.
 func TestFailedSyncOfAStagedGenerationStopsTheNode(t *testing.T) {
 	for _, file := range []string{"*.log", "leader-epoch-checkpoint.tmp"} {
 		c := behindLogStart(t)
@@ -530,8 +532,8 @@ func TestStagingSlotsAreBoundedAndPassedOn(t *testing.T) {
 	}
 }
 
-// A replica without which the group commits, and which a throttle on either side slows down, gives its slot to others. Another
-// group may be unable to commit until one of these has caught up.
+// A replica without which the group commits, and which a throttle on either side slows down, gives
+// its slot to others. Another group may be unable to commit until one of these has caught up.
 func TestAThrottledReplicaHoldsNoSlot(t *testing.T) {
 	for _, side := range []string{"leader", "follower"} {
 		t.Run(side, func(t *testing.T) {
@@ -576,8 +578,9 @@ func TestAThrottledReplicaHoldsNoSlot(t *testing.T) {
 	}
 }
 
-// A follower's log is not the beginning of the leader's, which can only be damage that no CRC shows. It must not be completed by
-// a delta: the follower fetches a full copy, and gives up its own records.
+// A follower's log is not the beginning of the leader's, which can only be damage that no CRC
+// shows. It must not be completed by a delta: the follower fetches a full copy, and gives up its
+// own records.
 func TestFollowerWhoseLogDiffersIsFetchedWhole(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)

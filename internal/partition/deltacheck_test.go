@@ -11,9 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// What a follower is sent to catch up goes into its segments before raft installs the snapshot. So it accepts only sound batches,
-// of the range that it has asked for, without a gap. If anything is wrong with a chunk whose own CRC is right, the attempt ends
-// and leaves nothing behind.
+// What a follower is sent to catch up goes into its segments before raft installs the snapshot. So
+// it accepts only sound batches, of the range that it has asked for, without a gap. If anything is
+// wrong with a chunk whose own CRC is right, the attempt ends and leaves nothing behind.
 func TestDeltaChunksAreChecked(t *testing.T) {
 	flip := func(b []byte, at int) []byte {
 		b = slices.Clone(b)

@@ -1,27 +1,32 @@
-// Package partition makes a topic partition out of a Raft group. It validates what producers send, gives each record an offset,
-// removes duplicates, appends committed batches to segments in Kafka's format, and serves them to consumers.
+// Package partition makes a topic partition out of a Raft group. It validates what producers send,
+// gives each record an offset, removes duplicates, appends committed batches to segments in Kafka's
+// format, and serves them to consumers.
 //
 // # Terms
 //
 //   - A partition's log is its segments, which hold committed batches only (package segment).
-//   - The write-ahead log holds the raft entries of all groups of a node (package wal). A replica's checkpoint there is its state
-//     without the records (checkpoint.go), as of a raft index. A restart applies the entries after that index again.
-//   - A snapshot mark is the record in the write-ahead log that replaces a replica's checkpoint and entries by a snapshot of the
-//     leader's state (wal.KindInstall).
-//   - A raft shard is the worker that drives Raft groups, and an applier the one that applies their committed entries (package
-//     multiraft). Each serves many groups.
+//   - The write-ahead log holds the raft entries of all groups of a node (package wal). A replica's
+//     checkpoint there is its state without the records (checkpoint.go), as of a raft index. A
+//     restart applies the entries after that index again.
+//   - A snapshot mark is the record in the write-ahead log that replaces a replica's checkpoint and
+//     entries by a snapshot of the leader's state (wal.KindInstall).
+//   - A raft shard is the worker that drives Raft groups, and an applier the one that applies their
+//     committed entries (package multiraft). Each serves many groups.
 //
 // # How a batch is written
 //
-//  1. Produce runs on the caller's goroutine. It checks the batch's form, size, CRC and every record, makes the header agree with
-//     the records (admit.go), and enqueues a proposal.
-//  2. Prepare runs on the leader's raft shard. It decides sequence, base offset, leader epoch and append time. It decides against
-//     the applied state and the overlay, which holds what this leader has prepared in its term and not applied yet.
-//  3. Apply runs on the applier of every replica, once the entry is committed. It carries out what the leader decided, and reads
-//     neither a clock nor a configuration. It appends the batches to the segments, updates the producers, moves the high
-//     watermark, and wakes the fetches that wait.
-//  4. The Manager's steps (schedule.go) flush the segments in the background, the oldest changes first. Then they give the
-//     write-ahead log a checkpoint, so that its files can be recycled (flush.go).
+//  1. Produce runs on the caller's goroutine. It checks the batch's form, size, CRC and every
+//     record, makes the header agree with the records (admit.go), and enqueues a proposal.
+//  2. Prepare runs on the leader's raft shard. It decides sequence, base offset, leader epoch and
+//     append time. It decides against the applied state and the overlay, which holds what this
+//     leader has prepared in its term and not applied yet.
+//  3. Apply runs on the applier of every replica, once the entry is committed. It carries out what
+//     the leader decided, and reads neither a clock nor a configuration. It appends the batches to
+//     the segments, updates the producers, moves the high watermark, and wakes the fetches that
+//     wait.
+//  4. The Manager's steps (schedule.go) flush the segments in the background, the oldest changes
+//     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
+//     (flush.go).
 //
 // # Packages below this one
 //
@@ -29,13 +34,15 @@
 //   - catchup: sends records to replicas that lack them, and fetches them
 //   - integrity: finds damaged records, repairs them, and compares replicas
 //
-// They do not import this package. Each declares an interface with what it needs of a partition (parts.go).
+// They do not import this package. Each declares an interface with what it needs of a partition
+// (parts.go).
 //
 // # Files
 //
-// A partition's files are in <dir>/<topic>/<partition>.<log id>/<generation>/. The log id names the replica in the write-ahead log.
-// There is one generation, except while a replica fetches a full copy: then a second directory, named by the snapshot's index, is
-// filled and made durable beside the first. The replica's checkpoint says which one counts (chooseGeneration), so that the new one
+// A partition's files are in <dir>/<topic>/<partition>.<log id>/<generation>/. The log id names the
+// replica in the write-ahead log. There is one generation, except while a replica fetches a full
+// copy: then a second directory, named by the snapshot's index, is filled and made durable beside
+// the first. The replica's checkpoint says which one counts (chooseGeneration), so that the new one
 // replaces the old one at the moment at which the snapshot mark is durable.
 //
 // # Locks, in the order in which they are taken
@@ -48,7 +55,8 @@
 //
 // # Not obvious
 //
-// The segments may hold more than is applied: after a restart until the entries have been applied again, and while a catch-up
-// fetches records. All of that is committed, so it is never truncated. Apply compares batches that are there already, and skips
-// them. Clients see records below the high watermark only, which is the end offset of what is applied.
+// The segments may hold more than is applied: after a restart until the entries have been applied
+// again, and while a catch-up fetches records. All of that is committed, so it is never truncated.
+// Apply compares batches that are there already, and skips them. Clients see records below the high
+// watermark only, which is the end offset of what is applied.
 package partition

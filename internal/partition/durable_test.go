@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// deletable returns a node whose log start has moved far beyond the end offset of its only durable checkpoint. The checkpoint
-// with the new log start has been given to the log, and is not durable.
+// deletable returns a node whose log start has moved far beyond the end offset of its only durable
+// checkpoint. The checkpoint with the new log start has been given to the log, and is not durable.
 func deletable(t *testing.T) (c *cluster, nd *node) {
 	c = newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -42,9 +42,9 @@ func deletable(t *testing.T) (c *cluster, nd *node) {
 	return c, nd
 }
 
-// A file may be removed only once a durable checkpoint no longer needs it (docs/raft.md, rule 7). If it were removed when the
-// checkpoint is given to the log, a power cut could leave a checkpoint that ends before the first file begins, on all replicas at
-// once.
+// A file may be removed only once a durable checkpoint no longer needs it (docs/raft.md, rule 7).
+// If it were removed when the checkpoint is given to the log, a power cut could leave a checkpoint
+// that ends before the first file begins, on all replicas at once.
 func TestFilesGoOnlyOnceTheirCheckpointIsDurable(t *testing.T) {
 	c, nd := deletable(t)
 	files := nd.p.current().Segments()
@@ -103,7 +103,8 @@ func TestCheckpointAsksForAnFsyncOnlyWhenFilesWaitForIt(t *testing.T) {
 	}
 }
 
-// After a power cut at any moment during and after the removal of files, there is a checkpoint that fits the files.
+// After a power cut at any moment during and after the removal of files, there is a checkpoint that
+// fits the files.
 func TestPowerCutsAroundTheRemovalOfFiles(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		c, nd := deletable(t)
@@ -144,8 +145,9 @@ func TestPowerCutsAroundTheRemovalOfFiles(t *testing.T) {
 	}
 }
 
-// After a delta is installed, the log's checkpoint holds the leader's state until something new is applied. If the next catch-up
-// begins a new generation before that, a crash leaves two generations, and the checkpoint names neither.
+// After a delta is installed, the log's checkpoint holds the leader's state until something new is
+// applied. If the next catch-up begins a new generation before that, a crash leaves two
+// generations, and the checkpoint names neither.
 func TestPowerCutInTheStagingAfterAnInstalledDelta(t *testing.T) {
 	for seed := range uint64(12) {
 		c := newCluster(t, 2, nil)
@@ -238,8 +240,8 @@ func TestChooseGeneration(t *testing.T) {
 	}
 }
 
-// The leader does not check the CRCs of entries that it has prepared itself. A follower does, and so does a leader that reads its
-// entries back from disk.
+// The leader does not check the CRCs of entries that it has prepared itself. A follower does, and
+// so does a leader that reads its entries back from disk.
 func TestOneCRCPassOnTheLeader(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -278,7 +280,8 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	}
 }
 
-// TestSnapshotsOfProducers compares the producer snapshots beside the segments with a model of what producers have written.
+// TestSnapshotsOfProducers compares the producer snapshots beside the segments with a model of what
+// producers have written.
 func TestSnapshotsOfProducers(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -353,7 +356,8 @@ func TestSnapshotsOfProducers(t *testing.T) {
 
 var _ Replica = (*multiraft.Replica)(nil)
 
-// After a power cut any of the unsynced names may be there or not: a later segment may survive the first one.
+// After a power cut any of the unsynced names may be there or not: a later segment may survive the
+// first one.
 func TestMissingFirstSegment(t *testing.T) {
 	for _, flushed := range []bool{false, true} {
 		c := newCluster(t, 1, nil)

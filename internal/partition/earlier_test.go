@@ -19,8 +19,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// testdata/disks-COMMIT.zst has the disks of a release's servers that were killed, or lost power, at random moments of the histories that
-// everyCut plays. -partition.writedisks writes such a file with this release, for the tests of later ones.
+// testdata/disks-COMMIT.zst has the disks of a release's servers that were killed, or lost power,
+// at random moments of the histories that everyCut plays. -partition.writedisks writes such a file
+// with this release, for the tests of later ones.
 var writeDisks = flag.String("partition.writedisks", "", "a file to which TestWriteDisks writes")
 
 // savedDisk is the content of a disk, with the history of the log on it.
@@ -128,8 +129,8 @@ func save(t testing.TB, disk *vfs.Mem, h history) (d savedDisk) {
 	return d
 }
 
-// A server of an earlier release was killed or lost its power. This build starts on its data directory, and the power fails before each operation of the file
-// system of this first start.
+// A server of an earlier release was killed or lost its power. This build starts on its data
+// directory, and the power fails before each operation of the file system of this first start.
 func TestTheFirstStartAfterAnUpgradeMayFailAnywhere(t *testing.T) {
 	long.OneThread(t)
 	for _, release := range []string{"d31a3a6", "e197422"} {

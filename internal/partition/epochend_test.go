@@ -2,9 +2,11 @@ package partition
 
 import "testing"
 
-// A follower may apply a committed entry before the leader does, whose disk is slower. A consumer that has read it from the follower
-// commits the offset, and the next owner of the partition asks the leader where the epoch ends. The answer must not lie below that
-// offset: the consumer would take it for a truncated log, go back, and get the records twice (or fail, without a reset policy).
+// A follower may apply a committed entry before the leader does, whose disk is slower. A consumer
+// that has read it from the follower commits the offset, and the next owner of the partition asks
+// the leader where the epoch ends. The answer must not lie below that offset: the consumer would
+// take it for a truncated log, go back, and get the records twice (or fail, without a reset
+// policy).
 func TestTheEndOfTheLeadersEpochIsNotBelowWhatFollowersHaveServed(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)

@@ -8,45 +8,56 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// Errors of Produce, Fetch and the offset lookups, beside those of multiraft. Match them with errors.Is. The broker translates
-// them to the wire codes named here.
+// Errors of Produce, Fetch and the offset lookups, beside those of multiraft. Match them with
+// errors.Is. The broker translates them to the wire codes named here.
 var (
 	// ErrCorrupt: the batch's CRC or framing is wrong (CORRUPT_MESSAGE).
 	ErrCorrupt = record.ErrCorrupt
-	// ErrInvalidRecord: not exactly one batch of version 2, or one that clients may not send (INVALID_RECORD).
+	// ErrInvalidRecord: not exactly one batch of version 2, or one that clients may not send
+	// (INVALID_RECORD).
 	ErrInvalidRecord = errors.New("invalid record batch")
-	// ErrRecordTooLarge: the batch exceeds max.message.bytes (MESSAGE_TOO_LARGE, on which Java's producer splits the batch).
+	// ErrRecordTooLarge: the batch exceeds max.message.bytes (MESSAGE_TOO_LARGE, on which Java's
+	// producer splits the batch).
 	ErrRecordTooLarge = errors.New("record batch too large")
-	// ErrInvalidTimestamp: a record's timestamp is outside the range that the topic allows (INVALID_TIMESTAMP, with record
-	// errors).
+	// ErrInvalidTimestamp: a record's timestamp is outside the range that the topic allows
+	// (INVALID_TIMESTAMP, with record errors).
 	ErrInvalidTimestamp = errors.New("invalid timestamp")
-	// ErrOutOfOrderSequence: the sequence leaves a gap, or is older than the last five batches (OUT_OF_ORDER_SEQUENCE_NUMBER).
+	// ErrOutOfOrderSequence: the sequence leaves a gap, or is older than the last five batches
+	// (OUT_OF_ORDER_SEQUENCE_NUMBER).
 	ErrOutOfOrderSequence = errors.New("out of order sequence number")
-	// ErrEarlyBatch: the producer is unknown here, and an earlier batch from it may still be missing. This batch is not in the log
-	// (NOT_ENOUGH_REPLICAS; the client tries again).
+	// ErrEarlyBatch: the producer is unknown here, and an earlier batch from it may still be
+	// missing. This batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries again).
 	ErrEarlyBatch = errors.New("an earlier batch may be missing")
-	// ErrInvalidProducerEpoch: a newer instance of the producer has written (INVALID_PRODUCER_EPOCH).
+	// ErrInvalidProducerEpoch: a newer instance of the producer has written
+	// (INVALID_PRODUCER_EPOCH).
 	ErrInvalidProducerEpoch = errors.New("producer epoch is fenced")
-	// ErrTransaction: the batch or marker does not fit the producer's transactions (INVALID_TXN_STATE).
+	// ErrTransaction: the batch or marker does not fit the producer's transactions
+	// (INVALID_TXN_STATE).
 	ErrTransaction = errors.New("invalid transaction state")
-	// ErrTooManyProducers: the state of other idempotent producers takes all the memory that the node allows for it. The batch is
-	// not in the log (NOT_ENOUGH_REPLICAS; the client tries again).
+	// ErrTooManyProducers: the state of other idempotent producers takes all the memory that the
+	// node allows for it. The batch is not in the log (NOT_ENOUGH_REPLICAS; the client tries
+	// again).
 	ErrTooManyProducers = errors.New("no memory is left for another idempotent producer on the partition's leader: producer.id.expiration.ms says when others are forgotten")
-	// ErrStorage: the disk is nearly full, or has failed; the batch is not in the log (KAFKA_STORAGE_ERROR).
+	// ErrStorage: the disk is nearly full, or has failed; the batch is not in the log
+	// (KAFKA_STORAGE_ERROR).
 	ErrStorage = store.ErrStorage
-	// ErrFencedLeaderEpoch: the client knows an older leader epoch than this replica (FENCED_LEADER_EPOCH).
+	// ErrFencedLeaderEpoch: the client knows an older leader epoch than this replica
+	// (FENCED_LEADER_EPOCH).
 	ErrFencedLeaderEpoch = errors.New("leader epoch is fenced")
-	// ErrUnknownLeaderEpoch: the client knows a newer leader epoch than this replica (UNKNOWN_LEADER_EPOCH).
+	// ErrUnknownLeaderEpoch: the client knows a newer leader epoch than this replica
+	// (UNKNOWN_LEADER_EPOCH).
 	ErrUnknownLeaderEpoch = errors.New("leader epoch is not known yet")
 	// ErrOffsetOutOfRange matches every *OffsetOutOfRangeError.
 	ErrOffsetOutOfRange = errors.New("offset out of range")
-	// ErrOffsetNotAvailable: this follower has not applied that offset yet (OFFSET_NOT_AVAILABLE; the client tries again).
+	// ErrOffsetNotAvailable: this follower has not applied that offset yet (OFFSET_NOT_AVAILABLE;
+	// the client tries again).
 	ErrOffsetNotAvailable = errors.New("offset not available yet")
 	// ErrUnsupportedTimestamp: a negative timestamp without a meaning (UNSUPPORTED_VERSION).
 	ErrUnsupportedTimestamp = errors.New("unsupported special timestamp")
 	// ErrPolicy: DeleteRecords on a topic whose cleanup.policy is compact alone (POLICY_VIOLATION).
 	ErrPolicy = errors.New("records of a topic whose cleanup.policy is compact can't be deleted; set it to compact,delete first")
-	// ErrDamaged: some records, or all of the partition's files, are damaged on this node (KAFKA_STORAGE_ERROR).
+	// ErrDamaged: some records, or all of the partition's files, are damaged on this node
+	// (KAFKA_STORAGE_ERROR).
 	ErrDamaged = store.ErrDamaged
 	// ErrUnknownPartition: this node has no replica of the partition, or has it no longer.
 	ErrUnknownPartition = errors.New("unknown partition")
@@ -58,7 +69,8 @@ var (
 	errState    = errors.New("partition: malformed state")
 )
 
-// OffsetOutOfRangeError names the offsets that exist: [Start, End). A fetch at End is allowed, and waits for records.
+// OffsetOutOfRangeError names the offsets that exist: [Start, End). A fetch at End is allowed, and
+// waits for records.
 type OffsetOutOfRangeError struct{ Offset, Start, End int64 }
 
 // Error implements error.
@@ -69,7 +81,8 @@ func (e *OffsetOutOfRangeError) Error() string {
 // Is makes errors.Is(err, ErrOffsetOutOfRange) true.
 func (e *OffsetOutOfRangeError) Is(target error) bool { return target == ErrOffsetOutOfRange }
 
-// RecordErrors is ErrInvalidTimestamp or ErrInvalidRecord, with the records that caused it (KIP-467).
+// RecordErrors is ErrInvalidTimestamp or ErrInvalidRecord, with the records that caused it
+// (KIP-467).
 type RecordErrors struct {
 	Err     error
 	Records []RecordError

@@ -37,8 +37,9 @@ const (
 	otherLog = testGroup + 1
 )
 
-// solo is a replica with a real write-ahead log and real segments, on one thread. The test plays its Raft group: it writes entries, replaces
-// those of an old leader, commits, flushes, and restarts. A second group shares the log, and only votes.
+// solo is a replica with a real write-ahead log and real segments, on one thread. The test plays
+// its Raft group: it writes entries, replaces those of an old leader, commits, flushes, and
+// restarts. A second group shares the log, and only votes.
 type solo struct {
 	t      testing.TB
 	disk   *vfs.Mem
@@ -62,7 +63,8 @@ type smallSegments struct {
 	indexInterval int32
 }
 
-// history has the state of the log after each write of the test. All acknowledged writes are in states[acked] and in the later states.
+// history has the state of the log after each write of the test. All acknowledged writes are in
+// states[acked] and in the later states.
 type history struct {
 	states    []logged
 	acked     int
@@ -268,7 +270,8 @@ func (s *solo) flush() {
 	s.work()
 }
 
-// records returns what the log of segments must hold once everything up to index is applied: the batches from start on.
+// records returns what the log of segments must hold once everything up to index is applied: the
+// batches from start on.
 func (l logged) records(start int64, index uint64) (all []byte) {
 	for _, e := range l.entries[:index-1] {
 		if end, _ := lastOf(e.Data); !isCommand(e.Data) && end > start {
@@ -278,8 +281,9 @@ func (l logged) records(start int64, index uint64) (all []byte) {
 	return all
 }
 
-// check opens the disk as a power cut has left it, and compares it with the history: what was acknowledged is there, terms and votes have not gone
-// back, and the partition holds the committed records and no others.
+// check opens the disk as a power cut has left it, and compares it with the history: what was
+// acknowledged is there, terms and votes have not gone back, and the partition holds the committed
+// records and no others.
 func (s *solo) check(disk *vfs.Mem, where string) {
 	s.t.Helper()
 	r := &solo{t: s.t, disk: disk, self: s.self, small: s.small, history: s.history}
@@ -322,8 +326,8 @@ func (s *solo) verified(where string) {
 	}
 }
 
-// scrubbed scrubs all files, which must hold nothing but the log's records. Below the log start it allows damage: a power cut may have brought back
-// a part of a deleted file.
+// scrubbed scrubs all files, which must hold nothing but the log's records. Below the log start it
+// allows damage: a power cut may have brought back a part of a deleted file.
 func (s *solo) scrubbed(where string) {
 	s.t.Helper()
 	l := s.p.current()
@@ -414,8 +418,9 @@ func (s *solo) close() {
 	s.p.closed.Store(true)
 }
 
-// cuts returns the power cuts to try when the disk may keep or lose each of a number of unsynced changes: all combinations of up to five changes,
-// and selected ones of more. A short run tries four.
+// cuts returns the power cuts to try when the disk may keep or lose each of a number of unsynced
+// changes: all combinations of up to five changes, and selected ones of more. A short run tries
+// four.
 func cuts(undecided int, rng *rand.Rand) (all []vfs.PowerCut) {
 	if *cutSeeds == 0 {
 		return []vfs.PowerCut{vfs.LoseUnsynced(), vfs.KeepUnsynced(), vfs.Choose(rng.Uint64()), vfs.RandomCut(rng.Uint64())}
@@ -434,9 +439,10 @@ func cuts(undecided int, rng *rand.Rand) (all []vfs.PowerCut) {
 	return append(all, vfs.RandomCut(rng.Uint64()), vfs.RandomCut(rng.Uint64())) // sectors torn within files
 }
 
-// The power fails before each single operation of the file system, in all that can happen to an extent: it begins, is written, ends, becomes a segment, is
-// cut after a change of leaders, continued by the segment, written over after its records were deleted, left by a follower that catches up, and
-// emptied by a restart, which can itself be interrupted anywhere.
+// The power fails before each single operation of the file system, in all that can happen to an
+// extent: it begins, is written, ends, becomes a segment, is cut after a change of leaders,
+// continued by the segment, written over after its records were deleted, left by a follower that
+// catches up, and emptied by a restart, which can itself be interrupted anywhere.
 func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 	long.OneThread(t)
 	total, seeds, steps := 0, *cutSeeds, 30
@@ -451,7 +457,8 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 	}
 }
 
-// The same without the power cuts before each operation, so that there is time for many more orders of events.
+// The same without the power cuts before each operation, so that there is time for many more orders
+// of events.
 func TestNoOrderOfEventsStopsTheLog(t *testing.T) {
 	long.OneThread(t)
 	for seed := range long.Or[uint64](60, 300) {
@@ -461,7 +468,8 @@ func TestNoOrderOfEventsStopsTheLog(t *testing.T) {
 	}
 }
 
-// tryCuts checks the disk after each of the power cuts that could happen now, and returns their number.
+// tryCuts checks the disk after each of the power cuts that could happen now, and returns their
+// number.
 func (s *solo) tryCuts(rng *rand.Rand, where string) int {
 	s.t.Helper()
 	n := s.disk.Undecided()
@@ -472,7 +480,8 @@ func (s *solo) tryCuts(rng *rand.Rand, where string) int {
 	return len(all)
 }
 
-// everyCut runs steps. It calls before, unless that is nil, before each operation of the file system, and returns the sum of the results.
+// everyCut runs steps. It calls before, unless that is nil, before each operation of the file
+// system, and returns the sum of the results.
 func everyCut(t *testing.T, seed uint64, length int, before func(s *solo, rng *rand.Rand, where string) int) (total int) {
 	s, rng := randomSolo(t, seed)
 	steps := s.steps(rng)

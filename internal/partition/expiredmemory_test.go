@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// Thousands of producers expire at once, and the node stops before it has removed them from the archive. After the restart they are
-// removed, although no other producer expires. Otherwise their memory is used up for good, and new producers are refused.
+// Thousands of producers expire at once, and the node stops before it has removed them from the
+// archive. After the restart they are removed, although no other producer expires. Otherwise their
+// memory is used up for good, and new producers are refused.
 func TestExpiredProducersLeaveTheMemoryAfterARestart(t *testing.T) {
 	c := newCluster(t, 1, func(c *cluster) {
 		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute

@@ -6,13 +6,15 @@ import (
 	"time"
 )
 
-// Producers expire by the raft index of their last batch, which is the same on all replicas. The leader finds out up to which
-// index everything is older than producer.id.expiration.ms, and puts that index into the log. For that it takes samples: how far
-// the log had been applied at a time. The timestamps in batches would not do, since clients set them.
+// Producers expire by the raft index of their last batch, which is the same on all replicas. The
+// leader finds out up to which index everything is older than producer.id.expiration.ms, and puts
+// that index into the log. For that it takes samples: how far the log had been applied at a time.
+// The timestamps in batches would not do, since clients set them.
 //
-// Every replica takes samples, so that a new leader has them already. If there are many producers, checkpoints and the snapshots
-// for followers hold the samples too. Only time that passes while a node runs counts. Neither the time between a checkpoint and
-// the next start nor a change of the machine's clock makes a producer seem older than it is.
+// Every replica takes samples, so that a new leader has them already. If there are many producers,
+// checkpoints and the snapshots for followers hold the samples too. Only time that passes while a
+// node runs counts. Neither the time between a checkpoint and the next start nor a change of the
+// machine's clock makes a producer seem older than it is.
 
 // ageSample says how far the log had been applied at a time.
 type ageSample struct {
@@ -20,24 +22,28 @@ type ageSample struct {
 	index uint64
 }
 
-// age is an ageSample in an encoded state. It holds an age, because a time of this process means nothing to others.
+// age is an ageSample in an encoded state. It holds an age, because a time of this process means
+// nothing to others.
 type age struct {
 	age   time.Duration
 	index uint64
 }
 
-// aging knows how old the states of a partition's idempotent producers are. Partition.mu guards its fields.
+// aging knows how old the states of a partition's idempotent producers are. Partition.mu guards its
+// fields.
 type aging struct {
 	p       *Partition
 	samples []ageSample   // oldest first
 	counted producerCount // as included in the manager's figures
-	// quietNext is the raft index that was applied at the last maintenance, and quietSince the one at the maintenance before it.
-	// A producer whose last batch is at or below quietSince has sent nothing for a MaintenanceInterval.
+	// quietNext is the raft index that was applied at the last maintenance, and quietSince the one
+	// at the maintenance before it. A producer whose last batch is at or below quietSince has sent
+	// nothing for a MaintenanceInterval.
 	quietSince, quietNext uint64
 }
 
 const (
-	// maxSamples bounds the age samples of a partition. With 25, an expiry of a day is exact to the hour.
+	// maxSamples bounds the age samples of a partition. With 25, an expiry of a day is exact to the
+	// hour.
 	maxSamples = 25
 	// maxAge is the largest age in an encoded state.
 	maxAge = math.MaxInt64 / 2 / time.Millisecond * time.Millisecond
@@ -45,7 +51,8 @@ const (
 	sweptAtOnce = 1024
 )
 
-// expire takes a sample if it is time for one. If this replica leads, it proposes to forget the producers that have expired.
+// expire takes a sample if it is time for one. If this replica leads, it proposes to forget the
+// producers that have expired.
 func (a *aging) expire() {
 	p := a.p
 	now, expiry := p.m.cfg.Clock.Now(), p.m.topicConfig(p.topic).ProducerExpiry
@@ -57,8 +64,8 @@ func (a *aging) expire() {
 	}
 }
 
-// sample takes a sample if the last one is old enough, and returns the raft index up to which everything is older than expiry, 0
-// if nothing is known to be. mu is held.
+// sample takes a sample if the last one is old enough, and returns the raft index up to which
+// everything is older than expiry, 0 if nothing is known to be. mu is held.
 func (a *aging) sample(now time.Time, expiry time.Duration) (expired uint64) {
 	p := a.p
 	if p.st.producers.len() == 0 || expiry <= 0 {
@@ -102,8 +109,9 @@ func (a *aging) restore(ages []age, now time.Time) {
 	}
 }
 
-// sweep removes some of the expired producers from the archive. Once there are none left, it moves some of the quiet ones into the
-// archive (quietSince). It returns taskSweep if there may be more to do.
+// sweep removes some of the expired producers from the archive. Once there are none left, it moves
+// some of the quiet ones into the archive (quietSince). It returns taskSweep if there may be more
+// to do.
 func (a *aging) sweep() (again task) {
 	p := a.p
 	p.mu.Lock()
@@ -132,8 +140,8 @@ func (m *Manager) tellMemory() {
 	}
 }
 
-// quietProducers returns how many active producers a partition may have before quiet ones go to the archive: none if half of the
-// memory for producers is in use.
+// quietProducers returns how many active producers a partition may have before quiet ones go to the
+// archive: none if half of the memory for producers is in use.
 func (m *Manager) quietProducers() int {
 	if m.stats.producerBytes.Load() > m.cfg.Limits.ProducerBytes/2 {
 		return 0
@@ -141,7 +149,8 @@ func (m *Manager) quietProducers() int {
 	return m.cfg.Limits.QuietProducers
 }
 
-// noteQuiet is part of the maintenance. It schedules sweep if producers have sent nothing since the last maintenance.
+// noteQuiet is part of the maintenance. It schedules sweep if producers have sent nothing since the
+// last maintenance.
 func (a *aging) noteQuiet() {
 	p := a.p
 	p.mu.Lock()

@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// A busy partition's records are written to disk only once: the write-ahead log writes them to an extent, a file that becomes a segment
-// when the records are committed (package extent). The partition decides where an extent ends, by the rules for segments.
+// A busy partition's records are written to disk only once: the write-ahead log writes them to an
+// extent, a file that becomes a segment when the records are committed (package extent). The
+// partition decides where an extent ends, by the rules for segments.
 
 var _ wal.Placer = (*Partition)(nil)
 

@@ -11,11 +11,12 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// writtenOnce makes every partition count as busy, so that its records are written only once, to an extent.
+// writtenOnce makes every partition count as busy, so that its records are written only once, to an
+// extent.
 func writtenOnce(o *wal.Options, l *Limits, _ *TopicConfig) { o.ExtentBytes, l.ExtentSegment = 1, 1 }
 
-// A leader writes records to the file that is also its segment, and loses its power before they are committed. The others go on
-// without them. After the restart nothing of them is left.
+// A leader writes records to the file that is also its segment, and loses its power before they are
+// committed. The others go on without them. After the restart nothing of them is left.
 func TestRecordsThatWereNeverCommittedAreGoneAfterARestart(t *testing.T) {
 	c := newRealCluster(t, 3, 1, func(o *wal.Options, l *Limits, cfg *TopicConfig) {
 		writtenOnce(o, l, cfg)
@@ -60,8 +61,8 @@ func TestRecordsThatWereNeverCommittedAreGoneAfterARestart(t *testing.T) {
 	}
 }
 
-// A power cut may lose the name of a busy partition's first file and keep those of later ones. If there is no checkpoint yet, all records are in the
-// write-ahead log.
+// A power cut may lose the name of a busy partition's first file and keep those of later ones. If
+// there is no checkpoint yet, all records are in the write-ahead log.
 func TestABusyPartitionOutlivesTheLossOfItsFirstFile(t *testing.T) {
 	c := newRealCluster(t, 1, 1, func(o *wal.Options, l *Limits, cfg *TopicConfig) {
 		writtenOnce(o, l, cfg)
@@ -92,8 +93,8 @@ func TestABusyPartitionOutlivesTheLossOfItsFirstFile(t *testing.T) {
 	}
 }
 
-// An entry of several batches is committed while the disk is full. Its extent gets no second name, a part of the batches fits into the last segment, and
-// the rest follows once the reserve is freed.
+// An entry of several batches is committed while the disk is full. Its extent gets no second name,
+// a part of the batches fits into the last segment, and the rest follows once the reserve is freed.
 func TestACommittedEntryIsWholeAlthoughTheDiskWasFullInItsMiddle(t *testing.T) {
 	for skip := range 10 {
 		s := newSolo(t, 1, 100, wal.Limits{})

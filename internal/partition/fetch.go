@@ -17,11 +17,14 @@ type FetchRequest struct {
 	Exact bool
 	// CurrentLeaderEpoch is the leader epoch that the client knows, -1 if it names none (KIP-320).
 	CurrentLeaderEpoch int32
-	// LastFetchedEpoch is the leader epoch of the client's last record, -1 if it names none (KIP-595).
+	// LastFetchedEpoch is the leader epoch of the client's last record, -1 if it names none
+	// (KIP-595).
 	LastFetchedEpoch int32
-	// Committed leaves out what lies above the last stable offset, and asks for the list of aborted transactions.
+	// Committed leaves out what lies above the last stable offset, and asks for the list of aborted
+	// transactions.
 	Committed bool
-	// Follower allows a replica that does not lead to answer, with the records that it has applied (docs/raft.md, rule 22).
+	// Follower allows a replica that does not lead to answer, with the records that it has applied
+	// (docs/raft.md, rule 22).
 	Follower bool
 	// Buf is used for the records if it is large enough.
 	Buf []byte
@@ -31,18 +34,22 @@ type FetchRequest struct {
 
 // FetchResult is a partition's answer.
 type FetchResult struct {
-	// Records holds complete batches, the first of which contains the offset. It is empty if the offset is the high watermark.
+	// Records holds complete batches, the first of which contains the offset. It is empty if the
+	// offset is the high watermark.
 	Records []byte
 	// Span has the records instead of Records if its File is not nil. The caller must release it.
 	Span segment.Span
-	// More says that there are more records to be read after these, or after the offset if there are none here.
+	// More says that there are more records to be read after these, or after the offset if there
+	// are none here.
 	More bool
-	// Aborted has the aborted transactions with records in the answer, if FetchRequest.Committed was set.
+	// Aborted has the aborted transactions with records in the answer, if FetchRequest.Committed
+	// was set.
 	Aborted []segment.AbortedTxn
-	// HighWatermark, LastStable and LogStart are offsets. The last stable offset is where the oldest open transaction begins, or the
-	// high watermark.
+	// HighWatermark, LastStable and LogStart are offsets. The last stable offset is where the
+	// oldest open transaction begins, or the high watermark.
 	HighWatermark, LastStable, LogStart int64
-	// Diverging is set if the client's log differs from this one: it says up to where they agree. Records is empty then.
+	// Diverging is set if the client's log differs from this one: it says up to where they agree.
+	// Records is empty then.
 	Diverging *EpochEnd
 }
 
@@ -52,11 +59,13 @@ type EpochEnd struct {
 	EndOffset int64
 }
 
-// Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked first), multiraft.ErrNotLeader,
-// *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only), ErrStorage, *integrity.DamageError (which matches ErrStorage).
+// Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked
+// first), multiraft.ErrNotLeader, *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only),
+// ErrStorage, *integrity.DamageError (which matches ErrStorage).
 //
-// A replica that was cut off may still believe that it leads, and refuse an offset that exists on the new leader. So the caller
-// must call Confirm before it reports such an *OffsetOutOfRangeError to a client.
+// A replica that was cut off may still believe that it leads, and refuse an offset that exists on
+// the new leader. So the caller must call Confirm before it reports such an *OffsetOutOfRangeError
+// to a client.
 func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	for {
 		if res, err = p.fetch(req); !errors.Is(err, errCopied) {
@@ -65,7 +74,8 @@ func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	}
 }
 
-// errCopied: a full copy has replaced the log between the read of the records and that of the aborted transactions among them.
+// errCopied: a full copy has replaced the log between the read of the records and that of the
+// aborted transactions among them.
 var errCopied = errors.New("partition: the log was replaced during a read")
 
 // fetch is Fetch, or fails with errCopied.
@@ -152,8 +162,8 @@ func (p *Partition) readError(offset, hw int64, err error) error {
 	return fmt.Errorf("%w: %w", ErrStorage, err)
 }
 
-// mayRead checks the client's leader epoch, and then whether this replica answers at all. A follower with damaged records does
-// not, since the leader has the same records.
+// mayRead checks the client's leader epoch, and then whether this replica answers at all. A
+// follower with damaged records does not, since the leader has the same records.
 func (p *Partition) mayRead(epoch int32, follower bool) error {
 	if err := p.checkEpoch(epoch); err != nil {
 		return err
@@ -181,7 +191,8 @@ func (p *Partition) checkEpoch(epoch int32) error {
 	return fmt.Errorf("%w: %d, here it is %d", ErrUnknownLeaderEpoch, epoch, known)
 }
 
-// diverging returns where the client's log stops agreeing with this one, nil if all of the client's log agrees. For term see epochEnd.
+// diverging returns where the client's log stops agreeing with this one, nil if all of the client's
+// log agrees. For term see epochEnd.
 func (p *Partition) diverging(req *FetchRequest, term uint64, hw int64) (*EpochEnd, error) {
 	if known := p.LeaderEpoch(); known >= 0 && req.LastFetchedEpoch > known {
 		return nil, fmt.Errorf("%w: last fetched epoch %d, here it is %d", ErrUnknownLeaderEpoch, req.LastFetchedEpoch, known)
@@ -198,12 +209,13 @@ func (p *Partition) diverging(req *FetchRequest, term uint64, hw int64) (*EpochE
 	return nil, nil
 }
 
-// epochEnd returns the largest leader epoch that is not above asked, and its end offset, or (-1, -1) if there is none. term is the
-// term in which this replica leads, 0 for a follower.
+// epochEnd returns the largest leader epoch that is not above asked, and its end offset, or (-1,
+// -1) if there is none. term is the term in which this replica leads, 0 for a follower.
 //
-// A leader's own epoch exists as soon as it leads, even without records. As in Kafka, it ends at the offset of the leader's next
-// record: followers may have committed and served records that the leader has not applied yet. In a log without records, an older
-// epoch ends where the leader's epoch begins.
+// A leader's own epoch exists as soon as it leads, even without records. As in Kafka, it ends at
+// the offset of the leader's next record: followers may have committed and served records that the
+// leader has not applied yet. In a log without records, an older epoch ends where the leader's
+// epoch begins.
 func (p *Partition) epochEnd(asked int32, term uint64, hw int64) (epoch int32, end int64, err error) {
 	if term != 0 && asked >= int32(term) {
 		if asked > int32(term) {

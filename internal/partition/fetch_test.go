@@ -51,7 +51,8 @@ func TestFetchReadsCommittedBatchesBelowTheHighWatermark(t *testing.T) {
 	}
 }
 
-// Segments may hold more than is applied here, because a catch-up fetches records ahead of the log. They can't be read yet.
+// Segments may hold more than is applied here, because a catch-up fetches records ahead of the log.
+// They can't be read yet.
 func TestFetchStopsAtTheHighWatermark(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -216,7 +217,8 @@ func TestEpochEndOfAnEmptyPartitionIsTheCurrentEpochAtZero(t *testing.T) {
 	}
 }
 
-// Nothing was written in the epochs before, so that a client that has seen them has no record that the leader lacks.
+// Nothing was written in the epochs before, so that a client that has seen them has no record that
+// the leader lacks.
 func TestPastEpochsOfAnEmptyPartitionEndAtItsEnd(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// A node that stops on a slow disk leaves partitions unflushed. Their records are in the write-ahead log, also after a power cut that follows the stop.
+// A node that stops on a slow disk leaves partitions unflushed. Their records are in the
+// write-ahead log, also after a power cut that follows the stop.
 func TestStopWithoutTimeToFlushLosesNothing(t *testing.T) {
 	for _, finish := range []time.Duration{time.Nanosecond, time.Minute} {
 		const parts = 20

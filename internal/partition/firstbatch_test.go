@@ -2,7 +2,8 @@ package partition
 
 import "testing"
 
-// resumes sends a batch of a producer that the partition has forgotten, and sends it again when it is refused.
+// resumes sends a batch of a producer that the partition has forgotten, and sends it again when it
+// is refused.
 func (c *cluster) resumes(s batchSpec) *result {
 	c.t.Helper()
 	c.send(s).wantAfter(c, ErrEarlyBatch)
@@ -11,8 +12,8 @@ func (c *cluster) resumes(s batchSpec) *result {
 	return r
 }
 
-// The first batch of a new producer was refused, and later batches arrive. None of them is accepted as the first one, however late that one
-// comes.
+// The first batch of a new producer was refused, and later batches arrive. None of them is accepted
+// as the first one, however late that one comes.
 func TestNoBatchTakesThePlaceOfAProducersFirst(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -27,8 +28,8 @@ func TestNoBatchTakesThePlaceOfAProducersFirst(t *testing.T) {
 	}
 }
 
-// A producer that was forgotten has batches in flight. All are refused, and written when the client sends them again, however soon
-// that is: some clients try only once more.
+// A producer that was forgotten has batches in flight. All are refused, and written when the client
+// sends them again, however soon that is: some clients try only once more.
 func TestAForgottenProducerGoesOnWithItsSecondAttempt(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

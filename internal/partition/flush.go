@@ -7,14 +7,15 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes what is not needed any more. It also keeps
-// what compaction has to know of that.
+// upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes what is not
+// needed any more. It also keeps what compaction has to know of that.
 type upkeep struct {
 	p         *Partition
 	dirty     atomic.Bool  // something was applied since the last checkpoint
 	unflushed atomic.Int64 // bytes appended since the last flush
 	unwritten atomic.Int64 // bytes appended since the kernel was asked to write
-	// savedStart and savedEnd are the log's start and end in the last checkpoint that is known to be durable.
+	// savedStart and savedEnd are the log's start and end in the last checkpoint that is known to
+	// be durable.
 	savedStart, savedEnd atomic.Int64
 	saveWanted           atomic.Bool // the write-ahead log waits for a checkpoint
 	olderEntries         olderEntries
@@ -27,8 +28,8 @@ type upkeep struct {
 	retentionAt  time.Time // when retention was last looked at
 }
 
-// flush makes the segments durable up to what is applied. Only then does it give the write-ahead log the checkpoint that says so
-// (docs/raft.md, rule 7).
+// flush makes the segments durable up to what is applied. Only then does it give the write-ahead
+// log the checkpoint that says so (docs/raft.md, rule 7).
 func (u *upkeep) flush() {
 	p := u.p
 	r := p.raft()
@@ -41,7 +42,8 @@ func (u *upkeep) flush() {
 		return
 	}
 	u.olderEntries.note(p.mixedReleases())
-	// Cleared before the state is taken: what is applied from here on makes the partition dirty again.
+	// Cleared before the state is taken: what is applied from here on makes the partition dirty
+	// again.
 	u.dirty.Store(false)
 	u.unflushed.Store(0)
 	now := p.m.cfg.Clock.Now()
@@ -75,9 +77,9 @@ func (u *upkeep) flush() {
 	}
 	u.savedAt = now
 	u.saveWanted.Store(false)
-	// A checkpoint costs an fsync of its own only if something waits for it to be durable: files below the log start may be
-	// removed only once no restart can begin at an older log start, and segments may be compacted only below what no restart
-	// applies again.
+	// A checkpoint costs an fsync of its own only if something waits for it to be durable: files
+	// below the log start may be removed only once no restart can begin at an older log start, and
+	// segments may be compacted only below what no restart applies again.
 	var durable func(error)
 	if start > u.savedStart.Load() || u.compactable(g.Log, end) {
 		durable = func(err error) {
@@ -92,16 +94,17 @@ func (u *upkeep) flush() {
 }
 
 const (
-	// smallArchive is how many bytes a partition's archive of producers may have for the state to be given to the log with every
-	// flush.
+	// smallArchive is how many bytes a partition's archive of producers may have for the state to
+	// be given to the log with every flush.
 	smallArchive = 64 << 10
-	// savedPerSecond bounds the writing of larger states, of all partitions together, in bytes of memory that producers take on
-	// the node.
+	// savedPerSecond bounds the writing of larger states, of all partitions together, in bytes of
+	// memory that producers take on the node.
 	savedPerSecond = 2 << 20
 )
 
-// saveDue says whether this flush is followed by a checkpoint. With a large state not every flush is, unless the write-ahead log
-// waits for it or the node stops. A restart then has more entries to apply. mu is held.
+// saveDue says whether this flush is followed by a checkpoint. With a large state not every flush
+// is, unless the write-ahead log waits for it or the node stops. A restart then has more entries to
+// apply. mu is held.
 func (u *upkeep) saveDue(now time.Time) bool {
 	p := u.p
 	if p.st.producers.quiet.size <= smallArchive || u.saveWanted.Load() || p.m.ending.Load() {
@@ -146,7 +149,8 @@ func (u *upkeep) removeRetired() {
 // maintain does what is due from time to time:
 //
 //  1. Give the segments the topic's present configuration.
-//  2. If the topic is compacted, make its records ready for that: see rollOld, saveSealed and askCleaned.
+//  2. If the topic is compacted, make its records ready for that: see rollOld, saveSealed and
+//     askCleaned.
 //  3. Note which producers are quiet.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start.
@@ -176,8 +180,9 @@ func (u *upkeep) maintain() {
 	u.removeOld()
 }
 
-// retention returns the offset at which the log may start by the topic's configuration. Records that a follower has yet to fetch
-// are kept, until the log has grown by Limits.PinBytes beyond retention.bytes.
+// retention returns the offset at which the log may start by the topic's configuration. Records
+// that a follower has yet to fetch are kept, until the log has grown by Limits.PinBytes beyond
+// retention.bytes.
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
@@ -198,8 +203,8 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	return start
 }
 
-// removeOld removes the files below the log start, once a durable checkpoint holds that log start: a restart from an older
-// checkpoint would find fewer records than it says.
+// removeOld removes the files below the log start, once a durable checkpoint holds that log start:
+// a restart from an older checkpoint would find fewer records than it says.
 func (u *upkeep) removeOld() {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {

@@ -12,9 +12,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The records that a checkpoint covers must be found after a power cut, so that the names of all directories above them must be
-// durable. Directories are made without a sync, which is left to the first flush. The simulated disk, like a journalling file
-// system, makes these names durable together with a rename, which is not guaranteed. So the test looks at what is synced.
+// The records that a checkpoint covers must be found after a power cut, so that the names of all
+// directories above them must be durable. Directories are made without a sync, which is left to the
+// first flush. The simulated disk, like a journalling file system, makes these names durable
+// together with a rename, which is not guaranteed. So the test looks at what is synced.
 func TestFirstFlushMakesTheDirectoriesDurable(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -46,8 +47,8 @@ func TestFirstFlushMakesTheDirectoriesDurable(t *testing.T) {
 	}
 }
 
-// A flush that fails because the disk is full loses nothing. The node goes on, writes no checkpoint for what is not durable, and
-// flushes once there is space.
+// A flush that fails because the disk is full loses nothing. The node goes on, writes no checkpoint
+// for what is not durable, and flushes once there is space.
 func TestFlushWithoutRoomIsTriedAgain(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The disk is full when a damaged segment has been rebuilt, and small files beside it can't be written. The repair must wait for space. It must not
-// stop the node, neither now nor after each restart.
+// The disk is full when a damaged segment has been rebuilt, and small files beside it can't be
+// written. The repair must wait for space. It must not stop the node, neither now nor after each
+// restart.
 func TestAFullDiskDuringARepairDoesNotStopTheNode(t *testing.T) {
 	for _, file := range []string{"segment-summaries*", "cleaner-checkpoint*", "leader-epoch-checkpoint*", "recovery-point", "*.log*"} {
 		for skip := range 3 {
@@ -35,7 +36,8 @@ func TestAFullDiskDuringARepairDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// The disk of a follower is full while it fetches what it lacks. It must try again later, and must not stop its node: other partitions are led from there.
+// The disk of a follower is full while it fetches what it lacks. It must try again later, and must
+// not stop its node: other partitions are led from there.
 func TestAFullDiskDuringACatchUpDoesNotStopTheNode(t *testing.T) {
 	for skip := range 12 {
 		c := newCluster(t, 2, nil)
@@ -61,7 +63,8 @@ func TestAFullDiskDuringACatchUpDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// A disk is full, and an operator deletes records to make room. That must free space, although a flush has to write small files first.
+// A disk is full, and an operator deletes records to make room. That must free space, although a
+// flush has to write small files first.
 func TestDeletingRecordsFreesAFullDisk(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

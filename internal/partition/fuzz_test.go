@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Nearly all inputs of a fuzzer have a wrong CRC, and are refused for it. So each target also tries its input with the CRC
-// corrected, like damage in memory before the CRC was made.
+// Nearly all inputs of a fuzzer have a wrong CRC, and are refused for it. So each target also tries
+// its input with the CRC corrected, like damage in memory before the CRC was made.
 func resealed(b []byte, sumAt int, covers func(b []byte) uint32) []byte {
 	if len(b) < sumAt+4 {
 		return b
@@ -113,8 +113,8 @@ func FuzzDeltaMessages(f *testing.F) {
 				}
 			}
 		}
-		// And into the machine, on both sides of a catch-up: whatever a peer says, the follower's committed records stay and
-		// the attempt goes on or ends.
+		// And into the machine, on both sides of a catch-up: whatever a peer says, the follower's
+		// committed records stay and the attempt goes on or ends.
 		c := newCluster(t, 2, nil)
 		c.elect(0, false)
 		c.fill(5)
@@ -140,8 +140,8 @@ func FuzzDeltaMessages(f *testing.F) {
 	})
 }
 
-// FuzzApply applies entries to a replica that is up to date, and to one that has the batches in its segments already, as after a
-// crash. An entry is applied completely or not at all.
+// FuzzApply applies entries to a replica that is up to date, and to one that has the batches in its
+// segments already, as after a crash. An entry is applied completely or not at all.
 func FuzzApply(f *testing.F) {
 	at := func(off int64, s batchSpec) []byte {
 		b := makeBatch(f, s)
@@ -219,7 +219,8 @@ func resealedBatches(b []byte) []byte {
 	return b
 }
 
-// FuzzProof sends messages about sums to the leader and to a follower. Neither fails, and no committed record changes.
+// FuzzProof sends messages about sums to the leader and to a follower. Neither fails, and no
+// committed record changes.
 func FuzzProof(f *testing.F) {
 	points := integrity.Message{Kind: integrity.LeaderPoints, Points: []integrity.Point{{Index: 3, End: 15, Sum: 99}, {Index: 4, End: 20, Sum: 1, Origin: 2}}}
 	f.Add(points.Encode())

@@ -29,8 +29,9 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 
 const testGroup = 7
 
-// cluster stands for a raft group: one log to which the test commits, and nodes that apply it when the test says so. It keeps
-// multiraft's promises to a state machine. Everything runs on one thread, and nothing fails unless the test wants it.
+// cluster stands for a raft group: one log to which the test commits, and nodes that apply it when
+// the test says so. It keeps multiraft's promises to a state machine. Everything runs on one
+// thread, and nothing fails unless the test wants it.
 type cluster struct {
 	t            *testing.T
 	filledFrom   int64 // the offset at which the last call of fill began
@@ -60,7 +61,8 @@ type message struct {
 	env      transport.Envelope
 }
 
-// node is one replica: its disk, its checkpoint and its manager. It is the Host and the Replica of its partition.
+// node is one replica: its disk, its checkpoint and its manager. It is the Host and the Replica of
+// its partition.
 type node struct {
 	c       *cluster
 	id      int
@@ -284,8 +286,8 @@ func (r replicaOf) CheckpointSynced(index, term uint64, state []byte, done func(
 	}
 }
 
-// syncCP makes the first n checkpoints that the partition has given to the log durable. Like the log it ignores those that are
-// not above the latest.
+// syncCP makes the first n checkpoints that the partition has given to the log durable. Like the
+// log it ignores those that are not above the latest.
 func (nd *node) syncCP(n int) {
 	cps := nd.cps[:n]
 	nd.cps = nd.cps[n:]
@@ -303,7 +305,8 @@ func (nd *node) syncCP(n int) {
 
 func (c *cluster) lastIndex() uint64 { return uint64(len(c.log)) + 1 }
 
-// elect makes a node the leader of a new term. The entries that the former leader had in flight are kept or lost.
+// elect makes a node the leader of a new term. The entries that the former leader had in flight are
+// kept or lost.
 func (c *cluster) elect(i int, keep bool) {
 	c.t.Helper()
 	c.depose(keep)
@@ -341,7 +344,8 @@ func (c *cluster) depose(keep bool) {
 	c.pending = nil
 }
 
-// propose makes entries of everything that is queued. With abort the first entry is refused, as raft may do, and prepared again.
+// propose makes entries of everything that is queued. With abort the first entry is refused, as
+// raft may do, and prepared again.
 func (c *cluster) propose(abort bool) {
 	nd := c.leader
 	for nd != nil && len(nd.queue) > 0 {
@@ -466,7 +470,8 @@ func (c *cluster) advance(d time.Duration) {
 	}
 }
 
-// current returns the generation in use, for tests in which nothing closes or replaces it at the same time.
+// current returns the generation in use, for tests in which nothing closes or replaces it at the
+// same time.
 func (p *Partition) current() *store.Generation {
 	defer p.store.Release()
 	return p.store.Acquire()
@@ -558,8 +563,8 @@ func (nd *node) contents() []byte {
 	return nd.from(nd.p.current().StartOffset())
 }
 
-// from reads the log from an offset on. It reads several times, because one read may end with a segment, and segments begin at
-// other offsets on every replica.
+// from reads the log from an offset on. It reads several times, because one read may end with a
+// segment, and segments begin at other offsets on every replica.
 func (nd *node) from(off int64) []byte {
 	nd.c.t.Helper()
 	l := nd.p.current()
@@ -577,7 +582,8 @@ func (nd *node) from(off int64) []byte {
 	return out
 }
 
-// encoded returns a node's state without what may differ between replicas, such as which producers are in the archive.
+// encoded returns a node's state without what may differ between replicas, such as which producers
+// are in the archive.
 func (nd *node) encoded() []byte {
 	st := nd.p.st
 	st.replica, st.generation = 0, 0

@@ -35,7 +35,8 @@ func (idleReplica) Placed(uint64) extent.Place                           { retur
 func (idleReplica) Peers() []multiraft.Peer                              { return nil }
 func (idleReplica) CheckpointSynced(uint64, uint64, []byte, func(error)) {}
 
-// idleManager returns a manager with n partitions that hold a few records each, lead, and do nothing.
+// idleManager returns a manager with n partitions that hold a few records each, lead, and do
+// nothing.
 func idleManager(t testing.TB, n int) (*Manager, *clock.Sim, *vfs.Mem) {
 	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	cfg := defaultTopicConfig(segment.Config{RetentionBytes: 1 << 30, RetentionAge: 24 * time.Hour})

@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// A batch that depends on the state in one term must not enter the log in another, even if the same replica leads again.
+// A batch that depends on the state in one term must not enter the log in another, even if the same
+// replica leads again.
 func TestBatchBoundToATermIsRefusedInAnother(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

@@ -14,14 +14,16 @@ import (
 type Transaction struct {
 	// ID is the producer's transactional id.
 	ID string
-	// Joins says that the partition joins the transaction with its first batch. Otherwise the producer has added it before (KIP-890:
-	// Produce v12 and later join).
+	// Joins says that the partition joins the transaction with its first batch. Otherwise the
+	// producer has added it before (KIP-890: Produce v12 and later join).
 	Joins bool
-	// Number is that of the transaction if its coordinator has confirmed it already, 0 if it must be asked.
+	// Number is that of the transaction if its coordinator has confirmed it already, 0 if it must
+	// be asked.
 	Number int64
 }
 
-// JoinRequest asks the coordinator of a transactional id whether a partition belongs to the producer's ongoing transaction.
+// JoinRequest asks the coordinator of a transactional id whether a partition belongs to the
+// producer's ongoing transaction.
 type JoinRequest struct {
 	ID         string
 	ProducerID int64
@@ -32,16 +34,18 @@ type JoinRequest struct {
 	Add        bool // the partition is added if it does not belong to the transaction yet
 }
 
-// joining has the batches that wait until the coordinator has said that the partition belongs to their transaction. A producer's
-// batches stay in order, and those of others pass.
+// joining has the batches that wait until the coordinator has said that the partition belongs to
+// their transaction. A producer's batches stay in order, and those of others pass.
 type joining struct {
 	p *Partition
-	// mu is held while batches of transactions are enqueued, so that none overtakes another. It is taken before Partition.mu.
+	// mu is held while batches of transactions are enqueued, so that none overtakes another. It is
+	// taken before Partition.mu.
 	mu      sync.Mutex
 	waiting map[int64][]*produceProposal // by producer; the first one's transaction is being asked for
 }
 
-// enqueue gives a batch of a transaction to the log. If its producer has no open transaction here, the coordinator is asked first.
+// enqueue gives a batch of a transaction to the log. If its producer has no open transaction here,
+// the coordinator is asked first.
 func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	id := pr.hdr.ProducerID
 	j.mu.Lock()
@@ -76,7 +80,8 @@ func (j *joining) ask(pr *produceProposal) {
 	}, func(number int64, err error) { j.answered(pr, number, err) })
 }
 
-// answered ends the wait of the first batch, and of those behind it that belong to the same transaction.
+// answered ends the wait of the first batch, and of those behind it that belong to the same
+// transaction.
 func (j *joining) answered(first *produceProposal, number int64, err error) {
 	id := first.hdr.ProducerID
 	r := j.p.raft()
@@ -113,7 +118,8 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	}
 }
 
-// inTransaction says whether the producer of a batch has an open transaction here, with the batch's epoch.
+// inTransaction says whether the producer of a batch has an open transaction here, with the batch's
+// epoch.
 func (p *Partition) inTransaction(h *record.Header) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,10 +13,10 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A partition may know so many producers that its state does not fit into a message. Then the snapshot has
-// only a description of the state in the leader's last checkpoint, and the follower fetches this state in
-// parts (catchup.Target). The follower writes nothing before it has the whole state, so an interrupted fetch
-// leaves nothing behind.
+// A partition may know so many producers that its state does not fit into a message. Then the
+// snapshot has only a description of the state in the leader's last checkpoint, and the follower
+// fetches this state in parts (catchup.Target). The follower writes nothing before it has the whole
+// state, so an interrupted fetch leaves nothing behind.
 //
 // The description is big endian:
 //
@@ -97,8 +97,8 @@ func (p *Partition) SnapshotFor(version uint32, data []byte) ([]byte, error) {
 	return forFirstRelease(data)
 }
 
-// Stage implements multiraft.StateMachine. It fetches the records that a snapshot describes. If the snapshot has
-// only a description of the state, it fetches the state first.
+// Stage implements multiraft.StateMachine. It fetches the records that a snapshot describes. If the
+// snapshot has only a description of the state, it fetches the state first.
 func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done func(error)) {
 	target, large := decodeLargeState(snap.Data)
 	if large {

@@ -9,8 +9,8 @@ import (
 
 const largeProducers = 300
 
-// largeStateCluster returns a cluster whose leader knows more producers than fit into a message. Each of them has written four batches.
-// The follower has nothing.
+// largeStateCluster returns a cluster whose leader knows more producers than fit into a message.
+// Each of them has written four batches. The follower has nothing.
 func largeStateCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := newCluster(t, 3, func(c *cluster) {
@@ -49,7 +49,8 @@ func (c *cluster) knowsAll(nd *node) {
 	last.want(c.t, 4*largeProducers-1, nil)
 }
 
-// The state of all producers may be larger than a message. A follower that catches up gets the whole state, in parts.
+// The state of all producers may be larger than a message. A follower that catches up gets the
+// whole state, in parts.
 func TestAFollowerGetsAStateThatIsLargerThanAMessage(t *testing.T) {
 	c := largeStateCluster(t)
 	parts := 0
@@ -78,8 +79,9 @@ func TestAFollowerGetsAStateThatIsLargerThanAMessage(t *testing.T) {
 	}
 }
 
-// A state is fetched in parts while messages are lost, the follower crashes, and the leader offers a newer state to another follower.
-// Whatever is interrupted leaves nothing behind, and both have all producers in the end.
+// A state is fetched in parts while messages are lost, the follower crashes, and the leader offers
+// a newer state to another follower. Whatever is interrupted leaves nothing behind, and both have
+// all producers in the end.
 func TestALargeStateSurvivesInterruptions(t *testing.T) {
 	c := largeStateCluster(t)
 	sent := 0
@@ -128,7 +130,8 @@ func TestALargeStateSurvivesInterruptions(t *testing.T) {
 	}
 }
 
-// A node of release e197422 can't fetch a state in parts. The leader sends it no state rather than an incomplete one.
+// A node of release e197422 can't fetch a state in parts. The leader sends it no state rather than
+// an incomplete one.
 func TestALargeStateIsNotSentToOlderNodes(t *testing.T) {
 	c := largeStateCluster(t)
 	_, _, data, err := c.leader.p.Snapshot()

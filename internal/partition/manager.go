@@ -25,10 +25,11 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// Host is where partitions find their logs and raft groups: a node's wal.Log and multiraft.Service (NewHost), or a simulator.
+// Host is where partitions find their logs and raft groups: a node's wal.Log and multiraft.Service
+// (NewHost), or a simulator.
 type Host interface {
-	// Checkpoint returns the last durable checkpoint of a replica's log. known is false if there has never been such a log. A log
-	// that was removed is an error.
+	// Checkpoint returns the last durable checkpoint of a replica's log. known is false if there
+	// has never been such a log. A log that was removed is an error.
 	Checkpoint(log uint64) (cp wal.Checkpoint, known bool, err error)
 	// Create begins a replica's log.
 	Create(log uint64, cp wal.Checkpoint) error
@@ -64,36 +65,41 @@ type ManagerConfig struct {
 	Log     *wal.Log
 	Host    Host
 	Files   *segment.Files
-	// Configs returns a topic's configuration as it is now. It is called for every batch: it must be quick.
+	// Configs returns a topic's configuration as it is now. It is called for every batch: it must
+	// be quick.
 	Configs func(topic string) TopicConfig
-	// Doubtful says that batches may come from leaders of an older release, which do not compare a header's largest timestamp
-	// with the records. nil means never. It is called for every entry that another node has proposed: it must be quick.
+	// Doubtful says that batches may come from leaders of an older release, which do not compare a
+	// header's largest timestamp with the records. nil means never. It is called for every entry
+	// that another node has proposed: it must be quick.
 	Doubtful func() bool
-	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected. nil:
-	// all nodes run this release.
+	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
+	// nil: all nodes run this release.
 	PeerVersion func(node int32) uint32
-	// Writable returns why nothing may be written, such as a disk that is nearly full, or nil. internal says that the batch is for one
-	// of the cluster's own topics, which may use the space that is kept in reserve. It is called for every batch.
+	// Writable returns why nothing may be written, such as a disk that is nearly full, or nil.
+	// internal says that the batch is for one of the cluster's own topics, which may use the space
+	// that is kept in reserve. It is called for every batch.
 	Writable func(internal bool) error
-	// FreeReserve frees the disk space that is kept in reserve, and says whether there was any. It is called when a full disk refuses a
-	// committed entry, or a flush that must come before files are removed.
+	// FreeReserve frees the disk space that is kept in reserve, and says whether there was any. It
+	// is called when a full disk refuses a committed entry, or a flush that must come before files
+	// are removed.
 	FreeReserve func() bool
 	// OnFatal is called when a disk has failed, so that the node must stop. It must not block.
 	OnFatal func(error)
-	// ProducerMemory is told how much memory the state of idempotent producers takes, when that has changed much. It may be nil,
-	// and must not block.
+	// ProducerMemory is told how much memory the state of idempotent producers takes, when that has
+	// changed much. It may be nil, and must not block.
 	ProducerMemory func(bytes int64)
-	// Join asks the coordinator of a transactional id for the number of a producer's ongoing transaction, to which the partition
-	// must belong. done is called once, on any goroutine, also if there is no answer for a long time. Without Join, batches of
-	// transactions are refused.
+	// Join asks the coordinator of a transactional id for the number of a producer's ongoing
+	// transaction, to which the partition must belong. done is called once, on any goroutine, also
+	// if there is no answer for a long time. Without Join, batches of transactions are refused.
 	Join func(req JoinRequest, done func(number int64, err error))
-	// Throttle bounds what replicas that catch up are sent, and what this node's own receive. If it is nil, only Limits do.
+	// Throttle bounds what replicas that catch up are sent, and what this node's own receive. If it
+	// is nil, only Limits do.
 	Throttle *throttle.Replication
 	Limits   Limits
 }
 
-// Manager owns all topic partitions of a node. Its step does their background work, one piece at a time: flushing and
-// checkpoints, retention, the removal of files, catching up.
+// Manager owns all topic partitions of a node. Its step does their background work, one piece at a
+// time: flushing and checkpoints, retention, the removal of files, catching up.
 type Manager struct {
 	cfg           ManagerConfig
 	inFlightBytes atomic.Int64 // bytes between Produce and done, all partitions
@@ -107,7 +113,8 @@ type Manager struct {
 
 	ending atomic.Bool // Close has begun, and flushes the partitions for the last time
 
-	// topicDirs is held while a topic's directory is removed, and while a partition's is made in it.
+	// topicDirs is held while a topic's directory is removed, and while a partition's is made in
+	// it.
 	topicDirs sync.Mutex
 
 	// openMu guards the lists of open replicas for readers. They change with mu held as well.
@@ -167,9 +174,10 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	return m, nil
 }
 
-// Open starts this node's replica of a partition. It opens the replica's log and files, or creates them. The replica must be one
-// of those that the image names (docs/raft.md, rules 4 and 6). A *store.UnusableError says that this partition's files can't be
-// trusted; other partitions are not affected.
+// Open starts this node's replica of a partition. It opens the replica's log and files, or creates
+// them. The replica must be one of those that the image names (docs/raft.md, rules 4 and 6). A
+// *store.UnusableError says that this partition's files can't be trusted; other partitions are not
+// affected.
 func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self metadata.Replica) error {
 	if have, ok := part.Replica(self.ID); !ok || have.Dir != self.Dir || part.Lost(self.ID) {
 		return fmt.Errorf("partition: replica %d in directory %s is not one of %s-%d", self.ID, self.Dir, topic.Name, part.Index)
@@ -186,7 +194,8 @@ func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self met
 	return nil
 }
 
-// Members returns a partition's replicas and their nodes, including those that a change under way adds or removes.
+// Members returns a partition's replicas and their nodes, including those that a change under way
+// adds or removes.
 func Members(part *metadata.Partition) []multiraft.Member {
 	all := part.All()
 	out := make([]multiraft.Member, len(all))
@@ -223,8 +232,8 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	if err != nil {
 		return err
 	}
-	// A replica that founds the Raft group starts from a first state in which the founders vote. Any other new replica starts empty,
-	// and gets its state from the leader.
+	// A replica that founds the Raft group starts from a first state in which the founders vote.
+	// Any other new replica starts empty, and gets its state from the leader.
 	if founders := part.Founding(); !known && slices.Contains(founders, p.self) {
 		cp = wal.Checkpoint{Index: 1, Term: 1}
 		cp.ConfState.Voters = founders
@@ -273,8 +282,9 @@ func (m *Manager) drop(p *Partition) {
 	}
 }
 
-// Delete removes this node's replica of a partition for good. It stops serving at once. Then its log is removed, and its files in
-// the background. If the Raft group is not open here, Delete does nothing: see DeleteLogs.
+// Delete removes this node's replica of a partition for good. It stops serving at once. Then its
+// log is removed, and its files in the background. If the Raft group is not open here, Delete does
+// nothing: see DeleteLogs.
 func (m *Manager) Delete(raftGroup uint64) error {
 	m.mu.Lock()
 	p := m.byRaftGroup[raftGroup]
@@ -304,8 +314,8 @@ func (m *Manager) Delete(raftGroup uint64) error {
 	return err
 }
 
-// DeleteLogs removes the logs of replicas that are not open here, and their files. dirs is the current result of Directories. It skips the logs
-// of open replicas: see Delete.
+// DeleteLogs removes the logs of replicas that are not open here, and their files. dirs is the
+// current result of Directories. It skips the logs of open replicas: see Delete.
 func (m *Manager) DeleteLogs(logs []uint64, dirs map[uint64]string) {
 	m.mu.Lock()
 	inUse := maps.Clone(m.leaving) // a replica that is still stopping removes its log itself
@@ -323,7 +333,8 @@ func (m *Manager) DeleteLogs(logs []uint64, dirs map[uint64]string) {
 	}
 }
 
-// removed returns the callback for Host.Remove: once the replica's log is gone, its files are removed too.
+// removed returns the callback for Host.Remove: once the replica's log is gone, its files are
+// removed too.
 func (m *Manager) removed(log uint64, files trash) func(error) {
 	return func(err error) {
 		if err != nil {
@@ -334,7 +345,8 @@ func (m *Manager) removed(log uint64, files trash) func(error) {
 	}
 }
 
-// Directories lists the replicas' directories on the disk by the ids of their logs, whether the replicas are open or not.
+// Directories lists the replicas' directories on the disk by the ids of their logs, whether the
+// replicas are open or not.
 func (m *Manager) Directories() (map[uint64]string, error) {
 	topics, err := m.cfg.FS.List(m.cfg.Dir)
 	if err != nil {
@@ -357,7 +369,8 @@ func (m *Manager) Directories() (map[uint64]string, error) {
 	return dirs, nil
 }
 
-// Discard removes a directory that Directories has listed, in the background. Its replica and the replica's log must be gone.
+// Discard removes a directory that Directories has listed, in the background. Its replica and the
+// replica's log must be gone.
 func (m *Manager) Discard(dir string) { m.discard(trash{dir: dir}) }
 
 func (m *Manager) discard(files trash) {
@@ -370,7 +383,8 @@ func (m *Manager) discard(files trash) {
 	m.mu.Unlock()
 }
 
-// Lookup finds a partition of this node by its topic's name. It may belong to a deleted topic of this name, so clients' requests use Group.
+// Lookup finds a partition of this node by its topic's name. It may belong to a deleted topic of
+// this name, so clients' requests use Group.
 func (m *Manager) Lookup(topic string, partition int32) (*Partition, bool) {
 	m.openMu.RLock()
 	defer m.openMu.RUnlock()
@@ -386,8 +400,9 @@ func (m *Manager) Group(raftGroup uint64) (*Partition, bool) {
 	return p, p != nil
 }
 
-// Reconfigure is called when a topic's configuration has changed, or that of all topics (""). Settings that are not read for
-// every batch, the sizes and ages of segments and retention, then take effect in the background without delay.
+// Reconfigure is called when a topic's configuration has changed, or that of all topics ("").
+// Settings that are not read for every batch, the sizes and ages of segments and retention, then
+// take effect in the background without delay.
 func (m *Manager) Reconfigure(topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -437,8 +452,8 @@ func (m *Manager) Health() Health {
 	return h
 }
 
-// Pinned is called when the write-ahead log can't recycle its oldest file before a replica has a checkpoint at or above an index
-// (wal.Options.OnPinned). The replica is then flushed at once.
+// Pinned is called when the write-ahead log can't recycle its oldest file before a replica has a
+// checkpoint at or above an index (wal.Options.OnPinned). The replica is then flushed at once.
 func (m *Manager) Pinned(log, index uint64) {
 	p, ok := m.Group(log) // most logs have the id of their Raft group
 	if !ok || p.logID != log {
@@ -468,7 +483,8 @@ func (m *Manager) Producers() Producers {
 	return Producers{s.producers.Load(), s.producerBytes.Load(), m.cfg.Limits.ProducerBytes, s.forgotten.Load(), s.refused.Load()}
 }
 
-// refusedProducer counts a batch that was refused because there is no memory for its producer, and logs that from time to time.
+// refusedProducer counts a batch that was refused because there is no memory for its producer, and
+// logs that from time to time.
 func (m *Manager) refusedProducer(p *Partition) {
 	m.stats.refused.Add(1)
 	now := m.cfg.Clock.Now().UnixMilli()

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// A topic is deleted and created again while more producers write to it than a partition remembers attempts of. All of them send the
-// refused batch again every 100 ms, and get through in the end.
+// A topic is deleted and created again while more producers write to it than a partition remembers
+// attempts of. All of them send the refused batch again every 100 ms, and get through in the end.
 func TestManyForgottenProducersAllGoOn(t *testing.T) {
 	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
 	var e earlyBatches
@@ -30,8 +30,8 @@ func TestManyForgottenProducersAllGoOn(t *testing.T) {
 	}
 }
 
-// Sequences begin again at 0 after 2^31 - 1. The batch with 0 is not the first one of a forgotten producer whose sequences have just
-// come to their end.
+// Sequences begin again at 0 after 2^31 - 1. The batch with 0 is not the first one of a forgotten
+// producer whose sequences have just come to their end.
 func TestAForgottenProducersSequencesMayWrap(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)

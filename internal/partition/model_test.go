@@ -13,13 +13,14 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// The model test drives three state machines through random events: proposals that are aborted or dropped, leader changes that
-// keep a random part of what was in flight, retries while the original is in flight, power cuts and kills with replay from any
-// checkpoint, catching up by snapshot, and deleted records. Clients keep up to five batches in flight and retry like Kafka's.
-// They must find that:
+// The model test drives three state machines through random events: proposals that are aborted or
+// dropped, leader changes that keep a random part of what was in flight, retries while the original
+// is in flight, power cuts and kills with replay from any checkpoint, catching up by snapshot, and
+// deleted records. Clients keep up to five batches in flight and retry like Kafka's. They must find
+// that:
 //
-//   - If a batch was acknowledged at an offset, the committed log holds exactly that batch there, and nowhere else. All later
-//     answers name the same offset.
+//   - If a batch was acknowledged at an offset, the committed log holds exactly that batch there,
+//     and nowhere else. All later answers name the same offset.
 //   - A batch that was certainly refused each time is not in the log.
 //   - A producer's batches are in the log in the order in which they were sent, without gaps.
 //   - There is a sequence error only if an earlier batch is missing.
@@ -138,7 +139,8 @@ func (r *modelRun) client() {
 	first := cl.firstOpen()
 	switch n := r.rng.IntN(20); {
 	case n == 0 && len(cl.batches) > 3:
-		// The producer begins a new epoch, and does not send unanswered batches of the old one again.
+		// The producer begins a new epoch, and does not send unanswered batches of the old one
+		// again.
 		cl.fenced = true
 		next := &modelClient{id: cl.id, epoch: cl.epoch + 1}
 		r.clients[i] = next
@@ -146,12 +148,14 @@ func (r *modelRun) client() {
 	case n == 1:
 		r.sendPlain()
 	case n == 2:
-		// A producer with an old epoch sends a batch again, because it does not know that it was replaced.
+		// A producer with an old epoch sends a batch again, because it does not know that it was
+		// replaced.
 		if old := r.all[r.rng.IntN(len(r.all))]; old.fenced {
 			r.attempt(old, r.rng.IntN(len(old.batches)))
 		}
 	case n < 9 && first < len(cl.batches):
-		// The client retries in order, from the first unacknowledged batch on. Earlier attempts may still be in flight.
+		// The client retries in order, from the first unacknowledged batch on. Earlier attempts may
+		// still be in flight.
 		for k := first; k < len(cl.batches); k++ {
 			if b := cl.batches[k]; !b.acked && (b.wantRetry || r.rng.IntN(3) == 0) {
 				r.counts["retries"]++
@@ -164,8 +168,8 @@ func (r *modelRun) client() {
 			r.attempt(cl, k)
 		}
 	case len(cl.batches)-first < inFlight && (first > 0 || len(cl.batches) == 0):
-		// The client sends more batches only after its first one was acknowledged, because a leader accepts any sequence from a
-		// producer that it does not know.
+		// The client sends more batches only after its first one was acknowledged, because a leader
+		// accepts any sequence from a producer that it does not know.
 		b := &modelBatch{records: 1 + r.rng.IntN(3)}
 		if k := len(cl.batches); k > 0 {
 			b.seq = cl.batches[k-1].seq + int32(cl.batches[k-1].records)
@@ -175,7 +179,8 @@ func (r *modelRun) client() {
 	}
 }
 
-// sendPlain sends a batch of any shape, without a producer. If it is refused for its shape, it must not be in the log.
+// sendPlain sends a batch of any shape, without a producer. If it is refused for its shape, it must
+// not be in the log.
 func (r *modelRun) sendPlain() {
 	r.sent++
 	v := fmt.Sprintf("plain%d", r.sent)
@@ -201,7 +206,8 @@ func (r *modelRun) sendPlain() {
 	})
 }
 
-// clusterEvent proposes, commits or applies entries, elects a leader, crashes a node, or makes checkpoints durable.
+// clusterEvent proposes, commits or applies entries, elects a leader, crashes a node, or makes
+// checkpoints durable.
 func (r *modelRun) clusterEvent() {
 	c, rng := r.c, r.rng
 	switch rng.IntN(14) {

@@ -21,10 +21,12 @@ const (
 	TimestampEarliestPendingUpload = -6 // earliest pending upload (KIP-1023)
 )
 
-// ListOffset returns the offset of the first record whose timestamp, in ms, is at or after the given one, or the one that a
-// special timestamp means. If there is none, all results are -1, without an error. With committed, the log ends at the last stable
-// offset. If the answer depends on the end of the log, ListOffset first waits, as long as ctx allows, until a quorum confirms that this
-// replica leads (ReadIndex; docs/raft.md, rule 17). Errors: those of Fetch, and ErrUnsupportedTimestamp.
+// ListOffset returns the offset of the first record whose timestamp, in ms, is at or after the
+// given one, or the one that a special timestamp means. If there is none, all results are -1,
+// without an error. With committed, the log ends at the last stable offset. If the answer depends
+// on the end of the log, ListOffset first waits, as long as ctx allows, until a quorum confirms
+// that this replica leads (ReadIndex; docs/raft.md, rule 17). Errors: those of Fetch, and
+// ErrUnsupportedTimestamp.
 func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLeaderEpoch int32, committed bool) (offset, ts int64, epoch int32, err error) {
 	if err := p.mayRead(currentLeaderEpoch, false); err != nil {
 		return -1, -1, -1, err
@@ -34,7 +36,8 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 		if err := p.Confirm(ctx); err != nil {
 			return -1, -1, -1, err
 		}
-		// The leadership that the quorum confirmed may be over by now. Even so, everything committed before the call is applied.
+		// The leadership that the quorum confirmed may be over by now. Even so, everything
+		// committed before the call is applied.
 		return p.Readable(committed), -1, p.LeaderEpoch(), nil
 	case timestamp == TimestampEarliest, timestamp == TimestampEarliestLocal:
 		offset, epoch = p.earliest()
@@ -56,8 +59,8 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 	return p.findTime(ctx, timestamp, committed)
 }
 
-// findTime searches the applied records for the first one at or after a timestamp, or with TimestampMax for the one with the
-// largest timestamp. All results are -1 if there is none.
+// findTime searches the applied records for the first one at or after a timestamp, or with
+// TimestampMax for the one with the largest timestamp. All results are -1 if there is none.
 func (p *Partition) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
 	hw := p.Readable(committed)
 	epoch = -1
@@ -98,7 +101,8 @@ func (p *Partition) earliest() (offset int64, epoch int32) {
 	return offset, epoch
 }
 
-// epochAt returns the leader epoch of the batch that holds offset, -1 if that can't be read. offset must be below hw.
+// epochAt returns the leader epoch of the batch that holds offset, -1 if that can't be read. offset
+// must be below hw.
 func epochAt(l *segment.Log, offset, hw int64) int32 {
 	b, err := l.Read(offset, hw, 0, nil)
 	if err != nil {
@@ -111,8 +115,9 @@ func epochAt(l *segment.Log, offset, hw int64) int32 {
 	return h.LeaderEpoch
 }
 
-// Barrier calls done with nil once a quorum has confirmed that this replica leads and everything committed before the call is
-// applied here, or with an error. It does not block. done is called once, on any goroutine, and must not block.
+// Barrier calls done with nil once a quorum has confirmed that this replica leads and everything
+// committed before the call is applied here, or with an error. It does not block. done is called
+// once, on any goroutine, and must not block.
 func (p *Partition) Barrier(done func(error)) {
 	r := p.raft()
 	if err := p.refusal(); err != nil || r == nil {
@@ -125,7 +130,8 @@ func (p *Partition) Barrier(done func(error)) {
 	r.ReadIndex(done)
 }
 
-// Confirm waits until a quorum has confirmed that this replica leads, and everything committed before the call is applied here.
+// Confirm waits until a quorum has confirmed that this replica leads, and everything committed
+// before the call is applied here.
 func (p *Partition) Confirm(ctx context.Context) error {
 	r := p.raft()
 	if r == nil {
@@ -140,12 +146,14 @@ func (p *Partition) Confirm(ctx context.Context) error {
 	return answer
 }
 
-// EpochEnd answers OffsetForLeaderEpoch (KIP-320). It returns the largest leader epoch that is not above epoch, and the offset
-// after its last record, or (-1, -1) without an error if there is none. A current leader epoch of -1 means that the client names
-// none. As in Kafka, but unlike in Fetch, any other negative value counts as an old epoch.
+// EpochEnd answers OffsetForLeaderEpoch (KIP-320). It returns the largest leader epoch that is not
+// above epoch, and the offset after its last record, or (-1, -1) without an error if there is none.
+// A current leader epoch of -1 means that the client names none. As in Kafka, but unlike in Fetch,
+// any other negative value counts as an old epoch.
 //
-// A client that is told that its epoch does not exist resets its position as its reset policy says. So EpochEnd first waits until
-// a quorum confirms that there was no later leader, as long as ctx allows. Errors: those of Fetch.
+// A client that is told that its epoch does not exist resets its position as its reset policy says.
+// So EpochEnd first waits until a quorum confirms that there was no later leader, as long as ctx
+// allows. Errors: those of Fetch.
 func (p *Partition) EpochEnd(ctx context.Context, currentLeaderEpoch, epoch int32) (int32, int64, error) {
 	if currentLeaderEpoch < -1 {
 		return -1, -1, fmt.Errorf("%w: %d", ErrFencedLeaderEpoch, currentLeaderEpoch)
@@ -165,10 +173,10 @@ func (p *Partition) EpochEnd(ctx context.Context, currentLeaderEpoch, epoch int3
 	return p.epochEnd(epoch, term, p.hw.Load())
 }
 
-// DeleteRecords moves the log start to offset, or to the high watermark if that is -1, with an entry in the raft log. Files are
-// removed later. done is called with the log start after that, which is above offset if it was before. Errors:
-// *OffsetOutOfRangeError if offset is above the high watermark, ErrPolicy if the topic's cleanup.policy is compact alone. done
-// must not block.
+// DeleteRecords moves the log start to offset, or to the high watermark if that is -1, with an
+// entry in the raft log. Files are removed later. done is called with the log start after that,
+// which is above offset if it was before. Errors: *OffsetOutOfRangeError if offset is above the
+// high watermark, ErrPolicy if the topic's cleanup.policy is compact alone. done must not block.
 func (p *Partition) DeleteRecords(offset int64, done func(low int64, err error)) {
 	if p.m.topicConfig(p.topic).Compaction.Only {
 		done(-1, ErrPolicy)
@@ -218,8 +226,8 @@ func (c *commandProposal) Done(err error) {
 	}
 }
 
-// decide checks the command against the applied state, and returns the one to propose. It returns the zero command if there is
-// nothing to change. mu is held.
+// decide checks the command against the applied state, and returns the one to propose. It returns
+// the zero command if there is nothing to change. mu is held.
 func (c *commandProposal) decide(p *Partition) (command, error) {
 	arg := c.arg
 	switch c.kind {

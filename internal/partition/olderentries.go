@@ -7,16 +7,19 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// olderEntriesPause is how long one leader must have led, in a cluster without an older release, before its entries are trusted. It
-// is far longer than an election timeout: a leader that was restarted with another release is no longer taken for one by then.
+// olderEntriesPause is how long one leader must have led, in a cluster without an older release,
+// before its entries are trusted. It is far longer than an election timeout: a leader that was
+// restarted with another release is no longer taken for one by then.
 const olderEntriesPause = time.Minute
 
-// olderEntries knows whether entries may still be applied that a leader of an older release has accepted. Such a leader does not
-// compare a header's largest timestamp with the records, so that the records must be read.
+// olderEntries knows whether entries may still be applied that a leader of an older release has
+// accepted. Such a leader does not compare a header's largest timestamp with the records, so that
+// the records must be read.
 //
-// These entries may come long after that leader was upgraded, because a replica can be behind. Entries are applied in the order of
-// their terms. So none is left once this replica has applied an entry of a leader that runs the present release, provided that no
-// node runs an older one, which could lead later.
+// These entries may come long after that leader was upgraded, because a replica can be behind.
+// Entries are applied in the order of their terms. So none is left once this replica has applied an
+// entry of a leader that runs the present release, provided that no node runs an older one, which
+// could lead later.
 type olderEntries struct {
 	expected atomic.Bool
 	mixed    atomic.Bool // an older release was in the cluster since the last call of settle
@@ -36,7 +39,8 @@ func (o *olderEntries) note(mixed bool) {
 // possible says whether the entries being applied may be such ones.
 func (o *olderEntries) possible() bool { return o.expected.Load() || o.mixed.Load() }
 
-// settle finds out, at a flush, whether such entries may still come. applied is the term of the last applied entry.
+// settle finds out, at a flush, whether such entries may still come. applied is the term of the
+// last applied entry.
 func (o *olderEntries) settle(s multiraft.Status, applied uint64, now time.Time) (possible bool) {
 	if !o.possible() {
 		return false

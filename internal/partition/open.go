@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// open restores the state that a checkpoint describes. logKnown says that the checkpoint was read from the write-ahead log. If not,
-// the replica is new.
+// open restores the state that a checkpoint describes. logKnown says that the checkpoint was read
+// from the write-ahead log. If not, the replica is new.
 //
 //  1. Decode the state.
 //  2. Choose the generation that holds its records, and open that.
@@ -48,7 +48,8 @@ func (p *Partition) open(cp wal.Checkpoint, logKnown bool) error {
 	if err := p.health.Open(g.Log, st.start, st.end, checkpointStart); err != nil {
 		return errJoin(fmt.Errorf("%w: %w", ErrStorage, err), g.Close())
 	}
-	// The manager lists the partition already, so that maintenance and clients may use it at any time.
+	// The manager lists the partition already, so that maintenance and clients may use it at any
+	// time.
 	p.mu.Lock()
 	p.setState(st)
 	p.mu.Unlock()
@@ -107,8 +108,8 @@ func (p *Partition) openGeneration(st *state, isNew, logKnown bool) (*store.Gene
 	return g, nil
 }
 
-// cutTail removes the batches after the last checkpoint, which ends at the offset end. Some of them may never have been committed. The
-// write-ahead log has the committed ones, and so has the leader.
+// cutTail removes the batches after the last checkpoint, which ends at the offset end. Some of them
+// may never have been committed. The write-ahead log has the committed ones, and so has the leader.
 func (p *Partition) cutTail(g *store.Generation, end int64) error {
 	if g.StartOffset() <= end {
 		return g.CutTail(end)
@@ -121,10 +122,11 @@ func (p *Partition) cutTail(g *store.Generation, end int64) error {
 // reconcile brings the log start of st and the segments together.
 func (p *Partition) reconcile(g *store.Generation, st *state, isNew, logKnown bool) error {
 	if installed := !isNew && st.replica != p.self; installed && !g.FrontLost() {
-		// This is a snapshot that was installed just before the node stopped. It holds the leader's log start as of the moment at
-		// which the snapshot was made. If the leader moved its log start after that, it may have deleted records before it could
-		// send them. The segments here then begin later than the snapshot says. The command that moved the log start is committed,
-		// and will be applied here as well.
+		// This is a snapshot that was installed just before the node stopped. It holds the leader's
+		// log start as of the moment at which the snapshot was made. If the leader moved its log
+		// start after that, it may have deleted records before it could send them. The segments
+		// here then begin later than the snapshot says. The command that moved the log start is
+		// committed, and will be applied here as well.
 		st.start = max(st.start, min(g.StartOffset(), st.end))
 	}
 	if !logKnown && g.EndOffset() > 0 {
@@ -133,14 +135,17 @@ func (p *Partition) reconcile(g *store.Generation, st *state, isNew, logKnown bo
 	return nil
 }
 
-// chooseGeneration returns the number of the generation that holds the records of a checkpoint's state:
+// chooseGeneration returns the number of the generation that holds the records of a checkpoint's
+// state:
 //
 //   - A new partition has generation 0.
 //   - A state that this replica has written names its generation.
-//   - Another replica's state is a snapshot that was installed just before the node stopped. If its records were fetched as a full
-//     copy, they are in the generation numbered by the snapshot's index. If they were fetched as a delta, they are in the
-//     generation that was in use. Its number is below the snapshot's index, and it is the only such one, because a catch-up
-//     removes all others. A generation with a higher number belongs to a later catch-up that did not finish.
+//   - Another replica's state is a snapshot that was installed just before the node stopped. If its
+//     records were fetched as a full copy, they are in the generation numbered by the snapshot's
+//     index. If they were fetched as a delta, they are in the generation that was in use. Its
+//     number is below the snapshot's index, and it is the only such one, because a catch-up removes
+//     all others. A generation with a higher number belongs to a later catch-up that did not
+//     finish.
 func chooseGeneration(st *state, isNew bool, self uint64, numbers []uint64) (uint64, error) {
 	switch {
 	case isNew && (len(numbers) == 0 || slices.Contains(numbers, 0)):
@@ -178,7 +183,8 @@ func (p *Partition) setState(st state) {
 	}
 }
 
-// Install implements multiraft.StateMachine. An error fences the replica, because the snapshot mark is durable already.
+// Install implements multiraft.StateMachine. An error fences the replica, because the snapshot mark
+// is durable already.
 func (p *Partition) Install(snap raftpb.Snapshot) error {
 	st, err := decodeSnapshot(snap)
 	if err != nil {

@@ -17,7 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// Replica is what a partition needs of its member in the Raft group: *multiraft.Replica, or a simulator's.
+// Replica is what a partition needs of its member in the Raft group: *multiraft.Replica, or a
+// simulator's.
 type Replica interface {
 	// Enqueue offers a proposal; see multiraft.Replica.Enqueue.
 	Enqueue(p multiraft.Proposal)
@@ -25,19 +26,22 @@ type Replica interface {
 	ReadIndex(done func(error))
 	// Status returns the replica's published state.
 	Status() multiraft.Status
-	// CheckpointSynced gives the log a state whose records are durable. done, if set, is called once the checkpoint is durable
-	// too.
+	// CheckpointSynced gives the log a state whose records are durable. done, if set, is called
+	// once the checkpoint is durable too.
 	CheckpointSynced(index, term uint64, state []byte, done func(error))
-	// SetUnfit keeps the replica out of the leadership, or lets it back; see multiraft.Replica.SetUnfit.
+	// SetUnfit keeps the replica out of the leadership, or lets it back; see
+	// multiraft.Replica.SetUnfit.
 	SetUnfit(unfit bool)
 	// Peers returns the Raft group's other replicas.
 	Peers() []multiraft.Peer
-	// Placed returns where the write-ahead log has the data of an entry in an extent; see wal.Group.
+	// Placed returns where the write-ahead log has the data of an entry in an extent; see
+	// wal.Group.
 	Placed(index uint64) extent.Place
 }
 
-// Partition is this node's replica of a topic partition. To raft it is a state machine (multiraft.StateMachine); the broker
-// produces to it and fetches from it. Its exported methods are safe for concurrent use.
+// Partition is this node's replica of a topic partition. To raft it is a state machine
+// (multiraft.StateMachine); the broker produces to it and fetches from it. Its exported methods are
+// safe for concurrent use.
 type Partition struct {
 	identity
 	m       *Manager
@@ -63,8 +67,8 @@ type Partition struct {
 	unfinished    atomic.Bool  // the node stops and has no time to sync its files
 	written       atomic.Int64 // bytes of record batches applied since it was opened
 
-	// mu is never held over I/O, so that the raft shard never waits for a disk. The applier alone changes st, and reads it
-	// without mu.
+	// mu is never held over I/O, so that the raft shard never waits for a disk. The applier alone
+	// changes st, and reads it without mu.
 	mu       sync.Mutex
 	st       state
 	ov       overlay
@@ -113,7 +117,8 @@ func (p *Partition) Status() multiraft.Status {
 	return multiraft.Status{LeaderNode: -1}
 }
 
-// LeaderEpoch returns the leader's term, -1 if no leader is known here. It is never the term of a candidate.
+// LeaderEpoch returns the leader's term, -1 if no leader is known here. It is never the term of a
+// candidate.
 func (p *Partition) LeaderEpoch() int32 {
 	if t := p.leading.Load(); t != 0 {
 		return int32(t)
@@ -130,17 +135,19 @@ func (p *Partition) Leading() uint64 { return p.leading.Load() }
 // HighWatermark returns the end offset of what is committed and applied here. It never decreases.
 func (p *Partition) HighWatermark() int64 { return p.hw.Load() }
 
-// LastStable returns the offset up to which the outcome of all transactions is known here. It never decreases.
+// LastStable returns the offset up to which the outcome of all transactions is known here. It never
+// decreases.
 func (p *Partition) LastStable() int64 { return p.stable.Load() }
 
-// Written returns how many bytes of record batches were applied here since the partition was opened.
+// Written returns how many bytes of record batches were applied here since the partition was
+// opened.
 func (p *Partition) Written() int64 { return p.written.Load() }
 
 // LogStart returns the offset of the first record that may be read.
 func (p *Partition) LogStart() int64 { return p.logStart.Load() }
 
-// LastSequence returns the last applied sequence of an idempotent producer, and its epoch. ok is false if the partition does not
-// know the producer.
+// LastSequence returns the last applied sequence of an idempotent producer, and its epoch. ok is
+// false if the partition does not know the producer.
 func (p *Partition) LastSequence(producer int64) (epoch int16, sequence int32, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -162,7 +169,8 @@ type ProducerState struct {
 	TransactionStart int64 // offset of the open transaction's first record, -1 if none is open
 }
 
-// ProducerCount returns how many idempotent producers the partition knows. Some of them may have expired a short time ago.
+// ProducerCount returns how many idempotent producers the partition knows. Some of them may have
+// expired a short time ago.
 func (p *Partition) ProducerCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -190,7 +198,8 @@ func (p *producer) describe() ProducerState {
 	return s
 }
 
-// EndOffset returns the offset that the next record would get if this replica leads, else the high watermark.
+// EndOffset returns the offset that the next record would get if this replica leads, else the high
+// watermark.
 func (p *Partition) EndOffset() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -281,14 +290,15 @@ func (p *Partition) Close() error {
 	p.stager.Close()
 	p.server.Close()
 	p.times.Close()
-	// This runs on the applier, for which other groups wait, so files that are about to be deleted are closed without a sync. So are those for which there
-	// was no time when the node stopped.
+	// This runs on the applier, for which other groups wait, so files that are about to be deleted
+	// are closed without a sync. So are those for which there was no time when the node stopped.
 	return p.store.Close(p.deleted.Load() || p.unfinished.Load(), p.repairer.End)
 }
 
-// storageFailed reports an error of the segments, and returns it with what was being done. It is not known what a disk holds
-// after a failure, so the node stops, and its next start applies the log again from the last checkpoint (docs/raft.md, rule 11).
-// Damaged files do not stop the node: only this replica is fenced, until it is replaced.
+// storageFailed reports an error of the segments, and returns it with what was being done. It is
+// not known what a disk holds after a failure, so the node stops, and its next start applies the
+// log again from the last checkpoint (docs/raft.md, rule 11). Damaged files do not stop the node:
+// only this replica is fenced, until it is replaced.
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError
 	if errors.As(err, &damaged) {

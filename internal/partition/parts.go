@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// parts are what a partition delegates to packages of its own. Each of these packages declares what it needs of a partition:
-// integrityEnv and catchupEnv provide that.
+// parts are what a partition delegates to packages of its own. Each of these packages declares what
+// it needs of a partition: integrityEnv and catchupEnv provide that.
 type parts struct {
 	store    *store.Store          // the files
 	health   *integrity.Health     // what is damaged, and reads around it
@@ -47,7 +47,8 @@ func (p *Partition) addParts(dir string) {
 	p.waiters.init()
 }
 
-// Receive implements multiraft.StateMachine. It only sorts messages: what needs a disk is left to the manager's steps.
+// Receive implements multiraft.StateMachine. It only sorts messages: what needs a disk is left to
+// the manager's steps.
 func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	switch env.Kind {
 	case transport.KindDeltaRequest:

@@ -10,14 +10,16 @@ import (
 
 // ProduceResult is the outcome of a Produce.
 type ProduceResult struct {
-	// BaseOffset is the first record's offset, -1 on error. A duplicate has the offset of the original.
+	// BaseOffset is the first record's offset, -1 on error. A duplicate has the offset of the
+	// original.
 	BaseOffset int64
 	// AppendTime is the batch's LogAppendTime in ms, -1 with CreateTime.
 	AppendTime int64
 	// LogStart is the partition's log start offset, -1 if it is not known.
 	LogStart int64
-	// Err is nil once the batch is committed and applied here. A *RecordErrors says which records are wrong. An error that
-	// matches multiraft.ErrNotLeader says that the batch is certainly not in the log, multiraft.ErrUnknownOutcome that it may be.
+	// Err is nil once the batch is committed and applied here. A *RecordErrors says which records
+	// are wrong. An error that matches multiraft.ErrNotLeader says that the batch is certainly not
+	// in the log, multiraft.ErrUnknownOutcome that it may be.
 	Err error
 }
 
@@ -76,21 +78,23 @@ func (pr *produceProposal) finish(err error) {
 	pr.done(res)
 }
 
-// Produce validates one batch and enqueues it. Batches get their offsets in the order in which they are enqueued. records must
-// hold exactly one batch of version 2. The partition keeps records and changes them in place: the caller must not use them again.
-// done may be nil (acks=0). It is called exactly once, on any goroutine, possibly before Produce returns, and must not block.
+// Produce validates one batch and enqueues it. Batches get their offsets in the order in which they
+// are enqueued. records must hold exactly one batch of version 2. The partition keeps records and
+// changes them in place: the caller must not use them again. done may be nil (acks=0). It is called
+// exactly once, on any goroutine, possibly before Produce returns, and must not block.
 func (p *Partition) Produce(records []byte, done func(ProduceResult)) {
 	p.produceIn(0, nil, records, done)
 }
 
-// ProduceIn is Produce for a batch that depends on the state that the log had in a term. If this replica leads in another term by
-// now, the batch is refused with multiraft.ErrNotLeader.
+// ProduceIn is Produce for a batch that depends on the state that the log had in a term. If this
+// replica leads in another term by now, the batch is refused with multiraft.ErrNotLeader.
 func (p *Partition) ProduceIn(term uint64, records []byte, done func(ProduceResult)) {
 	p.produceIn(term, nil, records, done)
 }
 
-// ProduceTransactional is ProduceIn for a batch of a transaction. If the transaction is not open here yet, its coordinator is asked
-// first. Errors are also ErrTransaction, and those of ManagerConfig.Join.
+// ProduceTransactional is ProduceIn for a batch of a transaction. If the transaction is not open
+// here yet, its coordinator is asked first. Errors are also ErrTransaction, and those of
+// ManagerConfig.Join.
 func (p *Partition) ProduceTransactional(term uint64, t Transaction, records []byte, done func(ProduceResult)) {
 	p.produceIn(term, &t, records, done)
 }
@@ -140,8 +144,8 @@ func (p *Partition) produceIn(term uint64, t *Transaction, records []byte, done 
 	p.joining.enqueue(r, pr)
 }
 
-// reserve counts bytes against the partition's and the node's limits, and says whether they allow it. A partition without batches
-// in flight takes one of any size.
+// reserve counts bytes against the partition's and the node's limits, and says whether they allow
+// it. A partition without batches in flight takes one of any size.
 func (p *Partition) reserve(n int64) bool {
 	own, node := p.inFlightBytes.Add(n), p.m.inFlightBytes.Add(n)
 	l := &p.m.cfg.Limits

@@ -477,7 +477,8 @@ func TestUnknownProposalIsRefused(t *testing.T) {
 	}
 }
 
-// An answer to a retry must not set the high watermark back to what it was for the original: consumers would see the log shrink.
+// An answer to a retry must not set the high watermark back to what it was for the original:
+// consumers would see the log shrink.
 func TestARetryLeavesTheHighWatermarkAlone(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)

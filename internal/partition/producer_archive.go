@@ -6,9 +6,10 @@ import (
 	"sort"
 )
 
-// An archive holds producers that have sent nothing for a while. One that has sent a single batch takes about ten bytes.
-// Producers are encoded in pages, by ascending id. A page's bytes are replaced and never changed, so that the list of pages can
-// be copied with the partition locked, and read after that.
+// An archive holds producers that have sent nothing for a while. One that has sent a single batch
+// takes about ten bytes. Producers are encoded in pages, by ascending id. A page's bytes are
+// replaced and never changed, so that the list of pages can be copied with the partition locked,
+// and read after that.
 type archive struct {
 	pages []page
 	n     int // producers, with those that have expired and that sweep has yet to remove
@@ -29,8 +30,9 @@ const (
 	pageOverhead = 64
 )
 
-// A producer is encoded as the difference from the one before it in the page, which is small for most values. The first one in a
-// page is the difference from zeros. Numbers are varints of package encoding/binary, signed ones (*) in zigzag form:
+// A producer is encoded as the difference from the one before it in the page, which is small for
+// most values. The first one in a page is the difference from zeros. Numbers are varints of package
+// encoding/binary, signed ones (*) in zigzag form:
 //
 //	flags     uint8    bits 0 to 2: number of batches known; the others say which fields follow
 //	id        uvarint  minus that of the one before
@@ -127,7 +129,8 @@ func (p *producer) appendBatches(b []byte, prev *producer, flags uint8) []byte {
 	return b
 }
 
-// varints reads numbers one after the other. Once one can't be read, bad is set, and all others are 0.
+// varints reads numbers one after the other. Once one can't be read, bad is set, and all others
+// are 0.
 type varints struct {
 	b   []byte
 	bad bool
@@ -205,7 +208,8 @@ func (r *varints) batches(prev, q *producer, flags uint8) {
 	}
 }
 
-// producers calls fn for each producer of a page, by id, until it returns false. The pointer is valid until fn returns.
+// producers calls fn for each producer of a page, by id, until it returns false. The pointer is
+// valid until fn returns.
 func (g *page) producers(fn func(q *producer) bool) {
 	r := varints{b: g.data}
 	var two [2]producer
@@ -254,7 +258,8 @@ func parsePage(b []byte, after int64) (g page, last int64, ok bool) {
 	return g, last, g.n > 0
 }
 
-// at returns the number of the page that holds a producer if the archive does, -1 if its id is below all pages.
+// at returns the number of the page that holds a producer if the archive does, -1 if its id is
+// below all pages.
 func (a *archive) at(id int64) int {
 	return sort.Search(len(a.pages), func(i int) bool { return a.pages[i].first > id }) - 1
 }
@@ -314,8 +319,9 @@ func (a *archive) put(qs []producer) {
 	}
 }
 
-// replace replaces pages [i, j) by pages with the producers qs. At the end, where most new ids are added, pages are filled up.
-// Elsewhere the producers are divided equally, so that there is space for new ones in each.
+// replace replaces pages [i, j) by pages with the producers qs. At the end, where most new ids are
+// added, pages are filled up. Elsewhere the producers are divided equally, so that there is space
+// for new ones in each.
 func (a *archive) replace(i, j int, qs []producer) {
 	for k := range a.pages[i:j] {
 		a.n -= int(a.pages[i+k].n)
@@ -337,8 +343,9 @@ func (a *archive) replace(i, j int, qs []producer) {
 	a.pages = slices.Replace(a.pages, i, j, made...)
 }
 
-// sweep looks at up to most pages from number i on. In those for which due returns true, it removes the producers for which drop
-// does. It returns the page with which to continue, and whether it has looked at all of them.
+// sweep looks at up to most pages from number i on. In those for which due returns true, it removes
+// the producers for which drop does. It returns the page with which to continue, and whether it has
+// looked at all of them.
 func (a *archive) sweep(i, most int, due func(*page) bool, drop func(*producer) bool) (next int, done bool) {
 	j := min(i+most, len(a.pages))
 	if i >= j {

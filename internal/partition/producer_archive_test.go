@@ -49,7 +49,8 @@ func (m plainTable) expire(index uint64) (forgotten int) {
 	return forgotten
 }
 
-// releasedTable is a model of a replica of the first release, which keeps a limited number of producers.
+// releasedTable is a model of a replica of the first release, which keeps a limited number of
+// producers.
 type releasedTable struct {
 	plainTable
 	most int
@@ -117,8 +118,8 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 	}
 }
 
-// The table with its archive knows the same producers and transactions as a plain map does, after any batches, markers, expiries, sweeps and
-// restarts. Half of the runs have transactions.
+// The table with its archive knows the same producers and transactions as a plain map does, after
+// any batches, markers, expiries, sweeps and restarts. Half of the runs have transactions.
 func TestProducerTableAgainstAModel(t *testing.T) {
 	for seed := range uint64(15) {
 		r := rand.New(rand.NewPCG(seed, 7))
@@ -199,8 +200,8 @@ func TestProducerTableAgainstAModel(t *testing.T) {
 	}
 }
 
-// A node of the first release accepts the state that it is sent, and then knows what it would know if it had applied everything
-// itself. In this test it keeps fewer producers.
+// A node of the first release accepts the state that it is sent, and then knows what it would know
+// if it had applied everything itself. In this test it keeps fewer producers.
 func TestANodeOfTheFirstReleaseKnowsTheNewestProducers(t *testing.T) {
 	const most = 50
 	for seed := range uint64(6) {
@@ -224,7 +225,8 @@ func TestANodeOfTheFirstReleaseKnowsTheNewestProducers(t *testing.T) {
 				t.Fatalf("seed %d: told of %d producers, it has %d", seed, len(newest), len(released.plainTable))
 			}
 			for _, q := range newest {
-				// It may have forgotten the producer in between, and then knows fewer of its batches.
+				// It may have forgotten the producer in between, and then knows fewer of its
+				// batches.
 				if has := released.plainTable[q.id]; has.n == 0 || has.lastBase() != q.lastBase() || has.lastIndex != q.lastIndex {
 					t.Fatalf("seed %d: told of %+v, it has %+v", seed, q, has)
 				}
@@ -233,7 +235,8 @@ func TestANodeOfTheFirstReleaseKnowsTheNewestProducers(t *testing.T) {
 	}
 }
 
-// A state for a node of the first release lacks what that release does not know, and is otherwise unchanged.
+// A state for a node of the first release lacks what that release does not know, and is otherwise
+// unchanged.
 func TestStatesForNodesOfTheFirstRelease(t *testing.T) {
 	st := newState()
 	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.sum = 3, 4, 50_000, 6, 10, 100_000, 20, 77

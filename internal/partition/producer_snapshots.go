@@ -13,22 +13,25 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// Kafka writes a producer snapshot beside each new segment: the state of the idempotent producers as of the segment's base offset.
-// Chronik does the same for those who read these files with Kafka's tools. It does not read them itself: a restart takes the
-// producers from the checkpoint.
+// Kafka writes a producer snapshot beside each new segment: the state of the idempotent producers
+// as of the segment's base offset. Chronik does the same for those who read these files with
+// Kafka's tools. It does not read them itself: a restart takes the producers from the checkpoint.
 //
-// The applier keeps the producers' state as of the entry in which a segment began, and a manager's step writes the file. A
-// segment has no producer snapshot if the node crashed in between, or if the segment was fetched while catching up. Producers in
-// the archive are left out: there may be millions.
+// The applier keeps the producers' state as of the entry in which a segment began, and a manager's
+// step writes the file. A segment has no producer snapshot if the node crashed in between, or if
+// the segment was fetched while catching up. Producers in the archive are left out: there may be
+// millions.
 
-// maxRolls bounds the producer states kept for the step. Segments of a sensible size begin minutes apart.
+// maxRolls bounds the producer states kept for the step. Segments of a sensible size begin minutes
+// apart.
 const maxRolls = 4
 
 // producerSnapshots notices where new segments begin, and writes a producer snapshot for each.
 type producerSnapshots struct {
 	p *Partition
 
-	// Only the applier uses these: the number of segments, and removals, as of the last call of note.
+	// Only the applier uses these: the number of segments, and removals, as of the last call of
+	// note.
 	segments int
 	seen     uint64
 
@@ -45,13 +48,14 @@ type roll struct {
 	batches   []record.Header         // of producers with an id, in the entry
 }
 
-// note keeps the producers' state if a segment has begun since the last entry. The applier calls it after it has appended an
-// entry's batches, and before it moves the applied state past them.
+// note keeps the producers' state if a segment has begun since the last entry. The applier calls it
+// after it has appended an entry's batches, and before it moves the applied state past them.
 func (r *producerSnapshots) note(l *segment.Log) {
 	p := r.p
 	n := l.Segments() // before removals is read, so that the next call notices a removal in between
 	removing, removals := r.removing.Load() > 0, r.removals.Load()
-	// If one segment was removed and another begun, their number is the same. So it is reliable only if none was removed.
+	// If one segment was removed and another begun, their number is the same. So it is reliable
+	// only if none was removed.
 	reliable := removals == r.seen && !removing
 	before := r.segments
 	r.segments, r.seen = n, removals
@@ -151,7 +155,8 @@ func (r *roll) at(l *segment.Log, base int64) []segment.ProducerEntry {
 	return out
 }
 
-// after returns the state of a batch's producer after the batch. It takes the state before it from the list.
+// after returns the state of a batch's producer after the batch. It takes the state before it from
+// the list.
 func after(list *[]segment.ProducerEntry, h *record.Header) segment.ProducerEntry {
 	e := segment.ProducerEntry{ProducerID: h.ProducerID, LastSequence: -1, LastOffset: -1, CoordinatorEpoch: -1, TxnFirstOffset: -1}
 	if i := slices.IndexFunc(*list, func(o segment.ProducerEntry) bool { return o.ProducerID == h.ProducerID }); i >= 0 {
@@ -192,7 +197,8 @@ func (r *producerSnapshots) tidy(l *segment.Log) {
 	}
 }
 
-// segmentNames lists the base offsets of the segments and of the producer snapshots in a log's directory, ascending.
+// segmentNames lists the base offsets of the segments and of the producer snapshots in a log's
+// directory, ascending.
 func segmentNames(p *Partition, l *segment.Log) (logs, snapshots []int64, err error) {
 	names, err := p.m.cfg.FS.List(l.Dir())
 	if err != nil {

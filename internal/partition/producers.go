@@ -14,7 +14,8 @@ const keptBatches = 5
 const (
 	// activeProducers is the default of Limits.ActiveProducers.
 	activeProducers = 8192
-	// archivedAtOnce bounds how many producers are moved to the archive while the partition is locked.
+	// archivedAtOnce bounds how many producers are moved to the archive while the partition is
+	// locked.
 	archivedAtOnce = 256
 	// activeBytes is about how much memory an active producer takes.
 	activeBytes = 224
@@ -41,11 +42,12 @@ type producer struct {
 // sequenceAfter returns the sequence n after seq. Sequences wrap at 2^31.
 func sequenceAfter(seq, n int32) int32 { return (seq + n) & 0x7fffffff }
 
-// check returns the original of a batch that is a duplicate, nil if the batch is the next in order, or an error. p is nil for an
-// unknown producer, for which earlyBatches decides.
+// check returns the original of a batch that is a duplicate, nil if the batch is the next in order,
+// or an error. p is nil for an unknown producer, for which earlyBatches decides.
 //
-// A producer without batches has got its epoch from the end of a transaction, and begins at 0. What it wrote in transactions that
-// have ended is no original: some clients use the sequences of a failed batch again (kafkajs), and would lose the new records.
+// A producer without batches has got its epoch from the end of a transaction, and begins at 0. What
+// it wrote in transactions that have ended is no original: some clients use the sequences of a
+// failed batch again (kafkajs), and would lose the new records.
 func (p *producer) check(epoch int16, first, last int32) (*seqBatch, error) {
 	switch {
 	case p == nil:
@@ -102,15 +104,16 @@ func isAppendTime(h *record.Header) bool { return h.Attributes&attrAppendTime !=
 // attrAppendTime is the bit in a batch's attributes that says LogAppendTime.
 const attrAppendTime = 1 << 3
 
-// producerTable holds all of a partition's producers that have not expired. Replicas that have applied the same entries know the
-// same producers, but may keep different ones in the archive.
+// producerTable holds all of a partition's producers that have not expired. Replicas that have
+// applied the same entries know the same producers, but may keep different ones in the archive.
 type producerTable struct {
 	byID map[int64]*producerNode // the active producers
 	room int                     // for how many of them byID has memory
 	root producerNode            // their ring, in the order of their last batches: root.next is the least recent
 	most int                     // largest number of active producers
-	// quiet is the archive. It holds the other producers, whose last batches are older than those of all active ones. It may also
-	// hold outdated states of active producers (producerNode.archived). outdated is their number.
+	// quiet is the archive. It holds the other producers, whose last batches are older than those
+	// of all active ones. It may also hold outdated states of active producers
+	// (producerNode.archived). outdated is their number.
 	quiet    archive
 	outdated int
 	expired  uint64   // producers whose last batch is at or below this raft index have expired, though quiet may still hold them
@@ -135,10 +138,12 @@ func newProducerTable() *producerTable {
 	return t
 }
 
-// len returns the number of producers known. Those that have expired count until sweep has removed them.
+// len returns the number of producers known. Those that have expired count until sweep has removed
+// them.
 func (t *producerTable) len() int { return len(t.byID) + t.quiet.n - t.outdated }
 
-// bytes returns about how much memory the table takes, with the copy of the archive that the log keeps in the latest checkpoint.
+// bytes returns about how much memory the table takes, with the copy of the archive that the log
+// keeps in the latest checkpoint.
 func (t *producerTable) bytes() int64 {
 	return int64(len(t.byID)*activeBytes + 2*t.quiet.size + len(t.quiet.pages)*pageOverhead)
 }
@@ -154,7 +159,8 @@ func (t *producerTable) get(id int64) *producer {
 	return nil
 }
 
-// all calls fn for every producer known, in no particular order. The pointer is valid until fn returns.
+// all calls fn for every producer known, in no particular order. The pointer is valid until fn
+// returns.
 func (t *producerTable) all(fn func(q *producer)) {
 	for i := range t.quiet.pages {
 		t.quiet.pages[i].producers(func(q *producer) bool {
@@ -224,7 +230,8 @@ func (p *producer) raise(epoch int16) {
 	}
 }
 
-// touch returns the active producer with an id, which it adds if it is not known. index is that of the entry that is applied.
+// touch returns the active producer with an id, which it adds if it is not known. index is that of
+// the entry that is applied.
 func (t *producerTable) touch(id int64, epoch int16, index uint64) *producerNode {
 	n := t.byID[id]
 	if n == nil {
@@ -247,8 +254,9 @@ func (t *producerTable) touch(id int64, epoch int16, index uint64) *producerNode
 	return n
 }
 
-// archive moves some of the least recent active producers to the archive, of those whose last batch is at or below a raft index.
-// Those with an open transaction stay. It returns how many it has moved.
+// archive moves some of the least recent active producers to the archive, of those whose last batch
+// is at or below a raft index. Those with an open transaction stay. It returns how many it has
+// moved.
 func (t *producerTable) archive(index uint64) int {
 	most := min(archivedAtOnce, len(t.byID)/2+1)
 	qs := make([]producer, 0, most)
@@ -266,7 +274,8 @@ func (t *producerTable) archive(index uint64) int {
 	return len(qs)
 }
 
-// shrink gives memory back once few of the active producers are left. A map keeps the memory of its largest size.
+// shrink gives memory back once few of the active producers are left. A map keeps the memory of its
+// largest size.
 func (t *producerTable) shrink() {
 	if t.room < 64 || len(t.byID) > t.room/4 {
 		return
@@ -277,8 +286,8 @@ func (t *producerTable) shrink() {
 	t.byID = few
 }
 
-// expire forgets the producers whose last batch is at or below a raft index, but none with an open transaction. Those in the archive
-// are not found from now on; sweep removes and counts them later.
+// expire forgets the producers whose last batch is at or below a raft index, but none with an open
+// transaction. Those in the archive are not found from now on; sweep removes and counts them later.
 func (t *producerTable) expire(index uint64) {
 	t.expired = max(t.expired, index)
 	for n := t.root.next; n != &t.root && n.lastIndex <= index; {
@@ -294,7 +303,8 @@ func (t *producerTable) expire(index uint64) {
 	t.shrink()
 }
 
-// sweep removes expired producers from some pages of the archive, and says whether there are none left.
+// sweep removes expired producers from some pages of the archive, and says whether there are none
+// left.
 func (t *producerTable) sweep(pages int) (done bool) {
 	if t.swept == t.expired {
 		return true
@@ -321,7 +331,8 @@ func (t *producerTable) sweep(pages int) (done bool) {
 	return t.swept == t.expired
 }
 
-// oldest returns the lowest raft index of the last batch of a producer that may expire, 0 if there is none.
+// oldest returns the lowest raft index of the last batch of a producer that may expire, 0 if there
+// is none.
 func (t *producerTable) oldest() uint64 {
 	least := uint64(0)
 	for i := range t.quiet.pages {

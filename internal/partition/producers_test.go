@@ -20,8 +20,8 @@ func (c *cluster) produceFromMany(n int) {
 	}
 }
 
-// A retry is answered with the offset of its original, however many other producers have written since, and after leader changes,
-// restarts and catch-ups.
+// A retry is answered with the offset of its original, however many other producers have written
+// since, and after leader changes, restarts and catch-ups.
 func TestARetryIsKnownHoweverManyProducersWroteSince(t *testing.T) {
 	const many = 12_000
 	c := newCluster(t, 3, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
@@ -59,8 +59,9 @@ func TestARetryIsKnownHoweverManyProducersWroteSince(t *testing.T) {
 	retried("after a restart")
 }
 
-// A follower that the log no longer reaches gets all producers with the leader's snapshot. The snapshot for a node of the first
-// release holds the most recent ones, as many as such a node accepts.
+// A follower that the log no longer reaches gets all producers with the leader's snapshot. The
+// snapshot for a node of the first release holds the most recent ones, as many as such a node
+// accepts.
 func TestProducersComeWithASnapshot(t *testing.T) {
 	for _, version := range []uint32{transport.ManyProducersVersion, 0} {
 		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
@@ -108,8 +109,8 @@ func TestProducersComeWithASnapshot(t *testing.T) {
 	}
 }
 
-// Producers are kept for producer.id.expiration.ms of the time that nodes have been running. It does not matter what timestamps
-// their batches have, which node leads, and how often nodes start.
+// Producers are kept for producer.id.expiration.ms of the time that nodes have been running. It
+// does not matter what timestamps their batches have, which node leads, and how often nodes start.
 func TestProducersExpireByTheirAge(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) {
 		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute

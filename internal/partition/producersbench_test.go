@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// BenchmarkProducers measures what many idempotent producers cost a partition: one more batch, of a new producer or a known one,
-// the memory, and a checkpoint. Only the first part of making a checkpoint holds the partition's lock.
+// BenchmarkProducers measures what many idempotent producers cost a partition: one more batch, of a
+// new producer or a known one, the memory, and a checkpoint. Only the first part of making a
+// checkpoint holds the partition's lock.
 func BenchmarkProducers(b *testing.B) {
 	heap := func() float64 {
 		runtime.GC()

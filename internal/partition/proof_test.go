@@ -14,8 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// forge has a node write the segment that holds offset again, with another record there. All checksums
-// are those of the wrong bytes, as if they had been wrong in memory before they were written.
+// forge has a node write the segment that holds offset again, with another record there. All
+// checksums are those of the wrong bytes, as if they had been wrong in memory before they were
+// written.
 func (nd *node) forge(offset int64) {
 	nd.c.t.Helper()
 	log := nd.p.current()
@@ -63,8 +64,8 @@ func (c *cluster) repairAll(nd *node) {
 	c.agree()
 }
 
-// Two batches are changed on a follower's disk, with their CRCs. The leader's scrubber finds exactly these. The follower serves
-// nothing until it has fetched the group's records.
+// Two batches are changed on a follower's disk, with their CRCs. The leader's scrubber finds
+// exactly these. The follower serves nothing until it has fetched the group's records.
 func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -94,7 +95,8 @@ func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	}
 }
 
-// The verdict about a follower's records comes after a repair has copied them into the new file. They are fetched all the same.
+// The verdict about a follower's records comes after a repair has copied them into the new file.
+// They are fetched all the same.
 func TestAVerdictDuringARepairIsNotLost(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -121,8 +123,8 @@ func TestAVerdictDuringARepairIsNotLost(t *testing.T) {
 	c.repairAll(bad)
 }
 
-// The scrubber's comparisons fill the list while a search reads. The stretch that the search has read is then compared later, and
-// does not count as equal.
+// The scrubber's comparisons fill the list while a search reads. The stretch that the search has
+// read is then compared later, and does not count as equal.
 func TestASearchLeavesNothingOut(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -160,8 +162,9 @@ func TestASearchLeavesNothingOut(t *testing.T) {
 	}
 }
 
-// A step of the scrubber does not block the closing of a partition or the installation of a snapshot for ever. The step must not
-// acquire the store's generation twice, because the second time would wait behind the writer, and the writer for the first.
+// A step of the scrubber does not block the closing of a partition or the installation of a
+// snapshot for ever. The step must not acquire the store's generation twice, because the second
+// time would wait behind the writer, and the writer for the first.
 func TestAScrubDoesNotWaitForWhoWaitsForIt(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -207,8 +210,8 @@ func TestAScrubDoesNotWaitForWhoWaitsForIt(t *testing.T) {
 	others.Wait()
 }
 
-// The manager takes no lock of a partition while it holds its own: the prover sends messages and schedules work with its lock
-// held.
+// The manager takes no lock of a partition while it holds its own: the prover sends messages and
+// schedules work with its lock held.
 func TestTheScheduleWaitsForNoPartition(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -246,7 +249,8 @@ func TestTheScheduleWaitsForNoPartition(t *testing.T) {
 	}
 }
 
-// The leader's records are wrong. The majority of followers decides that, and the leader gives up the leadership.
+// The leader's records are wrong. The majority of followers decides that, and the leader gives up
+// the leadership.
 func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -267,8 +271,8 @@ func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	c.repairAll(bad)
 }
 
-// With two replicas nothing tells which one is right, and the leader is believed. With three, one of them silent, nothing is
-// decided.
+// With two replicas nothing tells which one is right, and the leader is believed. With three, one
+// of them silent, nothing is decided.
 func TestWithoutAMajority(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -304,8 +308,8 @@ func TestWithoutAMajority(t *testing.T) {
 	c.repairAll(c.nodes[1])
 }
 
-// A replica applies something other than the leader, as after a memory error. The next comparison of applied sums differs, and
-// the search finds the offsets, without any scrub.
+// A replica applies something other than the leader, as after a memory error. The next comparison
+// of applied sums differs, and the search finds the offsets, without any scrub.
 func TestApplyingSomethingElseIsFoundAtOnce(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -339,7 +343,8 @@ func TestApplyingSomethingElseIsFoundAtOnce(t *testing.T) {
 	}
 }
 
-// Sums stay comparable after restarts, snapshots and a moved log start, also between replicas that did not all go through these.
+// Sums stay comparable after restarts, snapshots and a moved log start, also between replicas that
+// did not all go through these.
 func TestSumsOfReplicasThatTookDifferentWaysAgree(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)

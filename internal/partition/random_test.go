@@ -25,7 +25,8 @@ import (
 // partition. Everything is small: files, chunks, and the number of keys. A consumer of any replica
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
 //
-// CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones for so long.
+// CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones for so
+// long.
 func TestRandomCompactionDamageAndRepair(t *testing.T) {
 	long.OneThread(t)
 	if s := os.Getenv("CHRONIK_COMPACTION_SEED"); s != "" {
@@ -449,8 +450,8 @@ func (h *compactedRun) checkOne() {
 	}
 }
 
-// check compares the last record of each key that a consumer of committed records finds with the one
-// that was written last.
+// check compares the last record of each key that a consumer of committed records finds with the
+// one that was written last.
 func (h *compactedRun) check(nd *node, when string) {
 	h.t.Helper()
 	start, end := nd.p.LogStart(), nd.p.LastStable()
@@ -475,8 +476,9 @@ func (h *compactedRun) check(nd *node, when string) {
 		}
 	}
 	for key, r := range want {
-		// A replica may have fetched records from one that has applied more, and so lack records that were replaced there. After a restart it may have
-		// yet to apply that records were deleted, and lack them already.
+		// A replica may have fetched records from one that has applied more, and so lack records
+		// that were replaced there. After a restart it may have yet to apply that records were
+		// deleted, and lack them already.
 		if g, ok := got[key]; g != r && !replaced[key] && r.offset >= h.deleted && (ok || r.value != "") {
 			h.fail("node %d, %s: key %s has %+v, want %+v", nd.id, when, key, g, r)
 		}
@@ -511,8 +513,8 @@ func (h *compactedRun) read(res *FetchResult, start int64, got map[string]writte
 	return next, err
 }
 
-// finish lets everything come to an end: transactions, copies and repairs. Then all replicas must hold
-// the same, also after they have compacted as far as they can, and after a restart.
+// finish lets everything come to an end: transactions, copies and repairs. Then all replicas must
+// hold the same, also after they have compacted as far as they can, and after a restart.
 func (h *compactedRun) finish() {
 	h.c.drop = nil
 	for id := int64(200); id < 203; id++ {

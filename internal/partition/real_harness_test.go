@@ -24,8 +24,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// patience bounds every wait of the tests with real parts. It is long, because with the race detector on a busy machine a cluster
-// may take a minute for what usually takes a second. It is shorter than the time that test/mutants gives a test.
+// patience bounds every wait of the tests with real parts. It is long, because with the race
+// detector on a busy machine a cluster may take a minute for what usually takes a second. It is
+// shorter than the time that test/mutants gives a test.
 const patience = 100 * time.Second
 
 func eventually(t testing.TB, what string, cond func() bool) {
@@ -39,8 +40,8 @@ func eventually(t testing.TB, what string, cond func() bool) {
 	}
 }
 
-// realCluster is a cluster of nodes, each with its own log, raft service and manager, which run on their own goroutines. Queues
-// in memory connect the nodes.
+// realCluster is a cluster of nodes, each with its own log, raft service and manager, which run on
+// their own goroutines. Queues in memory connect the nodes.
 type realCluster struct {
 	t      testing.TB
 	nodes  []*realNode
@@ -185,9 +186,10 @@ func (n *realNode) close() {
 	n.net.Load().close()
 }
 
-// cut takes the power from a node: its disk holds what a power cut at this moment leaves. Nothing is sent from then on, as the
-// others would take it for an acknowledgement of what that disk lacks. The connections to it break. Otherwise a node that sends it
-// a snapshot would wait for fifty ticks, which take a minute here.
+// cut takes the power from a node: its disk holds what a power cut at this moment leaves. Nothing
+// is sent from then on, as the others would take it for an acknowledgement of what that disk lacks.
+// The connections to it break. Otherwise a node that sends it a snapshot would wait for fifty
+// ticks, which take a minute here.
 func (n *realNode) cut(seed uint64) {
 	n.up.Store(false)
 	after := n.fs.(*vfs.Mem).CrashClone(seed)
@@ -232,7 +234,8 @@ func (c *realCluster) tryLeader(i int) (*realNode, *Partition) {
 	return nil, nil
 }
 
-// produce sends one batch and waits for the answer. sure is false if the batch may be in the log although there was an error.
+// produce sends one batch and waits for the answer. sure is false if the batch may be in the log
+// although there was an error.
 func (c *realCluster) produce(p *Partition, b []byte) (ProduceResult, bool) {
 	ch := make(chan ProduceResult, 2)
 	p.Produce(b, func(r ProduceResult) { ch <- r })
@@ -266,7 +269,8 @@ func (c *realCluster) mustProduce(i int, s batchSpec) int64 {
 	return -1
 }
 
-// converge waits until every node has applied up to the same end, and compares the logs byte for byte.
+// converge waits until every node has applied up to the same end, and compares the logs byte for
+// byte.
 func (c *realCluster) converge(i int) (end int64) {
 	c.t.Helper()
 	_, p := c.leader(i)

@@ -76,8 +76,8 @@ func (l *load) check(part int, p *Partition) {
 	}
 }
 
-// follow reads a partition from any node as it grows. Offsets must be consecutive, and a node's high watermark must never
-// decrease.
+// follow reads a partition from any node as it grows. Offsets must be consecutive, and a node's
+// high watermark must never decrease.
 func follow(c *realCluster, part int, node *realNode, stop *atomic.Bool) {
 	p := node.part(part)
 	next, hw := int64(0), int64(0)
@@ -148,7 +148,8 @@ func TestEverythingAtOnceOnRunningParts(t *testing.T) {
 	var moves, deletions int64 // deletions without an outcome yet
 	others.Go(func() {
 		for ; !stop.Load(); time.Sleep(time.Millisecond) {
-			// What is acknowledged paces the moves: by the clock they would leave a slow machine no time for anything else.
+			// What is acknowledged paces the moves: by the clock they would leave a slow machine no
+			// time for anything else.
 			if l.count.Load() < 5*moves {
 				continue
 			}
@@ -181,7 +182,8 @@ func TestEverythingAtOnceOnRunningParts(t *testing.T) {
 		}
 	}
 
-	// Close flushes everything, so that a restart finds the state in its checkpoint, and not in the log.
+	// Close flushes everything, so that a restart finds the state in its checkpoint, and not in the
+	// log.
 	type place struct{ start, end int64 }
 	ends := map[[2]int]place{}
 	for _, n := range c.nodes {
@@ -246,8 +248,8 @@ func lookUp(c *realCluster, part int, stop *atomic.Bool) {
 	}
 }
 
-// A topic is deleted while it is written to. All requests are answered, the files and the log are removed, another topic is not
-// affected, and a topic of the same name begins without records.
+// A topic is deleted while it is written to. All requests are answered, the files and the log are
+// removed, another topic is not affected, and a topic of the same name begins without records.
 func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 	c := newRealCluster(t, 3, 2, nil)
 	var asked, answered atomic.Int64
@@ -257,7 +259,8 @@ func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 		wg.Go(func() {
 			for !stop.Load() {
 				for _, n := range c.nodes {
-					// So much under way is load enough; more would only keep a slow machine from everything else.
+					// So much under way is load enough; more would only keep a slow machine from
+					// everything else.
 					if p, ok := n.m.Load().Lookup("r", 0); ok && asked.Load()-answered.Load() < 500 {
 						asked.Add(1)
 						p.Produce(makeBatch(t, batchSpec{records: 2, value: fmt.Sprintf("%0400d", 7)}), func(ProduceResult) { answered.Add(1) })
@@ -320,7 +323,8 @@ func smallFiles(o *wal.Options, l *Limits, cfg *TopicConfig) {
 	cfg.Segment = segment.Config{SegmentBytes: 32 << 10, RetentionBytes: -1, RetentionAge: -1}
 }
 
-// leftBehind returns a cluster in which node 2 is down, and lacks entries that the logs of the others no longer hold.
+// leftBehind returns a cluster in which node 2 is down, and lacks entries that the logs of the
+// others no longer hold.
 func leftBehind(t *testing.T) (c *realCluster, f *realNode, was int64) {
 	c = newRealCluster(t, 3, 1, smallFiles)
 	f = c.nodes[2]

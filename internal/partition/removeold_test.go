@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// A later log start is applied while the files below an earlier one are being removed. No checkpoint
-// has the later start yet, so its files must stay: a restart would take their absence for damage.
+// A later log start is applied while the files below an earlier one are being removed. No
+// checkpoint has the later start yet, so its files must stay: a restart would take their absence
+// for damage.
 func TestOnlyFilesBelowADurableLogStartAreRemoved(t *testing.T) {
 	s := newSolo(t, 1, 100, wal.Limits{})
 	write := func(data []byte) (index uint64) {

@@ -208,8 +208,8 @@ func TestRepairOfTheFirstBatchBringsNoAbortedRecordBack(t *testing.T) {
 	}
 }
 
-// Two replicas of a compacted partition have one bad block each, at different places. Each holds a sound copy of what the other
-// lacks, so both must become whole, as they do without compaction.
+// Two replicas of a compacted partition have one bad block each, at different places. Each holds a
+// sound copy of what the other lacks, so both must become whole, as they do without compaction.
 func TestTwoCompactedReplicasRepairEachOther(t *testing.T) {
 	for _, compacted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("compacted=%v", compacted), func(t *testing.T) {
@@ -244,8 +244,8 @@ func TestTwoCompactedReplicasRepairEachOther(t *testing.T) {
 	}
 }
 
-// One replica of a compacted partition has one bad block, and the other replica is lost for good while that is being repaired. Only
-// the records in the block may be missing then.
+// One replica of a compacted partition has one bad block, and the other replica is lost for good
+// while that is being repaired. Only the records in the block may be missing then.
 func TestOneBadBlockCostsNoMoreThanItself(t *testing.T) {
 	c := compactedCluster(t)
 	for i := range 60 {

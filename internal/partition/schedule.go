@@ -107,8 +107,9 @@ func (m *Manager) Ready() bool {
 // due says whether a step would find something to do. mu is held.
 func (m *Manager) due() bool { return m.pending() || !m.timerAt.After(m.cfg.Clock.Now()) }
 
-// Step does one piece of background work and says whether more is ready. Several goroutines may call it at a time, but never two
-// of them work on the same partition. A simulator calls it on its own thread, also after it has moved the time.
+// Step does one piece of background work and says whether more is ready. Several goroutines may
+// call it at a time, but never two of them work on the same partition. A simulator calls it on its
+// own thread, also after it has moved the time.
 func (m *Manager) Step() (more bool) {
 	m.mu.Lock()
 	if m.closed {
@@ -203,7 +204,8 @@ func (m *Manager) enqueue(p *Partition, t task) {
 	}
 }
 
-// push adds tasks to a partition's, and queues the partition unless it is queued or running already. mu is held.
+// push adds tasks to a partition's, and queues the partition unless it is queued or running
+// already. mu is held.
 func (m *Manager) push(p *Partition, t task) {
 	p.scheduled.tasks |= t
 	if p.scheduled.tasks != 0 && !p.scheduled.queued && !p.scheduled.running {
@@ -213,8 +215,8 @@ func (m *Manager) push(p *Partition, t task) {
 	}
 }
 
-// poll schedules the work that has become due, and arms the timer for the rest. mu is held. It takes no lock of a partition:
-// those may be held while the manager is called.
+// poll schedules the work that has become due, and arms the timer for the rest. mu is held. It
+// takes no lock of a partition: those may be held while the manager is called.
 func (m *Manager) poll(now time.Time) {
 	for len(m.dirty) > 0 && !now.Before(m.flushAt()) {
 		p := m.dirty[0]
@@ -242,7 +244,8 @@ func (m *Manager) poll(now time.Time) {
 		m.proveAt = now.Add(m.cfg.Limits.ProofInterval)
 		m.proveWanted = false
 		for _, p := range m.order {
-			// markDirty sets proveWanted only for a partition that was not dirty. One that is may go on applying entries.
+			// markDirty sets proveWanted only for a partition that was not dirty. One that is may
+			// go on applying entries.
 			m.proveWanted = m.proveWanted || p.upkeep.dirty.Load()
 			if p.leading.Load() != 0 && p.prover.TellFollowers() {
 				m.push(p, taskProof)
@@ -264,14 +267,16 @@ func (m *Manager) poll(now time.Time) {
 	m.arm(now, next)
 }
 
-// Each flush takes several syncs and may create files. Many partitions that became dirty together are flushed one by one, so that clients do
-// not wait behind them all. Their records are in the write-ahead log.
+// Each flush takes several syncs and may create files. Many partitions that became dirty together
+// are flushed one by one, so that clients do not wait behind them all. Their records are in the
+// write-ahead log.
 const (
 	flushPace   = 20 * time.Millisecond // between two flushes that are only due because of FlushInterval
 	longestWait = time.Minute           // until all are flushed, roughly
 )
 
-// flushAt returns when the partition is flushed that has been dirty for longest. mu is held, and there is one.
+// flushAt returns when the partition is flushed that has been dirty for longest. mu is held, and
+// there is one.
 func (m *Manager) flushAt() time.Time {
 	due := m.dirty[0].scheduled.dirtySince.Add(m.cfg.Limits.FlushInterval)
 	next := m.flushedAt.Add(min(flushPace, longestWait/time.Duration(len(m.dirty))))
@@ -313,7 +318,8 @@ func (m *Manager) alarm() {
 // later calls f after d, on a goroutine of the clock's.
 func (m *Manager) later(d time.Duration, f func()) { m.cfg.Clock.AfterFunc(d, f) }
 
-// markDirty notes that a partition has applied something, or needs a checkpoint. It is then flushed within Limits.FlushInterval.
+// markDirty notes that a partition has applied something, or needs a checkpoint. It is then flushed
+// within Limits.FlushInterval.
 func (m *Manager) markDirty(p *Partition, bytes int) {
 	var t task
 	p.written.Add(int64(bytes))
@@ -345,7 +351,8 @@ func (m *Manager) markDirty(p *Partition, bytes int) {
 	m.push(p, t)
 }
 
-// takeSlot takes one of the slots for catching up. If none is free, the partition is scheduled when one is.
+// takeSlot takes one of the slots for catching up. If none is free, the partition is scheduled when
+// one is.
 func (m *Manager) takeSlot(p *Partition) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -362,7 +369,8 @@ func (m *Manager) takeSlot(p *Partition) bool {
 	return false
 }
 
-// releaseSlot frees a slot, and schedules all partitions that wait, in order. The first of them may not need it any more.
+// releaseSlot frees a slot, and schedules all partitions that wait, in order. The first of them may
+// not need it any more.
 func (m *Manager) releaseSlot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -374,15 +382,16 @@ func (m *Manager) releaseSlot() {
 	}
 }
 
-// makeDir makes a partition's directory. Its topic's directory may be removed at the same time, with the last partition of a
-// deleted topic of the same name, so that the two exclude each other.
+// makeDir makes a partition's directory. Its topic's directory may be removed at the same time,
+// with the last partition of a deleted topic of the same name, so that the two exclude each other.
 func (m *Manager) makeDir(dir string) error {
 	m.topicDirs.Lock()
 	defer m.topicDirs.Unlock()
 	return m.cfg.FS.MkdirAll(dir)
 }
 
-// removeDir removes a deleted partition's files, and the topic's directory if it was the last partition.
+// removeDir removes a deleted partition's files, and the topic's directory if it was the last
+// partition.
 func (m *Manager) removeDir(dir string) {
 	if err := m.cfg.FS.RemoveAll(dir); err != nil {
 		m.cfg.Logger.Error("removing the files of a deleted partition", "dir", dir, "error", err)
@@ -398,8 +407,9 @@ func (m *Manager) removeDir(dir string) {
 	}
 }
 
-// Close ends the background work, flushes the dirty partitions and gives their last checkpoints to the log. The log must still be
-// open, and so must the raft service, which closes the partitions after that. Close may be called twice.
+// Close ends the background work, flushes the dirty partitions and gives their last checkpoints to
+// the log. The log must still be open, and so must the raft service, which closes the partitions
+// after that. Close may be called twice.
 func (m *Manager) Close() error {
 	m.mu.Lock()
 	if m.closed {
@@ -419,12 +429,14 @@ func (m *Manager) Close() error {
 	return nil
 }
 
-// finishing is how many partitions are flushed at a time when the node stops. File systems make the syncs of many files durable with one write of their
-// journal, and thousands of partitions may have got a record each.
+// finishing is how many partitions are flushed at a time when the node stops. File systems make the
+// syncs of many files durable with one write of their journal, and thousands of partitions may have
+// got a record each.
 const finishing = 64
 
-// finish flushes partitions for the last time, those with the most to flush first, so that closing them finds nothing to write. What is not flushed within
-// Limits.FinishTime stays in the write-ahead log, and the next start applies it again.
+// finish flushes partitions for the last time, those with the most to flush first, so that closing
+// them finds nothing to write. What is not flushed within Limits.FinishTime stays in the
+// write-ahead log, and the next start applies it again.
 func (m *Manager) finish(all []*Partition) {
 	if !m.started { // a simulator steps everything on one thread, in the order that it knows
 		for _, p := range all {
@@ -458,7 +470,8 @@ func (m *Manager) finish(all []*Partition) {
 	}
 }
 
-// finish makes everything durable that closing the partition would, unless its files can't be trusted.
+// finish makes everything durable that closing the partition would, unless its files can't be
+// trusted.
 func (p *Partition) finish() {
 	p.stager.Cancel(catchup.ErrSuperseded)
 	if p.fault.Load() != nil {

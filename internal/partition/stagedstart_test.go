@@ -2,9 +2,10 @@ package partition
 
 import "testing"
 
-// The leader moves its log start while a follower fetches a full copy, which then begins again from the new one. The snapshot
-// that is installed in the end still names the old log start. After a power cut, before or after the follower's own checkpoint,
-// the missing records must not look like damage.
+// The leader moves its log start while a follower fetches a full copy, which then begins again from
+// the new one. The snapshot that is installed in the end still names the old log start. After a
+// power cut, before or after the follower's own checkpoint, the missing records must not look like
+// damage.
 func TestPowerCutAfterTheLogStartPassedAWholeFetch(t *testing.T) {
 	for name, to := range map[string]int64{"some left": 180, "nothing left": -1} {
 		t.Run(name, func(t *testing.T) {

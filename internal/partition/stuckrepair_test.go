@@ -12,8 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Two replicas have lost the same record, and each has lost another one that the other still holds. The record that no replica
-// has must not keep the others from being repaired: the next bad block would cost their last copy.
+// Two replicas have lost the same record, and each has lost another one that the other still holds.
+// The record that no replica has must not keep the others from being repaired: the next bad block
+// would cost their last copy.
 func TestARecordThatIsLostEverywhereHoldsUpNoOtherRepair(t *testing.T) {
 	for _, both := range []bool{false, true} {
 		t.Run(fmt.Sprintf("both=%v", both), func(t *testing.T) {

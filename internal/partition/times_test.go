@@ -39,7 +39,8 @@ func claiming(b []byte, largest int64) []byte {
 	return resum(b)
 }
 
-// olderRelease stops a node and starts it again on a directory whose recovery point an older release has written.
+// olderRelease stops a node and starts it again on a directory whose recovery point an older
+// release has written.
 func (nd *node) olderRelease() {
 	nd.c.t.Helper()
 	if nd.c.leader == nd {
@@ -66,7 +67,8 @@ func (nd *node) olderRelease() {
 	nd.open()
 }
 
-// On all replicas, records that are minutes old stay and old ones are deleted, whatever their batch headers say.
+// On all replicas, records that are minutes old stay and old ones are deleted, whatever their batch
+// headers say.
 func TestRetentionGoesByTheRecordsOfAnOlderRelease(t *testing.T) {
 	for name, largest := range map[string]int64{"-1": -1, "1970": 5, "58933": 1_797_600_000_000_000} {
 		t.Run(name, func(t *testing.T) {
@@ -165,8 +167,8 @@ func TestALookupWaitsForTheTimesOfOldSegmentsNoLongerThanItsContext(t *testing.T
 	}
 }
 
-// A batch with a right CRC whose records can't be decoded is what a producer has sent. It does not count as damage, and no
-// replica gives up the leadership for it.
+// A batch with a right CRC whose records can't be decoded is what a producer has sent. It does not
+// count as damage, and no replica gives up the leadership for it.
 func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -202,8 +204,9 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 	}
 }
 
-// While a cluster is upgraded node by node, followers read the records of batches that leaders of the older release have
-// accepted. A node that was just upgraded does so for what it had not flushed before.
+// While a cluster is upgraded node by node, followers read the records of batches that leaders of
+// the older release have accepted. A node that was just upgraded does so for what it had not
+// flushed before.
 func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 	for name, restart := range map[string]bool{"a leader of an older release": false, "the own log": true} {
 		t.Run(name, func(t *testing.T) {
@@ -232,8 +235,8 @@ func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 	}
 }
 
-// A replica is behind when the last leader of the older release is upgraded, and gets that leader's entries from the next one. Once
-// it has caught up, headers are trusted again.
+// A replica is behind when the last leader of the older release is upgraded, and gets that leader's
+// entries from the next one. Once it has caught up, headers are trusted again.
 func TestEntriesOfAnOlderLeaderMayComeAfterItsUpgrade(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	older := true
@@ -291,8 +294,8 @@ func TestANewReplicaLooksIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 	}
 }
 
-// A node that is killed during an upgrade has not flushed all that an older leader had accepted. Nor does its log say which
-// release that leader ran.
+// A node that is killed during an upgrade has not flushed all that an older leader had accepted.
+// Nor does its log say which release that leader ran.
 func TestAKilledNodeLooksIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 	for _, flushed := range []bool{false, true} {
 		for _, kill := range []bool{false, true} {

@@ -16,21 +16,26 @@ type TimestampType int8
 const (
 	// CreateTime keeps the producer's timestamps.
 	CreateTime TimestampType = iota
-	// LogAppendTime replaces them by the leader's time at the moment at which it prepares the batch.
+	// LogAppendTime replaces them by the leader's time at the moment at which it prepares the
+	// batch.
 	LogAppendTime
 )
 
-// TopicConfig holds the configurations of a topic that its partitions use. A zero value means zero, not a default.
+// TopicConfig holds the configurations of a topic that its partitions use. A zero value means zero,
+// not a default.
 type TopicConfig struct {
-	// MaxMessageBytes is max.message.bytes: the size of the largest batch in bytes, as sent and after any recompression.
+	// MaxMessageBytes is max.message.bytes: the size of the largest batch in bytes, as sent and
+	// after any recompression.
 	MaxMessageBytes int
 	// TimestampType is message.timestamp.type; the two bounds apply to CreateTime only.
 	TimestampType TimestampType
-	// TimestampAfterMaxMs is message.timestamp.after.max.ms: how far a record's timestamp may be ahead of this node's clock.
+	// TimestampAfterMaxMs is message.timestamp.after.max.ms: how far a record's timestamp may be
+	// ahead of this node's clock.
 	TimestampAfterMaxMs int64
 	// TimestampBeforeMaxMs is message.timestamp.before.max.ms: how far it may be behind.
 	TimestampBeforeMaxMs int64
-	// Recompress is compression.type other than "producer": the leader compresses batches with Compression, at Levels.
+	// Recompress is compression.type other than "producer": the leader compresses batches with
+	// Compression, at Levels.
 	Recompress  bool
 	Compression record.Codec
 	Levels      record.Levels
@@ -38,11 +43,14 @@ type TopicConfig struct {
 	RequireKeys bool
 	// Compaction holds what cleanup.policy=compact needs.
 	Compaction Compaction
-	// ProducerExpiry is how long a producer's sequence is remembered after its last batch (producer.id.expiration.ms).
+	// ProducerExpiry is how long a producer's sequence is remembered after its last batch
+	// (producer.id.expiration.ms).
 	ProducerExpiry time.Duration
-	// ProducerCheck is how often the leader looks for producers that have expired (producer.id.expiration.check.interval.ms).
+	// ProducerCheck is how often the leader looks for producers that have expired
+	// (producer.id.expiration.check.interval.ms).
 	ProducerCheck time.Duration
-	// LeaderThrottled and FollowerThrottled are leader. and follower.replication.throttled.replicas.
+	// LeaderThrottled and FollowerThrottled are leader. and
+	// follower.replication.throttled.replicas.
 	LeaderThrottled, FollowerThrottled throttle.Replicas
 	// Segment holds segment.* and retention.*.
 	Segment segment.Config
@@ -51,18 +59,22 @@ type TopicConfig struct {
 // Compaction says whether and when a log is compacted. Each replica compacts its own.
 type Compaction struct {
 	Enabled bool
-	// Only: cleanup.policy is compact without delete, so that DeleteRecords is refused, as in Kafka.
+	// Only: cleanup.policy is compact without delete, so that DeleteRecords is refused, as in
+	// Kafka.
 	Only bool
-	// MinDirtyRatio is min.cleanable.dirty.ratio: the log is compacted if the dirty share of what can be compacted is larger.
+	// MinDirtyRatio is min.cleanable.dirty.ratio: the log is compacted if the dirty share of what
+	// can be compacted is larger.
 	MinDirtyRatio float64
-	// MinLag is min.compaction.lag.ms: younger records are not compacted. MaxLag is max.compaction.lag.ms: older ones are
-	// compacted whatever the ratio; 0 turns that off.
+	// MinLag is min.compaction.lag.ms: younger records are not compacted. MaxLag is
+	// max.compaction.lag.ms: older ones are compacted whatever the ratio; 0 turns that off.
 	MinLag, MaxLag time.Duration
-	// DeleteRetention is delete.retention.ms: how long a tombstone stays after the first compaction that reached it.
+	// DeleteRetention is delete.retention.ms: how long a tombstone stays after the first compaction
+	// that reached it.
 	DeleteRetention time.Duration
 }
 
-// NewTopicConfig returns what partitions of a topic obey: set is what is set on the topic, and layers are the broker configs behind it.
+// NewTopicConfig returns what partitions of a topic obey: set is what is set on the topic, and
+// layers are the broker configs behind it.
 func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 	v := layers.Topic(set)
 	c := TopicConfig{

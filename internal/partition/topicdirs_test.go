@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A topic is created again while the directory of the deleted one is removed. The new one's directory must exist after that.
+// A topic is created again while the directory of the deleted one is removed. The new one's
+// directory must exist after that.
 func TestATopicIsMadeAgainWhileItsDirectoryGoes(t *testing.T) {
 	m := &Manager{cfg: ManagerConfig{FS: vfs.OS{}, Logger: slog.New(slog.DiscardHandler)}}
 	topic := filepath.Join(t.TempDir(), "t")

@@ -9,15 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// maxCountedTopics is how many topics of a node have counters of their own. Clients choose how many topics there are, and monitoring
-// pays for each series. Topics beyond these are counted together.
+// maxCountedTopics is how many topics of a node have counters of their own. Clients choose how many
+// topics there are, and monitoring pays for each series. Topics beyond these are counted together.
 const maxCountedTopics = 1000
 
 // otherTopics stands for the topics without counters of their own. No topic can have this name.
 const otherTopics = "(others)"
 
-// Traffic is what was written to and read from the partitions of a topic on this node, since the node's start or the topic's first
-// record after it. What is written counts where the partition is led, so that the sum over all nodes is that of the cluster.
+// Traffic is what was written to and read from the partitions of a topic on this node, since the
+// node's start or the topic's first record after it. What is written counts where the partition is
+// led, so that the sum over all nodes is that of the cluster.
 type Traffic struct {
 	Topic                          string
 	ProducedBytes, ProducedRecords int64
@@ -30,8 +31,8 @@ type topicCounters struct {
 	partitions                 int // that count here; guarded by traffic.mu
 }
 
-// traffic has the counters of all topics. A topic gets its own with its first record, and keeps them until this node has none of its
-// partitions any more.
+// traffic has the counters of all topics. A topic gets its own with its first record, and keeps
+// them until this node has none of its partitions any more.
 type traffic struct {
 	most   int
 	mu     sync.Mutex
@@ -63,7 +64,8 @@ func (p *Partition) counters() *topicCounters {
 	return c
 }
 
-// leave is called when a partition is taken off this node. What is still written or read there counts among the others.
+// leave is called when a partition is taken off this node. What is still written or read there
+// counts among the others.
 func (t *traffic) leave(p *Partition) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,7 +99,8 @@ func countRecords(batches []record.Header) (n int) {
 	return n
 }
 
-// Traffic returns the figures of this moment, by topic: at most maxCountedTopics, and otherTopics if there are more.
+// Traffic returns the figures of this moment, by topic: at most maxCountedTopics, and otherTopics
+// if there are more.
 func (m *Manager) Traffic() []Traffic {
 	t := &m.traffic
 	t.mu.Lock()

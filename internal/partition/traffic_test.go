@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Topics have counters of their own up to a limit. The others are counted together, and nothing is counted twice or lost.
+// Topics have counters of their own up to a limit. The others are counted together, and nothing is
+// counted twice or lost.
 func TestTrafficIsCountedByTopicUpToALimit(t *testing.T) {
 	m := &Manager{}
 	m.traffic = traffic{most: 3, topics: map[string]*topicCounters{}}

@@ -10,17 +10,21 @@ import (
 
 // Transactions in a partition.
 //
-// A producer's transaction begins here with its first batch, and ends with a marker, which its coordinator sends (record.Marker).
-// Transactions have numbers that grow. A partition remembers the number of the last one that it has ended for a producer, so that
-// nothing that comes late has an effect:
+// A producer's transaction begins here with its first batch, and ends with a marker, which its
+// coordinator sends (record.Marker). Transactions have numbers that grow. A partition remembers the
+// number of the last one that it has ended for a producer, so that nothing that comes late has an
+// effect:
 //
-//   - A marker with that number or a lower one was written before. It is acknowledged, and nothing is written.
+//   - A marker with that number or a lower one was written before. It is acknowledged, and nothing
+//     is written.
 //   - A batch that the coordinator had assigned to such a transaction is refused.
-//   - A marker is not written either if the producer has a later epoch here: an administrator has ended the transaction, and nothing of it is
-//     open. The coordinator is told that the transaction has ended. Otherwise it would send the marker for ever.
+//   - A marker is not written either if the producer has a later epoch here: an administrator has
+//     ended the transaction, and nothing of it is open. The coordinator is told that the
+//     transaction has ended. Otherwise it would send the marker for ever.
 //
-// Readers of committed records see the log up to the last stable offset: the first offset of the oldest open transaction, or the
-// high watermark if none is open. It follows from the applied state alone, and so never goes back.
+// Readers of committed records see the log up to the last stable offset: the first offset of the
+// oldest open transaction, or the high watermark if none is open. It follows from the applied state
+// alone, and so never goes back.
 
 // transactions is what a partition knows of the transactions of one producer.
 type transactions struct {
@@ -77,8 +81,8 @@ func (o *openTransactions) ended(producer int64) {
 	o.open = slices.DeleteFunc(o.open, func(x openTransaction) bool { return x.producer == producer })
 }
 
-// stable returns the last stable offset of a log that ends at end. except is a producer whose transaction does not count, -1 for
-// none.
+// stable returns the last stable offset of a log that ends at end. except is a producer whose
+// transaction does not count, -1 for none.
 func (o *openTransactions) stable(end, except int64) int64 {
 	for _, x := range o.open {
 		if x.producer != except {
@@ -109,8 +113,9 @@ func (p *producer) finish(m *record.Marker, at int64) {
 	p.txn = transactions{ended: max(p.txn.ended, m.Number), endedAt: at, coordinator: m.CoordinatorEpoch}
 }
 
-// checkTransaction returns an error if a batch does not fit the producer's transactions. number is that of the transaction to which
-// the coordinator has assigned it, 0 if the coordinator was not asked. p is nil for an unknown producer.
+// checkTransaction returns an error if a batch does not fit the producer's transactions. number is
+// that of the transaction to which the coordinator has assigned it, 0 if the coordinator was not
+// asked. p is nil for an unknown producer.
 func (p *producer) checkTransaction(h *record.Header, number int64) error {
 	var x transactions
 	if p != nil {
@@ -139,7 +144,8 @@ type Ending struct {
 	Commit bool
 	// CoordinatorEpoch is the term of the coordinator that has decided.
 	CoordinatorEpoch int32
-	// Number is the transaction's. 0 ends the open transaction, whichever it is, for an administrator.
+	// Number is the transaction's. 0 ends the open transaction, whichever it is, for an
+	// administrator.
 	Number int64
 }
 
@@ -168,9 +174,10 @@ func (e *endProposal) Done(err error) {
 	e.done(e.base, err)
 }
 
-// EndTransaction ends a producer's transaction in this partition, in the given term or, with 0, in any. done is called with the
-// marker's offset once the marker is committed and applied here, with -1 and no error if the transaction had ended before, or with
-// an error: those of Produce, and for markers with Number 0 also ErrInvalidProducerEpoch (the epoch is too low) and ErrTransaction (no
+// EndTransaction ends a producer's transaction in this partition, in the given term or, with 0, in
+// any. done is called with the marker's offset once the marker is committed and applied here, with
+// -1 and no error if the transaction had ended before, or with an error: those of Produce, and for
+// markers with Number 0 also ErrInvalidProducerEpoch (the epoch is too low) and ErrTransaction (no
 // transaction is open). It must not block.
 func (p *Partition) EndTransaction(term uint64, e Ending, done func(offset int64, err error)) {
 	r := p.raft()
@@ -184,7 +191,8 @@ func (p *Partition) EndTransaction(term uint64, e Ending, done func(offset int64
 	r.Enqueue(&endProposal{p: p, Ending: e, term: term, done: done, base: -1})
 }
 
-// placeMarker decides about a marker. ok says that it is to be written. Otherwise err is its outcome. mu is held.
+// placeMarker decides about a marker. ok says that it is to be written. Otherwise err is its
+// outcome. mu is held.
 func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) (ok bool, err error) {
 	if err := p.inTerm(pr.term, epoch); err != nil {
 		return false, err
@@ -227,7 +235,8 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 	return true, nil
 }
 
-// inTerm returns an error if a proposal is for another term than the one in which this replica leads.
+// inTerm returns an error if a proposal is for another term than the one in which this replica
+// leads.
 func (p *Partition) inTerm(term uint64, epoch int32) error {
 	if now := uint64(uint32(epoch)); term != 0 && term != now {
 		return &multiraft.NotLeaderError{Group: p.raftGroup, Term: now, LeaderNode: -1}

@@ -137,7 +137,8 @@ func lastOffset(t *testing.T, batches []byte) (last int64) {
 	return last
 }
 
-// Messages of a transaction that has ended come late, or twice. They must not touch the next one, which may have the same epoch.
+// Messages of a transaction that has ended come late, or twice. They must not touch the next one,
+// which may have the same epoch.
 func TestWhatComesLateChangesNothing(t *testing.T) {
 	c, x := newTransactional(t, 1)
 	x.hold = true
@@ -164,8 +165,9 @@ func TestWhatComesLateChangesNothing(t *testing.T) {
 	c.stableIs(3)
 }
 
-// An administrator ends a transaction with a later epoch than the coordinator knows. The coordinator's own marker can never be written after that, and
-// the coordinator must hear that there is nothing left to end.
+// An administrator ends a transaction with a later epoch than the coordinator knows. The
+// coordinator's own marker can never be written after that, and the coordinator must hear that
+// there is nothing left to end.
 func TestAnEndByHandIsTheEndForTheCoordinator(t *testing.T) {
 	c, _ := newTransactional(t, 3)
 	first := c.sendTxn(batchSpec{producer: 7, epoch: 1})
@@ -209,7 +211,8 @@ func TestWhatDoesNotFitATransaction(t *testing.T) {
 	c.flow()
 	good.want(t, 2, nil)
 
-	// Without a new epoch the sequences go on. One that was used before is no duplicate: its records are others.
+	// Without a new epoch the sequences go on. One that was used before is no duplicate: its
+	// records are others.
 	if _, err := c.end(Ending{ProducerID: 7, Epoch: 2, Number: 2, Commit: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -306,7 +309,8 @@ func TestARefusedEntryLeavesTheTransactionOpen(t *testing.T) {
 	c.stableIs(2)
 }
 
-// Producers with an open transaction stay active, however quiet they are, and there is nothing more to do about them.
+// Producers with an open transaction stay active, however quiet they are, and there is nothing more
+// to do about them.
 func TestQuietTransactionsLeaveTheWorkersIdle(t *testing.T) {
 	x := &coordinator{number: 1}
 	c := newCluster(t, 1, func(c *cluster) { c.join, c.limits.QuietProducers = x.join, 1 })
@@ -326,8 +330,9 @@ func TestQuietTransactionsLeaveTheWorkersIdle(t *testing.T) {
 	}
 }
 
-// Two transactions begin at the same moment while a partition can take only one more. If both were accepted,
-// no replica could read its own checkpoint any more, and the partition would be lost after a power cut.
+// Two transactions begin at the same moment while a partition can take only one more. If both were
+// accepted, no replica could read its own checkpoint any more, and the partition would be lost
+// after a power cut.
 func TestAPartitionWithManyOpenTransactionsOpensAgain(t *testing.T) {
 	c, x := newTransactional(t, 1)
 	for i := range int64(maxOpenTransactions - 1) {

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// All records of a busy partition are deleted while the write-ahead log still uses their file, and nothing is written after that. The space must be given
-// back, and the records must not stay on the disk.
+// All records of a busy partition are deleted while the write-ahead log still uses their file, and
+// nothing is written after that. The space must be given back, and the records must not stay on the
+// disk.
 func TestDeletedRecordsOfABusyPartitionLeaveTheDisk(t *testing.T) {
 	s := newSolo(t, 1, 100, wal.Limits{})
 	s.write(1, 1, makeBatch(t, batchSpec{records: 3}), makeBatch(t, batchSpec{records: 3}))

@@ -2,9 +2,10 @@ package partition
 
 import "sync"
 
-// Waiter waits for a change in one or many partitions, for a long poll. It fires when a high watermark passes the offset that it
-// was given, when a partition gains or loses the leadership here, or when a partition closes. The caller then looks at the
-// partitions, and may wait again with the same Waiter. It must call Cancel in the end.
+// Waiter waits for a change in one or many partitions, for a long poll. It fires when a high
+// watermark passes the offset that it was given, when a partition gains or loses the leadership
+// here, or when a partition closes. The caller then looks at the partitions, and may wait again
+// with the same Waiter. It must call Cancel in the end.
 type Waiter struct {
 	c chan struct{}
 
@@ -39,9 +40,10 @@ func (w *Waiter) fire() {
 // C receives a value after the waiter fired. Firings between two receives count as one.
 func (w *Waiter) C() <-chan struct{} { return w.c }
 
-// Wait lets w fire once when the high watermark passes offset, so that a record at offset can be read, when the leadership
-// changes, or when the partition closes. With committed it is the last stable offset that must pass. If the record is there already,
-// w fires at once. Waiting again for the same partition replaces the offset.
+// Wait lets w fire once when the high watermark passes offset, so that a record at offset can be
+// read, when the leadership changes, or when the partition closes. With committed it is the last
+// stable offset that must pass. If the record is there already, w fires at once. Waiting again for
+// the same partition replaces the offset.
 func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	l := &p.waiters
 	w.mu.Lock()
@@ -56,7 +58,8 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	w.mu.Unlock()
 
 	l.mu.Lock()
-	// This is checked with the list locked: Apply publishes the high watermark first, and looks for waiters after that.
+	// This is checked with the list locked: Apply publishes the high watermark first, and looks for
+	// waiters after that.
 	ready := p.Readable(committed) > offset || p.closed.Load()
 	n.unlink()
 	if !ready {
@@ -131,7 +134,8 @@ func (l *waitList) wake(due func(n *waitNode) bool) {
 	}
 }
 
-// Readable returns the offset below which records can be read, or with committed those of transactions that have ended.
+// Readable returns the offset below which records can be read, or with committed those of
+// transactions that have ended.
 func (p *Partition) Readable(committed bool) int64 {
 	if committed {
 		return p.stable.Load()

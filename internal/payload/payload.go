@@ -1,5 +1,5 @@
-// Package payload describes the answers that internal/broker makes and internal/server sends. The parts of an answer are in
-// memory or in files.
+// Package payload describes the answers that internal/broker makes and internal/server sends. The
+// parts of an answer are in memory or in files.
 package payload
 
 import (
@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Part is a piece of an answer: Bytes or, if File is not nil, Size bytes of that file from Off on. The file stays open
-// until the answer is released.
+// Part is a piece of an answer: Bytes or, if File is not nil, Size bytes of that file from Off on.
+// The file stays open until the answer is released.
 type Part struct {
 	Bytes     []byte
 	File      vfs.File
@@ -24,7 +24,8 @@ func (p *Part) Len() int {
 	return len(p.Bytes)
 }
 
-// AppendTo appends the part's bytes to b. Errors are those of the file, and io.ErrUnexpectedEOF if it is too short.
+// AppendTo appends the part's bytes to b. Errors are those of the file, and io.ErrUnexpectedEOF if
+// it is too short.
 func (p *Part) AppendTo(b []byte) ([]byte, error) {
 	if p.File == nil {
 		return append(b, p.Bytes...), nil

@@ -1,5 +1,6 @@
-// Package probe names rare situations in the code, so that the simulator can say which of them no seed has reached. A rare situation without a
-// probe is a gap in the tests. Counting costs an atomic addition.
+// Package probe names rare situations in the code, so that the simulator can say which of them no
+// seed has reached. A rare situation without a probe is a gap in the tests. Counting costs an
+// atomic addition.
 package probe
 
 import (
@@ -16,7 +17,8 @@ type Probe struct {
 
 var all []*Probe // ascending by name
 
-// New returns the probe for a situation, which the name describes in a few words. It must be called while packages are initialised.
+// New returns the probe for a situation, which the name describes in a few words. It must be called
+// while packages are initialised.
 func New(name string) *Probe {
 	p := &Probe{name: name}
 	at, _ := slices.BinarySearchFunc(all, p, func(a, b *Probe) int { return strings.Compare(a.name, b.name) })

@@ -5,14 +5,17 @@ import (
 	"time"
 )
 
-// window is how long a client may save up what it does not use, in seconds. Kafka averages rates over as much.
+// window is how long a client may save up what it does not use, in seconds. Kafka averages rates
+// over as much.
 const window = 10
 
-// Budgets count what clients have had of a node. They are safe for concurrent use, and read no clock.
+// Budgets count what clients have had of a node. They are safe for concurrent use, and read no
+// clock.
 //
-// Each is a token bucket that may go into debt, so that a request of any size is served. Kafka measures bytes and requests by the sum over
-// eleven seconds, which forgets what it has let pass before: a client whose batches are larger than the sum allows would get ever more than
-// its quota, or nothing. For steady clients both come to the same.
+// Each is a token bucket that may go into debt, so that a request of any size is served. Kafka
+// measures bytes and requests by the sum over eleven seconds, which forgets what it has let pass
+// before: a client whose batches are larger than the sum allows would get ever more than its quota,
+// or nothing. For steady clients both come to the same.
 type Budgets struct {
 	mu    sync.Mutex
 	by    map[budgetKey]*budget
@@ -37,7 +40,8 @@ func (b *budget) full(now time.Time) bool {
 // minSweep keeps small numbers of budgets without looking at them.
 const minSweep = 1024
 
-// Spend takes n from the budget of a limit, and returns how long the client must wait until it has more.
+// Spend takes n from the budget of a limit, and returns how long the client must wait until it has
+// more.
 func (b *Budgets) Spend(now time.Time, k Kind, l Limit, n float64) time.Duration {
 	if l.Rate <= 0 {
 		return 0
@@ -49,7 +53,8 @@ func (b *Budgets) Spend(now time.Time, k Kind, l Limit, n float64) time.Duration
 	return x.wait()
 }
 
-// Take takes n from the budget of a limit if it has that much, or is full. Otherwise it returns how long that will take, and takes nothing.
+// Take takes n from the budget of a limit if it has that much, or is full. Otherwise it returns how
+// long that will take, and takes nothing.
 func (b *Budgets) Take(now time.Time, k Kind, l Limit, n float64) (wait time.Duration) {
 	if l.Rate <= 0 {
 		return 0
@@ -67,7 +72,8 @@ func (b *Budgets) Take(now time.Time, k Kind, l Limit, n float64) (wait time.Dur
 // Wait returns how long a client must wait until it may have anything.
 func (b *Budgets) Wait(now time.Time, k Kind, l Limit) time.Duration { return b.Spend(now, k, l, 0) }
 
-// Left returns how much a client may have now without waiting for the next, at least 0. It is for a limit with a rate.
+// Left returns how much a client may have now without waiting for the next, at least 0. It is for a
+// limit with a rate.
 func (b *Budgets) Left(now time.Time, k Kind, l Limit) float64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -18,7 +18,8 @@ func set(t *testing.T, changes ...Change) *Set {
 	return (*Set)(nil).With(changes...)
 }
 
-// The order of precedence is the one in Kafka's documentation. Each line takes the highest quota away.
+// The order of precedence is the one in Kafka's documentation. Each line takes the highest quota
+// away.
 func TestTheMostSpecificQuotaHolds(t *testing.T) {
 	u, c := Named("ann"), Named("app")
 	both, user, client := Entity{User: u, Client: c}, Entity{User: u}, Entity{Client: c}
@@ -83,7 +84,8 @@ func TestWrongQuotasAreRefused(t *testing.T) {
 	}
 }
 
-// A client that obeys the waits gets its rate, whatever the size of its requests, after it has used what it had saved up.
+// A client that obeys the waits gets its rate, whatever the size of its requests, after it has used
+// what it had saved up.
 func TestBudgetsHoldTheRate(t *testing.T) {
 	const rate = 1000.0
 	for _, size := range []float64{1, 700, 40_000} {

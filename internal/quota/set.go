@@ -1,7 +1,8 @@
-// Package quota bounds what clients may take of a node, with Kafka's client quotas (KIP-13, KIP-124, KIP-546, KIP-599, KIP-612).
+// Package quota bounds what clients may take of a node, with Kafka's client quotas (KIP-13,
+// KIP-124, KIP-546, KIP-599, KIP-612).
 //
-// A Set says who may have how much; it is part of the metadata image. Budgets count on each node what clients have had there. So N nodes
-// together allow N times a quota, as in Kafka.
+// A Set says who may have how much; it is part of the metadata image. Budgets count on each node
+// what clients have had there. So N nodes together allow N times a quota, as in Kafka.
 package quota
 
 import (
@@ -46,7 +47,8 @@ func ParseKind(name string) (Kind, bool) {
 	return Kind(max(i, 0)), i >= 0
 }
 
-// Part is the user, the client id or the address of an entity. The zero value means that the entity has none.
+// Part is the user, the client id or the address of an entity. The zero value means that the entity
+// has none.
 type Part struct {
 	Set  bool
 	Name string // empty: the default, for those without a quota of their own
@@ -88,7 +90,8 @@ type Change struct {
 	Value  float64
 }
 
-// String returns the change as the log shows it, for example user=ann,client=*: producer_byte_rate=1000.
+// String returns the change as the log shows it, for example user=ann,client=*:
+// producer_byte_rate=1000.
 func (c Change) String() string {
 	var who []string
 	for _, p := range []struct {
@@ -106,7 +109,8 @@ func (c Change) String() string {
 	return fmt.Sprintf("%s: %s=%s", strings.Join(who, ","), c.Kind, value)
 }
 
-// Check says what is wrong with a change. Rates of bytes and connections are whole numbers, as in Kafka.
+// Check says what is wrong with a change. Rates of bytes and connections are whole numbers, as in
+// Kafka.
 func (c Change) Check() error {
 	e, k, value := c.Entity, c.Kind, c.Value
 	if err := e.Check(); err != nil {
@@ -198,12 +202,13 @@ func comparePart(a, b Part) int {
 // Limit is the quota that holds for a client.
 type Limit struct {
 	Rate float64 // what a second allows, in the kind's unit; 0: there is no limit
-	// Of names the budget: clients with the same one share it. A default gives each user, client id or address a budget of its own.
+	// Of names the budget: clients with the same one share it. A default gives each user, client id
+	// or address a budget of its own.
 	Of Entity
 }
 
-// For returns the limit of a kind for a client. Of the quotas that match, the most specific one holds: those of the user before those of the
-// client id, and names before defaults.
+// For returns the limit of a kind for a client. Of the quotas that match, the most specific one
+// holds: those of the user before those of the client id, and names before defaults.
 func (s *Set) For(k Kind, user, client string) Limit {
 	if s == nil || s.of[k] == 0 {
 		return Limit{}

@@ -16,8 +16,9 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// LogDamaged handles damage that was found in the write-ahead log while the node runs. The replica whose log is damaged is
-// fenced, because after a restart it would lack votes that it has given and entries that it has acknowledged.
+// LogDamaged handles damage that was found in the write-ahead log while the node runs. The replica
+// whose log is damaged is fenced, because after a restart it would lack votes that it has given and
+// entries that it has acknowledged.
 func (r *Reconciler) LogDamaged(h wal.Hit) {
 	d := h.Damage
 	switch h.Group {
@@ -31,8 +32,9 @@ func (r *Reconciler) LogDamaged(h wal.Hit) {
 	}
 }
 
-// Fenced says that a replica was fenced (package multiraft), with the reason. If that is damage, the replica will be replaced.
-// If it is the replica of the metadata, the node stops. Fenced does not block.
+// Fenced says that a replica was fenced (package multiraft), with the reason. If that is damage,
+// the replica will be replaced. If it is the replica of the metadata, the node stops. Fenced does
+// not block.
 func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 	if raftGroup == metadata.MetadataGroup {
 		r.cfg.Fail(fmt.Errorf("the cluster's metadata on this node can't be trusted any more: %w; restart the node, and if it says so again, "+
@@ -49,8 +51,8 @@ func damagedMetadata(d *wal.Damage) error {
 		"start the node with an empty --data-dir and a new --node-id", d.File, d.Offset, d.Reason)
 }
 
-// beyondRepair says whether an error means that a replica must be replaced, because its log, or the record of what it had
-// applied, was damaged after it had been made durable.
+// beyondRepair says whether an error means that a replica must be replaced, because its log, or the
+// record of what it had applied, was damaged after it had been made durable.
 func beyondRepair(err error) bool {
 	var log *multiraft.DamagedError
 	var files *store.UnusableError
@@ -58,13 +60,14 @@ func beyondRepair(err error) bool {
 }
 
 const (
-	// replaceInterval is the time between two requests to replace the same replica, and replaceTimeout bounds one of them.
+	// replaceInterval is the time between two requests to replace the same replica, and
+	// replaceTimeout bounds one of them.
 	replaceInterval = 2 * time.Second
 	replaceTimeout  = 10 * time.Second
 )
 
-// replacer asks the controller to replace this node's replicas that are beyond repair. The next image then gives the node a new
-// replica of the same partition, which starts empty.
+// replacer asks the controller to replace this node's replicas that are beyond repair. The next
+// image then gives the node a new replica of the same partition, which starts empty.
 type replacer struct {
 	cfg  *Config
 	wake chan struct{}
@@ -124,8 +127,9 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 	return again
 }
 
-// replace asks the controller to replace a damaged replica. First a quorum must confirm the Raft group's leader without this
-// replica, which is fenced. Otherwise the group may still need the data of this replica.
+// replace asks the controller to replace a damaged replica. First a quorum must confirm the Raft
+// group's leader without this replica, which is fenced. Otherwise the group may still need the data
+// of this replica.
 func (r *replacer) replace(ctx context.Context, d damagedReplica) error {
 	if _, exists := r.cfg.Metadata.Image().Groups.Get(d.raftGroup); !exists {
 		return nil // deleted with its topic

@@ -15,19 +15,22 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A node deletes its replica of an existing partition only if the partition's Raft group says that the replica is not a
-// member. The metadata are not enough for that: they follow the Raft group, and may be old or wrong. The node asks the leader,
-// which first has a quorum confirm its leadership, and then returns the members (MembersMethod).
+// A node deletes its replica of an existing partition only if the partition's Raft group says that
+// the replica is not a member. The metadata are not enough for that: they follow the Raft group,
+// and may be old or wrong. The node asks the leader, which first has a quorum confirm its
+// leadership, and then returns the members (MembersMethod).
 
-// MembersMethod is the number of the call with which a node asks the leader of a Raft group for its members. The request is
-// the id of the Raft group as a uvarint.
+// MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
+// members. The request is the id of the Raft group as a uvarint.
 //
-// The answer begins with 0 if the node does not lead, or if no quorum confirms it. Otherwise it begins with 1, and has the
-// replica id of each member and its node plus 1 (0: unknown), as uvarints.
+// The answer begins with 0 if the node does not lead, or if no quorum confirms it. Otherwise it
+// begins with 1, and has the replica id of each member and its node plus 1 (0: unknown), as
+// uvarints.
 const MembersMethod uint16 = 0x0304
 
 const (
-	// membersTimeout bounds one question for the members of a Raft group, and askAgainAfter is the time until the next.
+	// membersTimeout bounds one question for the members of a Raft group, and askAgainAfter is the
+	// time until the next.
 	membersTimeout = 2 * time.Second
 	askAgainAfter  = 500 * time.Millisecond
 	// maxQuestions is how many Raft groups are asked at a time.
@@ -56,7 +59,8 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 	return answer, nil
 }
 
-// confirmedMembers returns the members of a Raft group that this node leads, once a quorum has confirmed that it does.
+// confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
+// confirmed that it does.
 func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]multiraft.Member, error) {
 	r, ok := c.RaftGroup(raftGroup)
 	if !ok {
@@ -83,7 +87,8 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]mult
 	return a.members, errors.Join(a.err, late)
 }
 
-// askMembers asks the leader of a Raft group for its members. known is false if the leader's release can't tell them.
+// askMembers asks the leader of a Raft group for its members. known is false if the leader's
+// release can't tell them.
 func (c *Config) askMembers(ctx context.Context, raftGroup uint64) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, membersTimeout)
 	defer cancel()
@@ -120,7 +125,8 @@ type leftover struct {
 	raftGroup uint64
 	// replica is its id. 0: it is not open, and the node only knows its log.
 	replica, log uint64
-	// damaged says that the replica is fenced, and that others take its place: it may still be a member.
+	// damaged says that the replica is fenced, and that others take its place: it may still be a
+	// member.
 	damaged bool
 }
 
@@ -134,7 +140,8 @@ type departures struct {
 	asked map[leftover]bool // true: it may be deleted
 }
 
-// mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft group in the background.
+// mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
+// group in the background.
 func (d *departures) mayGo(x leftover) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -52,8 +52,9 @@ func (m fakeMetadata) Image() *metadata.Image { return m.img }
 
 func (m fakeMetadata) Save(context.Context) (uint64, error) { return 0, nil }
 
-// The metadata say that node 1 has no replica of a partition any more. Node 1 deletes its replica 10, or the log 70 of one that is not open, only if a
-// leader that a quorum has confirmed says that it is no member.
+// The metadata say that node 1 has no replica of a partition any more. Node 1 deletes its replica
+// 10, or the log 70 of one that is not open, only if a leader that a quorum has confirmed says that
+// it is no member.
 func TestAMemberIsNotDeletedWhateverTheMetadataSay(t *testing.T) {
 	replica, log := leftover{raftGroup: 7, replica: 10}, leftover{raftGroup: 7, log: 70}
 	damaged := leftover{raftGroup: 7, replica: 10, damaged: true}
@@ -103,7 +104,8 @@ func TestAMemberIsNotDeletedWhateverTheMetadataSay(t *testing.T) {
 	}
 }
 
-// A topic may be deleted while its partition's leader is asked. The log is kept until that is known, too.
+// A topic may be deleted while its partition's leader is asked. The log is kept until that is
+// known, too.
 func TestATopicIsDeletedDuringTheQuestion(t *testing.T) {
 	cfg := Config{Node: 1, Dir: uuid.UUID{1}, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Metadata: fakeMetadata{metadata.Empty()},
 		RaftGroup: func(uint64) (RaftReplica, bool) {

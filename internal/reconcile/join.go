@@ -26,9 +26,10 @@ type Place struct {
 }
 
 // FindPlace returns a node's place, and creates the metadata's log if the node has none:
-//   - A founder derives its place and the first metadata from the set of founders. All founders derive the same.
-//   - A node that has joined before finds its place in its own copy of the metadata, so that it can restart while other
-//     nodes are down.
+//   - A founder derives its place and the first metadata from the set of founders. All founders
+//     derive the same.
+//   - A node that has joined before finds its place in its own copy of the metadata, so that it can
+//     restart while other nodes are down.
 //   - Any other node begins without metadata, and asks the cluster for a place with register.
 func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Place, error) {
 	if id.Founding() {
@@ -53,8 +54,8 @@ func FindPlace(ctx context.Context, id bootstrap.Identity, log *wal.Log, registe
 	return openMetadataLog(log, p, wal.Checkpoint{})
 }
 
-// openMetadataLog completes p with the checkpoint in the metadata's log. It creates the log with the checkpoint initial if
-// there is none.
+// openMetadataLog completes p with the checkpoint in the metadata's log. It creates the log with
+// the checkpoint initial if there is none.
 func openMetadataLog(log *wal.Log, p Place, initial wal.Checkpoint) (_ Place, err error) {
 	g := log.Group(metadata.MetadataGroup)
 	if g == nil {
@@ -92,8 +93,8 @@ const (
 	registerInterval = 200 * time.Millisecond
 )
 
-// Register repeats attempt, which registers this node with the cluster, until it succeeds, the cluster refuses the node's
-// identity, or ctx ends.
+// Register repeats attempt, which registers this node with the cluster, until it succeeds, the
+// cluster refuses the node's identity, or ctx ends.
 func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt func(context.Context) error) error {
 	for {
 		limited, cancel := clock.WithTimeout(ctx, clk, registerTimeout)

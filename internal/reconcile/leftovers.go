@@ -14,15 +14,16 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// leftovers deletes the logs and directories of replicas that the image deleted while this node was down, or that the node had
-// only partly deleted when it stopped.
+// leftovers deletes the logs and directories of replicas that the image deleted while this node was
+// down, or that the node had only partly deleted when it stopped.
 type leftovers struct {
 	cfg   *Config
 	mayGo func(leftover) bool // departures.mayGo
-	// logs says that there may be logs without a replica: at the start, after replicas have moved or their topics were deleted, and until none is found.
+	// logs says that there may be logs without a replica: at the start, after replicas have moved
+	// or their topics were deleted, and until none is found.
 	logs bool
-	// dirs are the directories found at the start that must still be examined, by the id of the replica's log. Nil: not listed
-	// yet.
+	// dirs are the directories found at the start that must still be examined, by the id of the
+	// replica's log. Nil: not listed yet.
 	dirs map[uint64]string
 	// saved is the index of an image that is known to be durable.
 	saved uint64
@@ -45,8 +46,8 @@ func (l *leftovers) saveImage(ctx context.Context, img *metadata.Image) error {
 	return nil
 }
 
-// deleteLogs deletes logs whose replica the image does not have any more. A log that the image does not know yet (its id is not
-// below NextGroup) stays, because the image may be older than the log.
+// deleteLogs deletes logs whose replica the image does not have any more. A log that the image does
+// not know yet (its id is not below NextGroup) stays, because the image may be older than the log.
 func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 	if !l.logs {
 		return
@@ -96,7 +97,8 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 	}
 }
 
-// departs says whether a replica is open for a Raft group that the image does not give to this node any more.
+// departs says whether a replica is open for a Raft group that the image does not give to this node
+// any more.
 func (l *leftovers) departs(img *metadata.Image, raftGroup uint64) bool {
 	replica, open := l.cfg.OpenReplica(raftGroup)
 	if !open {
@@ -106,8 +108,9 @@ func (l *leftovers) departs(img *metadata.Image, raftGroup uint64) bool {
 	return !ok || held.ID != replica
 }
 
-// partitionOf returns the Raft group of the partition to which a log belonged, 0 if the partition does not exist any
-// more. The name of the replica's directory has the topic, the partition and the log: TOPIC/PARTITION.LOG.
+// partitionOf returns the Raft group of the partition to which a log belonged, 0 if the partition
+// does not exist any more. The name of the replica's directory has the topic, the partition and the
+// log: TOPIC/PARTITION.LOG.
 func partitionOf(img *metadata.Image, log uint64, dir string) (raftGroup uint64) {
 	if _, ok := img.Groups.Get(log); ok {
 		return log // founders of a Raft group use its id for their logs
@@ -121,7 +124,8 @@ func partitionOf(img *metadata.Image, log uint64, dir string) (raftGroup uint64)
 	return topic.Partitions[i].Group
 }
 
-// isFoundersLog says whether a log is that of a founding replica which the node still holds: its id is that of the Raft group.
+// isFoundersLog says whether a log is that of a founding replica which the node still holds: its id
+// is that of the Raft group.
 func isFoundersLog(img *metadata.Image, log uint64, node int32, dir uuid.UUID) bool {
 	ref, ok := img.Groups.Get(log)
 	if !ok {
@@ -131,9 +135,10 @@ func isFoundersLog(img *metadata.Image, log uint64, node int32, dir uuid.UUID) b
 	return ok && ref.Partition.LogOf(replica) == log
 }
 
-// deleteDirectories deletes directories of replicas whose log is gone: the node stopped after it had removed the log and
-// before it had removed the files. Directories are listed once, at the start. Those that the image does not know yet, or
-// that still have a log, are examined again with the next image.
+// deleteDirectories deletes directories of replicas whose log is gone: the node stopped after it
+// had removed the log and before it had removed the files. Directories are listed once, at the
+// start. Those that the image does not know yet, or that still have a log, are examined again with
+// the next image.
 func (l *leftovers) deleteDirectories(img *metadata.Image) {
 	cfg := l.cfg
 	if l.dirs == nil {

@@ -22,8 +22,8 @@ func (oneLog) Directories() (map[uint64]string, error) {
 	return map[uint64]string{70: "topics/t/0.70"}, nil
 }
 
-// The log of a replica that has moved away is deleted with the replica. A question about the log alone would be repeated until the node stops, because
-// the log is gone when the answer comes.
+// The log of a replica that has moved away is deleted with the replica. A question about the log
+// alone would be repeated until the node stops, because the log is gone when the answer comes.
 func TestALogIsNotAskedForWhileItsReplicaIsOpen(t *testing.T) {
 	img := metadata.Empty()
 	p := &metadata.Partition{Group: 7, Replicas: []metadata.Replica{{ID: 20, Node: 2}}}

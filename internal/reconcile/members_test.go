@@ -52,8 +52,8 @@ func changeOf(raftGroup uint64, l leader) endedChange {
 	return endedChange{metadata.PartitionRef{Topic: &metadata.Topic{Name: "t"}, Partition: part}, l, 4}
 }
 
-// Replicas are deleted once the controller knows that a change has ended. So only a leader reports it that a quorum has
-// confirmed, in the term in which the leader found the change complete.
+// Replicas are deleted once the controller knows that a change has ended. So only a leader reports
+// it that a quorum has confirmed, in the term in which the leader found the change complete.
 func TestOnlyAConfirmedLeaderEndsAChange(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader leader
@@ -72,7 +72,8 @@ func TestOnlyAConfirmedLeaderEndsAChange(t *testing.T) {
 	}
 }
 
-// A leader that can't be confirmed does not keep the controller from being told about other changes.
+// A leader that can't be confirmed does not keep the controller from being told about other
+// changes.
 func TestEndsOfChangesDoNotWaitForEachOther(t *testing.T) {
 	ctl := &fakeController{refuse: 8}
 	reportTo(t, ctl, changeOf(7, fakeLeader{errors.New("no quorum"), 4}), changeOf(8, fakeLeader{nil, 4}), changeOf(9, fakeLeader{nil, 4}))

@@ -8,10 +8,11 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// The members of a Raft group are changed one step at a time. Each step is one entry of the Raft group's log. The state of a
-// change depends only on the group's configuration and on the goal. So a new leader continues where the last one stopped, and a
-// changed goal needs no code of its own. The states are the same for a reassigned partition, a replaced replica, a change that is
-// turned back, and a vote on the metadata that moves to another node. docs/raft.md has a diagram of them.
+// The members of a Raft group are changed one step at a time. Each step is one entry of the Raft
+// group's log. The state of a change depends only on the group's configuration and on the goal. So
+// a new leader continues where the last one stopped, and a changed goal needs no code of its own.
+// The states are the same for a reassigned partition, a replaced replica, a change that is turned
+// back, and a vote on the metadata that moves to another node. docs/raft.md has a diagram of them.
 
 // changeState is how far a change of members has come.
 type changeState uint8
@@ -19,15 +20,19 @@ type changeState uint8
 const (
 	// stateAsked: the voters are not those asked for, and none of the new ones is a member yet.
 	stateAsked changeState = iota
-	// stateFilling: some of the new replicas are learners. They cost the Raft group nothing while they catch up, and nothing has
-	// been given up: if one never catches up, the old replicas stay as they were.
+	// stateFilling: some of the new replicas are learners. They cost the Raft group nothing while
+	// they catch up, and nothing has been given up: if one never catches up, the old replicas stay
+	// as they were.
 	stateFilling
-	// stateJoint: a decision needs a majority of the old voters and one of the new (Raft, section 6).
+	// stateJoint: a decision needs a majority of the old voters and one of the new (Raft, section
+	// 6).
 	stateJoint
-	// stateSettling: the voters are those asked for. Learners that are not asked for leave, and missing ones join. A voter of the
-	// metadata that has given its vote away is one of these: its node still has to follow the metadata.
+	// stateSettling: the voters are those asked for. Learners that are not asked for leave, and
+	// missing ones join. A voter of the metadata that has given its vote away is one of these: its
+	// node still has to follow the metadata.
 	stateSettling
-	// stateAgreed: the members are those asked for. For a partition the controller is told so, and ends the change.
+	// stateAgreed: the members are those asked for. For a partition the controller is told so, and
+	// ends the change.
 	stateAgreed
 )
 
@@ -57,9 +62,10 @@ type memberGoal struct {
 	Voters []uint64
 	// Learners are to be members without a vote.
 	Learners []uint64
-	// MayAddLearner says whether a Raft group without learners may get one at this moment. It bounds how many groups catch up
-	// at a time, because that takes bandwidth. The others of the group follow without asking: if each had to, groups that have
-	// got one could wait for each other for ever. Nil allows it always.
+	// MayAddLearner says whether a Raft group without learners may get one at this moment. It
+	// bounds how many groups catch up at a time, because that takes bandwidth. The others of the
+	// group follow without asking: if each had to, groups that have got one could wait for each
+	// other for ever. Nil allows it always.
 	MayAddLearner func() bool
 }
 
@@ -81,8 +87,9 @@ type memberStep struct {
 	Why string
 }
 
-// nextStep returns the next step from a Raft group's configuration, as its leader sees it, to goal. caughtUp is the index
-// that replicas must have reached to become voters: the commit index of a moment ago. nextStep is a pure function.
+// nextStep returns the next step from a Raft group's configuration, as its leader sees it, to goal.
+// caughtUp is the index that replicas must have reached to become voters: the commit index of a
+// moment ago. nextStep is a pure function.
 func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) memberStep {
 	voters := slices.Sorted(slices.Values(goal.Voters))
 	if len(voters) == 0 {
@@ -99,8 +106,8 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 	return enterJoint(c, goal, voters, caughtUp)
 }
 
-// leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile, it is completed first:
-// Raft has no other way out of a joint configuration.
+// leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
+// it is completed first: Raft has no other way out of a joint configuration.
 func leaveJoint(c multiraft.Configuration, voters []uint64) memberStep {
 	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
 	if !stays || !slices.Contains(voters, c.Self) {
@@ -119,8 +126,8 @@ func leaveJoint(c multiraft.Configuration, voters []uint64) memberStep {
 	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
 }
 
-// successor returns the most advanced of the incoming voters that can be reached and are among staying, 0 if there is none. Those that are
-// unfit to lead come last.
+// successor returns the most advanced of the incoming voters that can be reached and are among
+// staying, 0 if there is none. Those that are unfit to lead come last.
 func successor(c multiraft.Configuration, staying []uint64) uint64 {
 	var best multiraft.Progress
 	for _, p := range c.Progress {
@@ -149,7 +156,8 @@ func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
 	return memberStep{Kind: stepDone}
 }
 
-// enterJoint adds the new replicas as learners, waits for them, and then proposes the joint configuration.
+// enterJoint adds the new replicas as learners, waits for them, and then proposes the joint
+// configuration.
 func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, caughtUp uint64) memberStep {
 	var changes []raftpb.ConfChangeSingle
 	for _, id := range voters {
@@ -169,7 +177,8 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
 		}
 	}
-	// The new majority is needed as soon as the change is in the log. Without one the Raft group would stop.
+	// The new majority is needed as soon as the change is in the log. Without one the Raft group
+	// would stop.
 	reachable := 0
 	for _, id := range voters {
 		if p, ok := progressOf(c, id); ok && p.Active {

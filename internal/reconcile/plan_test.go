@@ -51,7 +51,8 @@ func (g *raftGroup) configuration() multiraft.Configuration {
 	return c
 }
 
-// quorate says whether the Raft group can commit: a majority of each half of the configuration is alive.
+// quorate says whether the Raft group can commit: a majority of each half of the configuration is
+// alive.
 func (g *raftGroup) quorate() bool {
 	for _, half := range g.cfg.Voters {
 		alive := 0
@@ -87,7 +88,8 @@ func (g *raftGroup) propose(cc raftpb.ConfChangeV2) {
 	g.cfg, g.prs = cfg, prs
 }
 
-// run takes steps until there are none. A replica that is added catches up at once unless it is dead.
+// run takes steps until there are none. A replica that is added catches up at once unless it is
+// dead.
 func (g *raftGroup) run(goal memberGoal, steps int) (last memberStep) {
 	g.t.Helper()
 	for range steps {
@@ -150,7 +152,8 @@ func TestNothingIsGivenUpBeforeTheNewReplicasHaveCaughtUp(t *testing.T) {
 	g.want(1, 2, 3)
 }
 
-// The joint configuration is not entered while too few of the future voters can be reached, because it could not be left.
+// The joint configuration is not entered while too few of the future voters can be reached, because
+// it could not be left.
 func TestAMajorityToBeMustBeThere(t *testing.T) {
 	g := newRaftGroup(t, 1, 2, 3, 4, 5)
 	g.dead[2], g.dead[3] = true, true
@@ -189,7 +192,8 @@ func TestPermissionIsForAllLearnersOfAGroup(t *testing.T) {
 	g.want(1, 2, 3)
 }
 
-// Learners that the goal names stay, or join: most nodes of a large cluster are learners of the metadata.
+// Learners that the goal names stay, or join: most nodes of a large cluster are learners of the
+// metadata.
 func TestLearnersOfTheGoalAreMembers(t *testing.T) {
 	g := newRaftGroup(t, 1, 2, 3)
 	g.propose(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 8}}})
@@ -202,8 +206,9 @@ func TestLearnersOfTheGoalAreMembers(t *testing.T) {
 	}
 }
 
-// Random goals and failures lead to many configurations. From each of them the last goal is reached once enough replicas are
-// alive, by changes that raft accepts, and never through a configuration that can't commit.
+// Random goals and failures lead to many configurations. From each of them the last goal is reached
+// once enough replicas are alive, by changes that raft accepts, and never through a configuration
+// that can't commit.
 func TestAnyGoalIsReachedFromAnywhere(t *testing.T) {
 	for seed := range uint64(3000) {
 		rnd := rand.New(rand.NewPCG(seed, 3))

@@ -102,8 +102,8 @@ func (c *crowded) reconcile(want map[string]int) {
 	}
 }
 
-// A node that holds more partitions than it has memory for opens those of internal topics and as many others as it can, says so in one line, and
-// opens the rest when topics are deleted.
+// A node that holds more partitions than it has memory for opens those of internal topics and as
+// many others as it can, says so in one line, and opens the rest when topics are deleted.
 func TestANodeOpensWhatItHasMemoryFor(t *testing.T) {
 	c := newCrowded(t)
 	c.add("a", 4)
@@ -177,8 +177,9 @@ func (p knownPeers) AddPeer(node int32, addr string) error {
 	return nil
 }
 
-// Node 2 is in the metadata, node 3 was learned from another node, and nothing is known of node 4 but its address in --peers. However often the
-// node looks, an address of --peers replaces no other.
+// Node 2 is in the metadata, node 3 was learned from another node, and nothing is known of node 4
+// but its address in --peers. However often the node looks, an address of --peers replaces no
+// other.
 func TestPeersOfTheConfigurationReplaceNoKnownAddress(t *testing.T) {
 	c := newCrowded(t)
 	peers := knownPeers{addrs: map[int32]string{3: "learned"}}

@@ -9,7 +9,8 @@ import (
 
 var stateNames = map[changeState]string{stateAsked: "asked", stateFilling: "filling", stateJoint: "joint", stateSettling: "settling", stateAgreed: "agreed"}
 
-// inState returns a Raft group whose voters change from 1, 2, 3 to 1, 4, 5, at a state of that change.
+// inState returns a Raft group whose voters change from 1, 2, 3 to 1, 4, 5, at a state of that
+// change.
 func inState(t *testing.T, state changeState) (*raftGroup, memberGoal) {
 	g, goal := newRaftGroup(t, 1, 2, 3), memberGoal{Voters: []uint64{1, 4, 5}}
 	if state == stateSettling { // a learner is left over from an earlier target

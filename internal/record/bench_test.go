@@ -10,15 +10,16 @@ import (
 	"time"
 )
 
-// cpuTime returns the CPU time that the process has used. Other load on the machine changes it less than elapsed time.
+// cpuTime returns the CPU time that the process has used. Other load on the machine changes it less
+// than elapsed time.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkInspect measures Inspect with batches of 1 MB. Each batch that is produced costs this CPU time, and that of
-// its CRC.
+// BenchmarkInspect measures Inspect with batches of 1 MB. Each batch that is produced costs this
+// CPU time, and that of its CRC.
 func BenchmarkInspect(b *testing.B) {
 	for _, size := range []int{100, 1 << 10} {
 		for _, c := range codecs {

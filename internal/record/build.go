@@ -5,8 +5,9 @@ import (
 	"errors"
 )
 
-// Builder builds batches for internal topics, tools and tests. Create one with NewBuilder, set its fields, add records
-// and call Build. Reset begins another batch with the same fields. It is not safe for concurrent use.
+// Builder builds batches for internal topics, tools and tests. Create one with NewBuilder, set its
+// fields, add records and call Build. Reset begins another batch with the same fields. It is not
+// safe for concurrent use.
 type Builder struct {
 	BaseOffset    int64
 	LeaderEpoch   int32
@@ -30,14 +31,14 @@ func NewBuilder() *Builder {
 	return &Builder{ProducerID: NoProducerID, ProducerEpoch: -1, BaseSequence: NoSequence, last: -1}
 }
 
-// Add adds a record at the next offset. ts is in ms since 1970. A nil key or value is null. The Builder keeps no
-// reference to the arguments.
+// Add adds a record at the next offset. ts is in ms since 1970. A nil key or value is null. The
+// Builder keeps no reference to the arguments.
 func (b *Builder) Add(ts int64, key, value []byte, headers ...RecordHeader) *Builder {
 	return b.AddAt(b.last+1, ts, key, value, headers...)
 }
 
-// AddAt is Add at the given distance from the base offset, which must be larger than that of the last record.
-// Compaction leaves such gaps.
+// AddAt is Add at the given distance from the base offset, which must be larger than that of the
+// last record. Compaction leaves such gaps.
 func (b *Builder) AddAt(delta int32, ts int64, key, value []byte, headers ...RecordHeader) *Builder {
 	if b.count == 0 {
 		b.first, b.max = ts, ts

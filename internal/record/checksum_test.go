@@ -24,7 +24,8 @@ func batchOf(t testing.TB, rng *rand.Rand, size int) []byte {
 	return b
 }
 
-// FuzzChecksum compares Checksum with the sum of all bytes. They are equal unless a batch has a wrong CRC.
+// FuzzChecksum compares Checksum with the sum of all bytes. They are equal unless a batch has a
+// wrong CRC.
 func FuzzChecksum(f *testing.F) {
 	f.Add([]byte(nil), []byte(nil), uint64(1), uint8(0))
 	f.Add([]byte(nil), []byte("rest"), uint64(2), uint8(5))
@@ -89,7 +90,8 @@ func TestChecksumAllocatesNothing(t *testing.T) {
 	}
 }
 
-// BenchmarkChecksum compares Checksum with the sum of all bytes, for an entry of 1 MiB with batches of one size.
+// BenchmarkChecksum compares Checksum with the sum of all bytes, for an entry of 1 MiB with batches
+// of one size.
 func BenchmarkChecksum(b *testing.B) {
 	for _, size := range []int{1 << 10, 4 << 10, 8 << 10, 16 << 10, 1 << 20} {
 		batch := batchOf(b, rand.New(rand.NewPCG(1, 2)), size)

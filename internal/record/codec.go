@@ -34,8 +34,8 @@ func (c Codec) String() string {
 	return codecNames[c]
 }
 
-// ParseCodec is the inverse of String. It also takes "uncompressed" for None. The value "producer" of compression.type
-// is no codec and returns an error.
+// ParseCodec is the inverse of String. It also takes "uncompressed" for None. The value "producer"
+// of compression.type is no codec and returns an error.
 func ParseCodec(s string) (Codec, error) {
 	for c, name := range codecNames {
 		if s == name {
@@ -48,20 +48,22 @@ func ParseCodec(s string) (Codec, error) {
 	return None, fmt.Errorf("unknown compression codec %q", s)
 }
 
-// Levels are the values of compression.gzip.level, compression.lz4.level and compression.zstd.level (KIP-390). 0 is a
-// codec's default. A value outside a codec's range counts as the nearest one in the range.
+// Levels are the values of compression.gzip.level, compression.lz4.level and compression.zstd.level
+// (KIP-390). 0 is a codec's default. A value outside a codec's range counts as the nearest one in
+// the range.
 type Levels struct {
 	Gzip int32 // 1 to 9; -1 is also the default
 	LZ4  int32 // 1 to 17; 9 is the default
 	Zstd int32 // up to 22; 3 is the default
 }
 
-// decompressor returns a reader that decompresses src, and a function that releases its resources. After that the
-// reader must not be used.
+// decompressor returns a reader that decompresses src, and a function that releases its resources.
+// After that the reader must not be used.
 //
-// decompressor waits until the memory that it needs is free (see budget). The blocks and windows of the formats bound
-// how much that is, whatever src claims. The goroutine must not decompress anything else before it has released this,
-// or it could wait for itself. Errors are ErrTooLarge and those of the codec.
+// decompressor waits until the memory that it needs is free (see budget). The blocks and windows of
+// the formats bound how much that is, whatever src claims. The goroutine must not decompress
+// anything else before it has released this, or it could wait for itself. Errors are ErrTooLarge
+// and those of the codec.
 func decompressor(c Codec, src []byte) (io.Reader, func(), error) {
 	need, err := memoryFor(c, src)
 	if err == nil {
@@ -128,8 +130,8 @@ func compress(c Codec, dst, src []byte) ([]byte, error) {
 	return out.b, nil
 }
 
-// compressor returns a writer that compresses to out, and a function that releases its resources. Close the writer
-// before that, so that it writes everything. Afterwards it must not be used.
+// compressor returns a writer that compresses to out, and a function that releases its resources.
+// Close the writer before that, so that it writes everything. Afterwards it must not be used.
 func compressor(c Codec, levels Levels, out io.Writer) (io.WriteCloser, func(), error) {
 	switch c {
 	case None:

@@ -6,29 +6,33 @@ import (
 
 // Compaction decides which records of a batch stay.
 type Compaction struct {
-	// MaxBytes bounds how many bytes are decompressed, and the size of the result. Beyond it the error is ErrTooLarge.
+	// MaxBytes bounds how many bytes are decompressed, and the size of the result. Beyond it the
+	// error is ErrTooLarge.
 	MaxBytes int
-	// Keep reports whether the record at an offset stays. It is called once for each record, in order.
+	// Keep reports whether the record at an offset stays. It is called once for each record, in
+	// order.
 	Keep func(offset int64, r Record) bool
-	// Horizon is the delete horizon, in ms since 1970, for a batch that keeps tombstones or a transaction's marker and has
-	// none yet. A negative one sets none.
+	// Horizon is the delete horizon, in ms since 1970, for a batch that keeps tombstones or a
+	// transaction's marker and has none yet. A negative one sets none.
 	Horizon int64
 }
 
 // Compacted is what is left of a batch.
 type Compacted struct {
-	// Batch is nil if no record stays, the batch itself if nothing changes, and otherwise a new batch in new memory.
+	// Batch is nil if no record stays, the batch itself if nothing changes, and otherwise a new
+	// batch in new memory.
 	Batch []byte
 	// Tombstones is how many of the remaining records have a null value.
 	Tombstones int
 }
 
-// Compact removes the records of a batch that do not stay. batch is one whole batch, and the caller has checked its
-// CRC. It is not changed.
+// Compact removes the records of a batch that do not stay. batch is one whole batch, and the caller
+// has checked its CRC. It is not changed.
 //
-// The base offset, last offset, leader epoch, producer, sequence and codec stay the same, and so do the offsets of the
-// remaining records. The largest timestamp becomes that of the remaining records. Compressed records are read twice, as
-// a stream. Errors are ErrTooLarge, ErrCorrupt and ErrInvalid.
+// The base offset, last offset, leader epoch, producer, sequence and codec stay the same, and so do
+// the offsets of the remaining records. The largest timestamp becomes that of the remaining
+// records. Compressed records are read twice, as a stream. Errors are ErrTooLarge, ErrCorrupt and
+// ErrInvalid.
 func Compact(batch []byte, c Compaction) (Compacted, error) {
 	h, err := checkFrame(batch)
 	if err != nil {
@@ -70,7 +74,8 @@ func Compact(batch []byte, c Compaction) (Compacted, error) {
 	return Compacted{Batch: out, Tombstones: tombstones}, err
 }
 
-// choices is a bitmap of the records of a batch that stay. It has one bit for each, because a batch of 1 MiB may have 20 million records.
+// choices is a bitmap of the records of a batch that stay. It has one bit for each, because a batch
+// of 1 MiB may have 20 million records.
 type choices struct {
 	bits []uint64
 	n    int
@@ -117,9 +122,10 @@ func rewrite(batch []byte, h Header, keep *choices, maxBytes int) ([]byte, error
 	return seal(out.b)
 }
 
-// EmptyBatch returns a batch without records in place of b, which is one whole batch. It has the same offsets, leader
-// epoch, producer and sequence. Kafka leaves such a batch of a producer's last one, so that the sequence stays known
-// although the records are removed (DefaultRecordBatch.writeEmptyHeader).
+// EmptyBatch returns a batch without records in place of b, which is one whole batch. It has the
+// same offsets, leader epoch, producer and sequence. Kafka leaves such a batch of a producer's last
+// one, so that the sequence stays known although the records are removed
+// (DefaultRecordBatch.writeEmptyHeader).
 func EmptyBatch(b []byte) ([]byte, error) {
 	h, err := checkFrame(b)
 	if err != nil {
@@ -132,7 +138,8 @@ func EmptyBatch(b []byte) ([]byte, error) {
 	return seal(out)
 }
 
-// putHeader writes the fields of h that compaction changes, apart from length and CRC, to the header of b.
+// putHeader writes the fields of h that compaction changes, apart from length and CRC, to the
+// header of b.
 func putHeader(b []byte, h Header) {
 	be := binary.BigEndian
 	be.PutUint16(b[posAttributes:], uint16(h.Attributes))

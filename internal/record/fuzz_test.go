@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// FuzzRecompress recompresses batches of any codec and any content. The result is an error, or a sound batch in the
-// other codec with as many records, and never more than the limit is decompressed.
+// FuzzRecompress recompresses batches of any codec and any content. The result is an error, or a
+// sound batch in the other codec with as many records, and never more than the limit is
+// decompressed.
 func FuzzRecompress(f *testing.F) {
 	for _, c := range codecs {
 		b := build(f, c, sample(3))
@@ -55,8 +56,8 @@ func FuzzRecompress(f *testing.F) {
 	})
 }
 
-// Recompress refuses a batch whose header claims more records than there are. Otherwise the batch would take offsets
-// that no record has, and consumers would stop there.
+// Recompress refuses a batch whose header claims more records than there are. Otherwise the batch
+// would take offsets that no record has, and consumers would stop there.
 func TestRecompressCountsTheRecords(t *testing.T) {
 	for _, c := range codecs {
 		b := build(t, c, sample(3))
@@ -98,8 +99,8 @@ func allocated(fn func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// A small batch that becomes large when decompressed is refused at the limit. Until then it takes the memory of the
-// codec's windows, and not that of its content.
+// A small batch that becomes large when decompressed is refused at the limit. Until then it takes
+// the memory of the codec's windows, and not that of its content.
 func TestDecompressionBombsTakeTheMemoryOfAWindow(t *testing.T) {
 	const size, limit = 60 << 20, 4 << 20
 	for _, c := range []Codec{Gzip, Snappy, LZ4, Zstd} {
@@ -125,8 +126,8 @@ func TestDecompressionBombsTakeTheMemoryOfAWindow(t *testing.T) {
 	}
 }
 
-// A few bytes can claim a huge window, block or content. No more memory is allocated for them than the largest window
-// or block that the format allows.
+// A few bytes can claim a huge window, block or content. No more memory is allocated for them than
+// the largest window or block that the format allows.
 func TestClaimsInCompressedBytesAreBounded(t *testing.T) {
 	plain := build(t, None, sample(1))
 	for name, c := range map[string]struct {

@@ -7,18 +7,19 @@ import (
 	"hash/crc32"
 )
 
-// BatchOverhead is the size in bytes of a batch header. It is also the size of the smallest batch: compaction leaves
-// batches without records.
+// BatchOverhead is the size in bytes of a batch header. It is also the size of the smallest batch:
+// compaction leaves batches without records.
 const BatchOverhead = 61
 
-// LogOverhead is the size in bytes of the header's first two fields, base offset and length, which Header.Length does
-// not count.
+// LogOverhead is the size in bytes of the header's first two fields, base offset and length, which
+// Header.Length does not count.
 const LogOverhead = 12
 
 // MagicV2 is the only format version this package reads.
 const MagicV2 = 2
 
-// Positions of the header's fields, in bytes from the start of the batch. All integers are big-endian.
+// Positions of the header's fields, in bytes from the start of the batch. All integers are
+// big-endian.
 const (
 	posBaseOffset      = 0
 	posLength          = 8
@@ -64,7 +65,8 @@ var (
 	ErrCorrupt = errors.New("corrupt record batch")
 	// ErrInvalid: the bytes are as they were sent, but they say something that is not allowed.
 	ErrInvalid = errors.New("invalid record batch")
-	// ErrMultiple: more bytes follow the batch where exactly one batch was wanted. It also matches ErrInvalid.
+	// ErrMultiple: more bytes follow the batch where exactly one batch was wanted. It also matches
+	// ErrInvalid.
 	ErrMultiple = fmt.Errorf("%w: more than one batch", ErrInvalid)
 	// ErrTooLarge: the records are larger, decompressed, than the caller allows.
 	ErrTooLarge = errors.New("records too large when decompressed")
@@ -89,8 +91,8 @@ func (t TimestampType) String() string {
 	return "CreateTime"
 }
 
-// Header is a batch's header. Its fields are as they are in the bytes; see the function that returned it for what has
-// been checked.
+// Header is a batch's header. Its fields are as they are in the bytes; see the function that
+// returned it for what has been checked.
 type Header struct {
 	BaseOffset      int64
 	Length          int32 // bytes after this field: the batch's size less LogOverhead
@@ -107,8 +109,8 @@ type Header struct {
 	Count           int32 // records; less than LastOffsetDelta+1 once compacted
 }
 
-// ParseHeader decodes the header that b begins with, and checks nothing. If b is shorter than a header, the error is
-// ErrTruncated.
+// ParseHeader decodes the header that b begins with, and checks nothing. If b is shorter than a
+// header, the error is ErrTruncated.
 func ParseHeader(b []byte) (Header, error) {
 	if len(b) < BatchOverhead {
 		return Header{}, fmt.Errorf("%w: %d bytes, a header has %d", ErrTruncated, len(b), BatchOverhead)
@@ -134,21 +136,23 @@ func ParseHeader(b []byte) (Header, error) {
 // Size returns the size of the whole batch in bytes, by Length.
 func (h Header) Size() int { return int(h.Length) + LogOverhead }
 
-// LastOffset returns the offset of the batch's last record. Compaction may have removed that record.
+// LastOffset returns the offset of the batch's last record. Compaction may have removed that
+// record.
 func (h Header) LastOffset() int64 { return h.BaseOffset + int64(h.LastOffsetDelta) }
 
 // Codec returns the compression of the records. Check with Codec.Valid whether it is a known one.
 func (h Header) Codec() Codec { return Codec(h.Attributes & attrCodec) }
 
-// IsControl reports whether the batch holds transaction markers instead of records. Only brokers write such.
+// IsControl reports whether the batch holds transaction markers instead of records. Only brokers
+// write such.
 func (h Header) IsControl() bool { return h.Attributes&attrControl != 0 }
 
 // IsTransactional reports whether the batch belongs to a transaction.
 func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional != 0 }
 
-// DeleteHorizon returns when, in ms since 1970, compaction may remove the batch's tombstones, and false if that has not
-// been set yet (KIP-534). The field is that of the base timestamp: the timestamps of the records are relative to the
-// horizon then.
+// DeleteHorizon returns when, in ms since 1970, compaction may remove the batch's tombstones, and
+// false if that has not been set yet (KIP-534). The field is that of the base timestamp: the
+// timestamps of the records are relative to the horizon then.
 func (h Header) DeleteHorizon() (ms int64, set bool) {
 	return h.BaseTimestamp, h.Attributes&attrDeleteHorizon != 0
 }

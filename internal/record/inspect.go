@@ -10,8 +10,8 @@ import (
 
 // Rules are the conditions that a topic sets for each record.
 type Rules struct {
-	// Earliest and Latest bound the timestamps that clients set, in ms since 1970. A record without one (NoTimestamp)
-	// is accepted.
+	// Earliest and Latest bound the timestamps that clients set, in ms since 1970. A record without
+	// one (NoTimestamp) is accepted.
 	Earliest, Latest int64
 	// Keys requires every record to have a key.
 	Keys bool
@@ -23,10 +23,11 @@ type Rules struct {
 type Found struct {
 	// MaxTimestamp is the largest timestamp that the client has set, NoTimestamp if there is none.
 	MaxTimestamp int64
-	// Scattered says that the records do not have consecutive offsets from the batch's base offset on.
+	// Scattered says that the records do not have consecutive offsets from the batch's base offset
+	// on.
 	Scattered bool
-	// Faults are the records that break a rule, in order. If there are Rules.MaxFaults of them, the other records were
-	// not read.
+	// Faults are the records that break a rule, in order. If there are Rules.MaxFaults of them, the
+	// other records were not read.
 	Faults []Fault
 }
 
@@ -37,12 +38,13 @@ type Fault struct {
 	Timestamp int64
 }
 
-// Inspect reads the records of a batch that Validate has accepted. It checks that the codec's stream is complete, that
-// each record can be parsed, and that there are as many records as the header says; otherwise the error is ErrInvalid.
-// If the records have more than maxBytes decompressed, or one of them more than 64 MiB, the error is ErrTooLarge.
+// Inspect reads the records of a batch that Validate has accepted. It checks that the codec's
+// stream is complete, that each record can be parsed, and that there are as many records as the
+// header says; otherwise the error is ErrInvalid. If the records have more than maxBytes
+// decompressed, or one of them more than 64 MiB, the error is ErrTooLarge.
 //
-// It reads in one pass and keeps no records, so that it takes only the memory of the codec and one chunk. Without
-// faults and compression it allocates nothing.
+// It reads in one pass and keeps no records, so that it takes only the memory of the codec and one
+// chunk. Without faults and compression it allocates nothing.
 func Inspect(batch []byte, maxBytes int, rules *Rules) (Found, error) {
 	h, err := checkFrame(batch)
 	if err != nil {
@@ -61,7 +63,8 @@ func Inspect(batch []byte, maxBytes int, rules *Rules) (Found, error) {
 	return inspectStream(&h, src, maxBytes, rules)
 }
 
-// openToInspect is decompressor for a batch that a client has sent. Errors that are the client's fault are ErrInvalid.
+// openToInspect is decompressor for a batch that a client has sent. Errors that are the client's
+// fault are ErrInvalid.
 func openToInspect(h *Header, body []byte) (src io.Reader, release func(), err error) {
 	if h.Codec() == LZ4 {
 		err = lz4Frame(body)
@@ -96,8 +99,8 @@ type scanner struct {
 
 var scanners = sync.Pool{New: func() any { return &scanner{b: make([]byte, 64<<10)} }}
 
-// longestHead is how many bytes of a long record the window must hold at a time: the attributes, two numbers of 64
-// bits, and a length.
+// longestHead is how many bytes of a long record the window must hold at a time: the attributes,
+// two numbers of 64 bits, and a length.
 const longestHead = 1 + 2*binary.MaxVarintLen64 + binary.MaxVarintLen32
 
 // scan reads all records and checks them against rules.
@@ -205,8 +208,8 @@ func parseInfo(b []byte) (info recordInfo, ok bool) {
 	return info, at == len(b)
 }
 
-// past returns the position behind the n bytes at the position at, or -1 if b has fewer. A length of -1 is null and has
-// no bytes. If at is -1, the result is -1.
+// past returns the position behind the n bytes at the position at, or -1 if b has fewer. A length
+// of -1 is null and has no bytes. If at is -1, the result is -1.
 func past(b []byte, at int, n int64) int {
 	if at < 0 || n < -1 || n > int64(len(b)-at) {
 		return -1
@@ -214,8 +217,8 @@ func past(b []byte, at int, n int64) int {
 	return at + int(max(n, 0))
 }
 
-// varint reads the number at a position and returns the position behind it, or -1 if there is no number. If at is -1,
-// that is -1 as well.
+// varint reads the number at a position and returns the position behind it, or -1 if there is no
+// number. If at is -1, that is -1 as well.
 func varint(b []byte, at int) (int64, int) {
 	if next := at + 1; at >= 0 && next < len(b) { // most numbers have one byte or two
 		x := uint64(b[at])
@@ -299,8 +302,8 @@ func (s *scanner) skip(n int64) bool {
 	return true
 }
 
-// fill reads until the window holds n bytes, or src has no more, and returns how many it holds. The window must be
-// large enough for n.
+// fill reads until the window holds n bytes, or src has no more, and returns how many it holds. The
+// window must be large enough for n.
 func (s *scanner) fill(n int) int {
 	if s.src == nil {
 		return s.w - s.r
@@ -324,7 +327,8 @@ func (s *scanner) fill(n int) int {
 	return s.w
 }
 
-// malformed returns the error for record i, which can't be parsed: that of the stream, if it has one.
+// malformed returns the error for record i, which can't be parsed: that of the stream, if it has
+// one.
 func (s *scanner) malformed(h *Header, i int32) error {
 	if s.src != nil && s.err != nil && s.err != io.EOF {
 		return s.broken(h, i)

@@ -42,7 +42,8 @@ func TestInspectFindsWhatTheRecordsSay(t *testing.T) {
 	}
 }
 
-// Records that are larger than the scanner's window are read in pieces, which may end anywhere in a record.
+// Records that are larger than the scanner's window are read in pieces, which may end anywhere in a
+// record.
 func TestInspectReadsLongRecords(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	noise := make([]byte, 300<<10)
@@ -83,8 +84,8 @@ func TestInspectReadsLongRecords(t *testing.T) {
 	}
 }
 
-// Inspect refuses a compressed stream whose end is missing, or that something follows, even if all records can be read.
-// Other readers fail at such a stream, because its checksum is at the end.
+// Inspect refuses a compressed stream whose end is missing, or that something follows, even if all
+// records can be read. Other readers fail at such a stream, because its checksum is at the end.
 func TestInspectReadsWholeStreams(t *testing.T) {
 	for _, s := range batchgen.Shapes() {
 		if !strings.Contains(s.Name, "its end missing") && !strings.Contains(s.Name, "and more bytes") {
@@ -152,8 +153,9 @@ func TestRenumberGivesEachRecordItsOffset(t *testing.T) {
 	}
 }
 
-// Inspect allocates nothing for a record. For each compressed batch the libraries allocate a few objects, and some more when the
-// pools of readers are empty, as they often are under the race detector.
+// Inspect allocates nothing for a record. For each compressed batch the libraries allocate a few
+// objects, and some more when the pools of readers are empty, as they often are under the race
+// detector.
 func TestInspectAllocatesNothingForARecord(t *testing.T) {
 	for _, c := range codecs {
 		b := build(t, c, sample(100))
@@ -173,7 +175,8 @@ func TestInspectAllocatesNothingForARecord(t *testing.T) {
 	}
 }
 
-// Every request for memory is served in the end, and never is more memory in use than the budget has.
+// Every request for memory is served in the end, and never is more memory in use than the budget
+// has.
 func TestDecompressionSharesItsMemory(t *testing.T) {
 	b := budget{size: 100, free: 100}
 	if err := b.take(101); !errors.Is(err, ErrTooLarge) {
@@ -207,7 +210,8 @@ func TestDecompressionSharesItsMemory(t *testing.T) {
 	}
 }
 
-// clientBatches returns batches of three records in every shape of batchgen that has a whole header.
+// clientBatches returns batches of three records in every shape of batchgen that has a whole
+// header.
 func clientBatches() (out [][]byte) {
 	c := batchgen.Plain()
 	for i := range 3 {

@@ -29,8 +29,8 @@ const (
 	lz4Dictionary  = 0x01 // the blocks refer to a dictionary
 )
 
-// lz4Memory returns the memory that two blocks take, by the frame's header. The header's code for a size of 2ⁿ bytes is
-// (n-8)/2.
+// lz4Memory returns the memory that two blocks take, by the frame's header. The header's code for a
+// size of 2ⁿ bytes is (n-8)/2.
 func lz4Memory(src []byte) int64 {
 	if len(src) < 6 || lz4Frame(src) != nil {
 		return lz4MaxMemory // there may be more than one frame, with larger blocks
@@ -40,8 +40,8 @@ func lz4Memory(src []byte) int64 {
 
 var errLZ4 = errors.New("lz4: not one frame")
 
-// lz4Frame checks that src is exactly one frame of independent blocks. The format allows more, and the library can read
-// it, but Kafka's consumers can't.
+// lz4Frame checks that src is exactly one frame of independent blocks. The format allows more, and
+// the library can read it, but Kafka's consumers can't.
 func lz4Frame(src []byte) error {
 	if len(src) < 7 || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return errLZ4
@@ -81,9 +81,9 @@ func lz4Frame(src []byte) error {
 	return nil
 }
 
-// lz4Levels are the library's levels that are used for LZ4. As in Kafka, the default is the fast compressor and every
-// other level is the high-compression one. The library has nine levels of that; the last one stands for all of Kafka's
-// levels from 10 on.
+// lz4Levels are the library's levels that are used for LZ4. As in Kafka, the default is the fast
+// compressor and every other level is the high-compression one. The library has nine levels of
+// that; the last one stands for all of Kafka's levels from 10 on.
 var lz4Levels = [...]lz4.CompressionLevel{lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9}
 
 // lz4 returns the index of the level in lz4Levels.

@@ -5,11 +5,12 @@ import (
 	"fmt"
 )
 
-// Marker ends the transaction of a producer in one partition. It is the only record of a control batch, as Kafka writes it
-// (EndTransactionMarker).
+// Marker ends the transaction of a producer in one partition. It is the only record of a control
+// batch, as Kafka writes it (EndTransactionMarker).
 //
-// The last three fields are in a header of the record, which Kafka's clients and tools ignore. With them a marker says by itself
-// which records it ends, so that the list of aborted transactions can be made from any part of a log.
+// The last three fields are in a header of the record, which Kafka's clients and tools ignore. With
+// them a marker says by itself which records it ends, so that the list of aborted transactions can
+// be made from any part of a log.
 type Marker struct {
 	ProducerID    int64
 	ProducerEpoch int16
@@ -18,8 +19,8 @@ type Marker struct {
 	// CoordinatorEpoch is the term of the coordinator that sent the marker.
 	CoordinatorEpoch int32
 
-	// Number tells the transactions of a producer apart. It grows from one to the next. 0: it is not known, because an
-	// administrator has ended the transaction by hand.
+	// Number tells the transactions of a producer apart. It grows from one to the next. 0: it is
+	// not known, because an administrator has ended the transaction by hand.
 	Number int64
 	// First is the offset of the transaction's first record in the partition, -1 if it has none.
 	First int64
@@ -46,7 +47,8 @@ func (m *Marker) Batch(at int64) ([]byte, error) {
 	return b.Build()
 }
 
-// ParseMarker reads the marker in a control batch, of which the caller has checked the CRC. The error matches ErrInvalid.
+// ParseMarker reads the marker in a control batch, of which the caller has checked the CRC. The
+// error matches ErrInvalid.
 func ParseMarker(batch []byte) (Marker, error) {
 	h, err := checkFrame(batch)
 	if err != nil {

@@ -6,20 +6,20 @@ import (
 	"sync"
 )
 
-// defaultMemory is how many bytes decompression takes at most unless SetMemory is called: enough for the largest zstd
-// window and some smaller ones.
+// defaultMemory is how many bytes decompression takes at most unless SetMemory is called: enough
+// for the largest zstd window and some smaller ones.
 const defaultMemory = 160 << 20
 
-// SetMemory bounds the memory, in bytes, that all decompression in the process takes at a time. A batch that needs more
-// than that can't be read; the error is ErrTooLarge.
+// SetMemory bounds the memory, in bytes, that all decompression in the process takes at a time. A
+// batch that needs more than that can't be read; the error is ErrTooLarge.
 func SetMemory(n int64) { memory.resize(n) }
 
-// memory is the budget for all decompression in the process. How much a batch needs is known from its headers before
-// any memory is allocated.
+// memory is the budget for all decompression in the process. How much a batch needs is known from
+// its headers before any memory is allocated.
 var memory = budget{size: defaultMemory, free: defaultMemory}
 
-// budget gives out memory in the order in which it was asked for, so that large requests are not overtaken by small
-// ones forever.
+// budget gives out memory in the order in which it was asked for, so that large requests are not
+// overtaken by small ones forever.
 type budget struct {
 	mu         sync.Mutex
 	size, free int64
@@ -31,7 +31,8 @@ type waiting struct {
 	ready chan struct{} // closed once it has n
 }
 
-// take waits until n bytes are free, and takes them. The same goroutine must give them back before it takes others.
+// take waits until n bytes are free, and takes them. The same goroutine must give them back before
+// it takes others.
 func (b *budget) take(n int64) error {
 	b.mu.Lock()
 	if n > b.size {
@@ -58,7 +59,8 @@ func (b *budget) give(n int64) {
 	b.serve()
 }
 
-// resize changes the size. A waiting request that is larger than the new size gets its memory once nobody else has any.
+// resize changes the size. A waiting request that is larger than the new size gets its memory once
+// nobody else has any.
 func (b *budget) resize(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -6,12 +6,12 @@ import (
 	"io"
 )
 
-// Recompress returns a new batch with the records of batch, compressed by another codec. The header changes only in
-// codec, length and CRC.
+// Recompress returns a new batch with the records of batch, compressed by another codec. The header
+// changes only in codec, length and CRC.
 //
-// It inspects the records on the way and returns the same errors as Inspect. If they have faults or scattered offsets,
-// it returns no new batch. The result has at most maxOut bytes, otherwise the error is ErrTooLarge. Beside the result,
-// only the windows of the codecs take memory.
+// It inspects the records on the way and returns the same errors as Inspect. If they have faults or
+// scattered offsets, it returns no new batch. The result has at most maxOut bytes, otherwise the
+// error is ErrTooLarge. Beside the result, only the windows of the codecs take memory.
 func Recompress(batch []byte, to Codec, levels Levels, maxBytes, maxOut int, rules *Rules) ([]byte, Found, error) {
 	h, err := checkFrame(batch)
 	if err != nil {
@@ -47,8 +47,8 @@ func Recompress(batch []byte, to Codec, levels Levels, maxBytes, maxOut int, rul
 	return out.b, found, err
 }
 
-// Renumber returns a new batch in which the records have consecutive offsets from the base offset on, in their present
-// order. Everything else is as for Recompress.
+// Renumber returns a new batch in which the records have consecutive offsets from the base offset
+// on, in their present order. Everything else is as for Recompress.
 func Renumber(batch []byte, to Codec, levels Levels, maxBytes, maxOut int) ([]byte, error) {
 	h, err := checkFrame(batch)
 	if err != nil {
@@ -86,7 +86,8 @@ func Renumber(batch []byte, to Codec, levels Levels, maxBytes, maxOut int) ([]by
 	return seal(setCodec(out.b, to))
 }
 
-// setCodec sets the codec in the header of the batch b, and returns b. The CRC must be set afterwards.
+// setCodec sets the codec in the header of the batch b, and returns b. The CRC must be set
+// afterwards.
 func setCodec(b []byte, to Codec) []byte {
 	attrs := binary.BigEndian.Uint16(b[posAttributes:])
 	binary.BigEndian.PutUint16(b[posAttributes:], attrs&(attrDefined&^attrCodec)|uint16(to))

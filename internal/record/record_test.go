@@ -56,8 +56,8 @@ func all(t testing.TB, batch []byte) []kept {
 	return out
 }
 
-// sample returns n records that differ in everything that can differ: null, empty and large fields, and repeated
-// headers.
+// sample returns n records that differ in everything that can differ: null, empty and large fields,
+// and repeated headers.
 func sample(n int) []kept {
 	rng := rand.New(rand.NewPCG(1, uint64(n)))
 	out := make([]kept, n)
@@ -115,8 +115,8 @@ func TestBuiltBatchesReadBackInEveryCodec(t *testing.T) {
 	}
 }
 
-// TestAgreesWithKmsg builds a batch with the types of franz-go, an independent implementation of the format, and reads
-// it with this package. Then it does the opposite.
+// TestAgreesWithKmsg builds a batch with the types of franz-go, an independent implementation of
+// the format, and reads it with this package. Then it does the opposite.
 func TestAgreesWithKmsg(t *testing.T) {
 	rb := kmsg.NewRecordBatch()
 	rb.FirstOffset, rb.PartitionLeaderEpoch, rb.Magic = 42, 9, 2
@@ -364,8 +364,8 @@ func TestRecompressBetweenAllCodecs(t *testing.T) {
 	}
 }
 
-// Every level that Kafka accepts gives sound batches. The highest level of a codec compresses better than its fastest
-// one. 0 stands for the codec's default.
+// Every level that Kafka accepts gives sound batches. The highest level of a codec compresses
+// better than its fastest one. 0 stands for the codec's default.
 func TestRecompressAtEveryLevel(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var want []kept
@@ -455,8 +455,8 @@ func TestFalseLengthsAllocateNothing(t *testing.T) {
 	}
 	bare := append(binary.AppendUvarint(nil, 1<<31), "abc"...)
 	framed := append(compressed(t, Snappy, nil), 0x7f, 0xff, 0xff, 0xff, 'a')
-	// A zstd frame with a window descriptor of 2 GiB, and one of 128 MiB that is allowed, before a raw block of 5
-	// bytes.
+	// A zstd frame with a window descriptor of 2 GiB, and one of 128 MiB that is allowed, before a
+	// raw block of 5 bytes.
 	window := func(d byte) []byte { return []byte{0x28, 0xb5, 0x2f, 0xfd, 0, d, 0x29, 0, 0, 1, 2, 3, 4, 5} }
 	cases = append(cases, hostile{"snappy block", rebody(plain, Snappy, bare), little}, hostile{"snappy frame", rebody(plain, Snappy, framed), little},
 		hostile{"zstd window", rebody(plain, Zstd, window(21<<3)), little}, hostile{"zstd largest window", rebody(plain, Zstd, window(17<<3)), little})

@@ -8,8 +8,9 @@ import (
 	"sync"
 )
 
-// Record is one record of a batch. Its byte slices point into the batch, or into a buffer that the next record
-// overwrites. They are valid until the function that was called with the Record returns.
+// Record is one record of a batch. Its byte slices point into the batch, or into a buffer that the
+// next record overwrites. They are valid until the function that was called with the Record
+// returns.
 type Record struct {
 	OffsetDelta int32  // offset = the batch's base offset + OffsetDelta
 	Timestamp   int64  // ms since 1970; under LogAppendTime the batch's MaxTimestamp
@@ -24,8 +25,8 @@ type RecordHeader struct {
 	Value []byte // nil is null
 }
 
-// minRecord is the size in bytes of the smallest record, without its length: attributes, two deltas, null for key and
-// value, and the number of headers.
+// minRecord is the size in bytes of the smallest record, without its length: attributes, two
+// deltas, null for key and value, and the number of headers.
 const minRecord = 6
 
 // recordBuf holds the buffers for reading records. They are reused for other batches.
@@ -35,12 +36,13 @@ type recordBuf struct {
 	headers []RecordHeader
 }
 
-// MaxInflated is the largest decompressed size of a batch's records, in bytes, where nothing else limits it. A high
-// limit costs time but no memory. Clients do not reach it, because they count the bytes of a batch in 32 bits.
+// MaxInflated is the largest decompressed size of a batch's records, in bytes, where nothing else
+// limits it. A high limit costs time but no memory. Clients do not reach it, because they count the
+// bytes of a batch in 32 bits.
 const MaxInflated = 1 << 30
 
-// maxRecord is the size in bytes of the largest record that is accepted. It is bounded because some readers have to
-// hold a whole record in memory.
+// maxRecord is the size in bytes of the largest record that is accepted. It is bounded because some
+// readers have to hold a whole record in memory.
 const maxRecord = 64 << 20
 
 const (
@@ -50,12 +52,14 @@ const (
 
 var recordBufs = sync.Pool{New: func() any { return &recordBuf{chunk: make([]byte, chunkStart)} }}
 
-// Records calls fn for each record of a batch, in order. It stops at the first error of fn and returns it. batch is one
-// whole batch, and the caller has checked its CRC. The records of a control batch are its markers.
+// Records calls fn for each record of a batch, in order. It stops at the first error of fn and
+// returns it. batch is one whole batch, and the caller has checked its CRC. The records of a
+// control batch are its markers.
 //
-// Compressed records are decompressed as a stream, so that they take the memory of one record and not of the whole
-// batch. If they have more than maxBytes decompressed, the error is ErrTooLarge. It is ErrInvalid if the records do not
-// agree with the header, and ErrCorrupt if they can't be decompressed.
+// Compressed records are decompressed as a stream, so that they take the memory of one record and
+// not of the whole batch. If they have more than maxBytes decompressed, the error is ErrTooLarge.
+// It is ErrInvalid if the records do not agree with the header, and ErrCorrupt if they can't be
+// decompressed.
 func Records(batch []byte, maxBytes int, fn func(Record) error) error {
 	h, err := checkFrame(batch)
 	if err != nil {
@@ -164,8 +168,9 @@ func streamErr(h Header, i int32, err error) error {
 	return fmt.Errorf("%w: record %d of %d: %s: %w", ErrCorrupt, i, h.Count, h.Codec(), err)
 }
 
-// fill reads until the chunk holds n bytes that were not consumed. If the stream ends before, it returns io.EOF, and
-// the bytes that were read can be used. The chunk grows as bytes arrive, so that a wrong length does not cost memory.
+// fill reads until the chunk holds n bytes that were not consumed. If the stream ends before, it
+// returns io.EOF, and the bytes that were read can be used. The chunk grows as bytes arrive, so
+// that a wrong length does not cost memory.
 func (b *recordBuf) fill(src io.Reader, n int, left *int64) error {
 	for empty := 0; b.w-b.r < n; {
 		if b.r > 0 && (b.r == b.w || len(b.chunk)-b.r < n) {

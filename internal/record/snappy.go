@@ -11,16 +11,16 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// Kafka clients write snappy in two forms: as a single block, or in the framing of snappy-java ("xerial"), which the
-// Java client, librdkafka and franz-go use. The framing has a magic of 8 bytes, two versions of 4 bytes each, and then
-// blocks, each behind its length in 4 bytes.
+// Kafka clients write snappy in two forms: as a single block, or in the framing of snappy-java
+// ("xerial"), which the Java client, librdkafka and franz-go use. The framing has a magic of 8
+// bytes, two versions of 4 bytes each, and then blocks, each behind its length in 4 bytes.
 var xerialMagic = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const (
 	xerialHeader = 16
 	xerialBlock  = 32 << 10 // uncompressed; snappy-java's default
-	// The most effective element of the format takes 3 bytes and copies 64. A block that claims a higher ratio is
-	// refused before memory is allocated for it.
+	// The most effective element of the format takes 3 bytes and copies 64. A block that claims a
+	// higher ratio is refused before memory is allocated for it.
 	snappyMaxRatio = 22
 )
 

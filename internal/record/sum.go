@@ -1,11 +1,11 @@
 package record
 
-// Sum returns a 64-bit hash of a batch and its place in the log. It covers the base offset, length, leader epoch and
-// CRC, which together determine every byte of a sound batch.
+// Sum returns a 64-bit hash of a batch and its place in the log. It covers the base offset, length,
+// leader epoch and CRC, which together determine every byte of a sound batch.
 //
-// To compare ranges of logs, add the sums of their batches (mod 2⁶⁴). The order of the batches counts although sums are
-// added, because each sum covers the offset. The sum of a range is the difference of the running totals at its ends,
-// whatever the total began with.
+// To compare ranges of logs, add the sums of their batches (mod 2⁶⁴). The order of the batches
+// counts although sums are added, because each sum covers the offset. The sum of a range is the
+// difference of the running totals at its ends, whatever the total began with.
 func Sum(h Header) uint64 {
 	x := mix(uint64(h.BaseOffset) + offsetSalt)
 	x = mix(x ^ lengthAndCRC(h))
@@ -18,9 +18,9 @@ func lengthAndCRC(h Header) uint64 { return uint64(uint32(h.Length))<<32 ^ uint6
 
 func epochAndMagic(h Header) uint64 { return uint64(uint32(h.LeaderEpoch))<<8 ^ uint64(uint8(h.Magic)) }
 
-// WithSum returns h with another base offset, with another leader epoch, and with another CRC, each chosen so that the
-// header has the given sum. A base offset can always be found. The other two fields are too small for most sums: the
-// caller must compare Sum.
+// WithSum returns h with another base offset, with another leader epoch, and with another CRC, each
+// chosen so that the header has the given sum. A base offset can always be found. The other two
+// fields are too small for most sums: the caller must compare Sum.
 func WithSum(h Header, sum uint64) (offset, epoch, crc Header) {
 	offset, epoch, crc = h, h, h
 	first := mix(uint64(h.BaseOffset) + offsetSalt)
@@ -32,8 +32,8 @@ func WithSum(h Header, sum uint64) (offset, epoch, crc Header) {
 	return offset, epoch, crc
 }
 
-// mix is the finaliser of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number generators", OOPSLA
-// 2014).
+// mix is the finaliser of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number
+// generators", OOPSLA 2014).
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

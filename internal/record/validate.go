@@ -6,9 +6,9 @@ import (
 	"math"
 )
 
-// Check checks a batch as it is stored or replicated: format, length, CRC-32C, and that offsets do not overflow.
-// Compaction may have removed records. The batch is what b begins with; more bytes may follow. Check allocates nothing
-// unless it fails.
+// Check checks a batch as it is stored or replicated: format, length, CRC-32C, and that offsets do
+// not overflow. Compaction may have removed records. The batch is what b begins with; more bytes
+// may follow. Check allocates nothing unless it fails.
 func Check(b []byte) (Header, error) {
 	h, err := checkFrame(b)
 	if err != nil {
@@ -23,8 +23,8 @@ func Check(b []byte) (Header, error) {
 	return h, nil
 }
 
-// CheckHeader is Check without the CRC: it reads only the header. b must hold the whole header, but may end before the
-// batch does.
+// CheckHeader is Check without the CRC: it reads only the header. b must hold the whole header, but
+// may end before the batch does.
 func CheckHeader(b []byte) (Header, error) {
 	h, err := checkShape(b)
 	if err != nil {
@@ -36,12 +36,12 @@ func CheckHeader(b []byte) (Header, error) {
 	return h, nil
 }
 
-// Validate checks that b is exactly one whole, sound batch as a producer may send it, or a control batch: format,
-// length, CRC-32C, a known codec, at least one record, and as many records as the offsets say. Inspect checks the
-// records. Validate allocates nothing unless it fails.
+// Validate checks that b is exactly one whole, sound batch as a producer may send it, or a control
+// batch: format, length, CRC-32C, a known codec, at least one record, and as many records as the
+// offsets say. Inspect checks the records. Validate allocates nothing unless it fails.
 //
-// Errors are ErrEmpty, ErrTruncated, ErrMagic, ErrCorrupt, ErrMultiple and ErrInvalid. The caller decides whether a
-// client may send control batches or this timestamp type.
+// Errors are ErrEmpty, ErrTruncated, ErrMagic, ErrCorrupt, ErrMultiple and ErrInvalid. The caller
+// decides whether a client may send control batches or this timestamp type.
 func Validate(b []byte) (Header, error) {
 	h, err := ValidateOffsets(b)
 	if err == nil && h.ProducerID >= 0 && h.BaseSequence < 0 && !h.IsControl() {
@@ -50,8 +50,8 @@ func Validate(b []byte) (Header, error) {
 	return h, err
 }
 
-// ValidateOffsets is Validate for a batch that may have a producer but no sequence number, as the offsets have that a consumer
-// group commits in a transaction.
+// ValidateOffsets is Validate for a batch that may have a producer but no sequence number, as the
+// offsets have that a consumer group commits in a transaction.
 func ValidateOffsets(b []byte) (Header, error) {
 	h, err := Check(b)
 	if err != nil {
@@ -89,9 +89,9 @@ func checkShape(b []byte) (Header, error) {
 	if len(b) == 0 {
 		return Header{}, ErrEmpty
 	}
-	// Messages of the formats before v2 have the magic at the same place and may be shorter than a v2 header. So the
-	// format is checked first: a client that sends such a message should get an error about the format, not about
-	// missing bytes.
+	// Messages of the formats before v2 have the magic at the same place and may be shorter than a
+	// v2 header. So the format is checked first: a client that sends such a message should get an
+	// error about the format, not about missing bytes.
 	if len(b) > posMagic && b[posMagic] != MagicV2 {
 		return Header{}, fmt.Errorf("%w: magic %d", ErrMagic, int8(b[posMagic]))
 	}
@@ -118,9 +118,10 @@ func checkStored(h Header) error {
 	return nil
 }
 
-// Each calls fn for every batch in b, in order, with the batch's bytes in b. It stops at the first error of fn and
-// returns it. It checks only lengths, because partitions also put commands into Raft entries that have the shape of a
-// batch. If b does not hold whole batches, the error is ErrTruncated or ErrCorrupt.
+// Each calls fn for every batch in b, in order, with the batch's bytes in b. It stops at the first
+// error of fn and returns it. It checks only lengths, because partitions also put commands into
+// Raft entries that have the shape of a batch. If b does not hold whole batches, the error is
+// ErrTruncated or ErrCorrupt.
 func Each(b []byte, fn func(h Header, batch []byte) error) error {
 	for len(b) > 0 {
 		h, err := ParseHeader(b)

@@ -15,8 +15,8 @@ var (
 	zstdWriters [len(zstdLevels)]sync.Pool // *zstd.Encoder, by the index of the level
 )
 
-// zstdMaxWindow is the largest window that is accepted, in bytes. The reference library uses it at its levels 21 and
-// 22; its decoder and Kafka's refuse frames with a larger one.
+// zstdMaxWindow is the largest window that is accepted, in bytes. The reference library uses it at
+// its levels 21 and 22; its decoder and Kafka's refuse frames with a larger one.
 const zstdMaxWindow = 128 << 20
 
 // zstdMaxBlock is the largest size of a block in bytes, compressed or not.
@@ -28,12 +28,13 @@ const (
 	zstdSingleSegment = 1 << 5     // flag in the frame header's descriptor: the header gives the content's size instead of a window
 )
 
-// zstdSource passes compressed bytes to a decoder, and reduces the windows that the frames declare to the size that
-// they need.
+// zstdSource passes compressed bytes to a decoder, and reduces the windows that the frames declare
+// to the size that they need.
 //
-// A decoder allocates the whole window before it reads a block. The levels 21 and 22 declare 128 MiB even for a few
-// records, unless the encoder was told their size. But no reference reaches back beyond the start of the frame. So a
-// window as large as the content of all blocks is enough, and the headers of the blocks give a bound for that.
+// A decoder allocates the whole window before it reads a block. The levels 21 and 22 declare 128
+// MiB even for a few records, unless the encoder was told their size. But no reference reaches back
+// beyond the start of the frame. So a window as large as the content of all blocks is enough, and
+// the headers of the blocks give a bound for that.
 type zstdSource struct {
 	src  []byte
 	pos  int
@@ -64,8 +65,8 @@ func (z *zstdSource) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// next examines the frame that begins at pos. It leaves anything that is no frame as it is, so that the decoder returns
-// the error.
+// next examines the frame that begins at pos. It leaves anything that is no frame as it is, so that
+// the decoder returns the error.
 func (z *zstdSource) next() error {
 	b := z.src[z.pos:]
 	z.at, z.end = -1, len(z.src)
@@ -97,7 +98,8 @@ func (z *zstdSource) next() error {
 	case f.single && f.content > most:
 		return fmt.Errorf("the frame claims %d bytes, its blocks hold %d at most", f.content, most)
 	case !f.single:
-		// A window has to hold a block. The descriptor's upper five bits count the powers of two from 1 KiB on.
+		// A window has to hold a block. The descriptor's upper five bits count the powers of two
+		// from 1 KiB on.
 		if exponent := bits.Len64(max(min(most, f.content), zstdMaxBlock) - 1); uint64(1)<<exponent < window {
 			window = 1 << exponent
 			z.at, z.with = z.pos+5, byte(exponent-10)<<3
@@ -159,8 +161,8 @@ func parseZstdFrame(b []byte) (f zstdFrame, ok bool) {
 	return f, true
 }
 
-// zstdBlocks reads the headers of a frame's blocks, which b begins with. It returns a bound for the size of their
-// content, and how many bytes of b they take.
+// zstdBlocks reads the headers of a frame's blocks, which b begins with. It returns a bound for the
+// size of their content, and how many bytes of b they take.
 func zstdBlocks(b []byte) (most uint64, size int) {
 	for size+3 <= len(b) {
 		head := uint32(b[size]) | uint32(b[size+1])<<8 | uint32(b[size+2])<<16
@@ -189,7 +191,8 @@ type zstdReader struct {
 }
 
 func newZstdReader() (*zstdReader, error) {
-	// With concurrency 1 it decodes on the caller's goroutine. It starts none, so that none can leak from the pool.
+	// With concurrency 1 it decodes on the caller's goroutine. It starts none, so that none can
+	// leak from the pool.
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(zstdMaxWindow))
 	return &zstdReader{Decoder: d}, err
 }
@@ -204,8 +207,8 @@ func (z *zstdReader) release() {
 	}
 }
 
-// zstdKeptWindow is the largest window with which a reader is reused: the one that the reference library uses at its
-// levels up to 19.
+// zstdKeptWindow is the largest window with which a reader is reused: the one that the reference
+// library uses at its levels up to 19.
 const zstdKeptWindow = 8 << 20
 
 func openZstd(src []byte) (io.Reader, func(), error) {
@@ -224,8 +227,8 @@ func openZstd(src []byte) (io.Reader, func(), error) {
 	return zr, zr.release, nil
 }
 
-// zstdLevels are the library's levels that are used for zstd: for 3 to 5, below 3, and from 6 on. The library's highest
-// level is not used, because it takes more than 30 MB of memory.
+// zstdLevels are the library's levels that are used for zstd: for 3 to 5, below 3, and from 6 on.
+// The library's highest level is not used, because it takes more than 30 MB of memory.
 var zstdLevels = [...]zstd.EncoderLevel{zstd.SpeedDefault, zstd.SpeedFastest, zstd.SpeedBetterCompression}
 
 // zstd returns the index of the level in zstdLevels.
@@ -241,8 +244,8 @@ func (l Levels) zstd() int {
 	return 2
 }
 
-// zstdWindow is how far back, in bytes, the encoder looks for repetitions. It is the window of the reference encoder's
-// default level.
+// zstdWindow is how far back, in bytes, the encoder looks for repetitions. It is the window of the
+// reference encoder's default level.
 const zstdWindow = 2 << 20
 
 func zstdWriter(levels Levels, out io.Writer) (io.WriteCloser, func(), error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// level22 is the output of `zstd --ultra -22` for forty records that it has read from a pipe: 100 bytes that declare a
-// window of 128 MiB.
+// level22 is the output of `zstd --ultra -22` for forty records that it has read from a pipe: 100
+// bytes that declare a window of 128 MiB.
 const level22 = "28b52ffd0488d5020044043200000001267772697474656e206174206c6576656c20323200320000020406080a0c0e10121416181a1c1e20222426282a2c2e" +
 	"30323436383a3c3e40424446484a4c4e27a811f0ebff19e0e711fc3f43d00fd4c0ee931ad253a6af"
 

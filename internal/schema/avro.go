@@ -59,7 +59,8 @@ func parseAvro(text string, imports []Import) (*Schema, error) {
 // maxContained bounds how many objects of a container are shown.
 const maxContained = 1000
 
-// Contained returns the objects in a value that is one of Avro's object container files, which have their schema with them, as JSON. ok is false for other values.
+// Contained returns the objects in a value that is one of Avro's object container files, which have
+// their schema with them, as JSON. ok is false for other values.
 func Contained(value []byte) (out []byte, ok bool, err error) {
 	if !bytes.HasPrefix(value, []byte("Obj\x01")) {
 		return nil, false, nil
@@ -102,7 +103,8 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 	return append(out, ']'), true, nil
 }
 
-// avroWriter writes decoded values as JSON: fields in the order of the schema, numbers exactly, times and decimals as people read them.
+// avroWriter writes decoded values as JSON: fields in the order of the schema, numbers exactly,
+// times and decimals as people read them.
 type avroWriter struct {
 	root  *avro.SchemaNode
 	named map[string]*avro.SchemaNode
@@ -140,7 +142,8 @@ func (w *avroWriter) name(n *avro.SchemaNode) {
 	w.name(n.Values)
 }
 
-// of returns the definition of a node that only names a type. space is the namespace of the type around it, which a short name is of.
+// of returns the definition of a node that only names a type. space is the namespace of the type
+// around it, which a short name is of.
 func (w *avroWriter) of(n *avro.SchemaNode, space string) *avro.SchemaNode {
 	return cmp.Or(w.named[space+"."+n.Type], w.named[n.Type], n)
 }

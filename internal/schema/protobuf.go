@@ -68,7 +68,8 @@ func parseProtobuf(text, message string, imports []Import) (*Schema, error) {
 	}}, nil
 }
 
-// find returns the message with a name, which may lack the package, and may lie inside another message.
+// find returns the message with a name, which may lack the package, and may lie inside another
+// message.
 func find(in protoreflect.MessageDescriptors, name string) protoreflect.MessageDescriptor {
 	for i := range in.Len() {
 		m := in.Get(i)

@@ -1,4 +1,5 @@
-// Package schema reads values that were written with a schema of Avro or Protobuf, and writes them as JSON for people.
+// Package schema reads values that were written with a schema of Avro or Protobuf, and writes them
+// as JSON for people.
 package schema
 
 import (
@@ -20,7 +21,8 @@ const (
 	// maxParts bounds the records, fields and items of a decoded value of Avro, and maxJSON the
 	// bytes of its JSON.
 	maxParts, maxJSON = 2 * maxValue, 16 << 20
-	// Each element of a .proto file has the names of those around it in its own. So their depth and their length are bounded.
+	// Each element of a .proto file has the names of those around it in its own. So their depth and
+	// their length are bounded.
 	maxDepth, maxName = 16, 200
 )
 
@@ -31,17 +33,20 @@ var decoding sync.Mutex
 
 // Schema reads values. It is safe for concurrent use.
 type Schema struct {
-	// decode reads a value whose frame was removed. index is the path to the message type that the frame names, nil if it names none.
+	// decode reads a value whose frame was removed. index is the path to the message type that the
+	// frame names, nil if it names none.
 	decode func(value []byte, index []int) ([]byte, error)
 	// indexed says that a frame has such a path.
 	indexed bool
 }
 
-// Import is a schema that another one needs: a file that Protobuf imports by its name, or types of Avro.
+// Import is a schema that another one needs: a file that Protobuf imports by its name, or types of
+// Avro.
 type Import struct{ Name, Text string }
 
-// Parse reads a schema: JSON is one of Avro, and all else is a file of Protobuf. message names the message of Protobuf that the values are, with or without its
-// package. Without it, the frame of a value says that, or it is the first one. An import stands behind those that it needs itself.
+// Parse reads a schema: JSON is one of Avro, and all else is a file of Protobuf. message names the
+// message of Protobuf that the values are, with or without its package. Without it, the frame of a
+// value says that, or it is the first one. An import stands behind those that it needs itself.
 func Parse(text, message string, imports ...Import) (*Schema, error) {
 	text = strings.TrimSpace(text)
 	switch {
@@ -83,7 +88,8 @@ func tooComplex(text string) bool {
 	return false
 }
 
-// Decode returns a value as JSON. The value may stand in a frame of a schema registry, or in Avro's own for single objects.
+// Decode returns a value as JSON. The value may stand in a frame of a schema registry, or in Avro's
+// own for single objects.
 func (s *Schema) Decode(value []byte) ([]byte, error) {
 	if len(value) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not decoded", maxValue)
@@ -111,7 +117,8 @@ func (s *Schema) Decode(value []byte) ([]byte, error) {
 	return out, err
 }
 
-// Frame returns the id of the schema that a producer with a schema registry has put before a value: a zero byte, and four with the id.
+// Frame returns the id of the schema that a producer with a schema registry has put before a value:
+// a zero byte, and four with the id.
 func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 	if len(value) < 5 || value[0] != 0 {
 		return 0, value, false
@@ -119,8 +126,8 @@ func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 	return binary.BigEndian.Uint32(value[1:]), value[5:], true
 }
 
-// messageIndex reads which message of a file of Protobuf a value is: the number of steps, and each as the place among the messages there. A single 0 stands for
-// the first message of the file.
+// messageIndex reads which message of a file of Protobuf a value is: the number of steps, and each
+// as the place among the messages there. A single 0 stands for the first message of the file.
 func messageIndex(b []byte) (index []int, rest []byte, err error) {
 	next := func() int {
 		v, n := binary.Varint(b)

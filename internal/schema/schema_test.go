@@ -51,8 +51,8 @@ func wantJSON(t *testing.T, what, want string, out []byte, err error) {
 	}
 }
 
-// Values of Avro are JSON with their fields in the order of the schema, exact numbers, and times and decimals as people write them. It does not matter how they
-// are framed.
+// Values of Avro are JSON with their fields in the order of the schema, exact numbers, and times
+// and decimals as people write them. It does not matter how they are framed.
 func TestAvroValuesAsJSON(t *testing.T) {
 	writer := avro.MustParse(order)
 	plain, err := writer.Encode(orderValue)
@@ -104,7 +104,8 @@ const orders = `syntax = "proto3"; package shop; import "google/protobuf/timesta
 	message Order { int64 id = 1; google.protobuf.Timestamp at = 2; repeated Item items = 3; message Item { string sku = 1; } }
 	message Payment { string by = 1; }`
 
-// Values of Protobuf are JSON. The message is the one that the person names, or the value's frame, or the first one.
+// Values of Protobuf are JSON. The message is the one that the person names, or the value's frame,
+// or the first one.
 func TestProtobufValuesAsJSON(t *testing.T) {
 	text := func(b []byte, field protowire.Number, s string) []byte {
 		return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), s)

@@ -1,5 +1,6 @@
-// Package scrub reads everything on a node's disk, the write-ahead log and the segments of all partitions, over and over at
-// a bounded rate. So damage is found while other replicas still have the damaged records.
+// Package scrub reads everything on a node's disk, the write-ahead log and the segments of all
+// partitions, over and over at a bounded rate. So damage is found while other replicas still have
+// the damaged records.
 package scrub
 
 import (
@@ -13,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// chunk is how many bytes one step reads: few enough that other reads and writes of the disk are hardly delayed.
+// chunk is how many bytes one step reads: few enough that other reads and writes of the disk are
+// hardly delayed.
 const chunk = 256 << 10
 
 // idle is how long to wait after a step that had nothing to do.
@@ -37,7 +39,8 @@ type Config struct {
 	OnLog func(wal.Hit)
 }
 
-// Scrubber makes one pass over the disk after another. One goroutine at a time may call Step; Stats may be called at any time.
+// Scrubber makes one pass over the disk after another. One goroutine at a time may call Step; Stats
+// may be called at any time.
 type Scrubber struct {
 	cfg Config
 
@@ -119,8 +122,8 @@ func (s *Scrubber) begin(now time.Time) {
 	s.size.Store(size)
 }
 
-// read reads the next chunk. A file that can't be read is logged and skipped here: whoever writes to that disk gets the
-// error, too, and stops the node.
+// read reads the next chunk. A file that can't be read is logged and skipped here: whoever writes
+// to that disk gets the error, too, and stops the node.
 func (s *Scrubber) read() (n int64, done bool) {
 	switch {
 	case s.log != nil:

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// The scrubber keeps to its rate, and pauses if that is 0. A pass begins at the earliest after the interval. Damage to the
-// write-ahead log is reported with the Raft group that it affects.
+// The scrubber keeps to its rate, and pauses if that is 0. A pass begins at the earliest after the
+// interval. Damage to the write-ahead log is reported with the Raft group that it affects.
 func TestScrubberKeepsToItsRateAndInterval(t *testing.T) {
 	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	log, err := wal.Open(wal.Options{FS: fs, Dir: "/wal", Clock: clk, FileBytes: 4 << 20})

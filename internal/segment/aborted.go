@@ -8,14 +8,16 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// Which transactions were aborted. A read_committed client gets them with the batches that it fetches, and leaves their
-// records out.
+// Which transactions were aborted. A read_committed client gets them with the batches that it
+// fetches, and leaves their records out.
 //
-// The list is made from the markers in the log, which say which records they end (record.Marker). Each segment has those
-// whose markers it holds. The list of the active segment is in memory. A flush writes that of a sealed segment to a file
-// (txnindex.go). If a segment has no list, its batches are read when the list is first needed.
+// The list is made from the markers in the log, which say which records they end (record.Marker).
+// Each segment has those whose markers it holds. The list of the active segment is in memory. A
+// flush writes that of a sealed segment to a file (txnindex.go). If a segment has no list, its
+// batches are read when the list is first needed.
 //
-// A log without aborted transactions has none of this. Log.abortsFrom says so, and the recovery point remembers it.
+// A log without aborted transactions has none of this. Log.abortsFrom says so, and the recovery
+// point remembers it.
 
 // AbortedTxn is an aborted transaction of a producer in one partition.
 type AbortedTxn struct {
@@ -25,15 +27,18 @@ type AbortedTxn struct {
 	Stable     int64 // every transaction whose marker comes later begins at or above this offset
 }
 
-// maxAborted is the length of a segment's list above which the segment ends. A list takes 32 bytes for each transaction.
+// maxAborted is the length of a segment's list above which the segment ends. A list takes 32 bytes
+// for each transaction.
 const maxAborted = 8 << 10
 
-// Aborted returns the aborted transactions that have records below the offset to, and whose markers lie at or above
-// from, ascending by Last. to must not be above the last stable offset: then all of them are there.
+// Aborted returns the aborted transactions that have records below the offset to, and whose markers
+// lie at or above from, ascending by Last. to must not be above the last stable offset: then all of
+// them are there.
 //
-// To learn about batches that were read, call it after the read, because compaction may remove a transaction's records,
-// and later its marker, from the log and from the list. If segments were deleted since, so that from lies below the
-// first one, the error is an *OffsetError. Others are *DamageError, *IOError and ErrClosed.
+// To learn about batches that were read, call it after the read, because compaction may remove a
+// transaction's records, and later its marker, from the log and from the list. If segments were
+// deleted since, so that from lies below the first one, the error is an *OffsetError. Others are
+// *DamageError, *IOError and ErrClosed.
 func (l *Log) Aborted(from, to int64) (out []AbortedTxn, err error) {
 	err = l.retryReplaced(func() error {
 		l.mu.RLock()
@@ -83,7 +88,8 @@ func (q *abortQuery) take(txns []AbortedTxn) {
 	}
 }
 
-// abortedIn adds the transactions of one segment. If the segment's file is missing or damaged, it is made again, once.
+// abortedIn adds the transactions of one segment. If the segment's file is missing or damaged, it
+// is made again, once.
 func (l *Log) abortedIn(s *segment, q *abortQuery) error {
 	for again := false; ; again = true {
 		if err := l.ensureAborted(s, q.from); err != nil {
@@ -128,8 +134,8 @@ func (l *Log) abortedBy(h record.Header, b []byte) (x AbortedTxn, ok bool) {
 	return x, ok
 }
 
-// abortedBy returns the transaction that the batch b aborts. ok is false if b is no abort marker, or if the transaction
-// has no records here.
+// abortedBy returns the transaction that the batch b aborts. ok is false if b is no abort marker,
+// or if the transaction has no records here.
 func abortedBy(h record.Header, b []byte) (x AbortedTxn, ok bool, err error) {
 	if !h.IsControl() || h.Count == 0 {
 		return x, false, nil
@@ -152,10 +158,10 @@ func (l *Log) noteAbortedLocked(s *segment, txns []AbortedTxn) {
 	s.txns.list = append(s.txns.list, txns...)
 }
 
-// ensureAborted adds what a segment's list lacks of the markers from an offset on. They are read from the batches if they
-// are not known since a restart or a repair. So a client at the log's end does not have to wait until all of the active
-// segment was read. The complete list of a sealed segment is written to its file at once or, if a flush is under way, by
-// the next one.
+// ensureAborted adds what a segment's list lacks of the markers from an offset on. They are read
+// from the batches if they are not known since a restart or a repair. So a client at the log's end
+// does not have to wait until all of the active segment was read. The complete list of a sealed
+// segment is written to its file at once or, if a flush is under way, by the next one.
 func (l *Log) ensureAborted(s *segment, from int64) error {
 	known := func() (txnIndex, bool) {
 		l.mu.RLock()
@@ -198,8 +204,9 @@ func (l *Log) ensureAborted(s *segment, from int64) error {
 	return nil
 }
 
-// readAborted reads the markers between the byte pos of a segment and those that its list x has. The batch at pos ends at
-// the offset ends, if that is not -1. since is the offset from which on the list is then complete.
+// readAborted reads the markers between the byte pos of a segment and those that its list x has.
+// The batch at pos ends at the offset ends, if that is not -1. since is the offset from which on
+// the list is then complete.
 func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []AbortedTxn, since int64, err error) {
 	_, _, _, holes := l.view()
 	since = s.base

@@ -88,7 +88,8 @@ func txnIndexes(t testing.TB, o opener) (names []string) {
 	return slices.DeleteFunc(all, func(n string) bool { return !strings.HasSuffix(n, txnExt) })
 }
 
-// A log in which nothing was aborted has no list: not in files, and a question costs no read, also after a restart.
+// A log in which nothing was aborted has no list: not in files, and a question costs no read, also
+// after a restart.
 func TestWithoutAbortedTransactionsThereIsNoList(t *testing.T) {
 	o := onDisk(t, small)
 	disk := &faulty{FS: o.fs}
@@ -114,7 +115,8 @@ func TestWithoutAbortedTransactionsThereIsNoList(t *testing.T) {
 	}
 }
 
-// Each segment gets a file from the first aborted transaction on. A question reads no more than it needs.
+// Each segment gets a file from the first aborted transaction on. A question reads no more than it
+// needs.
 func TestALongListIsNotReadWhole(t *testing.T) {
 	o := onDisk(t, Config{SegmentBytes: 64 << 10})
 	disk := &faulty{FS: o.fs}
@@ -242,7 +244,8 @@ func TestListOfADeletedSegmentIsRefused(t *testing.T) {
 	l.want(second, l.EndOffset())
 }
 
-// A marker may be in batches that are lost. Until they are repaired, nobody can say what was aborted before them.
+// A marker may be in batches that are lost. Until they are repaired, nobody can say what was
+// aborted before them.
 func TestNoListWhereMarkersMayBeLost(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", start: 0}
@@ -285,8 +288,8 @@ func (l *txnLog) agrees(what string) {
 	}
 }
 
-// A log goes on after a power cut, and the power fails again. No file may be left from a time when its segment had fewer
-// markers.
+// A log goes on after a power cut, and the power fails again. No file may be left from a time when
+// its segment had fewer markers.
 func TestListsSurvivePowerCuts(t *testing.T) {
 	files := 0
 	for seed := range uint64(60) {

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A follower's last segment is in an extent that the write-ahead log still needs. The follower falls behind, and compaction has removed all batches
-// that it lacks. So the leader sends no batches, but only the offset at which the log ends.
+// A follower's last segment is in an extent that the write-ahead log still needs. The follower
+// falls behind, and compaction has removed all batches that it lacks. So the leader sends no
+// batches, but only the offset at which the log ends.
 func TestALogAdvancesBehindAnExtentThatHasNotEnded(t *testing.T) {
 	for name, end := range map[string]func(*filled){
 		"it is being written":        func(*filled) {},
@@ -43,8 +44,9 @@ func TestALogAdvancesBehindAnExtentThatHasNotEnded(t *testing.T) {
 	}
 }
 
-// A follower learns that the log goes on behind a gap, and its disk is full at that moment. It tries again once there is space. A restart must know then
-// where the log ends, also if the power cut has left an old recovery point.
+// A follower learns that the log goes on behind a gap, and its disk is full at that moment. It
+// tries again once there is space. A restart must know then where the log ends, also if the power
+// cut has left an old recovery point.
 func TestALogThatAdvancesAfterAFullDiskKeepsItsEnd(t *testing.T) {
 	for _, match := range []string{"*.log", "*.index"} {
 		d := newFilled(t, 0, 0)
@@ -75,7 +77,8 @@ func TestALogThatAdvancesAfterAFullDiskKeepsItsEnd(t *testing.T) {
 	}
 }
 
-// The disk fills up while a segment gets a file of its own. What was copied must not stay and take up the rest of the space.
+// The disk fills up while a segment gets a file of its own. What was copied must not stay and take
+// up the rest of the space.
 func TestACopyThatDoesNotFitOnTheDiskIsRemoved(t *testing.T) {
 	d := newFilled(t, 0, 40)
 	defer closeLog(t, d.l)

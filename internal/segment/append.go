@@ -7,20 +7,21 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// Append adds whole batches. The first must begin at EndOffset and each other where the one before it ends; otherwise
-// Append returns a *SequenceError and writes nothing. Below the offset given to AllowHoles there may be gaps between
-// them. When Append returns, readers see the batches, and it keeps no reference to the slice. They are on disk once a
-// later Flush has returned.
+// Append adds whole batches. The first must begin at EndOffset and each other where the one before
+// it ends; otherwise Append returns a *SequenceError and writes nothing. Below the offset given to
+// AllowHoles there may be gaps between them. When Append returns, readers see the batches, and it
+// keeps no reference to the slice. They are on disk once a later Flush has returned.
 //
-// If the disk is full, the log stays usable. EndOffset may then lie behind some of the batches: append the others again
-// once there is space. Any other I/O error is final.
+// If the disk is full, the log stays usable. EndOffset may then lie behind some of the batches:
+// append the others again once there is space. Any other I/O error is final.
 func (l *Log) Append(batches []byte) error {
 	return l.append(batches, l.uncheckedBelow.Load(), extent.Place{}, true)
 }
 
-// AppendDoubtful is Append for batches that a leader may have accepted without comparing the timestamps in their
-// headers with the records. The log reads the records to find the timestamps. The batches come from another replica, so they must leave space for
-// committed ones (Files.SetRoom).
+// AppendDoubtful is Append for batches that a leader may have accepted without comparing the
+// timestamps in their headers with the records. The log reads the records to find the timestamps.
+// The batches come from another replica, so they must leave space for committed ones
+// (Files.SetRoom).
 func (l *Log) AppendDoubtful(batches []byte) error {
 	if err := l.files.hasRoom(l.dir, int64(len(batches)), false); err != nil {
 		return err
@@ -28,8 +29,9 @@ func (l *Log) AppendDoubtful(batches []byte) error {
 	return l.append(batches, allUnchecked, extent.Place{}, false)
 }
 
-// AppendPlaced appends committed batches. If the write-ahead log has written them to an extent, at says where, and they need not be written again.
-// Batches of one extent must be appended in order. With doubtful it treats timestamps like AppendDoubtful.
+// AppendPlaced appends committed batches. If the write-ahead log has written them to an extent, at
+// says where, and they need not be written again. Batches of one extent must be appended in order.
+// With doubtful it treats timestamps like AppendDoubtful.
 func (l *Log) AppendPlaced(batches []byte, at extent.Place, doubtful bool) error {
 	below := l.uncheckedBelow.Load()
 	if doubtful {
@@ -38,8 +40,9 @@ func (l *Log) AppendPlaced(batches []byte, at extent.Place, doubtful bool) error
 	return l.append(batches, below, at, true)
 }
 
-// append implements the Append methods. at is the place of the batches in an extent, zero if they are in none. Below the offset uncheckedBelow, the
-// timestamps in the batch headers were not compared with the records. committed batches may use all space that is left.
+// append implements the Append methods. at is the place of the batches in an extent, zero if they
+// are in none. Below the offset uncheckedBelow, the timestamps in the batch headers were not
+// compared with the records. committed batches may use all space that is left.
 func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, committed bool) error {
 	if len(batches) > 0 {
 		if err := l.makeWay(at, committed); err != nil {
@@ -66,8 +69,8 @@ func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, comm
 		}
 	}
 	if active == nil && len(batches) > 0 {
-		// The log is empty. Its first segment begins at the log's end even if a gap comes before the first batch: a
-		// restart learns from the segment's name where the log starts.
+		// The log is empty. Its first segment begins at the log's end even if a gap comes before
+		// the first batch: a restart learns from the segment's name where the log starts.
 		if active, err = l.roll(); err != nil {
 			return l.fail(err)
 		}
@@ -136,7 +139,8 @@ func (l *Log) write(s *segment, batches []byte) error {
 	if err == nil {
 		return nil
 	}
-	// The disk may have taken some of the batches. They must go: if another segment follows, a restart takes all of this file for batches.
+	// The disk may have taken some of the batches. They must go: if another segment follows, a
+	// restart takes all of this file for batches.
 	l.mu.Lock()
 	s.dirty = true
 	l.mu.Unlock()
@@ -195,8 +199,8 @@ type toOpen struct {
 	markers bool // there are markers among them
 }
 
-// checkBatches checks that batches are whole batches that continue the log at offset want. It does not check CRCs:
-// whoever received the batches from a client or a peer has done so.
+// checkBatches checks that batches are whole batches that continue the log at offset want. It does
+// not check CRCs: whoever received the batches from a client or a peer has done so.
 func (l *Log) checkBatches(batches []byte, want, holes, uncheckedBelow int64) (open toOpen, err error) {
 	err = record.Each(batches, func(_ record.Header, b []byte) error {
 		h, err := record.CheckHeader(b)

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// batchFile reads a segment's file batch by batch, and finds the next sound batch behind damage. Recovery, the scrubber
-// and the offline tools use it.
+// batchFile reads a segment's file batch by batch, and finds the next sound batch behind damage.
+// Recovery, the scrubber and the offline tools use it.
 type batchFile struct {
 	name  string
 	r     io.ReaderAt
@@ -17,19 +17,20 @@ type batchFile struct {
 	size  int64 // bytes that belong to the segment
 	end   int64 // every batch must end before this offset; -1 if the segment's end is unknown
 	holes int64 // below this offset batches may be missing between others
-	// ahead: r reads ahead, so that small reads are cheap. Then a batch's header is read first, and no more bytes than
-	// the batch has.
+	// ahead: r reads ahead, so that small reads are cheap. Then a batch's header is read first, and
+	// no more bytes than the batch has.
 	ahead bool
-	// resyncLimit is the highest offset at which a batch behind damage may begin; 0 allows any. The CRC does not cover
-	// a batch's offset, so that a damaged one could otherwise be taken for the place where the log continues.
+	// resyncLimit is the highest offset at which a batch behind damage may begin; 0 allows any. The
+	// CRC does not cover a batch's offset, so that a damaged one could otherwise be taken for the
+	// place where the log continues.
 	resyncLimit int64
 	// check finds out what else is wrong with a batch that is sound in itself; may be nil.
 	check func(record.Header) error
 }
 
-// batch reads the batch at pos and checks it, CRC included. The batch must begin at the offset next, or with -1 at any
-// offset from base on. buf is used if it is large enough, and returned, perhaps grown. The batch is valid until the
-// next call with the same buf.
+// batch reads the batch at pos and checks it, CRC included. The batch must begin at the offset
+// next, or with -1 at any offset from base on. buf is used if it is large enough, and returned,
+// perhaps grown. The batch is valid until the next call with the same buf.
 func (f *batchFile) batch(pos, next int64, buf []byte) (h record.Header, b, grown []byte, err error) {
 	if f.size-pos < record.BatchOverhead {
 		return h, nil, buf, f.bad(pos, fmt.Sprintf("%d bytes are no batch", f.size-pos), nil)
@@ -85,7 +86,8 @@ func (f *batchFile) bad(pos int64, reason string, err error) error {
 	return &DamageError{File: f.name, Offset: pos, Reason: reason, Err: err}
 }
 
-// read fills b. It returns a *DamageError if the file is too short, and an *IOError if the read fails.
+// read fills b. It returns a *DamageError if the file is too short, and an *IOError if the read
+// fails.
 func (f *batchFile) read(b []byte, pos int64) error {
 	n, err := f.r.ReadAt(b, pos)
 	switch {
@@ -97,11 +99,12 @@ func (f *batchFile) read(b []byte, pos int64) error {
 	return ioErr("read", f.name, err)
 }
 
-// resync finds the first sound batch behind damage at pos: one whose CRC matches and whose offset is not below next. If
-// the header at pos can be read, it tries the place behind that batch first, because then only records may be damaged.
-// Otherwise it tries every byte.
+// resync finds the first sound batch behind damage at pos: one whose CRC matches and whose offset
+// is not below next. If the header at pos can be read, it tries the place behind that batch first,
+// because then only records may be damaged. Otherwise it tries every byte.
 //
-// at is the batch's position, and n how many bytes were searched. ok is false if there is none in the file.
+// at is the batch's position, and n how many bytes were searched. ok is false if there is none in
+// the file.
 func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n int64, ok bool, err error) {
 	sound := func(p int64) (bool, error) {
 		var e error
@@ -144,9 +147,11 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 	return h, 0, f.size - pos, false, nil
 }
 
-// next returns the first batch from pos on that is sound and whose offset can be right, when the batches before pos end at the offset after. The CRC does
-// not cover a batch's offset. So an offset that leaves a gap counts only if damage or compaction explains the gap and the batch behind does not contradict
-// it. at is the batch's position. ok is false if there is none in the file. buf is as in batch.
+// next returns the first batch from pos on that is sound and whose offset can be right, when the
+// batches before pos end at the offset after. The CRC does not cover a batch's offset. So an offset
+// that leaves a gap counts only if damage or compaction explains the gap and the batch behind does
+// not contradict it. at is the batch's position. ok is false if there is none in the file. buf is
+// as in batch.
 func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int64, grown []byte, ok bool, err error) {
 	h, _, buf, err = f.batch(pos, -1, buf)
 	if err != nil && damageOf(err) == nil {
@@ -169,7 +174,8 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 	}
 }
 
-// uncontradicted reports whether the batch behind the one at pos, which has the header h, begins where that one ends, or is damaged or missing.
+// uncontradicted reports whether the batch behind the one at pos, which has the header h, begins
+// where that one ends, or is damaged or missing.
 func (f *batchFile) uncontradicted(h record.Header, pos int64) (bool, error) {
 	follower, _, _, err := f.batch(pos+int64(h.Size()), -1, nil)
 	if damageOf(err) != nil {
@@ -178,8 +184,8 @@ func (f *batchFile) uncontradicted(h record.Header, pos int64) (bool, error) {
 	return err == nil && mayFollow(follower.BaseOffset, h.LastOffset()+1, f.holes), err
 }
 
-// mayContinue reports whether a batch behind damage may be where the log continues, when the batch at the damage should
-// have had the offset next.
+// mayContinue reports whether a batch behind damage may be where the log continues, when the batch
+// at the damage should have had the offset next.
 func (f *batchFile) mayContinue(h record.Header, next int64) bool {
 	return h.BaseOffset >= next && (f.resyncLimit == 0 || h.BaseOffset <= f.resyncLimit)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// batchReader reads a segment's batches for compaction, one after the other, and checks each completely.
+// batchReader reads a segment's batches for compaction, one after the other, and checks each
+// completely.
 type batchReader struct {
 	s                *segment
 	name             string
@@ -26,7 +27,8 @@ func (r *batchReader) open(l *Log, s *segment) {
 	r.have = nil
 }
 
-// batch returns the next batch, or nil at the segment's end. The batch is valid until the next call.
+// batch returns the next batch, or nil at the segment's end. The batch is valid until the next
+// call.
 func (r *batchReader) batch() (h record.Header, b []byte, err error) {
 	if r.pos >= r.size {
 		return h, nil, nil

@@ -6,24 +6,24 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// How the largest timestamp of a batch's records is found. Retention, lookups by time, the lags of compaction and the
-// time indexes depend on it.
+// How the largest timestamp of a batch's records is found. Retention, lookups by time, the lags of
+// compaction and the time indexes depend on it.
 //
-// A batch's header names a largest timestamp, but some producers write -1 there, a time below that of their records, or
-// one far in the future. A leader of this release corrects the header from the records before it proposes a batch.
-// Leaders of older releases did not, and stored batches never change. So this file judges whether a header can be
-// believed, and reads the records if it can't.
+// A batch's header names a largest timestamp, but some producers write -1 there, a time below that
+// of their records, or one far in the future. A leader of this release corrects the header from the
+// records before it proposes a batch. Leaders of older releases did not, and stored batches never
+// change. So this file judges whether a header can be believed, and reads the records if it can't.
 
-// plausibleSpread is how far, in ms, a header's largest timestamp may lie above that of the first record without the
-// records being read.
+// plausibleSpread is how far, in ms, a header's largest timestamp may lie above that of the first
+// record without the records being read.
 const plausibleSpread = int64(time.Hour / time.Millisecond)
 
 // believable reports whether a batch's largest timestamp can be taken from its header:
 //
-//   - At or above the offset uncheckedBelow, a leader has compared the headers with the records. A header is believed
-//     unless it contradicts itself.
-//   - Below it, perhaps nobody has. A header is believed only if the batch has one record, and both timestamps in the
-//     header are equal.
+//   - At or above the offset uncheckedBelow, a leader has compared the headers with the records. A
+//     header is believed unless it contradicts itself.
+//   - Below it, perhaps nobody has. A header is believed only if the batch has one record, and both
+//     timestamps in the header are equal.
 func believable(h record.Header, uncheckedBelow int64) bool {
 	if h.Count == 0 || h.IsControl() || h.TimestampType() == record.LogAppendTime {
 		return true
@@ -48,8 +48,9 @@ func headerTime(h record.Header) int64 {
 	return h.BaseTimestamp
 }
 
-// recordsMaxTs reads the records of a batch and returns their largest timestamp, NoTimestamp if there are none. An
-// error means that not all records can be read; headerTime then counts for the others.
+// recordsMaxTs reads the records of a batch and returns their largest timestamp, NoTimestamp if
+// there are none. An error means that not all records can be read; headerTime then counts for the
+// others.
 func recordsMaxTs(h record.Header, b []byte) (maxTs int64, err error) {
 	maxTs = record.NoTimestamp
 	err = record.Records(b, maxRecordsBytes, func(r record.Record) error {
@@ -62,8 +63,8 @@ func recordsMaxTs(h record.Header, b []byte) (maxTs int64, err error) {
 	return maxTs, err
 }
 
-// batchMaxTs returns the largest timestamp of the batch b: that of its header if it can be believed, otherwise that of
-// its records.
+// batchMaxTs returns the largest timestamp of the batch b: that of its header if it can be
+// believed, otherwise that of its records.
 func (l *Log) batchMaxTs(h record.Header, b []byte, uncheckedBelow int64) int64 {
 	if believable(h, uncheckedBelow) {
 		return h.MaxTimestamp
@@ -75,7 +76,8 @@ func (l *Log) batchMaxTs(h record.Header, b []byte, uncheckedBelow int64) int64 
 	return maxTs
 }
 
-// batchMaxTsAt is batchMaxTs for the batch at a position of a segment. Errors: *DamageError, *IOError.
+// batchMaxTsAt is batchMaxTs for the batch at a position of a segment. Errors: *DamageError,
+// *IOError.
 func (l *Log) batchMaxTsAt(s *segment, h record.Header, pos int64) (int64, error) {
 	uncheckedBelow := l.uncheckedBelow.Load()
 	if believable(h, uncheckedBelow) {
@@ -127,8 +129,8 @@ func damagedTime(l *Log, s *segment) (int64, error) {
 // maxOpaque bounds how many batches with unreadable records are logged.
 const maxOpaque = 100
 
-// noteOpaque logs, once for each batch, that its records can't be read although its CRC is right: the producer has sent
-// them so.
+// noteOpaque logs, once for each batch, that its records can't be read although its CRC is right:
+// the producer has sent them so.
 func (l *Log) noteOpaque(h record.Header, err error) {
 	l.mu.Lock()
 	_, known := l.opaque[h.BaseOffset]

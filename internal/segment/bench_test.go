@@ -17,8 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// BenchmarkAppend appends batches of one size with Writeback after each, and a Flush for every 64 MiB, which is
-// counted.
+// BenchmarkAppend appends batches of one size with Writeback after each, and a Flush for every 64
+// MiB, which is counted.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
@@ -51,7 +51,8 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkReadSequential reads a warm GiB of 64 KiB batches from its beginning, a MiB at a time, again and again.
+// BenchmarkReadSequential reads a warm GiB of 64 KiB batches from its beginning, a MiB at a time,
+// again and again.
 func BenchmarkReadSequential(b *testing.B) {
 	l := onDisk(b, Config{SegmentBytes: 256 << 20}).open()
 	defer closeLog(b, l)
@@ -110,9 +111,9 @@ func BenchmarkReadAtRandom(b *testing.B) {
 	}
 }
 
-// BenchmarkIdleLogs opens logs that hold a few batches each, as a node does at its start, and measures how much heap
-// memory they take: bytes/log after opening, and bytes/active after an append and a read of each. The cache has closed
-// their files by then.
+// BenchmarkIdleLogs opens logs that hold a few batches each, as a node does at its start, and
+// measures how much heap memory they take: bytes/log after opening, and bytes/active after an
+// append and a read of each. The cache has closed their files by then.
 func BenchmarkIdleLogs(b *testing.B) {
 	const n = 10_000
 	root := b.TempDir()
@@ -173,8 +174,9 @@ func BenchmarkIdleLogs(b *testing.B) {
 	}
 }
 
-// BenchmarkClean compacts a log on disk with a million records of 260 bytes, in batches of 60 and with ten records a
-// key on average. MB/s refer to the size before compaction. It also reports the memory of the map.
+// BenchmarkClean compacts a log on disk with a million records of 260 bytes, in batches of 60 and
+// with ten records a key on average. MB/s refer to the size before compaction. It also reports the
+// memory of the map.
 func BenchmarkClean(b *testing.B) {
 	for _, codec := range []record.Codec{record.None, record.LZ4} {
 		b.Run(codec.String(), func(b *testing.B) {

@@ -8,11 +8,13 @@ import (
 	"sync"
 )
 
-// checked remembers which bytes of a segment this process has checked: the CRC of each batch, and its leader epoch. As
-// long as they are in the page cache, they need no second look, and a fetch can have the kernel send them. Once any
-// byte has left the page cache, everything is forgotten, because what comes back from the disk may be damaged.
+// checked remembers which bytes of a segment this process has checked: the CRC of each batch, and
+// its leader epoch. As long as they are in the page cache, they need no second look, and a fetch
+// can have the kernel send them. Once any byte has left the page cache, everything is forgotten,
+// because what comes back from the disk may be damaged.
 //
-// It knows one place in about markSpacing bytes at which a batch ends. A fetch can end there without reading a header.
+// It knows one place in about markSpacing bytes at which a batch ends. A fetch can end there
+// without reading a header.
 type checked struct {
 	marks *marks // all of the node
 
@@ -31,20 +33,21 @@ type mark struct {
 const (
 	// markSpacing is the distance below which two marks are made one.
 	markSpacing = 32 << 10
-	// maxMarks bounds the marks of a node. They take 12 MiB and stand for 32 GiB of records or more.
+	// maxMarks bounds the marks of a node. They take 12 MiB and stand for 32 GiB of records or
+	// more.
 	maxMarks = 1 << 20
 )
 
-// marks bounds the memory of all marks. Above the bound, the segment that got its first mark the longest time ago loses
-// its marks.
+// marks bounds the memory of all marks. Above the bound, the segment that got its first mark the
+// longest time ago loses its marks.
 type marks struct {
 	mu    sync.Mutex
 	count int
 	users list.List // of *checked
 }
 
-// add notes that the batch in the bytes [from, to), with offsets up to end, is sound. All are relative to the segment's
-// beginning.
+// add notes that the batch in the bytes [from, to), with offsets up to end, is sound. All are
+// relative to the segment's beginning.
 func (c *checked) add(from, to, first, end int64) {
 	if to > math.MaxUint32 || end > math.MaxUint32 {
 		return
@@ -81,7 +84,8 @@ func (c *checked) addLocked(from, to mark) {
 	}
 }
 
-// floor returns the index of the last mark that is not behind pos, -1 if there is none. c.mu is held.
+// floor returns the index of the last mark that is not behind pos, -1 if there is none. c.mu is
+// held.
 func (c *checked) floor(pos uint32) int {
 	if n := len(c.list); n == 0 || c.list[n-1].pos <= pos {
 		return n - 1 // most often the segment's end
@@ -102,8 +106,9 @@ func (c *checked) find(rel int64) (pos int64, ok bool) {
 
 func (c *checked) insert(i int, m ...mark) { c.list = slices.Insert(c.list, i, m...) }
 
-// until returns the last place up to which everything from pos on is known to be sound, not behind maxPos and the offset
-// maxRel. known is false if there is none. more says that what follows is sound, too.
+// until returns the last place up to which everything from pos on is known to be sound, not behind
+// maxPos and the offset maxRel. known is false if there is none. more says that what follows is
+// sound, too.
 func (c *checked) until(pos, maxPos, maxRel int64) (end mark, more, known bool) {
 	if pos > math.MaxUint32 {
 		return mark{}, false, false

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// checkpoints is what the small files in a log's directory say. One that can't be used is no error: recovery then reads
-// more of the log, or trusts less of it.
+// checkpoints is what the small files in a log's directory say. One that can't be used is no error:
+// recovery then reads more of the log, or trusts less of it.
 type checkpoints struct {
 	point      recoveryPoint // recovery-point
 	pointState fileState
@@ -96,9 +96,9 @@ func (c *checkpoints) readEpochs(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// readCleanPoint reads the CleanPoint from cleaner-checkpoint. If that file is lost, Holes comes from the summaries,
-// and all of the log is compacted again. If the file is damaged and the summaries can't be read either, batches may be
-// missing anywhere: Holes is unlimited.
+// readCleanPoint reads the CleanPoint from cleaner-checkpoint. If that file is lost, Holes comes
+// from the summaries, and all of the log is compacted again. If the file is damaged and the
+// summaries can't be read either, batches may be missing anywhere: Holes is unlimited.
 func (c *checkpoints) readCleanPoint(fsys vfs.FS, dir string) error {
 	b, err := readFile(fsys, filepath.Join(dir, cleanFile), 4<<10)
 	damaged := damageOf(err) != nil

@@ -8,8 +8,8 @@ import (
 )
 
 // Clean begins a pass of compaction. The log may be appended to, read and flushed meanwhile. The
-// errors of its steps are *DamageError, *IOError, ErrClosed, and ErrReplaced if segments were deleted
-// or replaced meanwhile: then begin another pass.
+// errors of its steps are *DamageError, *IOError, ErrClosed, and ErrReplaced if segments were
+// deleted or replaced meanwhile: then begin another pass.
 func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
 	able, err := l.Cleanable(o.Limit, o.Now, o.MinLag)
 	if err != nil {
@@ -73,8 +73,8 @@ func (c *cleaning) Next() (record.Header, []byte, error) {
 	return h, b, err
 }
 
-// Verify keeps a batch whose offset has changed on the disk out of the new file, whose summary would
-// count the wrong offset as right.
+// Verify keeps a batch whose offset has changed on the disk out of the new file, whose summary
+// would count the wrong offset as right.
 func (c *cleaning) Verify() error {
 	if wrong, _ := c.log.counted(c.in.s, c.in.size, c.tally); wrong {
 		return &DamageError{File: c.in.s.log.path(), Reason: headerChanged}

@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// compacted returns a sealed and flushed log with a batch of one record for each key in the list, and its model. A "-"
-// before a key makes the record a tombstone.
+// compacted returns a sealed and flushed log with a batch of one record for each key in the list,
+// and its model. A "-" before a key makes the record a tombstone.
 func compacted(t testing.TB, o opener, list ...string) (*Log, *compactModel) {
 	t.Helper()
 	m := &compactModel{last: map[int64]int64{}, keep: time.Minute, lookups: true}
@@ -81,8 +81,8 @@ func wantOffsets(t testing.TB, l *Log, want ...int64) {
 	}
 }
 
-// A tombstone gets its delete horizon from the first pass that meets it (KIP-534). The first pass after the horizon
-// removes it, unless another replica has not compacted so far.
+// A tombstone gets its delete horizon from the first pass that meets it (KIP-534). The first pass
+// after the horizon removes it, unless another replica has not compacted so far.
 func TestTombstonesStayUntilTheirHorizon(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "a", "b", "-a", "c")
@@ -118,7 +118,8 @@ func TestTombstonesStayUntilTheirHorizon(t *testing.T) {
 	}
 }
 
-// Compaction leaves out the active segment, and segments that end above the limit, are not flushed or are too young.
+// Compaction leaves out the active segment, and segments that end above the limit, are not flushed
+// or are too young.
 func TestCleaningStopsWhereItMust(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 200, IndexIntervalBytes: 100}, start: 0}
 	var list []string
@@ -158,8 +159,8 @@ func TestCleaningStopsWhereItMust(t *testing.T) {
 	}
 }
 
-// The remaining records of many segments are merged into few segments, within segment.bytes. Readers of the old files
-// can continue.
+// The remaining records of many segments are merged into few segments, within segment.bytes.
+// Readers of the old files can continue.
 func TestMergedSegmentsShrinkTheLog(t *testing.T) {
 	o := onDisk(t, Config{SegmentBytes: 600, IndexIntervalBytes: 100})
 	var list []string
@@ -190,8 +191,8 @@ func TestMergedSegmentsShrinkTheLog(t *testing.T) {
 	}
 }
 
-// A batch that is too large when decompressed, and one whose records can't be read, stay as they are. They do not
-// replace records of other batches.
+// A batch that is too large when decompressed, and one whose records can't be read, stay as they
+// are. They do not replace records of other batches.
 func TestBatchesThatCannotBeOpenedStay(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "a")
@@ -250,8 +251,8 @@ func TestRecordsWithoutAKeyGo(t *testing.T) {
 	}
 }
 
-// If the cleaner's checkpoint is damaged, batches may be missing anywhere, nothing counts as clean, and no other log
-// may be brought up to date from this one.
+// If the cleaner's checkpoint is damaged, batches may be missing anywhere, nothing counts as clean,
+// and no other log may be brought up to date from this one.
 func TestNothingCountsAsCleanAfterADamagedCleanPoint(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small, start: 0}
@@ -296,8 +297,8 @@ func TestCleaningStopsWhenSegmentsAreReplaced(t *testing.T) {
 	}
 }
 
-// The log is emptied after a pass has written a segment and its indexes, and before it has put them in place. No file
-// may be left.
+// The log is emptied after a pass has written a segment and its indexes, and before it has put them
+// in place. No file may be left.
 func TestCompactedFileOfAnEmptiedLogIsRemoved(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 200, IndexIntervalBytes: 100}, start: 0}

@@ -14,16 +14,16 @@ type Cleanable struct {
 	Dirty, Clean int64
 	// DeleteAt is that of the CleanPoint.
 	DeleteAt int64
-	// Unsure, if not negative, is the base of a segment of which it is not known whether it is old enough. More may be
-	// cleaned once CheckTimes has read its records.
+	// Unsure, if not negative, is the base of a segment of which it is not known whether it is old
+	// enough. More may be cleaned once CheckTimes has read its records.
 	Unsure int64
 }
 
 // Ratio returns the dirty part of the whole, Kafka's cleanable ratio.
 func (c Cleanable) Ratio() float64 { return float64(c.Dirty) / float64(max(c.Dirty+c.Clean, 1)) }
 
-// Cleanable returns what can be cleaned: sealed segments that are flushed, end at or below limit, and hold no record
-// younger than minLag.
+// Cleanable returns what can be cleaned: sealed segments that are flushed, end at or below limit,
+// and hold no record younger than minLag.
 func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Cleanable, error) {
 	l.mu.RLock()
 	segs, c, point := l.segs, l.cleaned, l.pointBase
@@ -62,8 +62,8 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 	return out, nil
 }
 
-// OldestDirty returns the timestamp, in ms since 1970, of the first batch of the segment in which the dirty part
-// begins. It is NoTimestamp if there is none.
+// OldestDirty returns the timestamp, in ms since 1970, of the first batch of the segment in which
+// the dirty part begins. It is NoTimestamp if there is none.
 func (l *Log) OldestDirty() (int64, error) {
 	l.mu.RLock()
 	segs, from := l.segs, l.cleaned.Clean
@@ -85,7 +85,8 @@ func (l *Log) OldestDirty() (int64, error) {
 	return headerTime(h), nil
 }
 
-// SealedEnd returns where the active segment begins. Everything below can be cleaned once it is flushed.
+// SealedEnd returns where the active segment begins. Everything below can be cleaned once it is
+// flushed.
 func (l *Log) SealedEnd() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -9,18 +9,20 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// How a compacted file replaces the segments it was made from. A crash at any moment leaves either the one or the
-// others:
+// How a compacted file replaces the segments it was made from. A crash at any moment leaves either
+// the one or the others:
 //
-//  1. <base>.log.cleaned is written and synced, then its indexes, <base>.index.cleaned and <base>.timeindex.cleaned. If
-//     there is a crash before step 3, the next start removes all three.
-//  2. cleaner-checkpoint is replaced. From now on batches may be missing in that range. The summaries of the old segments
-//     no longer count.
-//  3. The file is renamed to <base>-<end>.swap, durably. From now on it counts, and the next start would complete the
-//     steps that follow (Plan).
+//  1. <base>.log.cleaned is written and synced, then its indexes, <base>.index.cleaned and
+//     <base>.timeindex.cleaned. If there is a crash before step 3, the next start removes all
+//     three.
+//  2. cleaner-checkpoint is replaced. From now on batches may be missing in that range. The
+//     summaries of the old segments no longer count.
+//  3. The file is renamed to <base>-<end>.swap, durably. From now on it counts, and the next start
+//     would complete the steps that follow (Plan).
 //  4. The segments in [base, end) and their indexes are deleted, durably; only <base>.log stays.
 //  5. The file is renamed to <base>.log, which replaces that one, and the indexes get their names.
-//  6. The transaction index is written, if there is one. After a crash before that it is made when it is needed.
+//  6. The transaction index is written, if there is one. After a crash before that it is made when
+//     it is needed.
 //  7. The summary is written. After a crash before that the scrubber makes it.
 
 // output is the compact.Replacement of a pass.
@@ -115,7 +117,8 @@ func (o *output) create(l *Log) (err error) {
 	return nil
 }
 
-// CatchUp copies a piece of the part that was equal to the source. The batches behind it wait in buf.
+// CatchUp copies a piece of the part that was equal to the source. The batches behind it wait in
+// buf.
 func (o *output) CatchUp() error {
 	c := o.c
 	if err := o.create(c.log); err != nil {
@@ -250,8 +253,8 @@ func (o *output) seal() error {
 	return nil
 }
 
-// place completes the swap, on disk and in memory. Readers of the old segments do not wait: those that have acquired
-// the files go on reading them, the others look up the new segment.
+// place completes the swap, on disk and in memory. Readers of the old segments do not wait: those
+// that have acquired the files go on reading them, the others look up the new segment.
 func (o *output) place(l *Log, old []*segment, end int64, swap string) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -291,7 +294,8 @@ func (o *output) place(l *Log, old []*segment, end int64, swap string) error {
 	return nil
 }
 
-// indexOf returns the index at which the log has the segments of run, one after the other, -1 if it no longer has them.
+// indexOf returns the index at which the log has the segments of run, one after the other, -1 if it
+// no longer has them.
 func (l *Log) indexOf(run []*segment) int {
 	segs := l.segments()
 	at := slices.Index(segs, run[0])

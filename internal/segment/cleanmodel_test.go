@@ -66,9 +66,10 @@ func (m *compactModel) batch(t testing.TB, rng *rand.Rand, keys int, producer in
 	return out
 }
 
-// check compares a log with the model. Every record in the log was written so. The latest record of every key is there,
-// unless it is a tombstone whose horizon has passed; then no older record of the key may be left. Every offset can be
-// read, and lookups by time and offset agree with the model.
+// check compares a log with the model. Every record in the log was written so. The latest record of
+// every key is there, unless it is a tombstone whose horizon has passed; then no older record of
+// the key may be left. Every offset can be read, and lookups by time and offset agree with the
+// model.
 func (m *compactModel) check(t testing.TB, l *Log, now time.Time, what string) {
 	t.Helper()
 	end := l.EndOffset()
@@ -171,7 +172,8 @@ func (m *compactModel) check(t testing.TB, l *Log, now time.Time, what string) {
 	}
 }
 
-// dense checks that no record below to is left that a later record of the same key, also below to, replaces.
+// dense checks that no record below to is left that a later record of the same key, also below to,
+// replaces.
 func (m *compactModel) dense(t testing.TB, l *Log, to int64, what string) {
 	t.Helper()
 	seen := map[string]int64{}
@@ -219,7 +221,8 @@ func clean(t testing.TB, l *Log, o compact.Options) compact.Progress {
 	}
 }
 
-// compactSeeds returns how many random histories are tried: CHRONIK_COMPACT_SEEDS, or a few if that is not set.
+// compactSeeds returns how many random histories are tried: CHRONIK_COMPACT_SEEDS, or a few if that
+// is not set.
 func compactSeeds() uint64 {
 	if n, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACT_SEEDS"), 10, 64); err == nil {
 		return n
@@ -227,9 +230,9 @@ func compactSeeds() uint64 {
 	return 4
 }
 
-// TestCompactionKeepsTheLastValueOfEachKey compares random histories with a map. They have passes with memory for few
-// keys only, restarts, power cuts and a clock that advances. The log is checked after each pass, and also as it is
-// after a power cut before each operation of a pass.
+// TestCompactionKeepsTheLastValueOfEachKey compares random histories with a map. They have passes
+// with memory for few keys only, restarts, power cuts and a clock that advances. The log is checked
+// after each pass, and also as it is after a power cut before each operation of a pass.
 func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
 	seeds, cuts := compactSeeds(), 0
 	for seed := range seeds {

@@ -9,23 +9,26 @@ import (
 	"github.com/chronik-go/chronik/internal/extent"
 )
 
-// cleanFile holds the CleanPoint. A log that was never compacted, and never filled from a compacted one, has none.
+// cleanFile holds the CleanPoint. A log that was never compacted, and never filled from a compacted
+// one, has none.
 const cleanFile = "cleaner-checkpoint"
 
-// CleanPoint is what compaction has done to a log. It is durable before the files change that it describes, so that it
-// may say more than is true, but never less.
+// CleanPoint is what compaction has done to a log. It is durable before the files change that it
+// describes, so that it may say more than is true, but never less.
 type CleanPoint struct {
-	// Holes is the offset below which batches may be missing between others. At or above it a gap is damage.
+	// Holes is the offset below which batches may be missing between others. At or above it a gap
+	// is damage.
 	Holes int64
-	// Horizon is an offset above every tombstone that an earlier release removed too early, while another replica might
-	// still hold the deleted record. A replica whose log ends below Horizon may hold such a record. It can't fetch only
-	// what it lacks from this log, but must replace its whole log by this one (rule 13 in docs/raft.md). 0: there is no
-	// such tombstone.
+	// Horizon is an offset above every tombstone that an earlier release removed too early, while
+	// another replica might still hold the deleted record. A replica whose log ends below Horizon
+	// may hold such a record. It can't fetch only what it lacks from this log, but must replace its
+	// whole log by this one (rule 13 in docs/raft.md). 0: there is no such tombstone.
 	Horizon int64
-	// Clean is Kafka's first dirty offset. Every record below it was compared with all later records below it.
+	// Clean is Kafka's first dirty offset. Every record below it was compared with all later
+	// records below it.
 	Clean int64
-	// DeleteAt is when, in ms since 1970, every tombstone may be removed that was kept because it was too young; -1 if
-	// there is none.
+	// DeleteAt is when, in ms since 1970, every tombstone may be removed that was kept because it
+	// was too young; -1 if there is none.
 	DeleteAt int64
 }
 
@@ -47,16 +50,16 @@ func decodeCleanPoint(b []byte) (c CleanPoint, ok bool) {
 	return c, ok
 }
 
-// boundCleanPoint limits a clean point that could not be read to what the log holds: anything below its end may be
-// missing, but no gap is allowed above.
+// boundCleanPoint limits a clean point that could not be read to what the log holds: anything below
+// its end may be missing, but no gap is allowed above.
 func (l *Log) boundCleanPoint() {
 	if l.cleaned.Holes == math.MaxInt64 {
 		l.cleaned.Holes, l.cleaned.Horizon = l.end, l.end
 	}
 }
 
-// setCleanPoint makes c durable, and then uses it. The caller holds flushMu, so that nobody else changes names in the
-// directory.
+// setCleanPoint makes c durable, and then uses it. The caller holds flushMu, so that nobody else
+// changes names in the directory.
 func (l *Log) setCleanPoint(c CleanPoint) error {
 	was := l.CleanPoint()
 	if c == was {
@@ -84,9 +87,9 @@ func (l *Log) CleanPoint() CleanPoint {
 	return l.cleaned
 }
 
-// AllowHoles prepares the log to take batches from a log that was compacted. Below the offset holes there may be gaps
-// between them, and below the offset horizon tombstones may be missing. Both limits only grow. They are durable when
-// AllowHoles returns.
+// AllowHoles prepares the log to take batches from a log that was compacted. Below the offset holes
+// there may be gaps between them, and below the offset horizon tombstones may be missing. Both
+// limits only grow. They are durable when AllowHoles returns.
 func (l *Log) AllowHoles(holes, horizon int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -98,8 +101,8 @@ func (l *Log) AllowHoles(holes, horizon int64) error {
 	return l.fail(l.setCleanPoint(c))
 }
 
-// ForgetHorizon resets Horizon unless it is above cleaned, the offset below which all replicas have removed the deleted
-// records.
+// ForgetHorizon resets Horizon unless it is above cleaned, the offset below which all replicas have
+// removed the deleted records.
 func (l *Log) ForgetHorizon(cleaned int64) error {
 	if c := l.CleanPoint(); c.Horizon == 0 || c.Horizon > cleaned {
 		return nil
@@ -114,8 +117,9 @@ func (l *Log) ForgetHorizon(cleaned int64) error {
 	return l.fail(l.setCleanPoint(c))
 }
 
-// Advance moves the log's end to offset without a batch, because the log that this one follows has none in between.
-// Holes must be allowed up to there. It begins a new segment, whose name tells a restart where the log ends.
+// Advance moves the log's end to offset without a batch, because the log that this one follows has
+// none in between. Holes must be allowed up to there. It begins a new segment, whose name tells a
+// restart where the log ends.
 func (l *Log) Advance(offset int64) error {
 	if offset > l.EndOffset() {
 		if err := l.makeWay(extent.Place{}, false); err != nil {

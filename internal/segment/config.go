@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Config is the part of a topic's configuration that concerns a log. A change needs no restart: see Log.SetConfig and
-// Log.RetentionStart.
+// Config is the part of a topic's configuration that concerns a log. A change needs no restart: see
+// Log.SetConfig and Log.RetentionStart.
 type Config struct {
 	SegmentBytes       int64         // segment.bytes; 0 is 1 GiB; at most 2³¹-1, as positions in an index are 32 bits
 	SegmentAge         time.Duration // segment.ms; 0 is seven days

@@ -2,8 +2,9 @@ package segment
 
 import "sync"
 
-// cursors remembers where recent reads ended, so that a reader that continues there needs no index lookup. The log does
-// not know its readers: a cursor is found by the offset that the reader asks for next.
+// cursors remembers where recent reads ended, so that a reader that continues there needs no index
+// lookup. The log does not know its readers: a cursor is found by the offset that the reader asks
+// for next.
 type cursors struct {
 	mu   sync.Mutex
 	ring *[8]cursor // nil until the log is first read

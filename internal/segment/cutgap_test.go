@@ -10,9 +10,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A follower fetches missing batches from a compacted log, and stops before they are installed. Its last checkpoint ends in front of a gap, and the
-// next segment begins behind the gap. After the restart the follower gets from the Raft log the batches that the other log no longer had, and later
-// ones.
+// A follower fetches missing batches from a compacted log, and stops before they are installed. Its
+// last checkpoint ends in front of a gap, and the next segment begins behind the gap. After the
+// restart the follower gets from the Raft log the batches that the other log no longer had, and
+// later ones.
 func TestWhatFollowsATailThatBeganBehindAGapSurvives(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		disk := vfs.NewMem(1)
@@ -75,8 +76,9 @@ func TestWhatFollowsATailThatBeganBehindAGapSurvives(t *testing.T) {
 	}
 }
 
-// A follower has fetched records from a compacted log, and stopped before they were installed. They begin a segment, and the disk has damaged the
-// first one. The next start cuts off all of them. Records that are written there later must stay when the older records are deleted.
+// A follower has fetched records from a compacted log, and stopped before they were installed. They
+// begin a segment, and the disk has damaged the first one. The next start cuts off all of them.
+// Records that are written there later must stay when the older records are deleted.
 func TestWhatReplacesADamagedTailIsNotDeletedWithOlderRecords(t *testing.T) {
 	disk := vfs.NewMem(1)
 	reopen := func(durable int64) *Log {
@@ -133,9 +135,11 @@ func TestWhatReplacesADamagedTailIsNotDeletedWithOlderRecords(t *testing.T) {
 	}
 }
 
-// After an interrupted catch-up from a compacted log, a start removes the segments behind the checkpoint. A power cut undoes a part of that: the last
-// segment, which is empty, is back, and the one before it is not. The next start must not take the empty segment for the end of the log. Otherwise
-// the partition takes the records in between for compacted away, and skips them when the Raft log brings them (partition.compare).
+// After an interrupted catch-up from a compacted log, a start removes the segments behind the
+// checkpoint. A power cut undoes a part of that: the last segment, which is empty, is back, and the
+// one before it is not. The next start must not take the empty segment for the end of the log.
+// Otherwise the partition takes the records in between for compacted away, and skips them when the
+// Raft log brings them (partition.compare).
 func TestAnEmptySegmentThatComesBackHidesNoRecords(t *testing.T) {
 	disk := vfs.NewMem(1)
 	reopen := func(durable int64) *Log {
@@ -185,8 +189,9 @@ func TestAnEmptySegmentThatComesBackHidesNoRecords(t *testing.T) {
 	}
 }
 
-// A compacted log, or one that was filled from a compacted one, is cut at the last checkpoint. Then the power fails again before a flush. The removed
-// batches must not come back: nothing would remove them later, and compaction would take them for damage.
+// A compacted log, or one that was filled from a compacted one, is cut at the last checkpoint. Then
+// the power fails again before a flush. The removed batches must not come back: nothing would
+// remove them later, and compaction would take them for damage.
 func TestWhatWasCutOffACompactedLogDoesNotComeBack(t *testing.T) {
 	for seed := range uint64(50) {
 		d := newFilled(t, 0, 0)
@@ -222,8 +227,9 @@ func TestWhatWasCutOffACompactedLogDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// A replica fetches missing batches from a log that is compacted at its beginning only. Its checkpoint ends in a gap, and segments without gaps
-// follow. A start cuts off these segments, and the power fails at any moment of that. The next start must not take the gap for lost records.
+// A replica fetches missing batches from a log that is compacted at its beginning only. Its
+// checkpoint ends in a gap, and segments without gaps follow. A start cuts off these segments, and
+// the power fails at any moment of that. The next start must not take the gap for lost records.
 func TestAPowerCutWhileATailIsCutOffBehindAGapIsNoDamage(t *testing.T) {
 	for name, first := range map[string]vfs.PowerCut{"old recovery point": vfs.LoseUnsynced(), "new recovery point": vfs.KeepUnsynced()} {
 		t.Run(name, func(t *testing.T) {

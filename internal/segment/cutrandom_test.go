@@ -13,8 +13,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A replica applies entries, flushes and saves checkpoints, begins to catch up from a compacted log, and stops at any moment, with or without a power cut.
-// The disk becomes full now and then. Each start cuts off what lies behind the checkpoint, and applies the entries again. The live batches, which compaction has not removed, must be there.
+// A replica applies entries, flushes and saves checkpoints, begins to catch up from a compacted
+// log, and stops at any moment, with or without a power cut. The disk becomes full now and then.
+// Each start cuts off what lies behind the checkpoint, and applies the entries again. The live
+// batches, which compaction has not removed, must be there.
 func TestInterruptedCatchUpsLoseNothing(t *testing.T) {
 	for seed := range uint64(300) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed, false) }) {

@@ -14,11 +14,13 @@ var (
 	probeStale = probe.New("a restart cut off records that the recovery point had called durable")
 )
 
-// CutTail removes all batches from offset on, which must not lie within a batch. It is for a log that was just opened, and offset is the end of the
-// partition's last checkpoint. Batches behind it may never have been committed. The committed ones come again from the Raft log or the leader.
+// CutTail removes all batches from offset on, which must not lie within a batch. It is for a log
+// that was just opened, and offset is the end of the partition's last checkpoint. Batches behind it
+// may never have been committed. The committed ones come again from the Raft log or the leader.
 //
-// Usually the cut is not synced. If a power cut undoes a removal, the next start repeats it: no checkpoint goes beyond offset before a flush has
-// made the new content durable. Only a recovery point beyond offset must be replaced first.
+// Usually the cut is not synced. If a power cut undoes a removal, the next start repeats it: no
+// checkpoint goes beyond offset before a flush has made the new content durable. Only a recovery
+// point beyond offset must be replaced first.
 //
 // Damage in what stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
@@ -74,7 +76,8 @@ func (l *Log) CutTail(offset int64) error {
 	if err := l.syncBeforeCut(); err != nil {
 		return l.fail(err)
 	}
-	// No recovery point may name the next segment before a flush has made the new length durable: a restart would not cut this one again.
+	// No recovery point may name the next segment before a flush has made the new length durable: a
+	// restart would not cut this one again.
 	if follows { // the name of the new segment tells a restart where the log ends, and must exist before anything is removed
 		if _, err := l.create(offset); err != nil {
 			return l.fail(err)
@@ -107,7 +110,8 @@ func (f *flushState) syncBeforeCut() error {
 	return f.syncPoint()
 }
 
-// cutAt returns the segment and the position at which CutTail cuts. ok is false if the log has nothing from offset on.
+// cutAt returns the segment and the position at which CutTail cuts. ok is false if the log has
+// nothing from offset on.
 func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	if offset >= l.EndOffset() {
 		return nil, 0, false, nil
@@ -134,7 +138,8 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	if err != nil && damageOf(err) == nil {
 		return nil, 0, false, err
 	}
-	// Something is damaged before offset, or there. What is in front of the first sound batch from offset on stays.
+	// Something is damaged before offset, or there. What is in front of the first sound batch from
+	// offset on stays.
 	l.mu.RLock()
 	s = l.segs[segmentAt(l.segs, offset)]
 	l.mu.RUnlock()

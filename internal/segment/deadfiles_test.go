@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// If the power fails before the directory is synced, some of the deleted files come back. They lie below the log start,
-// and a gap between them must not be taken for the end of the log.
+// If the power fails before the directory is synced, some of the deleted files come back. They lie
+// below the log start, and a gap between them must not be taken for the end of the log.
 func TestDeletedSegmentsThatReappearAreRemoved(t *testing.T) {
 	holes := 0
 	for seed := range uint64(60) {
@@ -20,8 +20,8 @@ func TestDeletedSegmentsThatReappearAreRemoved(t *testing.T) {
 		l := o.open()
 		fill(t, l, 40, 1)
 		flush(t, l)
-		// The recovery point is not synced. After the power cut it may be that of the first flush, which names a file
-		// that was deleted since.
+		// The recovery point is not synced. After the power cut it may be that of the first flush,
+		// which names a file that was deleted since.
 		fill(t, l, 40, 1)
 		end := flush(t, l)
 		start := end - int64(seed%3)*end/4

@@ -1,39 +1,44 @@
-// Package segment stores the committed record batches of one partition in Kafka's on-disk format, so that Kafka's tools
-// read it.
+// Package segment stores the committed record batches of one partition in Kafka's on-disk format,
+// so that Kafka's tools read it.
 //
-// A log is a sequence of segments. Each has a .log file of whole batches, a sparse offset index (.index) and a time
-// index (.timeindex); where transactions were aborted, also a list of them (.txnindex). What Raft has committed is
-// appended in order. Raft never truncates it; only recovery does, at the last sound batch. Old segments are deleted from
-// the front, and compaction rewrites segments without the records that newer ones replace. docs/segment-format.md
-// describes the files.
+// A log is a sequence of segments. Each has a .log file of whole batches, a sparse offset index
+// (.index) and a time index (.timeindex); where transactions were aborted, also a list of them
+// (.txnindex). What Raft has committed is appended in order. Raft never truncates it; only recovery
+// does, at the last sound batch. Old segments are deleted from the front, and compaction rewrites
+// segments without the records that newer ones replace. docs/segment-format.md describes the files.
 //
 // Terms:
 //
 //   - The last segment is active: batches are appended to it. The others are sealed.
-//   - The log is flushed up to an offset if everything below is on disk. The recovery point says so after a restart.
-//   - Compaction leaves gaps between batches. The offset below which gaps are allowed is called holes. A gap above it
-//     is damage.
-//   - A batch's header states the largest timestamp of its records. Some producers state a wrong one, and older
-//     releases stored it unchecked. A time index is exact if it has the timestamps of the records.
+//   - The log is flushed up to an offset if everything below is on disk. The recovery point says so
+//     after a restart.
+//   - Compaction leaves gaps between batches. The offset below which gaps are allowed is called
+//     holes. A gap above it is damage.
+//   - A batch's header states the largest timestamp of its records. Some producers state a wrong
+//     one, and older releases stored it unchecked. A time index is exact if it has the timestamps
+//     of the records.
 //
 // Where to find what:
 //
-//   - log.go: the Log and its locks; segment.go: one segment in memory; errors.go and config.go; names.go: file names
+//   - log.go: the Log and its locks; segment.go: one segment in memory; errors.go and config.go;
+//     names.go: file names
 //   - append.go: how batches are appended; roll.go: when a segment ends and the next one begins
-//   - flush.go: how appended batches become durable; recoverypoint.go: the file that says up to where they are
-//   - extent.go: segments in files that the write-ahead log has written; cuttail.go: removes batches that were not
-//     committed
+//   - flush.go: how appended batches become durable; recoverypoint.go: the file that says up to
+//     where they are
+//   - extent.go: segments in files that the write-ahead log has written; cuttail.go: removes
+//     batches that were not committed
 //   - retention.go: which segments are old enough, and how they are deleted
-//   - read.go: reads by offset; times.go: lookups by timestamp; index.go and reindex.go: the indexes that both use;
-//     epochs.go: where each leader epoch begins
-//   - walk.go: reads the headers of a segment's batches; batchfile.go: reads whole batches, checks their CRCs, and
-//     finds the next sound batch behind damage; batchreader.go: reads whole batches for compaction, and ends at
-//     damage
+//   - read.go: reads by offset; times.go: lookups by timestamp; index.go and reindex.go: the
+//     indexes that both use; epochs.go: where each leader epoch begins
+//   - walk.go: reads the headers of a segment's batches; batchfile.go: reads whole batches, checks
+//     their CRCs, and finds the next sound batch behind damage; batchreader.go: reads whole batches
+//     for compaction, and ends at damage
 //   - batchtimes.go, timecheck.go: what to do about batches whose headers state wrong timestamps
-//   - open.go: what happens when a log is opened; plan.go: what becomes of the files that a crash has left;
-//     checkpoints.go: what the small files say; recover*.go: where the log ends
-//   - cleanable.go: what compaction may rewrite; clean.go: the log as package compact sees it; cleanfile.go: how a
-//     compacted file replaces the old ones; cleanpoint.go: what is remembered of it
+//   - open.go: what happens when a log is opened; plan.go: what becomes of the files that a crash
+//     has left; checkpoints.go: what the small files say; recover*.go: where the log ends
+//   - cleanable.go: what compaction may rewrite; clean.go: the log as package compact sees it;
+//     cleanfile.go: how a compacted file replaces the old ones; cleanpoint.go: what is remembered
+//     of it
 //   - aborted.go: which transactions were aborted; txnindex.go: the files that say so
 //   - scrub.go: reads everything again and looks for damage; rebuild.go: replaces a damaged segment
 //   - confirm.go: checks bytes without a checksum before they decide anything

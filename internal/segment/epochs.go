@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// epochFile is Kafka's leader-epoch-checkpoint: a version, a count, then a line for each epoch with its first offset.
+// epochFile is Kafka's leader-epoch-checkpoint: a version, a count, then a line for each epoch with
+// its first offset.
 const epochFile = "leader-epoch-checkpoint"
 
 type epochStart struct {
@@ -22,7 +23,8 @@ type epochStart struct {
 // epochs says at which offset each leader epoch begins. It is ascending in both fields.
 type epochs []epochStart
 
-// note adds the leader epoch of a batch that begins at offset, if it is a new one. Batches come in order.
+// note adds the leader epoch of a batch that begins at offset, if it is a new one. Batches come in
+// order.
 func (e epochs) note(epoch int32, offset int64) (epochs, bool) {
 	if epoch < 0 || len(e) > 0 && e[len(e)-1].epoch >= epoch {
 		return e, false
@@ -44,8 +46,8 @@ func (e epochs) below(end int64) epochs {
 	return e[:sort.Search(len(e), func(i int) bool { return e[i].start >= end })]
 }
 
-// from returns the epochs of a log that starts at start: without those that end before it, and with the one that
-// contains it beginning there.
+// from returns the epochs of a log that starts at start: without those that end before it, and with
+// the one that contains it beginning there.
 func (e epochs) from(start int64) epochs {
 	i := sort.Search(len(e), func(i int) bool { return e[i].start > start })
 	if i == 0 {
@@ -56,7 +58,8 @@ func (e epochs) from(start int64) epochs {
 	return out
 }
 
-// end answers OffsetForLeaderEpoch as Kafka's LeaderEpochFileCache.endOffsetFor does for the epochs it knows.
+// end answers OffsetForLeaderEpoch as Kafka's LeaderEpochFileCache.endOffsetFor does for the epochs
+// it knows.
 func (e epochs) end(epoch int32, logEnd int64) (int32, int64) {
 	if len(e) == 0 || epoch == -1 {
 		return -1, -1
@@ -72,7 +75,8 @@ func (e epochs) end(epoch int32, logEnd int64) (int32, int64) {
 	}
 }
 
-// check reports a batch whose leader epoch is not the one known of its offset. The CRC does not cover the epoch.
+// check reports a batch whose leader epoch is not the one known of its offset. The CRC does not
+// cover the epoch.
 func (e epochs) check(h record.Header) error {
 	if want, known := e.at(h.BaseOffset); known && h.LeaderEpoch != -1 && h.LeaderEpoch != want { // -1: no leader has set it
 		return fmt.Errorf("leader epoch %d, expected %d", h.LeaderEpoch, want)
@@ -80,8 +84,9 @@ func (e epochs) check(h record.Header) error {
 	return nil
 }
 
-// checkOrder reports a batch whose leader epoch is lower than that of a batch before it. For what follows the last
-// known epoch this is all that can be checked, because the CRC does not cover the epoch.
+// checkOrder reports a batch whose leader epoch is lower than that of a batch before it. For what
+// follows the last known epoch this is all that can be checked, because the CRC does not cover the
+// epoch.
 func (e epochs) checkOrder(h record.Header) error {
 	if len(e) == 0 {
 		return nil
@@ -127,19 +132,21 @@ func decodeEpochs(b []byte) (epochs, error) {
 	return out, nil
 }
 
-// EpochEnd returns the largest epoch in the log that is not above epoch, and the offset after its last record; for an
-// epoch older than anything in the log, epoch itself and the first offset (as Kafka does); (-1, -1) if the log has no
-// epochs. The caller has to check whether the Raft group has reached epoch at all.
+// EpochEnd returns the largest epoch in the log that is not above epoch, and the offset after its
+// last record; for an epoch older than anything in the log, epoch itself and the first offset (as
+// Kafka does); (-1, -1) if the log has no epochs. The caller has to check whether the Raft group
+// has reached epoch at all.
 func (l *Log) EpochEnd(epoch int32) (int32, int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.epochs.end(epoch, l.end)
 }
 
-// replace returns e with the epochs that begin within [base, next) replaced by found, the epochs of new batches there.
-// The new batches came from a sound replica, while e may be part of the damage. end is the offset after the last new
-// batch. after has the epoch and the offset of the first batch behind the new ones. That epoch may have begun between
-// end and next, with batches that compaction has removed.
+// replace returns e with the epochs that begin within [base, next) replaced by found, the epochs of
+// new batches there. The new batches came from a sound replica, while e may be part of the damage.
+// end is the offset after the last new batch. after has the epoch and the offset of the first batch
+// behind the new ones. That epoch may have begun between end and next, with batches that compaction
+// has removed.
 func (e epochs) replace(base, next int64, found epochs, end int64, after epochStart) (epochs, bool) {
 	var out epochs
 	for _, x := range e {

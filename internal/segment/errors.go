@@ -31,8 +31,9 @@ func (e *SequenceError) Error() string {
 	return fmt.Sprintf("batch begins at offset %d, the log continues at %d", e.Got, e.Want)
 }
 
-// DamageError says that bytes which were written to a file are wrong or missing. The log stays readable where it is
-// sound. The replica must not serve the damaged part, and has to fetch it from another one.
+// DamageError says that bytes which were written to a file are wrong or missing. The log stays
+// readable where it is sound. The replica must not serve the damaged part, and has to fetch it from
+// another one.
 type DamageError struct {
 	File   string
 	Offset int64 // bytes from the file's first
@@ -49,8 +50,8 @@ func (e *DamageError) Error() string {
 
 func (e *DamageError) Unwrap() error { return e.Err }
 
-// EpochError says that a batch has a lower leader epoch than an earlier one, so that one of the two is damaged. No CRC
-// covers leader epochs.
+// EpochError says that a batch has a lower leader epoch than an earlier one, so that one of the two
+// is damaged. No CRC covers leader epochs.
 type EpochError struct {
 	File   string
 	Offset int64 // position in bytes of the batch with the lower epoch
@@ -63,7 +64,8 @@ func (e *EpochError) Error() string {
 	return fmt.Sprintf("damaged: %s at byte %d: %s", e.File, e.Offset, e.Reason)
 }
 
-// IOError says that a file system operation failed. errors.Is matches the cause (syscall.EIO, syscall.ENOSPC).
+// IOError says that a file system operation failed. errors.Is matches the cause (syscall.EIO,
+// syscall.ENOSPC).
 type IOError struct {
 	Op   string
 	File string
@@ -83,9 +85,9 @@ func ioErr(op, file string, err error) error {
 	return &IOError{Op: op, File: file, Err: err}
 }
 
-// syncErr returns the error for a failed sync. It always matches syscall.EIO, also if the disk was full: a write that
-// fails with ENOSPC may be repeated, but after a sync that fails so (because of delayed allocation or a quota) the
-// bytes written before it may be lost.
+// syncErr returns the error for a failed sync. It always matches syscall.EIO, also if the disk was
+// full: a write that fails with ENOSPC may be repeated, but after a sync that fails so (because of
+// delayed allocation or a quota) the bytes written before it may be lost.
 func syncErr(file string, err error) error {
 	if !errors.Is(err, syscall.EIO) {
 		err = fmt.Errorf("%w (%v)", syscall.EIO, err)
@@ -93,8 +95,9 @@ func syncErr(file string, err error) error {
 	return &IOError{Op: "sync", File: file, Err: err}
 }
 
-// DiskFull reports whether a write has failed because the disk is full. Nothing written before it is lost, so that it
-// may be repeated. A failed sync is not among these errors, whatever its cause: see syncErr.
+// DiskFull reports whether a write has failed because the disk is full. Nothing written before it
+// is lost, so that it may be repeated. A failed sync is not among these errors, whatever its cause:
+// see syncErr.
 func DiskFull(err error) bool {
 	var e *IOError
 	return errors.Is(err, syscall.ENOSPC) && errors.As(err, &e)

@@ -16,18 +16,21 @@ var (
 	probeEmpty    = probe.New("an extent took the place of an empty segment")
 )
 
-// The write-ahead log writes the batches of a busy partition to extents, files that hold nothing else (package extent). When such batches are
-// committed, the partition's log links the extent under the name of its next segment, instead of writing the batches again.
+// The write-ahead log writes the batches of a busy partition to extents, files that hold nothing
+// else (package extent). When such batches are committed, the partition's log links the extent
+// under the name of its next segment, instead of writing the batches again.
 //
-// An extent may also hold batches that are not committed yet, and perhaps never will be. They lie behind the segment's size, where no reader looks. A
-// restart removes them, like everything behind the partition's last checkpoint (CutTail).
+// An extent may also hold batches that are not committed yet, and perhaps never will be. They lie
+// behind the segment's size, where no reader looks. A restart removes them, like everything behind
+// the partition's last checkpoint (CutTail).
 //
-// Only the last segment can share its file with the write-ahead log. It needs a file of its own before another segment follows, and before batches
-// are appended that are not in the extent. Then it takes the file over (ownLocked) or, if the write-ahead log may still need the bytes behind the
+// Only the last segment can share its file with the write-ahead log. It needs a file of its own
+// before another segment follows, and before batches are appended that are not in the extent. Then
+// it takes the file over (ownLocked) or, if the write-ahead log may still need the bytes behind the
 // segment, gets a copy (separate).
 
-// Filling lets a partition end an extent at the limits at which a segment would end. It is the state of the extent that
-// is being written.
+// Filling lets a partition end an extent at the limits at which a segment would end. It is the
+// state of the extent that is being written.
 type Filling struct {
 	base, timestamp int64
 	aborted         int // transactions
@@ -39,8 +42,8 @@ func BeginFilling(batches []byte) (Filling, error) {
 	return Filling{base: h.BaseOffset, timestamp: headerTime(h)}, err
 }
 
-// Takes reports whether a segment that begins with f and has size bytes may hold the next batches as well. If it returns
-// true, the batches count as added.
+// Takes reports whether a segment that begins with f and has size bytes may hold the next batches
+// as well. If it returns true, the batches count as added.
 func (f *Filling) Takes(batches []byte, size int64, cfg Config) bool {
 	cfg = cfg.withDefaults()
 	// Each index has at most one entry for every IndexIntervalBytes.
@@ -68,8 +71,8 @@ func (f *Filling) Takes(batches []byte, size int64, cfg Config) bool {
 	return true
 }
 
-// ownLocked takes over the segment's file from the write-ahead log, if that allows it, and reports whether only this log writes to the file.
-// mu must be held.
+// ownLocked takes over the segment's file from the write-ahead log, if that allows it, and reports
+// whether only this log writes to the file. mu must be held.
 func (s *segment) ownLocked() bool {
 	if s.extent != nil && s.extent.TakeOver(s.size) {
 		probeTaken.Reached()
@@ -78,10 +81,13 @@ func (s *segment) ownLocked() bool {
 	return s.extent == nil
 }
 
-// makeWay prepares the last segment for batches at a place. It deals with the two cases that need flushMu:
+// makeWay prepares the last segment for batches at a place. It deals with the two cases that need
+// flushMu:
 //
-//   - The write-ahead log may still need the segment's extent, and the batches are not the next ones in it: the segment gets a file of its own.
-//   - The batches begin an extent, and the last segment is empty. The extent needs the file name of that segment, so it replaces the segment.
+//   - The write-ahead log may still need the segment's extent, and the batches are not the next
+//     ones in it: the segment gets a file of its own.
+//   - The batches begin an extent, and the last segment is empty. The extent needs the file name of
+//     that segment, so it replaces the segment.
 //
 // committed is that of append.
 func (l *Log) makeWay(at extent.Place, committed bool) error {
@@ -116,7 +122,8 @@ func (l *Log) makeWay(at extent.Place, committed bool) error {
 	return nil
 }
 
-// enter returns the segment for batches at a place, and whether its file has them already. Call makeWay first. The caller holds appendMu.
+// enter returns the segment for batches at a place, and whether its file has them already. Call
+// makeWay first. The caller holds appendMu.
 func (l *Log) enter(active *segment, at extent.Place) (_ *segment, there bool, err error) {
 	switch {
 	case at.File == nil:
@@ -136,8 +143,9 @@ func (l *Log) enter(active *segment, at extent.Place) (_ *segment, there bool, e
 	return active, false, nil
 }
 
-// link gives an extent a name in the log's directory, and returns a segment for it. It returns nil if the file can't have another name: some
-// file systems have no links, and the two directories may be on different ones. Then the extent's batches are written like any others.
+// link gives an extent a name in the log's directory, and returns a segment for it. It returns nil
+// if the file can't have another name: some file systems have no links, and the two directories may
+// be on different ones. Then the extent's batches are written like any others.
 func (l *Log) link(x *extent.File, name string) *segment {
 	if err := x.Link(l.file(name)); err != nil {
 		if l.notLinked == nil {
@@ -151,7 +159,8 @@ func (l *Log) link(x *extent.File, name string) *segment {
 	return s
 }
 
-// replaceEmpty puts an extent in the place of the last segment, which is empty. The caller holds flushMu and appendMu.
+// replaceEmpty puts an extent in the place of the last segment, which is empty. The caller holds
+// flushMu and appendMu.
 func (l *Log) replaceEmpty(x *extent.File) error {
 	l.mu.RLock()
 	old := l.activeLocked()
@@ -174,9 +183,10 @@ func (l *Log) replaceEmpty(x *extent.File) error {
 	return nil
 }
 
-// separate gives the last segment a file of its own. If the write-ahead log may still need the present file, separate copies the segment. That is
-// rare: it happens when a follower fetches batches that its log lacks, or when a repair rebuilds the segment. Unless a committed batch needs it, the copy
-// must leave space for those (Files.SetRoom). The caller holds flushMu and appendMu.
+// separate gives the last segment a file of its own. If the write-ahead log may still need the
+// present file, separate copies the segment. That is rare: it happens when a follower fetches
+// batches that its log lacks, or when a repair rebuilds the segment. Unless a committed batch needs
+// it, the copy must leave space for those (Files.SetRoom). The caller holds flushMu and appendMu.
 func (l *Log) separate(committed bool) error {
 	l.mu.Lock()
 	s := l.activeLocked()

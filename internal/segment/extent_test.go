@@ -154,8 +154,9 @@ func TestAnExtentBecomesTheNextSegmentWithoutBeingWrittenAgain(t *testing.T) {
 	}
 }
 
-// The extent holds batches that are not committed yet, and a follower that catches up appends the batches that it fetches. A power cut may keep or
-// lose any of them. A restart must remove everything behind the last checkpoint.
+// The extent holds batches that are not committed yet, and a follower that catches up appends the
+// batches that it fetches. A power cut may keep or lose any of them. A restart must remove
+// everything behind the last checkpoint.
 func TestNothingBehindTheCheckpointComesBack(t *testing.T) {
 	for _, flushed := range []bool{false, true} {
 		for seed := range uint64(200) {
@@ -220,7 +221,8 @@ func TestNoSegmentWritesToAnExtentThatHasNotEnded(t *testing.T) {
 	}
 }
 
-// A new leader has replaced the last entries of an extent. The new entries are in another extent, or in none.
+// A new leader has replaced the last entries of an extent. The new entries are in another extent,
+// or in none.
 func TestReplacedBatchesLeaveNothingBehind(t *testing.T) {
 	d := newFilled(t, 0, 10)
 	want := bytes.Join(d.batches[:4], nil)
@@ -260,8 +262,9 @@ func TestWithoutLinksEverythingIsWritten(t *testing.T) {
 	closeLog(t, d.l)
 }
 
-// The extent was written over an old file, and is truncated when it ends. A flush that covers later segments must make the new length durable, too:
-// recovery takes the file's length for the segment's.
+// The extent was written over an old file, and is truncated when it ends. A flush that covers later
+// segments must make the new length durable, too: recovery takes the file's length for the
+// segment's.
 func TestTheEndOfAnExtentIsDurableBeforeWhatFollows(t *testing.T) {
 	for seed := range uint64(50) {
 		testEndIsDurable(t, seed, false)
@@ -269,8 +272,8 @@ func TestTheEndOfAnExtentIsDurableBeforeWhatFollows(t *testing.T) {
 	}
 }
 
-// testEndIsDurable: killed says that the process is killed after the extent was truncated, before the segment is synced
-// again.
+// testEndIsDurable: killed says that the process is killed after the extent was truncated, before
+// the segment is synced again.
 func testEndIsDurable(t *testing.T, seed uint64, killed bool) {
 	d := newFilled(t, 0, 0)
 	d.reuse(bytes.Repeat([]byte{0xAB}, 50_000))
@@ -298,8 +301,9 @@ func testEndIsDurable(t *testing.T, seed uint64, killed bool) {
 	}
 }
 
-// An extent was written over an old file, and was truncated when it ended. The process was killed after the next segment had begun. Once a flush
-// covers that segment, the length of the first file must be on the disk: recovery does not read the file again.
+// An extent was written over an old file, and was truncated when it ended. The process was killed
+// after the next segment had begun. Once a flush covers that segment, the length of the first file
+// must be on the disk: recovery does not read the file again.
 func TestTheEndOfAnExtentIsDurableAfterAKill(t *testing.T) {
 	for seed := range uint64(50) {
 		d := newFilled(t, 0, 0)
@@ -387,8 +391,8 @@ func TestAnExtentEndsWhereASegmentWould(t *testing.T) {
 	}
 }
 
-// Damage in front of the cut or behind it must not keep the log from being opened. Damage that stays is found when it
-// is read.
+// Damage in front of the cut or behind it must not keep the log from being opened. Damage that
+// stays is found when it is read.
 func TestATailIsCutBehindDamage(t *testing.T) {
 	const size, committed = 10, 6 // batches of two records
 	for damaged := range size {

@@ -98,7 +98,8 @@ func TestFailedSyncIsFinal(t *testing.T) {
 	}
 }
 
-// If a sync fails because the disk is full, it must not be retried, whichever of a log's files it is.
+// If a sync fails because the disk is full, it must not be retried, whichever of a log's files it
+// is.
 func TestFailedSyncOfASmallFileIsFinal(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}
@@ -141,8 +142,8 @@ func TestFullDiskCanBeTriedAgain(t *testing.T) {
 	}
 }
 
-// With delayed allocation a full disk makes the sync fail and not the write. Then the written bytes may be lost, so
-// that the error is final.
+// With delayed allocation a full disk makes the sync fail and not the write. Then the written bytes
+// may be lost, so that the error is final.
 func TestAFullDiskAtASyncIsFinal(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: -1}
 	bad := &faulty{FS: o.fs}
@@ -160,8 +161,8 @@ func TestAFullDiskAtASyncIsFinal(t *testing.T) {
 	_ = l.Close()
 }
 
-// A flush that has failed because there was no space for the epochs can be repeated, and then everything survives a
-// power cut.
+// A flush that has failed because there was no space for the epochs can be repeated, and then
+// everything survives a power cut.
 func TestFlushIsWholeAfterAFullDisk(t *testing.T) {
 	mem := vfs.NewMem(1)
 	if err := mem.MkdirAll("/data"); err != nil {
@@ -199,8 +200,8 @@ func TestFlushIsWholeAfterAFullDisk(t *testing.T) {
 	}
 }
 
-// The process stops because a sync has failed. The next one finds bytes in the page cache that are not on the disk.
-// Whatever it then reports as flushed must survive a power cut.
+// The process stops because a sync has failed. The next one finds bytes in the page cache that are
+// not on the disk. Whatever it then reports as flushed must survive a power cut.
 func TestRestartAfterAFailedSyncDoesNotTrustThePageCache(t *testing.T) {
 	for seed := range uint64(40) {
 		mem := vfs.NewMem(seed)

@@ -9,16 +9,17 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Files holds the open files of all logs of a node. It keeps at most maxOpen of them open and closes the least recently
-// used first. A file in use stays open until it is released, so that the bound can be exceeded by as many files as are
-// in use at one moment.
+// Files holds the open files of all logs of a node. It keeps at most maxOpen of them open and
+// closes the least recently used first. A file in use stays open until it is released, so that the
+// bound can be exceeded by as many files as are in use at one moment.
 //
-// A .log file with bytes that are not on disk yet must be synced before it may be closed, and whoever opens another
-// file should not wait for that. So there are two bounds:
+// A .log file with bytes that are not on disk yet must be synced before it may be closed, and
+// whoever opens another file should not wait for that. So there are two bounds:
 //
-//  1. Above maxOpen, clean files are closed. Dirty ones stay open until a Flush of their logs has synced them.
-//  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by whoever opens another one. That also
-//     slows down the appends that make files dirty.
+//  1. Above maxOpen, clean files are closed. Dirty ones stay open until a Flush of their logs has
+//     synced them.
+//  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by whoever opens
+//     another one. That also slows down the appends that make files dirty.
 //
 // Files is safe for concurrent use.
 type Files struct {
@@ -66,12 +67,14 @@ func (f *Files) SetLimits(x Limits) {
 	}
 }
 
-// SetRoom sets a function that is asked before bytes are written that no client waits for: copies of segments, and what is fetched from another replica.
-// They must not take the space that committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks, which may leave more
-// space to others. Call SetRoom before the first log is opened.
+// SetRoom sets a function that is asked before bytes are written that no client waits for: copies
+// of segments, and what is fetched from another replica. They must not take the space that
+// committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
+// which may leave more space to others. Call SetRoom before the first log is opened.
 func (f *Files) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
 
-// hasRoom returns an error like that of a full disk if so many bytes must not be written to dir now: see SetRoom.
+// hasRoom returns an error like that of a full disk if so many bytes must not be written to dir
+// now: see SetRoom.
 func (f *Files) hasRoom(dir string, bytes int64, canWait bool) error {
 	if f.room == nil {
 		return nil
@@ -110,8 +113,8 @@ func (s *slot) takeLocked() victim {
 	return v
 }
 
-// evictLocked takes the least recently used of the files that nobody uses: clean ones down to maxOpen, dirty ones down
-// to hardMax.
+// evictLocked takes the least recently used of the files that nobody uses: clean ones down to
+// maxOpen, dirty ones down to hardMax.
 func (f *Files) evictLocked() []victim {
 	var out []victim
 	for f.open > f.maxOpen && f.clean.prev != &f.clean {
@@ -123,10 +126,10 @@ func (f *Files) evictLocked() []victim {
 	return out
 }
 
-// closeVictims closes files. The caller does not hold the lock. A dirty .log file is synced first, because vfs does not
-// promise that a later sync through another descriptor covers what was written through this one, or reports that it
-// failed. Whoever acquires the file meanwhile waits, so that a Flush can't return before the bytes are on disk or the
-// failure is known.
+// closeVictims closes files. The caller does not hold the lock. A dirty .log file is synced first,
+// because vfs does not promise that a later sync through another descriptor covers what was written
+// through this one, or reports that it failed. Whoever acquires the file meanwhile waits, so that a
+// Flush can't return before the bytes are on disk or the failure is known.
 func (f *Files) closeVictims(victims []victim) {
 	for _, v := range victims {
 		var err error

@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// shared opens n logs with one cache of files, and appends a few batches to each, so that its .log file is dirty.
+// shared opens n logs with one cache of files, and appends a few batches to each, so that its .log
+// file is dirty.
 func shared(t *testing.T, files *Files, n int) (logs []*Log, want [][]byte) {
 	t.Helper()
 	for i := range n {
@@ -56,8 +57,8 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	}
 }
 
-// Dirty files may exceed the bound by a quarter, and clean ones are closed first. Only beyond that does opening a file
-// sync another one.
+// Dirty files may exceed the bound by a quarter, and clean ones are closed first. Only beyond that
+// does opening a file sync another one.
 func TestOpeningAFileWaitsForNoSyncWhileTheFlusherKeepsUp(t *testing.T) {
 	disk := &faulty{FS: vfs.NewMem(1)}
 	files := NewFiles(disk, 16)
@@ -97,8 +98,8 @@ func TestOpeningAFileWaitsForNoSyncWhileTheFlusherKeepsUp(t *testing.T) {
 	}
 }
 
-// Flush does not return before the bytes that were written through an old descriptor are durable, or are known not to
-// be.
+// Flush does not return before the bytes that were written through an old descriptor are durable,
+// or are known not to be.
 func TestFlushWaitsForTheSyncOfAnEvictedFile(t *testing.T) {
 	for _, fails := range []bool{false, true} {
 		disk := &faulty{FS: vfs.NewMem(1), syncing: make(chan string, 100)}
@@ -162,7 +163,8 @@ func within[T any](t *testing.T, c <-chan T) (v T) {
 	return v
 }
 
-// Files are closed and opened again all the time, synced or not, and nothing that was flushed is lost.
+// Files are closed and opened again all the time, synced or not, and nothing that was flushed is
+// lost.
 func TestPowerCutWithFewOpenFiles(t *testing.T) {
 	const n = 60
 	for seed := range uint64(8) {
@@ -222,7 +224,8 @@ func TestPowerCutWithFewOpenFiles(t *testing.T) {
 	}
 }
 
-// A file stays open while somebody reads it, also if another reader has released it and the cache needs to close files.
+// A file stays open while somebody reads it, also if another reader has released it and the cache
+// needs to close files.
 func TestAFileInUseIsNotClosed(t *testing.T) {
 	files := NewFiles(vfs.NewMem(1), 16)
 	logs, _ := shared(t, files, 40)

@@ -9,29 +9,33 @@ import (
 
 // How appended batches reach the disk:
 //
-//  1. Append writes batches to the active segment's .log file. Their index entries wait in memory. spill writes them to
-//     the index files when there are spillEntries of them, when the segment ends, and at Close.
-//  2. Writeback asks the kernel to begin writing the .log file to the disk, so that a flush has less to wait for.
-//  3. Flush syncs the .log files that were written, and the index files that are due. Then it writes the transaction
-//     indexes of segments that have ended, replaces leader-epoch-checkpoint if epochs have begun, and syncs the directory
-//     if names have changed in it. Then it adds the summaries of segments that have ended. Last it writes recovery-point,
-//     which says that all of this is on disk.
+//  1. Append writes batches to the active segment's .log file. Their index entries wait in memory.
+//     spill writes them to the index files when there are spillEntries of them, when the segment
+//     ends, and at Close.
+//  2. Writeback asks the kernel to begin writing the .log file to the disk, so that a flush has
+//     less to wait for.
+//  3. Flush syncs the .log files that were written, and the index files that are due. Then it
+//     writes the transaction indexes of segments that have ended, replaces leader-epoch-checkpoint
+//     if epochs have begun, and syncs the directory if names have changed in it. Then it adds the
+//     summaries of segments that have ended. Last it writes recovery-point, which says that all of
+//     this is on disk.
 //
-// There is one other place that syncs a .log file: Files does so before it closes one that has unsynced bytes
-// (files.go).
+// There is one other place that syncs a .log file: Files does so before it closes one that has
+// unsynced bytes (files.go).
 
 const (
-	// spillEntries is how many index entries wait in memory: 64 stand for 256 KiB of log, which is what recovery has to
-	// walk again after the process was killed.
+	// spillEntries is how many index entries wait in memory: 64 stand for 256 KiB of log, which is
+	// what recovery has to walk again after the process was killed.
 	spillEntries = 64
-	// indexSyncBytes is how much a segment grows between two syncs of its index. After a power cut at most this much is
-	// walked again to rebuild it.
+	// indexSyncBytes is how much a segment grows between two syncs of its index. After a power cut
+	// at most this much is walked again to rebuild it.
 	indexSyncBytes = 64 << 20
 	// writebackBytes is how much must be dirty before the kernel is asked to begin writing.
 	writebackBytes = 256 << 10
 )
 
-// flushState is what is known to be on disk, and what the next flush has to write. Log.mu guards it.
+// flushState is what is known to be on disk, and what the next flush has to write. Log.mu guards
+// it.
 type flushState struct {
 	flushed      int64 // everything below this offset is on disk
 	newNames     bool  // names in the directory have changed since it was last synced
@@ -47,8 +51,8 @@ type flushState struct {
 	pointSynced  int64 // pointBase of the version that is known to be on disk. Guarded by flushMu.
 }
 
-// spill writes the waiting index entries to the index files. The caller holds appendMu, so that nothing else writes
-// them.
+// spill writes the waiting index entries to the index files. The caller holds appendMu, so that
+// nothing else writes them.
 func (l *Log) spill(s *segment) error {
 	if len(s.indexer.entries) == 0 && len(s.indexer.times) == 0 && s.hasIndex {
 		return nil
@@ -71,8 +75,8 @@ func (l *Log) spill(s *segment) error {
 	return nil
 }
 
-// Writeback asks the kernel to begin writing what was appended, so that the next Flush finds little to do. It is cheap
-// and promises nothing; call it as often as appending.
+// Writeback asks the kernel to begin writing what was appended, so that the next Flush finds little
+// to do. It is cheap and promises nothing; call it as often as appending.
 func (l *Log) Writeback() {
 	l.mu.Lock()
 	s := l.activeLocked()
@@ -92,8 +96,9 @@ func (l *Log) Writeback() {
 	_ = f.StartWriteback(from, n)
 }
 
-// writeAhead writes a piece of a file that is synced once it is whole, and has the kernel begin with it. Otherwise the
-// sync would find up to a segment to write, and the write-ahead log would have to wait behind all of that.
+// writeAhead writes a piece of a file that is synced once it is whole, and has the kernel begin
+// with it. Otherwise the sync would find up to a segment to write, and the write-ahead log would
+// have to wait behind all of that.
 func writeAhead(f vfs.File, b []byte, off int64) error {
 	if _, err := f.WriteAt(b, off); err != nil {
 		return err
@@ -102,9 +107,9 @@ func writeAhead(f vfs.File, b []byte, off int64) error {
 	return nil
 }
 
-// Flush makes durable everything that was appended before the call, with the names of new files and the epochs, and
-// returns its end offset. It is safe beside Append and reads. After an error nothing that was not durable before may be
-// believed to be, and the flush is not retried.
+// Flush makes durable everything that was appended before the call, with the names of new files and
+// the epochs, and returns its end offset. It is safe beside Append and reads. After an error
+// nothing that was not durable before may be believed to be, and the flush is not retried.
 func (l *Log) Flush() (end int64, err error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -120,8 +125,8 @@ func (l *Log) Flush() (end int64, err error) {
 	return l.FlushedOffset(), nil
 }
 
-// flushAll is Flush with the active segment's index, so that the next Open has nothing to read. The caller holds
-// flushMu and appendMu.
+// flushAll is Flush with the active segment's index, so that the next Open has nothing to read. The
+// caller holds flushMu and appendMu.
 func (l *Log) flushAll() error {
 	l.mu.RLock()
 	current, active := l.pointCurrent && !l.epochsDirty && !l.newNames, l.activeLocked()
@@ -158,8 +163,8 @@ type segmentWork struct {
 	indexSize, timesSize int64
 }
 
-// flush makes durable what was appended before the call. all includes the active segment's index, even if it is not
-// due. The caller holds flushMu, and appendMu if all is set.
+// flush makes durable what was appended before the call. all includes the active segment's index,
+// even if it is not due. The caller holds flushMu, and appendMu if all is set.
 func (l *Log) flush(all bool) error {
 	w, clean := l.beginFlush(all)
 	if clean && !all {
@@ -202,8 +207,9 @@ func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	return w, clean
 }
 
-// unsyncedLocked returns the segments that have something to sync, and marks them as clean. An index is due when its
-// segment is sealed, when the segment has grown by indexSyncBytes, or with all.
+// unsyncedLocked returns the segments that have something to sync, and marks them as clean. An
+// index is due when its segment is sealed, when the segment has grown by indexSyncBytes, or with
+// all.
 func (l *Log) unsyncedLocked(all bool) (work []segmentWork) {
 	for i, s := range l.segs {
 		active := i == len(l.segs)-1
@@ -219,8 +225,9 @@ func (l *Log) unsyncedLocked(all bool) (work []segmentWork) {
 	return work
 }
 
-// pointLocked returns the recovery point that is true once everything in the log is synced. For index bytes that are
-// not synced it has a CRC, by which a restart finds out whether they reached the disk.
+// pointLocked returns the recovery point that is true once everything in the log is synced. For
+// index bytes that are not synced it has a CRC, by which a restart finds out whether they reached
+// the disk.
 func (l *Log) pointLocked() recoveryPoint {
 	p := recoveryPoint{base: l.end, offset: l.end, tally: untallied}
 	if s := l.activeLocked(); s != nil {
@@ -241,7 +248,8 @@ func (l *Log) pointLocked() recoveryPoint {
 	return p
 }
 
-// writeOut does what a flush has to do. The order matters: the recovery point must never say more than what is on disk.
+// writeOut does what a flush has to do. The order matters: the recovery point must never say more
+// than what is on disk.
 func (l *Log) writeOut(w *flushWork) error {
 	for _, s := range w.segments {
 		if err := l.syncSegment(s, &w.point); err != nil {
@@ -287,8 +295,8 @@ func (l *Log) writeOut(w *flushWork) error {
 	return l.point.sync()
 }
 
-// syncSegment syncs one segment's files. None of them can have been deleted since the flush began, because RemoveBelow
-// and Flush exclude each other.
+// syncSegment syncs one segment's files. None of them can have been deleted since the flush began,
+// because RemoveBelow and Flush exclude each other.
 func (l *Log) syncSegment(w segmentWork, point *recoveryPoint) error {
 	s := w.s
 	if w.log {
@@ -317,9 +325,9 @@ func (l *Log) syncSegment(w segmentWork, point *recoveryPoint) error {
 	return nil
 }
 
-// syncPointBeyond makes durable a recovery point that names no segment below end. Compaction calls it before it
-// replaces such segments: a power cut may leave an older recovery point, and recovery would begin at a byte of a file
-// that has other content.
+// syncPointBeyond makes durable a recovery point that names no segment below end. Compaction calls
+// it before it replaces such segments: a power cut may leave an older recovery point, and recovery
+// would begin at a byte of a file that has other content.
 func (l *Log) syncPointBeyond(end int64) error {
 	l.mu.RLock()
 	base := l.pointBase

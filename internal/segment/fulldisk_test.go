@@ -21,7 +21,8 @@ func inMemory(t *testing.T) (o opener, disk *vfs.Mem) {
 	return opener{t: t, fs: disk, dir: "/data/t-0", cfg: small, start: -1}, disk
 }
 
-// All records are deleted because the disk is full. Their files must go, although there is no space to begin another segment.
+// All records are deleted because the disk is full. Their files must go, although there is no space
+// to begin another segment.
 func TestDeletedRecordsLeaveAFullDisk(t *testing.T) {
 	o, disk := inMemory(t)
 	l := o.open()
@@ -41,8 +42,9 @@ func TestDeletedRecordsLeaveAFullDisk(t *testing.T) {
 	}
 }
 
-// The disk was full when a replica fetched batches, and took a part of them. Then compaction removed them on the other replica, so that this one goes on
-// behind them. After a restart they must not be there either.
+// The disk was full when a replica fetched batches, and took a part of them. Then compaction
+// removed them on the other replica, so that this one goes on behind them. After a restart they
+// must not be there either.
 func TestWhatAFullDiskHasTakenDoesNotComeBack(t *testing.T) {
 	for part := range 4 {
 		o, disk := inMemory(t)
@@ -81,7 +83,8 @@ func TestWhatAFullDiskHasTakenDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// The only copy of a partition has a damaged segment, whose time index can't be made again. Its records must expire all the same, and those behind it.
+// The only copy of a partition has a damaged segment, whose time index can't be made again. Its
+// records must expire all the same, and those behind it.
 func TestADamagedSegmentExpires(t *testing.T) {
 	o, disk := inMemory(t)
 	disk.SetNow(func() time.Time { return time.UnixMilli(t0) })
@@ -133,8 +136,8 @@ func TestReadsNeedNoSpace(t *testing.T) {
 	}
 }
 
-// The write-ahead log has written committed batches to an extent, and then another program fills the disk. The log takes the batches, which need no
-// space, and waits with their index.
+// The write-ahead log has written committed batches to an extent, and then another program fills
+// the disk. The log takes the batches, which need no space, and waits with their index.
 func TestBatchesInAnExtentNeedNoSpace(t *testing.T) {
 	d := newFilled(t, 0, 2*spillEntries)
 	want := bytes.Join(d.batches, nil)

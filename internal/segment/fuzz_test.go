@@ -75,8 +75,8 @@ func FuzzCleanPoint(f *testing.F) {
 	})
 }
 
-// FuzzLayout plans how to open a directory with any names. The plan names every file at most once, its segments are in
-// order, and planning changes nothing.
+// FuzzLayout plans how to open a directory with any names. The plan names every file at most once,
+// its segments are in order, and planning changes nothing.
 func FuzzLayout(f *testing.F) {
 	f.Add("00000000000000000000.log 00000000000000000000.index 00000000000000000005.log.cleaned 00000000000000000000-00000000000000000009.swap", int64(0))
 	f.Add("00000000000000000007.timeindex 00000000000000000009.log 00000000000000000009.log.tmp x.swap", int64(9))
@@ -119,7 +119,8 @@ func FuzzLayout(f *testing.F) {
 	})
 }
 
-// FuzzProducerSnapshot decodes any bytes as Kafka's file of producers' states, also with a correct checksum.
+// FuzzProducerSnapshot decodes any bytes as Kafka's file of producers' states, also with a correct
+// checksum.
 func FuzzProducerSnapshot(f *testing.F) {
 	mem := vfs.NewMem(1)
 	if err := WriteProducerSnapshot(mem, "/s", []ProducerEntry{{ProducerID: 1, LastSequence: 4, LastOffset: 9, TxnFirstOffset: -1}, {ProducerID: 2}}); err != nil {
@@ -156,8 +157,8 @@ func FuzzProducerSnapshot(f *testing.F) {
 	})
 }
 
-// FuzzIndexes replaces a sealed segment's index or time index by any bytes. Reads by offset and lookups by time return
-// the right result or a *DamageError.
+// FuzzIndexes replaces a sealed segment's index or time index by any bytes. Reads by offset and
+// lookups by time return the right result or a *DamageError.
 func FuzzIndexes(f *testing.F) {
 	f.Add([]byte{}, true, int64(3), int64(500))
 	f.Add([]byte{0, 0, 0, 1, 0, 0, 0, 2}, true, int64(3), int64(500))

@@ -43,8 +43,9 @@ func TestAGapAboveTheHolesIsDamage(t *testing.T) {
 	wantOffsets(t, l, 1, 2, 5)
 }
 
-// A log is filled from a compacted one whose first batches were removed, or all of them. It still begins at the same
-// offset as the other one, also after a restart, so that it serves the same offsets as the other replicas.
+// A log is filled from a compacted one whose first batches were removed, or all of them. It still
+// begins at the same offset as the other one, also after a restart, so that it serves the same
+// offsets as the other replicas.
 func TestALogFilledFromACompactedOneBeginsWhereThatDoes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		base  int64 // of the only batch, -1 if there is none
@@ -84,9 +85,9 @@ func TestALogFilledFromACompactedOneBeginsWhereThatDoes(t *testing.T) {
 	}
 }
 
-// Above what was flushed, a gap means that the last bytes of a file were lost with the power. That is so even if gaps
-// are allowed there, because a follower was about to fetch batches from a compacted log. The log ends at the gap, and
-// the offline check says the same.
+// Above what was flushed, a gap means that the last bytes of a file were lost with the power. That
+// is so even if gaps are allowed there, because a follower was about to fetch batches from a
+// compacted log. The log ends at the gap, and the offline check says the same.
 func TestATornFileIsNotTakenForACompactedOne(t *testing.T) {
 	for name, durable := range map[string]int64{"nothing is flushed": 0, "a part is flushed": 1} {
 		t.Run(name, func(t *testing.T) {

@@ -13,14 +13,16 @@ const (
 	timeEntrySize  = 12 // timestamp (8), relative offset (4)
 )
 
-// indexEntry says at which byte of the segment a batch begins. It names the batch by its last offset.
+// indexEntry says at which byte of the segment a batch begins. It names the batch by its last
+// offset.
 type indexEntry struct {
 	rel uint32 // last offset of the batch - base offset of the segment
 	pos uint32
 }
 
-// timeEntry is written together with an index entry. It says that no batch up to that of the index entry has a larger
-// timestamp than ts, and that the first batch with that timestamp ends at the relative offset rel.
+// timeEntry is written together with an index entry. It says that no batch up to that of the index
+// entry has a larger timestamp than ts, and that the first batch with that timestamp ends at the
+// relative offset rel.
 type timeEntry struct {
 	ts  int64
 	rel uint32
@@ -42,9 +44,9 @@ func decodeTimeEntry(b []byte) timeEntry {
 	return timeEntry{ts: int64(binary.BigEndian.Uint64(b)), rel: binary.BigEndian.Uint32(b[8:])}
 }
 
-// indexer makes index entries from the batches of a segment, in order, by Kafka's rule (LogSegment.append): a batch
-// gets an entry if more than interval bytes lie between it and the batch of the last entry. Entries wait in entries and
-// times until they are written.
+// indexer makes index entries from the batches of a segment, in order, by Kafka's rule
+// (LogSegment.append): a batch gets an entry if more than interval bytes lie between it and the
+// batch of the last entry. Entries wait in entries and times until they are written.
 type indexer struct {
 	base     int64
 	entries  []indexEntry
@@ -79,8 +81,8 @@ func (x *indexer) add(h record.Header, pos int64, interval int32, maxTs int64) {
 	x.tally.add(h)
 }
 
-// addTime adds a time entry if the largest timestamp has grown since the last one. It is also called when a segment
-// ends, so that the last entry of a sealed segment has its largest timestamp.
+// addTime adds a time entry if the largest timestamp has grown since the last one. It is also
+// called when a segment ends, so that the last entry of a sealed segment has its largest timestamp.
 func (x *indexer) addTime() {
 	if x.maxTs > x.lastTime {
 		x.times = append(x.times, timeEntry{ts: x.maxTs, rel: uint32(x.maxOff - x.base)})
@@ -119,13 +121,13 @@ func floorTime(entries []timeEntry, ts int64) (timeEntry, bool) {
 	return entries[i-1], true
 }
 
-// searchBlock is the size in bytes below which a search reads all entries that are left at once. That costs about as
-// much as reading a single one.
+// searchBlock is the size in bytes below which a search reads all entries that are left at once.
+// That costs about as much as reading a single one.
 const searchBlock = 4 << 10
 
-// search copies the last entry that is not above the one sought to out, and returns false if there is none. above
-// reports whether an encoded entry is above. The search reads from the file, so that an index that is rarely used takes
-// no memory.
+// search copies the last entry that is not above the one sought to out, and returns false if there
+// is none. above reports whether an encoded entry is above. The search reads from the file, so that
+// an index that is rarely used takes no memory.
 func (i indexFile) search(out []byte, above func([]byte) bool) (bool, error) {
 	if i.size == 0 {
 		return false, nil

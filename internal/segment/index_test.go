@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// TestIndexSearchFindsTheLastEntryNotAbove compares indexFile.search with a linear search, for files smaller than, as
-// large as and much larger than what is read at once.
+// TestIndexSearchFindsTheLastEntryNotAbove compares indexFile.search with a linear search, for
+// files smaller than, as large as and much larger than what is read at once.
 func TestIndexSearchFindsTheLastEntryNotAbove(t *testing.T) {
 	mem := vfs.NewMem(1)
 	if err := mem.MkdirAll("/d"); err != nil {
@@ -47,7 +47,8 @@ func TestIndexSearchFindsTheLastEntryNotAbove(t *testing.T) {
 	s.closeIdle()
 }
 
-// Appends do not wait while the missing index of a sealed segment is rebuilt, for which the whole segment is read.
+// Appends do not wait while the missing index of a sealed segment is rebuilt, for which the whole
+// segment is read.
 func TestAppendsGoOnWhileAnIndexIsBuilt(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}

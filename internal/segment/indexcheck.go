@@ -65,8 +65,8 @@ func (x *indexCheck) has(entries []timeEntry) bool {
 	return x.on && x.begun && bytes.Equal(b, x.allTimes)
 }
 
-// batch compares the entries for the batch b, which begins at pos, with it. Differences are kept in bad; an error is
-// that of a read.
+// batch compares the entries for the batch b, which begins at pos, with it. Differences are kept in
+// bad; an error is that of a read.
 func (x *indexCheck) batch(h record.Header, b []byte, pos, base int64) error {
 	if !x.on || x.bad != nil {
 		return nil
@@ -101,13 +101,15 @@ func (x *indexCheck) batch(h record.Header, b []byte, pos, base int64) error {
 	return nil
 }
 
-// holdsLatest reports whether the largest timestamp of a batch's records is ts, whatever its header says.
+// holdsLatest reports whether the largest timestamp of a batch's records is ts, whatever its header
+// says.
 func holdsLatest(h record.Header, b []byte, ts int64) bool {
 	maxTs, _ := recordsMaxTs(h, b)
 	return maxTs == ts
 }
 
-// finish returns what is wrong with the indexes of a segment that was read to its end, nil if nothing.
+// finish returns what is wrong with the indexes of a segment that was read to its end, nil if
+// nothing.
 func (x *indexCheck) finish() error {
 	if x.bad == nil && x.on && x.begun && x.sealed && (len(x.entries) > 0 || len(x.times) > 0) {
 		return errors.New("index points beyond the segment's last batch")
@@ -152,8 +154,9 @@ func (o *offlineIndex) batch(h record.Header, b []byte, pos int64) {
 	}
 }
 
-// finish returns what is wrong with the indexes of a sealed segment, nil if nothing. It must not be used for the
-// segment that was written last: a power cut may leave more or less of its indexes than of its batches.
+// finish returns what is wrong with the indexes of a sealed segment, nil if nothing. It must not be
+// used for the segment that was written last: a power cut may leave more or less of its indexes
+// than of its batches.
 func (o *offlineIndex) finish() error {
 	if o.err != nil {
 		return o.err

@@ -9,11 +9,13 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// testdata/kafka-4.3.1 is a partition's directory as Apache Kafka 4.3.1 left it when it was stopped:
-// index.interval.bytes 512, 300 batches of franz-go, codecs in turn, timestamps not in order.
+// testdata/kafka-4.3.1 is a partition's directory as Apache Kafka 4.3.1 left it when it was
+// stopped: index.interval.bytes 512, 300 batches of franz-go, codecs in turn, timestamps not in
+// order.
 const kafkaDir = "testdata/kafka-4.3.1"
 
-// Appending the batches of a log that Kafka has written gives the same .log and index files, byte for byte.
+// Appending the batches of a log that Kafka has written gives the same .log and index files, byte
+// for byte.
 func TestAppendingKafkasBatchesMakesKafkasFiles(t *testing.T) {
 	want := content(t, vfs.OS{}, kafkaDir, logExt)[fileName(0, logExt)]
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/kafka-0", cfg: Config{IndexIntervalBytes: 512}, start: -1}

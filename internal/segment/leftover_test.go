@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The disk is full when an extent is to replace an empty segment. So the batches are written to the segment instead, which is repaired later. The
-// repair must not touch the extent, because the write-ahead log still needs it.
+// The disk is full when an extent is to replace an empty segment. So the batches are written to the
+// segment instead, which is repaired later. The repair must not touch the extent, because the
+// write-ahead log still needs it.
 func TestARepairLeavesAnExtentAloneThatCouldNotTakeAPlace(t *testing.T) {
 	d := newFilled(t, 0, 10)
 	defer closeLog(t, d.l)

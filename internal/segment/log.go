@@ -13,13 +13,15 @@ import (
 	"github.com/chronik-go/chronik/internal/extent"
 )
 
-// Log is one partition's batches. One caller at a time may Append. One at a time may call Flush, RemoveBelow, Reset,
-// Close or Discard; a second one waits. Everything else is safe for concurrent use beside them.
+// Log is one partition's batches. One caller at a time may Append. One at a time may call Flush,
+// RemoveBelow, Reset, Close or Discard; a second one waits. Everything else is safe for concurrent
+// use beside them.
 //
-// After a write or a sync has failed with anything but a full disk, the log has failed: Append and Flush keep returning
-// that error, and nothing is retried. Reads continue.
+// After a write or a sync has failed with anything but a full disk, the log has failed: Append and
+// Flush keep returning that error, and nothing is retried. Reads continue.
 //
-// Lock order: flushMu, appendMu, mu, Files.mu. Readers take only mu and Files.mu, and never hold them across I/O.
+// Lock order: flushMu, appendMu, mu, Files.mu. Readers take only mu and Files.mu, and never hold
+// them across I/O.
 type Log struct {
 	files  *Files
 	clk    clock.Clock
@@ -88,8 +90,8 @@ func (l *Log) Damage() *DamageError { l.mu.RLock(); defer l.mu.RUnlock(); return
 // Lost returns the ranges that Open found damaged or missing below its argument durable, ascending.
 func (l *Log) Lost() []Lost { l.mu.RLock(); defer l.mu.RUnlock(); return l.lost }
 
-// FrontLost reports whether Open has found that the first segments of the log are missing, although they reached above
-// the log start.
+// FrontLost reports whether Open has found that the first segments of the log are missing, although
+// they reached above the log start.
 func (l *Log) FrontLost() bool { return l.frontLost }
 
 // Replaced returns how often segments were replaced by batches that the caller provided.
@@ -118,9 +120,9 @@ func (l *Log) usable() error {
 	return nil
 }
 
-// fail returns err. If it is final, the log has failed from then on, and usable returns it. Two errors are not final:
-// after a full disk the caller may retry, because nothing was acknowledged yet, and a damaged log must stay usable so
-// that it can be repaired or Reset.
+// fail returns err. If it is final, the log has failed from then on, and usable returns it. Two
+// errors are not final: after a full disk the caller may retry, because nothing was acknowledged
+// yet, and a damaged log must stay usable so that it can be repaired or Reset.
 func (l *Log) fail(err error) error {
 	if err == nil || errors.Is(err, syscall.ENOSPC) || damageOf(err) != nil {
 		return err
@@ -134,7 +136,8 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// segmentAt returns the index of the segment that offset belongs to: the last one whose base is not above it.
+// segmentAt returns the index of the segment that offset belongs to: the last one whose base is not
+// above it.
 func segmentAt(segs []*segment, offset int64) int {
 	return max(0, sort.Search(len(segs), func(i int) bool { return segs[i].base > offset })-1)
 }
@@ -147,9 +150,9 @@ func (l *Log) activeLocked() *segment {
 	return l.segs[len(l.segs)-1]
 }
 
-// Reset empties the log and lets it begin at start, for a replica that will get a full copy. It deletes the newest
-// files first, so that a crash leaves a shorter log and not one with a gap. The empty log is durable when Reset
-// returns.
+// Reset empties the log and lets it begin at start, for a replica that will get a full copy. It
+// deletes the newest files first, so that a crash leaves a shorter log and not one with a gap. The
+// empty log is durable when Reset returns.
 func (l *Log) Reset(start int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

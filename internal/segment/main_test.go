@@ -47,8 +47,8 @@ func (o opener) open() *Log {
 	return l
 }
 
-// built holds the batches that batchAt has built, because tests with many seeds need the same ones, and creating
-// compressors is slow.
+// built holds the batches that batchAt has built, because tests with many seeds need the same ones,
+// and creating compressors is slow.
 var built sync.Map // of batchKey to []byte
 
 type batchKey struct {
@@ -58,8 +58,8 @@ type batchKey struct {
 	codec   record.Codec
 }
 
-// batchAt builds a batch of n records of about size bytes in all. Timestamps grow with the offset, but not steadily.
-// The result is the caller's.
+// batchAt builds a batch of n records of about size bytes in all. Timestamps grow with the offset,
+// but not steadily. The result is the caller's.
 func batchAt(t testing.TB, base int64, epoch int32, n, size int, codec record.Codec) []byte {
 	t.Helper()
 	key := batchKey{base, epoch, n, size, codec}
@@ -89,7 +89,8 @@ func buildAt(t testing.TB, base int64, epoch int32, n, size int, codec record.Co
 	return out
 }
 
-// fill appends count batches of varying size, one to four records each, and returns all their bytes.
+// fill appends count batches of varying size, one to four records each, and returns all their
+// bytes.
 func fill(t testing.TB, l *Log, count int, epoch int32) []byte {
 	t.Helper()
 	var all []byte

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Compaction takes the memory of a batch a few times, and less than a byte for each of its records: a batch of 1 MiB may have 20 million.
+// Compaction takes the memory of a batch a few times, and less than a byte for each of its records:
+// a batch of 1 MiB may have 20 million.
 func TestABatchOfManyRecordsIsCompactedInLittleMemory(t *testing.T) {
 	const records = 1_000_000
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}

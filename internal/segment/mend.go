@@ -6,10 +6,11 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// The CRC of a batch does not cover its offset and its leader epoch. If one of them changes on the disk, the batch still
-// passes the CRC check, and in a compacted log even the wrong offset may look right. But the sum over the segment's headers
-// no longer matches the one that was counted when the batches were appended. If one field of one header has changed, the two
-// sums tell what it was (record.WithSum), and no other replica is needed.
+// The CRC of a batch does not cover its offset and its leader epoch. If one of them changes on the
+// disk, the batch still passes the CRC check, and in a compacted log even the wrong offset may look
+// right. But the sum over the segment's headers no longer matches the one that was counted when the
+// batches were appended. If one field of one header has changed, the two sums tell what it was
+// (record.WithSum), and no other replica is needed.
 
 // mended is what mend has found.
 type mended uint8
@@ -20,7 +21,8 @@ const (
 	mendDone                  // the one field that had changed was repaired
 )
 
-// mend repairs a single field that has changed in the batch headers of a segment. The caller holds no lock.
+// mend repairs a single field that has changed in the batch headers of a segment. The caller holds
+// no lock.
 func (l *Log) mend(s *segment) (mended, error) {
 	l.mu.RLock()
 	want, size, end := s.knownLocked(), s.size, s.end
@@ -66,8 +68,9 @@ func (l *Log) mend(s *segment) (mended, error) {
 	return mendDone, nil
 }
 
-// changedHeader looks for the batch whose header, with one field changed, adds diff to the sum of the segment, and returns
-// that header and its position. The offsets must fit between those of the batches around it.
+// changedHeader looks for the batch whose header, with one field changed, adds diff to the sum of
+// the segment, and returns that header and its position. The offsets must fit between those of the
+// batches around it.
 func (l *Log) changedHeader(s *segment, size, end int64, diff uint64) (fix []byte, at int64, err error) {
 	l.mu.RLock()
 	known, holes := l.epochs, l.cleaned.Holes
@@ -114,8 +117,9 @@ func (s *segment) sound(header []byte, pos int64) bool {
 	return err == nil
 }
 
-// eachHeader calls f with the header of each batch in a segment's first size bytes, and its position, until f returns
-// false. The bytes belong to f until it returns. whole reports that the headers lead from one to the next up to the end.
+// eachHeader calls f with the header of each batch in a segment's first size bytes, and its
+// position, until f returns false. The bytes belong to f until it returns. whole reports that the
+// headers lead from one to the next up to the end.
 func eachHeader(s *segment, size int64, f func(b []byte, pos int64) bool) (whole bool, err error) {
 	buf := walkBufs.Get().(*[walkChunk]byte)
 	defer walkBufs.Put(buf)

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// An administrator removes a file of a closed segment while the log is in use. An index is made again. Without the batches, reads say that they are damaged,
-// so that they are fetched from another replica. In neither case does the log fail.
+// An administrator removes a file of a closed segment while the log is in use. An index is made
+// again. Without the batches, reads say that they are damaged, so that they are fetched from
+// another replica. In neither case does the log fail.
 func TestAFileThatWasRemovedFromALogInUse(t *testing.T) {
 	for _, ext := range segmentExts {
 		t.Run(ext, func(t *testing.T) {

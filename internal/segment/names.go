@@ -25,7 +25,8 @@ const (
 // segmentExts are the extensions of the files that make up a segment.
 var segmentExts = [...]string{logExt, indexExt, timeExt, txnExt}
 
-// fileName returns the name that Kafka gives a segment's file: the base offset in 20 digits, and the extension.
+// fileName returns the name that Kafka gives a segment's file: the base offset in 20 digits, and
+// the extension.
 func fileName(base int64, ext string) string { return fmt.Sprintf("%020d%s", base, ext) }
 
 // parseName splits a name that fileName returned.
@@ -41,7 +42,8 @@ func parseName(name string) (base int64, ext string, ok bool) {
 	return base, name[i:], true
 }
 
-// parseSegmentFile is parseName for the files that make up a segment; ok is false for any other file.
+// parseSegmentFile is parseName for the files that make up a segment; ok is false for any other
+// file.
 func parseSegmentFile(name string) (base int64, ext string, ok bool) {
 	base, ext, ok = parseName(name)
 	return base, ext, ok && slices.Contains(segmentExts[:], ext)
@@ -56,7 +58,8 @@ func BaseOffset(file string) (int64, bool) {
 // swapName returns the name of a new segment that replaces the segments in [base, end).
 func swapName(base, end int64) string { return fmt.Sprintf("%020d-%020d%s", base, end, swapExt) }
 
-// repairedName returns the name of the first of several files that replace the segments in [base, end).
+// repairedName returns the name of the first of several files that replace the segments in [base,
+// end).
 func repairedName(base, end int64) string {
 	return fmt.Sprintf("%020d-%020d%s", base, end, repairedExt)
 }
@@ -73,8 +76,8 @@ func parseRange(name, ext string) (base, end int64, ok bool) {
 	return base, end, err1 == nil && err2 == nil && base >= 0 && end > base
 }
 
-// parseBatchFile returns the base offset of a file that holds batches, by its name: a segment's log, or one that
-// compaction or a repair was writing.
+// parseBatchFile returns the base offset of a file that holds batches, by its name: a segment's
+// log, or one that compaction or a repair was writing.
 func parseBatchFile(name string) (base int64, ok bool) {
 	for _, ext := range []string{swapExt, repairedExt} {
 		if base, _, ok := parseRange(name, ext); ok {

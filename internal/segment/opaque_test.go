@@ -63,8 +63,8 @@ func wide(t testing.TB, b []byte) []byte {
 	return out.Bytes()
 }
 
-// unreadable lists batches that older releases have acknowledged although nobody can read them: the CRC is right, but
-// the content is not.
+// unreadable lists batches that older releases have acknowledged although nobody can read them: the
+// CRC is right, but the content is not.
 var unreadable = []struct {
 	name string
 	make func(t testing.TB, b []byte) []byte
@@ -94,8 +94,9 @@ var unreadable = []struct {
 	}},
 }
 
-// A batch with the right CRC is not damaged, whatever its content is. Lookups by time use the timestamp in its header,
-// the scrubber and the offline check accept it, and compaction keeps it. It is logged once.
+// A batch with the right CRC is not damaged, whatever its content is. Lookups by time use the
+// timestamp in its header, the scrubber and the offline check accept it, and compaction keeps it.
+// It is logged once.
 func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 	for _, kind := range unreadable {
 		t.Run(kind.name, func(t *testing.T) {
@@ -168,8 +169,8 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 	}
 }
 
-// A lookup by time returns the first offset of an unreadable batch if the timestamp in its header matches, because the
-// client may be able to read it.
+// A lookup by time returns the first offset of an unreadable batch if the timestamp in its header
+// matches, because the client may be able to read it.
 func TestAnUnreadableBatchIsFoundByItsHeader(t *testing.T) {
 	o := onDisk(t, small)
 	l := o.open()

@@ -26,8 +26,9 @@ func foreign(t *testing.T, n int64) (all []byte) {
 	return all
 }
 
-// An extent is being written over the file of another topic's segment. The last flushed batch is damaged, and the power fails. Recovery searches for
-// the next sound batch behind the damage. It must not find one of the other topic's records, nor may a reader after one more restart.
+// An extent is being written over the file of another topic's segment. The last flushed batch is
+// damaged, and the power fails. Recovery searches for the next sound batch behind the damage. It
+// must not find one of the other topic's records, nor may a reader after one more restart.
 func TestDamageNeverShowsRecordsOfTheFileThatWasWrittenOver(t *testing.T) {
 	other := foreign(t, 12)
 	for damaged := range int64(record.BatchOverhead + 5) {
@@ -64,8 +65,8 @@ func TestDamageNeverShowsRecordsOfTheFileThatWasWrittenOver(t *testing.T) {
 	}
 }
 
-// The recovery point on the disk is older than the checkpoint, because it is not synced. One batch behind the recovery point is damaged. The batches
-// after it must stay readable.
+// The recovery point on the disk is older than the checkpoint, because it is not synced. One batch
+// behind the recovery point is damaged. The batches after it must stay readable.
 func TestABadBatchBehindTheRecoveryPointCostsNoMoreThanItself(t *testing.T) {
 	d := newFilled(t, 0, 0)
 	if err := d.disk.Remove(d.place.File.Name()); err != nil {
@@ -100,7 +101,8 @@ func TestABadBatchBehindTheRecoveryPointCostsNoMoreThanItself(t *testing.T) {
 	}
 }
 
-// The offline tools read the file of a busy partition while a server uses it, or after one was killed. They must print no records of another topic.
+// The offline tools read the file of a busy partition while a server uses it, or after one was
+// killed. They must print no records of another topic.
 func TestOfflineToolsDoNotReadTheFileThatWasWrittenOver(t *testing.T) {
 	other := foreign(t, 40)
 	for _, damaged := range []bool{false, true} {

@@ -11,9 +11,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Plan is what opening a log does with the files in its directory before it reads a batch. It completes or removes what
-// a crash has interrupted: compactions, replacements of files, and deletions. The names of the files and the log start
-// decide it alone. Open executes the plan; the offline tools print it.
+// Plan is what opening a log does with the files in its directory before it reads a batch. It
+// completes or removes what a crash has interrupted: compactions, replacements of files, and
+// deletions. The names of the files and the log start decide it alone. Open executes the plan; the
+// offline tools print it.
 type Plan struct {
 	Segments []SegmentFile // the files that hold the log's batches, ascending by offset
 	Removed  []Leftover    // ascending by name
@@ -28,8 +29,8 @@ type Plan struct {
 type SegmentFile struct {
 	File      string // as it is named before the plan is executed
 	Base, End int64  // End is where the next segment begins; -1 for the last
-	// Swap: File is a compacted segment, which a crash has kept from replacing the segments that it was made from. The
-	// plan completes that.
+	// Swap: File is a compacted segment, which a crash has kept from replacing the segments that it
+	// was made from. The plan completes that.
 	Swap bool
 
 	indexed  bool // both index files exist
@@ -60,8 +61,8 @@ const (
 	syncNames // makes the steps before it durable
 )
 
-// ReadPlan returns the plan for a log's directory, and changes nothing. logStart is where the log starts, -1 if that is
-// unknown.
+// ReadPlan returns the plan for a log's directory, and changes nothing. logStart is where the log
+// starts, -1 if that is unknown.
 func ReadPlan(fsys vfs.FS, dir string, logStart int64) (Plan, error) {
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -100,8 +101,8 @@ func replacesSegments(name string) bool {
 type planner struct {
 	dir  string
 	plan Plan
-	// current holds the names in the directory after the steps so far, each with the name that the file has before the
-	// first step.
+	// current holds the names in the directory after the steps so far, each with the name that the
+	// file has before the first step.
 	current map[string]string
 }
 
@@ -113,8 +114,8 @@ func newPlanner(dir string, names []string) *planner {
 	return p
 }
 
-// planReplacements returns the steps that put new segments in the place of old ones, in a log's directory that holds files with
-// these names.
+// planReplacements returns the steps that put new segments in the place of old ones, in a log's
+// directory that holds files with these names.
 func planReplacements(dir string, names []string) []step {
 	p := newPlanner(dir, names)
 	p.completeRepairs()
@@ -136,7 +137,8 @@ func (p *planner) gone(name, why string, args ...any) {
 	delete(p.current, name)
 }
 
-// dropUnfinishedCompactions removes what a compaction was writing. The segments that it read are still in use.
+// dropUnfinishedCompactions removes what a compaction was writing. The segments that it read are
+// still in use.
 func (p *planner) dropUnfinishedCompactions() {
 	for _, name := range p.names() {
 		if strings.HasSuffix(name, cleanedExt) {
@@ -153,7 +155,8 @@ func (p *planner) rename(from, to string) {
 
 func (p *planner) sync() { p.plan.steps = append(p.plan.steps, step{op: syncNames}) }
 
-// clear removes the segments in [base, end), which the file by takes the place of. The .log at base stays until by replaces it.
+// clear removes the segments in [base, end), which the file by takes the place of. The .log at base
+// stays until by replaces it.
 func (p *planner) clear(base, end int64, by string) {
 	for _, s := range replaceSteps(p.names(), base, end) {
 		if s.op == removeFile {
@@ -164,9 +167,9 @@ func (p *planner) clear(base, end int64, by string) {
 	}
 }
 
-// completeRepairs removes the segments that several new files replace (see rebuildfile.go). Each new file gets the name of one that
-// counts by itself, the first one last: the others are known by it. completeSwaps takes them in ascending order, so that none removes
-// another one.
+// completeRepairs removes the segments that several new files replace (see rebuildfile.go). Each
+// new file gets the name of one that counts by itself, the first one last: the others are known by
+// it. completeSwaps takes them in ascending order, so that none removes another one.
 func (p *planner) completeRepairs() {
 	for _, first := range p.names() {
 		base, end, ok := parseRange(first, repairedExt)
@@ -185,7 +188,8 @@ func (p *planner) completeRepairs() {
 	}
 }
 
-// completeSwaps puts new segments in the place of those in their range (see cleanfile.go for the whole sequence).
+// completeSwaps puts new segments in the place of those in their range (see cleanfile.go for the
+// whole sequence).
 func (p *planner) completeSwaps() {
 	for _, swap := range p.names() {
 		base, end, ok := parseRange(swap, swapExt)
@@ -202,9 +206,9 @@ func (p *planner) completeSwaps() {
 	}
 }
 
-// replaceSteps returns the steps that must be durable before a compacted segment gets its name: they remove the
-// segments in [from, end), of which names are the files. The .log at from stays, because renaming the compacted segment
-// replaces it.
+// replaceSteps returns the steps that must be durable before a compacted segment gets its name:
+// they remove the segments in [from, end), of which names are the files. The .log at from stays,
+// because renaming the compacted segment replaces it.
 func replaceSteps(names []string, from, end int64) (steps []step) {
 	for _, name := range names {
 		base, ext, ok := parseSegmentFile(name)
@@ -249,9 +253,9 @@ func (p *planner) findSegments() {
 	}
 }
 
-// dropBelow removes the segments that lie entirely below the log start, oldest first. RemoveBelow had removed them before
-// the power failed, but each deletion survives a power cut or not by itself. What has come back may have gaps, which
-// must not be taken for the end of the log.
+// dropBelow removes the segments that lie entirely below the log start, oldest first. RemoveBelow
+// had removed them before the power failed, but each deletion survives a power cut or not by
+// itself. What has come back may have gaps, which must not be taken for the end of the log.
 func (p *planner) dropBelow(logStart int64) {
 	for len(p.plan.Segments) > 1 && p.plan.Segments[1].Base <= logStart {
 		for _, ext := range segmentExts {

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ProducerEntry is one producer's state in a producer snapshot: what is known of its last batch (Kafka's
-// ProducerStateManager).
+// ProducerEntry is one producer's state in a producer snapshot: what is known of its last batch
+// (Kafka's ProducerStateManager).
 type ProducerEntry struct {
 	ProducerID       int64
 	ProducerEpoch    int16
@@ -29,11 +29,12 @@ const (
 	maxProducerEntries = 16 << 20
 )
 
-// ProducerSnapshotName returns the name that Kafka gives the snapshot of the producers' state at offset.
+// ProducerSnapshotName returns the name that Kafka gives the snapshot of the producers' state at
+// offset.
 func ProducerSnapshotName(offset int64) string { return fileName(offset, snapshotExt) }
 
-// WriteProducerSnapshot writes a snapshot in Kafka's format. A crash leaves the complete file or none. It is durable
-// once the caller has synced the directory.
+// WriteProducerSnapshot writes a snapshot in Kafka's format. A crash leaves the complete file or
+// none. It is durable once the caller has synced the directory.
 func WriteProducerSnapshot(fsys vfs.FS, name string, entries []ProducerEntry) error {
 	be := binary.BigEndian
 	b := make([]byte, snapshotHeader, snapshotHeader+len(entries)*snapshotEntry)
@@ -53,8 +54,9 @@ func WriteProducerSnapshot(fsys vfs.FS, name string, entries []ProducerEntry) er
 	return replaceFile(fsys, name, b)
 }
 
-// ReadProducerSnapshot reads a file that WriteProducerSnapshot or Kafka has written. It returns a *DamageError if the
-// file is not complete, and an *IOError that matches fs.ErrNotExist if it is missing.
+// ReadProducerSnapshot reads a file that WriteProducerSnapshot or Kafka has written. It returns a
+// *DamageError if the file is not complete, and an *IOError that matches fs.ErrNotExist if it is
+// missing.
 func ReadProducerSnapshot(fsys vfs.FS, name string) ([]ProducerEntry, error) {
 	b, err := readFile(fsys, name, snapshotHeader+maxProducerEntries*snapshotEntry)
 	if err != nil {

@@ -119,8 +119,9 @@ func TestReadOutsideTheLog(t *testing.T) {
 	}
 }
 
-// TestReplayComparesAndSkips tests the log's part of rule 7 in docs/raft.md: entries after a checkpoint are applied
-// again, and batches that the log has already are recognised by offset and CRC.
+// TestReplayComparesAndSkips tests the log's part of rule 7 in docs/raft.md: entries after a
+// checkpoint are applied again, and batches that the log has already are recognised by offset and
+// CRC.
 func TestReplayComparesAndSkips(t *testing.T) {
 	o := onDisk(t, small)
 	l := o.open()
@@ -151,8 +152,9 @@ func TestReplayComparesAndSkips(t *testing.T) {
 	}
 }
 
-// TestDeltaByOffsetsMakesIdenticalLogs tests the log's part of rule 13 in docs/raft.md: a follower fetches a range of
-// offsets as whole batches, and continues where it stopped. Its segments end at other offsets than the leader's.
+// TestDeltaByOffsetsMakesIdenticalLogs tests the log's part of rule 13 in docs/raft.md: a follower
+// fetches a range of offsets as whole batches, and continues where it stopped. Its segments end at
+// other offsets than the leader's.
 func TestDeltaByOffsetsMakesIdenticalLogs(t *testing.T) {
 	leader := onDisk(t, small).open()
 	defer closeLog(t, leader)
@@ -311,8 +313,8 @@ func TestReadsBesideAppendFlushAndDeletion(t *testing.T) {
 	}
 }
 
-// ReadNext returns the offset to continue at, whatever has ended the read. With exact it leaves out a first batch that
-// is too large.
+// ReadNext returns the offset to continue at, whatever has ended the read. With exact it leaves out
+// a first batch that is too large.
 func TestReadNextLeadsThroughTheLog(t *testing.T) {
 	l := onDisk(t, small).open()
 	defer closeLog(t, l)
@@ -349,8 +351,8 @@ func TestReadNextLeadsThroughTheLog(t *testing.T) {
 	}
 }
 
-// flipped returns a log of nine batches, each with one record, in which a bit in the header of the batch at offset 3 has changed on the disk. at is a
-// position in the header.
+// flipped returns a log of nine batches, each with one record, in which a bit in the header of the
+// batch at offset 3 has changed on the disk. at is a position in the header.
 func flipped(t *testing.T, at int64, bit uint) (opener, *Log) {
 	t.Helper()
 	mem := vfs.NewMem(1)
@@ -386,7 +388,8 @@ func wantAllBut3(t *testing.T, l *Log, end int64, what string) {
 	}
 }
 
-// A bit in the header of a batch has changed on the disk. The sound batches around it can still be read, also while others are appended.
+// A bit in the header of a batch has changed on the disk. The sound batches around it can still be
+// read, also while others are appended.
 func TestADamagedHeaderHidesNoOtherBatch(t *testing.T) {
 	for at := range int64(record.BatchOverhead) {
 		_, l := flipped(t, at, 3)
@@ -400,8 +403,9 @@ func TestADamagedHeaderHidesNoOtherBatch(t *testing.T) {
 	}
 }
 
-// The offset in the header of a batch has changed on the disk, perhaps to that of a later batch. No CRC covers it. No reader may get this batch in the
-// place of another, and the others can still be read.
+// The offset in the header of a batch has changed on the disk, perhaps to that of a later batch. No
+// CRC covers it. No reader may get this batch in the place of another, and the others can still be
+// read.
 func TestABatchWithAChangedOffsetIsNotReadForAnother(t *testing.T) {
 	for bit := range uint(5) {
 		_, l := flipped(t, 7, bit)
@@ -410,7 +414,8 @@ func TestABatchWithAChangedOffsetIsNotReadForAnother(t *testing.T) {
 	}
 }
 
-// The offset of a batch has changed on the disk, and the header behind it is damaged. The batches that follow can still be read, each at its offset.
+// The offset of a batch has changed on the disk, and the header behind it is damaged. The batches
+// that follow can still be read, each at its offset.
 func TestAChangedOffsetBesideADamagedHeaderHidesNoOtherBatch(t *testing.T) {
 	o, l := flipped(t, 7, 2) // 3 becomes 7
 	defer closeLog(t, l)
@@ -424,8 +429,8 @@ func TestAChangedOffsetBesideADamagedHeaderHidesNoOtherBatch(t *testing.T) {
 	}
 }
 
-// The offset of a batch has changed on the disk to one behind the last checkpoint. The next start removes what lies behind the checkpoint, and must leave
-// the batches before it.
+// The offset of a batch has changed on the disk to one behind the last checkpoint. The next start
+// removes what lies behind the checkpoint, and must leave the batches before it.
 func TestAChangedOffsetRemovesNoOtherBatch(t *testing.T) {
 	o, l := flipped(t, 7, 2)
 	closeLog(t, l)
@@ -440,8 +445,8 @@ func TestAChangedOffsetRemovesNoOtherBatch(t *testing.T) {
 	wantAllBut3(t, l, 6, "after a restart")
 }
 
-// In a compacted log, the offset of a batch has changed on the disk to one between the next batches. A consumer must not get that batch in another place,
-// and then miss the one behind it.
+// In a compacted log, the offset of a batch has changed on the disk to one between the next
+// batches. A consumer must not get that batch in another place, and then miss the one behind it.
 func TestAChangedOffsetInACompactedLogSkipsNoRecord(t *testing.T) {
 	offsets := []int64{0, 5, 10, 20, 30}
 	for _, size := range []int{1, 200, 1000} {

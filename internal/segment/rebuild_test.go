@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// compactedRebuild returns a log in a directory of its own whose segments hold the batches at old, as after a compaction.
+// compactedRebuild returns a log in a directory of its own whose segments hold the batches at old,
+// as after a compaction.
 func compactedRebuild(t *testing.T, mem *vfs.Mem, old ...int64) (opener, *Log) {
 	t.Helper()
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, SegmentAge: math.MaxInt64}, start: 0}
@@ -53,8 +54,9 @@ func batchesAt(t *testing.T, offsets ...int64) (batches [][]byte) {
 	return batches
 }
 
-// Several segments are replaced by those of a replica that has compacted less. Whenever the power fails, the log holds all of the old batches or all
-// of the new ones. A mixture could lack tombstones.
+// Several segments are replaced by those of a replica that has compacted less. Whenever the power
+// fails, the log holds all of the old batches or all of the new ones. A mixture could lack
+// tombstones.
 func TestRebuiltSegmentsReplaceTheOldOnesAtOnce(t *testing.T) {
 	mem := vfs.NewMem(1)
 	old := []int64{0, 10, 11, 12, 13, 14, 15, 40, 41, 42, 43, 44, 45, 46, 47, 90, 100}
@@ -90,7 +92,8 @@ func TestRebuiltSegmentsReplaceTheOldOnesAtOnce(t *testing.T) {
 	}
 }
 
-// The disk fails at some moment of the replacement, and the node starts again. Then, too, the log holds all of the old batches or all of the new ones.
+// The disk fails at some moment of the replacement, and the node starts again. Then, too, the log
+// holds all of the old batches or all of the new ones.
 func TestADiskThatFailsDuringARebuildCostsNothing(t *testing.T) {
 	old := []int64{0, 10, 11, 12, 13, 14, 15, 40, 41, 42, 43, 44, 45, 46, 47, 90, 100}
 	var all []int64
@@ -130,8 +133,8 @@ func offsetsOf(t *testing.T, l *Log) (offsets []int64) {
 	return offsets
 }
 
-// The batches of a compacted segment lie so far apart that the offsets of one file can't reach from the first to the last. None of them may be
-// taken for one that compaction has removed.
+// The batches of a compacted segment lie so far apart that the offsets of one file can't reach from
+// the first to the last. None of them may be taken for one that compaction has removed.
 func TestBatchesFarApartAreRebuilt(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64}, start: 0}
 	l := o.open()
@@ -162,7 +165,8 @@ func TestBatchesFarApartAreRebuilt(t *testing.T) {
 	wantOffsets(t, l, 0, far, last)
 }
 
-// A marker that aborts a transaction is in the last of several new files. Readers of committed records must be told of the transaction.
+// A marker that aborts a transaction is in the last of several new files. Readers of committed
+// records must be told of the transaction.
 func TestAMarkerInARebuiltSegmentCounts(t *testing.T) {
 	_, l := compactedRebuild(t, vfs.NewMem(1), 0, 40, 41, 100)
 	defer closeLog(t, l)
@@ -175,8 +179,8 @@ func TestAMarkerInARebuiltSegmentCounts(t *testing.T) {
 	}
 }
 
-// The disk is full when rebuilt segments get their names. The next attempt gets other batches, which fit into one file. After a restart every batch
-// must be there once.
+// The disk is full when rebuilt segments get their names. The next attempt gets other batches,
+// which fit into one file. After a restart every batch must be there once.
 func TestARebuildThatAFullDiskHasStoppedLeavesNothingBehind(t *testing.T) {
 	mem := vfs.NewMem(1)
 	kept := []int64{0, 40, 41, 90, 100}
@@ -205,8 +209,8 @@ func TestARebuildThatAFullDiskHasStoppedLeavesNothingBehind(t *testing.T) {
 	wantOffsets(t, l, kept...)
 }
 
-// The first batch behind a rebuilt segment is damaged, its leader epoch too. That epoch must not count: all later batches would seem to be
-// damaged, and would be fetched again without end.
+// The first batch behind a rebuilt segment is damaged, its leader epoch too. That epoch must not
+// count: all later batches would seem to be damaged, and would be fetched again without end.
 func TestTheEpochOfADamagedBatchDoesNotCount(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}, start: 0}

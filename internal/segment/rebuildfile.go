@@ -10,13 +10,17 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// How rebuilt files replace the old ones. A crash at any moment leaves either the old segments or the new ones, never some of both:
-// after a repair with records of another replica, a mixture could lack tombstones (CleanPoint.Horizon).
+// How rebuilt files replace the old ones. A crash at any moment leaves either the old segments or
+// the new ones, never some of both: after a repair with records of another replica, a mixture could
+// lack tombstones (CleanPoint.Horizon).
 //
-//  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next start removes them.
-//  2. What describes the old segments is changed or removed, durably: the clean point, the summaries, the leader epochs.
-//  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of a compaction, else to
-//     <base>-<end>.repaired. From now on the new files count. The steps that follow are those of the next start (Plan).
+//  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next
+//     start removes them.
+//  2. What describes the old segments is changed or removed, durably: the clean point, the
+//     summaries, the leader epochs.
+//  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
+//     a compaction, else to <base>-<end>.repaired. From now on the new files count. The steps that
+//     follow are those of the next start (Plan).
 
 // rebuilt is one of the files that a Rebuild writes.
 type rebuilt struct {
@@ -28,7 +32,8 @@ type rebuilt struct {
 	tally
 }
 
-// takes reports whether the file may hold the batch h behind more bytes that are to be written to it.
+// takes reports whether the file may hold the batch h behind more bytes that are to be written to
+// it.
 func (x *rebuilt) takes(h record.Header, more int, limit int64) bool {
 	size := x.size + int64(more)
 	return (size == 0 || size+int64(h.Size()) <= limit) && len(x.aborted) < maxAborted && h.LastOffset()-x.base <= math.MaxInt32
@@ -65,7 +70,8 @@ func (r *Rebuild) seal() error {
 	return ioErr("close", x.tmp, err)
 }
 
-// write writes the first batches of b, as many as fit into one file, and returns how many bytes they have.
+// write writes the first batches of b, as many as fit into one file, and returns how many bytes
+// they have.
 func (r *Rebuild) write(b []byte) (n int, err error) {
 	h, _ := record.ParseHeader(b) // checked before
 	if len(r.files) == 0 {
@@ -111,8 +117,9 @@ func (r *Rebuild) Abort() {
 	r.files = nil
 }
 
-// Commit replaces the old segments by the new files, durably and all at once. If the new files hold only a part of what was missing in front of the
-// log, an empty segment stands for the rest. Errors are ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not complete.
+// Commit replaces the old segments by the new files, durably and all at once. If the new files hold
+// only a part of what was missing in front of the log, an empty segment stands for the rest. Errors
+// are ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not complete.
 func (r *Rebuild) Commit() error {
 	defer r.Abort()
 	if !r.Full() {
@@ -167,7 +174,8 @@ func (r *Rebuild) Commit() error {
 	return nil
 }
 
-// epochsWith returns the log's leader epochs as they are with the new files in the place of the segments from index at on, and whether that changes them.
+// epochsWith returns the log's leader epochs as they are with the new files in the place of the
+// segments from index at on, and whether that changes them.
 func (r *Rebuild) epochsWith(at int) (e epochs, changed bool) {
 	after := firstEpoch(r.log.segments()[at+len(r.old):])
 	r.log.mu.RLock()
@@ -175,8 +183,9 @@ func (r *Rebuild) epochsWith(at int) (e epochs, changed bool) {
 	return r.log.epochs.replace(r.base, r.next, r.starts, r.last, after)
 }
 
-// describe makes the small files true for the old segments and for the new ones. epochs says that the leader epochs differ: their
-// file is removed until the next flush, and a start without it reads them from the batches.
+// describe makes the small files true for the old segments and for the new ones. epochs says that
+// the leader epochs differ: their file is removed until the next flush, and a start without it
+// reads them from the batches.
 func (r *Rebuild) describe(epochs bool) error {
 	l := r.log
 	if l.pointSynced < r.end { // an older recovery point may name a byte of an old file
@@ -205,7 +214,8 @@ func (r *Rebuild) describe(epochs bool) error {
 	return l.fail(l.removeFile(epochFile))
 }
 
-// install puts the new files in the place of the old ones. After an error the old ones are still there, or the log has failed.
+// install puts the new files in the place of the old ones. After an error the old ones are still
+// there, or the log has failed.
 func (r *Rebuild) install() error {
 	l, counts := r.log, swapName(r.base, r.end)
 	if len(r.files) > 1 {
@@ -237,7 +247,8 @@ func (r *Rebuild) install() error {
 	return nil
 }
 
-// removeStrays removes files that an earlier rebuild could not remove, because they would count together with the new ones.
+// removeStrays removes files that an earlier rebuild could not remove, because they would count
+// together with the new ones.
 func (r *Rebuild) removeStrays() error {
 	names, err := r.log.files.fs.List(r.log.dir)
 	if err != nil {
@@ -298,8 +309,8 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 	}
 }
 
-// firstEpoch returns the leader epoch of the first batch in segs, and that batch's offset. The epoch is
-// -1 if there is no batch, or none that can be read.
+// firstEpoch returns the leader epoch of the first batch in segs, and that batch's offset. The
+// epoch is -1 if there is no batch, or none that can be read.
 func firstEpoch(segs []*segment) epochStart {
 	for _, s := range segs {
 		if s.size > 0 {

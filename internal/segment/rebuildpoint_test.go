@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The last segment is rebuilt from a replica that has compacted it, so that batches move to other places in the file. Then the power fails. The
-// recovery point on the disk may be from before the repair, because recovery points are not synced. A restart must not report damage.
+// The last segment is rebuilt from a replica that has compacted it, so that batches move to other
+// places in the file. Then the power fails. The recovery point on the disk may be from before the
+// repair, because recovery points are not synced. A restart must not report damage.
 func TestARecoveryPointFromBeforeARepair(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}, start: 0}

@@ -49,7 +49,8 @@ func (r *recovery) recoverSegments() error {
 	return nil
 }
 
-// flushedPart returns the index of the first segment to recover, and how many bytes of it are trusted.
+// flushedPart returns the index of the first segment to recover, and how many bytes of it are
+// trusted.
 func (r *recovery) flushedPart() (from int, pos int64) {
 	l, p := r.l, r.point
 	if !r.hasPoint() {
@@ -66,15 +67,16 @@ func (r *recovery) flushedPart() (from int, pos int64) {
 		l.flushed = p.offset
 		return i, p.pos
 	}
-	// The segment that the point names does not exist. It is missing, unless it was deleted below the log start.
+	// The segment that the point names does not exist. It is missing, unless it was deleted below
+	// the log start.
 	if last := l.segs[len(l.segs)-1]; last.base < p.base && p.offset > r.logStart {
 		r.noteDamage(l.file(fileName(p.base, logExt)), 0, "file is missing")
 	}
 	return 0, 0
 }
 
-// recoverSegment recovers s, of which the bytes [0, trusted) are known to be on disk, and sets its size and end. bad is
-// why the log ends there, nil if it does not.
+// recoverSegment recovers s, of which the bytes [0, trusted) are known to be on disk, and sets its
+// size and end. bad is why the log ends there, nil if it does not.
 func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	l := r.l
 	fileSize := s.size
@@ -90,7 +92,8 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		return nil, err
 	}
 	s.loaded = true
-	// Between the last index entry and the recovery point only headers are read, because what was flushed is trusted.
+	// Between the last index entry and the recovery point only headers are read, because what was
+	// flushed is trusted.
 	if pos < trusted {
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
 			r.take(s, h, at)
@@ -129,9 +132,9 @@ func (r *recovery) take(s *segment, h record.Header, pos int64) {
 	r.noteEpoch(h)
 }
 
-// noteEpoch adds a batch's leader epoch to the log's. A changed epoch would make all later ones look wrong. So noteEpoch ignores
-// batches that were flushed, if leader-epoch-checkpoint is known to have their epochs, and batches entirely below the log
-// start, for whose epochs no client asks.
+// noteEpoch adds a batch's leader epoch to the log's. A changed epoch would make all later ones
+// look wrong. So noteEpoch ignores batches that were flushed, if leader-epoch-checkpoint is known
+// to have their epochs, and batches entirely below the log start, for whose epochs no client asks.
 func (r *recovery) noteEpoch(h record.Header) {
 	written := r.epochState == fileUsable && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < r.point.offset
 	if written || h.LastOffset() < r.logStart {
@@ -145,9 +148,9 @@ func (r *recovery) noteEpoch(h record.Header) {
 // scanChunk is how many bytes recovery reads at a time.
 const scanChunk = 1 << 20
 
-// check reads the bytes [pos, size) of a segment and takes every sound batch. next is the offset at pos. At or above
-// the offset durable it stops at the first batch that is not sound, and returns why as bad. Below it continues behind
-// the damage.
+// check reads the bytes [pos, size) of a segment and takes every sound batch. next is the offset at
+// pos. At or above the offset durable it stops at the first batch that is not sound, and returns
+// why as bad. Below it continues behind the damage.
 func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 	for pos < size && bad == nil {
 		if want := min(r.l.files.limits.ScanChunk, size-pos); int64(len(r.buf)) < want {
@@ -181,9 +184,10 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 	return bad, nil
 }
 
-// takeBatches takes the sound batches at the beginning of chunk, which holds the segment's bytes from pos on. It
-// returns how many bytes they have, the offset after them, and what is wrong with the batch that follows. bad is nil if
-// that batch only continues behind the chunk: the next chunk begins with it.
+// takeBatches takes the sound batches at the beginning of chunk, which holds the segment's bytes
+// from pos on. It returns how many bytes they have, the offset after them, and what is wrong with
+// the batch that follows. bad is nil if that batch only continues behind the chunk: the next chunk
+// begins with it.
 func (r *recovery) takeBatches(s *segment, chunk []byte, pos, size, next int64) (taken int, after int64, bad error) {
 	more := pos+int64(len(chunk)) < size
 	for taken < len(chunk) {
@@ -208,10 +212,11 @@ func (r *recovery) takeBatches(s *segment, chunk []byte, pos, size, next int64) 
 	return taken, next, nil
 }
 
-// writeBack writes the bytes that were read back to the same place, so that the next Flush makes them durable. A sync
-// alone would not be enough: if the previous process stopped because a sync had failed, the kernel keeps the pages that
-// it could not write and marks them as clean. A later sync then succeeds without writing them ("Can applications
-// recover from fsync failures?", USENIX ATC 2020).
+// writeBack writes the bytes that were read back to the same place, so that the next Flush makes
+// them durable. A sync alone would not be enough: if the previous process stopped because a sync
+// had failed, the kernel keeps the pages that it could not write and marks them as clean. A later
+// sync then succeeds without writing them ("Can applications recover from fsync failures?", USENIX
+// ATC 2020).
 func (r *recovery) writeBack(s *segment, b []byte, pos int64) error {
 	if len(b) == 0 {
 		return nil
@@ -219,8 +224,8 @@ func (r *recovery) writeBack(s *segment, b []byte, pos int64) error {
 	return s.log.write(false, b, pos)
 }
 
-// grow makes the buffer large enough for the batch that chunk begins with. It returns false if the file has fewer
-// bytes, or the buffer was large enough.
+// grow makes the buffer large enough for the batch that chunk begins with. It returns false if the
+// file has fewer bytes, or the buffer was large enough.
 func (r *recovery) grow(chunk []byte, left int64) bool {
 	h, err := record.ParseHeader(chunk)
 	if err != nil || int64(h.Size()) > left || h.Size() <= len(r.buf) {

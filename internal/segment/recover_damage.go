@@ -6,11 +6,13 @@ import (
 	"slices"
 )
 
-// What recovery does where a batch is not sound. It depends on whether everything there is known to have been on disk:
+// What recovery does where a batch is not sound. It depends on whether everything there is known to
+// have been on disk:
 //
-//   - At or above the offset durable a power cut may have torn the file. The log is cut there (cut).
-//   - Below it the batch is damaged. Nothing is cut: the range is noted as lost, and the log continues behind it
-//     (noteLost, stepOver).
+//   - At or above the offset durable a power cut may have torn the file. The log is cut there
+//     (cut).
+//   - Below it the batch is damaged. Nothing is cut: the range is noted as lost, and the log
+//     continues behind it (noteLost, stepOver).
 
 // noteDamage notes that something is missing which had been flushed. Only the first case is kept.
 func (r *recovery) noteDamage(file string, off int64, reason string) {
@@ -20,7 +22,8 @@ func (r *recovery) noteDamage(file string, off int64, reason string) {
 	}
 }
 
-// cut ends the log in segment i at byte size, and deletes what comes after, which was not known to be on disk.
+// cut ends the log in segment i at byte size, and deletes what comes after, which was not known to
+// be on disk.
 func (r *recovery) cut(i int, size int64, why error) error {
 	l := r.l
 	if err := l.syncBeforeCut(); err != nil {
@@ -74,9 +77,10 @@ func joinLost(all []Lost) (out []Lost) {
 	return out
 }
 
-// stepOver notes damage at pos, where the batch at the offset next should be, and returns where the log continues: at
-// the next sound batch or, if the segment has none, at its end. Then everything up to the next segment is missing, or
-// up to the offset durable. The damaged bytes stay in the file. at is pos if nothing is missing.
+// stepOver notes damage at pos, where the batch at the offset next should be, and returns where the
+// log continues: at the next sound batch or, if the segment has none, at its end. Then everything
+// up to the next segment is missing, or up to the offset durable. The damaged bytes stay in the
+// file. at is pos if nothing is missing.
 func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, end int64, err error) {
 	if r.hasPoint() && r.point.base == s.base && r.point.offset >= r.durable {
 		size = max(pos, min(size, r.point.pos)) // behind it a reused file may have another log's records (flushWork.syncPoint)
@@ -106,8 +110,8 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	return size, x.To, nil
 }
 
-// readAgain reads a segment from its first byte, CRCs included, after the headers in its trusted part turned out to be
-// damaged.
+// readAgain reads a segment from its first byte, CRCs included, after the headers in its trusted
+// part turned out to be damaged.
 func (r *recovery) readAgain(s *segment, fileSize int64) (bad, err error) {
 	s.restartIndex()
 	if err := r.dropIndex(s); err != nil {

@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// How recovery completes the indexes of the last segment that was flushed. It keeps as many entries as are known to be
-// right, and adds those of the batches behind them. Segments that are read from their first byte get new indexes.
+// How recovery completes the indexes of the last segment that was flushed. It keeps as many entries
+// as are known to be right, and adds those of the batches behind them. Segments that are read from
+// their first byte get new indexes.
 
 // dropIndex empties the indexes of a segment that is read from its first byte.
 func (r *recovery) dropIndex(s *segment) error {
@@ -28,9 +29,9 @@ func (r *recovery) truncateIndex(s *segment, size, timesSize int64) error {
 	return nil
 }
 
-// loadIndex cuts the index files to what is known to be right, and continues their last entries in s.indexer. It
-// returns the position from which on batches have to be indexed, and the offset there, -1 if unknown. trusted is how
-// many bytes of the segment are known to be on disk.
+// loadIndex cuts the index files to what is known to be right, and continues their last entries in
+// s.indexer. It returns the position from which on batches have to be indexed, and the offset
+// there, -1 if unknown. trusted is how many bytes of the segment are known to be on disk.
 func (r *recovery) loadIndex(s *segment, trusted int64) (pos, next int64, err error) {
 	p := r.point
 	if !s.hasIndex {
@@ -62,8 +63,8 @@ func (r *recovery) loadIndex(s *segment, trusted int64) (pos, next int64, err er
 	return r.resumeIndex(s, since, trusted)
 }
 
-// resumeIndex sets s.indexer from the last entries that were kept. since is indexer.since at the recovery point, -1 if
-// it is not known. It returns the same as loadIndex.
+// resumeIndex sets s.indexer from the last entries that were kept. since is indexer.since at the
+// recovery point, -1 if it is not known. It returns the same as loadIndex.
 func (r *recovery) resumeIndex(s *segment, since, trusted int64) (pos, next int64, err error) {
 	p := r.point
 	s.index.synced, s.times.synced = min(p.index.synced, s.index.size), min(p.times.synced, s.times.size)
@@ -123,7 +124,8 @@ func shorter(s *segment, size, timesSize int64) (bool, error) {
 	return i < size || t < timesSize, err
 }
 
-// holds reports whether an index file is as long as e says, and has the right bytes behind those that were synced.
+// holds reports whether an index file is as long as e says, and has the right bytes behind those
+// that were synced.
 func holds(f *slot, e indexExtent) (bool, error) {
 	if n, err := f.fileSize(); err != nil || n < e.size {
 		return false, err

@@ -50,8 +50,8 @@ func truncate(t testing.TB, fsys vfs.FS, name string, n int64) {
 	}
 }
 
-// TestReopenedLogContinuesAsIfNeverClosed appends the same batches to two logs, and restarts one of them several times,
-// also after kill -9. All files that Kafka knows must be equal.
+// TestReopenedLogContinuesAsIfNeverClosed appends the same batches to two logs, and restarts one of
+// them several times, also after kill -9. All files that Kafka knows must be equal.
 func TestReopenedLogContinuesAsIfNeverClosed(t *testing.T) {
 	steady := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: -1}
 	mem := vfs.NewMem(2)
@@ -89,8 +89,8 @@ func TestReopenedLogContinuesAsIfNeverClosed(t *testing.T) {
 
 func drop(m map[string][]byte) map[string][]byte { delete(m, pointFile); return m }
 
-// TestPowerCutKeepsWhatWasFlushed cuts the power at random moments. Some sectors of unsynced writes survive, others do
-// not.
+// TestPowerCutKeepsWhatWasFlushed cuts the power at random moments. Some sectors of unsynced writes
+// survive, others do not.
 func TestPowerCutKeepsWhatWasFlushed(t *testing.T) {
 	for seed := uint64(0); seed < 60; seed++ {
 		mem := vfs.NewMem(seed)
@@ -140,8 +140,9 @@ func TestPowerCutKeepsWhatWasFlushed(t *testing.T) {
 	}
 }
 
-// TestPowerCutWithinAFlushIsNoDamage cuts the power before each operation of a flush. The batches that were being
-// flushed may be missing afterwards. That is no damage, because Flush has not returned.
+// TestPowerCutWithinAFlushIsNoDamage cuts the power before each operation of a flush. The batches
+// that were being flushed may be missing afterwards. That is no damage, because Flush has not
+// returned.
 func TestPowerCutWithinAFlushIsNoDamage(t *testing.T) {
 	for seed := range uint64(6) {
 		for at := 0; ; at++ {
@@ -212,7 +213,8 @@ func TestTornTailIsCutAtTheLastSoundBatch(t *testing.T) {
 	}
 }
 
-// If something is missing that had been flushed, it must be reported as damage (rules 7 and 8 in docs/raft.md).
+// If something is missing that had been flushed, it must be reported as damage (rules 7 and 8 in
+// docs/raft.md).
 func TestLossBelowTheRecoveryPointIsDamage(t *testing.T) {
 	cases := map[string]func(o opener, l *Log){
 		"last segment truncated": func(o opener, l *Log) {
@@ -286,8 +288,8 @@ func TestDamageInTheMiddleIsNamed(t *testing.T) {
 	}
 }
 
-// Reading a truncated sealed segment must return an error. An empty result without an error would look like the end of
-// the log to a consumer.
+// Reading a truncated sealed segment must return an error. An empty result without an error would
+// look like the end of the log to a consumer.
 func TestATruncatedSealedSegmentIsDamageNotTheEnd(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: -1}
 	l := o.open()
@@ -352,8 +354,8 @@ func TestIndexesAreRebuiltWhenMissingOrDamaged(t *testing.T) {
 						ext  string
 						want map[string][]byte
 					}{{indexExt, before}, {timeExt, beforeTimes}} {
-						// Damage in the synced part of an active segment's index is only found when the index is used.
-						// Every lookup must still be right.
+						// Damage in the synced part of an active segment's index is only found when
+						// the index is used. Every lookup must still be right.
 						if got := content(t, o.fs, o.dir, c.ext); s == sealed && name != "zeros" && name != "garbage" && same(got, c.want) != nil {
 							t.Fatalf("%s: %v", c.ext, same(got, c.want))
 						}
@@ -377,9 +379,9 @@ func restore(t testing.TB, fsys vfs.FS, name string, b []byte) {
 	}
 }
 
-// A node opens thousands of logs at each start, so that the number of operations matters. A log that was closed is not
-// read. After kill -9, only the part above the recovery point is read, and the headers back to the last index entry in
-// a file.
+// A node opens thousands of logs at each start, so that the number of operations matters. A log
+// that was closed is not read. After kill -9, only the part above the recovery point is read, and
+// the headers back to the last index entry in a file.
 func TestOpenReadsLittle(t *testing.T) {
 	mem := vfs.NewMem(1)
 	disk := &faulty{FS: mem}
@@ -416,8 +418,8 @@ func TestOpenReadsLittle(t *testing.T) {
 	closeLog(t, l)
 }
 
-// FuzzRecover damages the files of a log at random. Opening and reading must not panic, and must return a prefix of
-// what was written or report damage.
+// FuzzRecover damages the files of a log at random. Opening and reading must not panic, and must
+// return a prefix of what was written or report damage.
 func FuzzRecover(f *testing.F) {
 	f.Add(uint64(1), uint16(3), []byte{1, 2, 3})
 	f.Add(uint64(2), uint16(900), []byte{})
@@ -458,7 +460,8 @@ func FuzzRecover(f *testing.F) {
 			}
 			if err := record.Each(b, func(h record.Header, b []byte) error {
 				from = h.LastOffset() + 1
-				// A changed leader epoch can only be detected if it is out of order, so that both are tried.
+				// A changed leader epoch can only be detected if it is out of order, so that both
+				// are tried.
 				record.SetOffset(b, h.BaseOffset, 1)
 				if !bytes.Contains(all, b) {
 					record.SetOffset(b, h.BaseOffset, 2)
@@ -481,9 +484,9 @@ func FuzzRecover(f *testing.F) {
 	})
 }
 
-// The CRC does not cover a batch's offset. Behind damage in the active segment, whose end is not known, a batch with a
-// damaged, much higher offset must not be taken for the place where the log continues. Otherwise all offsets before it
-// would be reported as lost, and no replica has them.
+// The CRC does not cover a batch's offset. Behind damage in the active segment, whose end is not
+// known, a batch with a damaged, much higher offset must not be taken for the place where the log
+// continues. Otherwise all offsets before it would be reported as lost, and no replica has them.
 func TestADamagedOffsetIsNotWhereTheLogContinues(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 300}, start: -1}
 	l := o.open()
@@ -512,8 +515,8 @@ func TestADamagedOffsetIsNotWhereTheLogContinues(t *testing.T) {
 	}
 }
 
-// The first batch of a segment begins at the segment's base, or later if compaction has removed batches. If it has
-// another offset, it is damaged, but the batches behind it are not.
+// The first batch of a segment begins at the segment's base, or later if compaction has removed
+// batches. If it has another offset, it is damaged, but the batches behind it are not.
 func TestASegmentsFirstBatchMustNotBeginAnywhere(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: -1}
 	l := o.open()
@@ -536,8 +539,9 @@ func TestASegmentsFirstBatchMustNotBeginAnywhere(t *testing.T) {
 	readAll(t, got, l.segs[2].base, end, 1000)
 }
 
-// Recovery reads only the headers of what was flushed, and not the CRCs. If a header has a damaged, too high last
-// offset, the next batch seems to be wrong. Then the CRCs must decide which of the two is damaged.
+// Recovery reads only the headers of what was flushed, and not the CRCs. If a header has a damaged,
+// too high last offset, the next batch seems to be wrong. Then the CRCs must decide which of the
+// two is damaged.
 func TestADamagedLastOffsetDoesNotCutTheLog(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		mem := vfs.NewMem(1)

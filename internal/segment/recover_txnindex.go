@@ -2,8 +2,8 @@ package segment
 
 import "github.com/chronik-go/chronik/internal/record"
 
-// How recovery finds out which transaction indexes can be used (txnindex.go), and where aborted transactions begin. It
-// makes no lists: that is done when they are needed.
+// How recovery finds out which transaction indexes can be used (txnindex.go), and where aborted
+// transactions begin. It makes no lists: that is done when they are needed.
 
 // dropTxnIndex removes the index of a segment that may have had other batches when it was written.
 func (r *recovery) dropTxnIndex(s *segment) error {

@@ -6,9 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// ensureIndex makes the indexes of a segment usable. Open does not look at those of sealed segments, so that their
-// sizes and the largest timestamp are read here, when they are first needed. If the files are missing or damaged, they
-// are rebuilt.
+// ensureIndex makes the indexes of a segment usable. Open does not look at those of sealed
+// segments, so that their sizes and the largest timestamp are read here, when they are first
+// needed. If the files are missing or damaged, they are rebuilt.
 func (l *Log) ensureIndex(s *segment) error {
 	l.mu.RLock()
 	loaded, has := s.loaded, s.hasIndex
@@ -28,7 +28,8 @@ func (l *Log) ensureIndex(s *segment) error {
 	return err
 }
 
-// loadSealed reads the sizes of a sealed segment's indexes and its largest timestamp. The caller holds appendMu.
+// loadSealed reads the sizes of a sealed segment's indexes and its largest timestamp. The caller
+// holds appendMu.
 func (l *Log) loadSealed(s *segment) error {
 	if s.loaded {
 		return nil
@@ -64,9 +65,9 @@ func (l *Log) loadSealed(s *segment) error {
 	return nil
 }
 
-// reindex rebuilds both indexes of a segment from the headers of its batches and then replaces the old ones. why is
-// what was wrong with those. Appends wait only while the active segment is read. If the .log file itself is damaged,
-// nothing changes and the error says where.
+// reindex rebuilds both indexes of a segment from the headers of its batches and then replaces the
+// old ones. why is what was wrong with those. Appends wait only while the active segment is read.
+// If the .log file itself is damaged, nothing changes and the error says where.
 func (l *Log) reindex(s *segment, why error) error {
 	state := func() (active, gone bool) {
 		l.mu.RLock()
@@ -99,8 +100,8 @@ func (l *Log) reindex(s *segment, why error) error {
 	return l.setIndexHeld(s, x, size)
 }
 
-// setIndex replaces the index files of a sealed segment by ones with the entries of x, which index its first size
-// bytes.
+// setIndex replaces the index files of a sealed segment by ones with the entries of x, which index
+// its first size bytes.
 func (l *Log) setIndex(s *segment, x indexer, size int64) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -113,8 +114,8 @@ func (l *Log) setIndex(s *segment, x indexer, size int64) error {
 	return l.setIndexHeld(s, x, size)
 }
 
-// setIndexHeld is setIndex for a caller that holds appendMu. If the disk is full, the entries stay in memory, so that the segment can be read. The
-// next start makes the files.
+// setIndexHeld is setIndex for a caller that holds appendMu. If the disk is full, the entries stay
+// in memory, so that the segment can be read. The next start makes the files.
 func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 	index, times := x.encode()
 	err := replaceFile(l.files.fs, s.index.path(), index)
@@ -141,8 +142,8 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 	return nil
 }
 
-// indexed returns the index entries of a segment, and how many of its bytes they index. It checks the CRCs, because
-// retention would delete young records by a changed time in a header.
+// indexed returns the index entries of a segment, and how many of its bytes they index. It checks
+// the CRCs, because retention would delete young records by a changed time in a header.
 func (l *Log) indexed(s *segment, sealed bool) (x indexer, size int64, err error) {
 	l.mu.RLock()
 	size = s.size

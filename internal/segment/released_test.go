@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// The write-ahead log has carried a busy group forward, and released its extent. The last batches in the extent are not committed yet. From then on
-// only the segment uses the file.
+// The write-ahead log has carried a busy group forward, and released its extent. The last batches
+// in the extent are not committed yet. From then on only the segment uses the file.
 func TestAReleasedExtentIsTheSegmentsAlone(t *testing.T) {
 	released := func() *filled {
 		d := newFilled(t, 0, 100)
@@ -52,8 +52,9 @@ func TestAReleasedExtentIsTheSegmentsAlone(t *testing.T) {
 	})
 }
 
-// The write-ahead log has released an extent while it still reads entries there, for a follower. The entries must still have their checksums:
-// otherwise the log takes the replica's Raft group for damaged (wal.Group.entryDamaged).
+// The write-ahead log has released an extent while it still reads entries there, for a follower.
+// The entries must still have their checksums: otherwise the log takes the replica's Raft group for
+// damaged (wal.Group.entryDamaged).
 func TestAnExtentIsNotCutWhileTheLogReadsIt(t *testing.T) {
 	d := newFilled(t, 0, 10)
 	defer closeLog(t, d.l)

@@ -6,15 +6,17 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// How old segments are deleted: the leader of the partition asks RetentionStart and proposes the offset, every replica
-// calls SetStartOffset when that is committed, and RemoveBelow deletes the files.
+// How old segments are deleted: the leader of the partition asks RetentionStart and proposes the
+// offset, every replica calls SetStartOffset when that is committed, and RemoveBelow deletes the
+// files.
 
-// RetentionStart returns the start offset that the retention in cfg asks for at the time now. It is never below the
-// present start, and never in the middle of a segment. Nothing changes. The age of a segment without timestamps is that
-// of its file. A segment with records from the future stays until their time has passed.
+// RetentionStart returns the start offset that the retention in cfg asks for at the time now. It is
+// never below the present start, and never in the middle of a segment. Nothing changes. The age of
+// a segment without timestamps is that of its file. A segment with records from the future stays
+// until their time has passed.
 //
-// unsure, if not negative, is the base of a segment of which it is not known whether it is old enough. More segments
-// may be deleted once CheckTimes has read its records.
+// unsure, if not negative, is the base of a segment of which it is not known whether it is old
+// enough. More segments may be deleted once CheckTimes has read its records.
 func (l *Log) RetentionStart(now time.Time, cfg Config) (offset, unsure int64) {
 	segs, start, end, _ := l.view()
 	out := start
@@ -55,7 +57,8 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) (offset, unsure int64) {
 	return min(out, end), -1
 }
 
-// expired reports whether a segment's records are older than age. If its time index is not exact, sure is false, and old says whether they may be.
+// expired reports whether a segment's records are older than age. If its time index is not exact,
+// sure is false, and old says whether they may be.
 func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure bool) {
 	maxTs, _, err := l.segmentTimes(s)
 	if damageOf(err) != nil {
@@ -96,8 +99,8 @@ func (l *Log) warnOfFuture(s *segment, maxTs int64) {
 	}
 }
 
-// SetStartOffset moves the first offset that may be read forward, at most to the log's end. RemoveBelow deletes the
-// segments that lie entirely below it.
+// SetStartOffset moves the first offset that may be read forward, at most to the log's end.
+// RemoveBelow deletes the segments that lie entirely below it.
 func (l *Log) SetStartOffset(off int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,8 +149,8 @@ func (l *Log) removeUnneeded(start int64) error {
 	}
 }
 
-// rollUnneeded begins a new segment if everything in the active one is below the start, so that the old one can be
-// deleted.
+// rollUnneeded begins a new segment if everything in the active one is below the start, so that the
+// old one can be deleted.
 func (l *Log) rollUnneeded(start int64) error {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -168,8 +171,8 @@ func (l *Log) rollUnneeded(start int64) error {
 	return err
 }
 
-// takeUnneeded removes the first segment from the log if all of it is below the start, and returns it; nil if it is
-// still needed.
+// takeUnneeded removes the first segment from the log if all of it is below the start, and returns
+// it; nil if it is still needed.
 func (l *Log) takeUnneeded(start int64) *segment {
 	l.mu.Lock()
 	defer l.mu.Unlock()

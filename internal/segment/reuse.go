@@ -2,14 +2,15 @@ package segment
 
 import "time"
 
-// OldFile is the .log file of a deleted segment. No reader in this process uses it any more, so it may be reused for new records.
+// OldFile is the .log file of a deleted segment. No reader in this process uses it any more, so it
+// may be reused for new records.
 type OldFile struct {
 	Path string
 	Sent time.Time // when a part was last sent to a client, or when this process found the file at its start; zero: never
 }
 
-// SetReuse sets a function that is offered each OldFile. The function returns true if it has taken the file away. Call SetReuse before the first log
-// is opened.
+// SetReuse sets a function that is offered each OldFile. The function returns true if it has taken
+// the file away. Call SetReuse before the first log is opened.
 func (f *Files) SetReuse(take func(path string, sent time.Time) bool) { f.take = take }
 
 // Reuse offers files that Discard has returned.

@@ -85,7 +85,8 @@ func sendFirst(t *testing.T, l *Log) *Span {
 	return &s
 }
 
-// The kernel may still be sending parts of a file to a client when the process that asked for it has ended.
+// The kernel may still be sending parts of a file to a client when the process that asked for it
+// has ended.
 func TestFilesThatAnEarlierProcessSentAreNotReused(t *testing.T) {
 	for pause, want := range map[time.Duration]bool{time.Second: false, extent.SentFor + time.Minute: true} {
 		disk, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(t0))

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
-// The disk has little space left. What is copied, compacted, repaired or fetched from another replica must not take it from committed records.
+// The disk has little space left. What is copied, compacted, repaired or fetched from another
+// replica must not take it from committed records.
 func TestCopiesLeaveSpaceForCommittedRecords(t *testing.T) {
 	for name, work := range map[string]func(d *filled) error{
 		"batches of another replica": func(d *filled) error {

@@ -9,15 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ScanFunc takes what ScanFile finds at a position: the batch b with the header h or, if bad is not nil, damage.
+// ScanFunc takes what ScanFile finds at a position: the batch b with the header h or, if bad is not
+// nil, damage.
 type ScanFunc func(h record.Header, b []byte, pos int64, bad *DamageError) error
 
-// ScanFile reads one segment file, batch by batch. It calls fn for each sound batch, and with bad for each damaged
-// place; then the next batch is the first sound one behind that. Batches are valid until fn returns. An error of fn
-// ends the scan.
+// ScanFile reads one segment file, batch by batch. It calls fn for each sound batch, and with bad
+// for each damaged place; then the next batch is the first sound one behind that. Batches are valid
+// until fn returns. An error of fn ends the scan.
 //
-// end is the offset at which the next segment begins, -1 if unknown. Below holes batches may be missing between others.
-// Everything below flushed is known to have been on disk. check may be nil.
+// end is the offset at which the next segment begins, -1 if unknown. Below holes batches may be
+// missing between others. Everything below flushed is known to have been on disk. check may be nil.
 func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(record.Header) error, fn ScanFunc) (err error) {
 	base, ok := parseBatchFile(filepath.Base(name))
 	if !ok {
@@ -42,7 +43,8 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	}
 	w := &window{r: aroundBadPages{file}, keep: true}
 	defer w.done()
-	// The reader accepts any gap, because fn also gets the batch behind one. The loop reports gaps that are damage.
+	// The reader accepts any gap, because fn also gets the batch behind one. The loop reports gaps
+	// that are damage.
 	f := &batchFile{name: name, r: w, ahead: true, base: base, size: size, end: end, holes: math.MaxInt64, check: check}
 	var buf []byte
 	next := base

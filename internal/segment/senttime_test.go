@@ -7,8 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The file of a deleted segment is written over once SentFor has passed since a part of it was sent, because the kernel may still be sending it. The wall
-// clock may jump by more than that: the machine was suspended, or its clock is set. So only the monotonic clock can tell.
+// The file of a deleted segment is written over once SentFor has passed since a part of it was
+// sent, because the kernel may still be sending it. The wall clock may jump by more than that: the
+// machine was suspended, or its clock is set. So only the monotonic clock can tell.
 func TestAJumpOfTheWallClockDoesNotFreeAFileThatIsBeingSent(t *testing.T) {
 	l, err := Open(NewFiles(vfs.NewMem(1), 64), clock.System{}, "/log", small, 0, 0, quiet)
 	if err != nil {

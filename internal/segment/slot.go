@@ -25,8 +25,8 @@ type slot struct {
 	gone       bool  // the file was removed or replaced: it is not opened again, and its last user closes it
 	closing    bool  // its last user closes it, but it may be opened again
 
-	// sent is when the kernel was last asked to send a part of the file, or when the file was found at a start; nil: never. It has a
-	// monotonic reading, because the wall clock may jump.
+	// sent is when the kernel was last asked to send a part of the file, or when the file was found
+	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
 	sent atomic.Pointer[time.Time]
 
 	// dirty: bytes were written since the last sync. Only who has acquired the slot sets it.
@@ -34,12 +34,13 @@ type slot struct {
 	dirty atomic.Bool
 }
 
-// mustSync reports whether the file has to be synced before it is closed. That is so for a .log file with bytes that
-// are not on disk yet, and never for the others:
+// mustSync reports whether the file has to be synced before it is closed. That is so for a .log
+// file with bytes that are not on disk yet, and never for the others:
 //
-//   - An index can be rebuilt. After a restart only those bytes of it are used that Flush has synced or that match a
-//     checksum, and every entry is compared with the log when it is used. Flush syncs it later through another
-//     descriptor. That is enough on every system we know, although vfs does not promise it.
+//   - An index can be rebuilt. After a restart only those bytes of it are used that Flush has
+//     synced or that match a checksum, and every entry is compared with the log when it is used.
+//     Flush syncs it later through another descriptor. That is enough on every system we know,
+//     although vfs does not promise it.
 //   - An old version of recovery-point is as good as a new one.
 func (s *slot) mustSync() bool { return s.ext == logExt && s.dirty.Load() }
 
@@ -60,8 +61,9 @@ func (s *slot) name() string {
 	return fileName(s.base, s.ext)
 }
 
-// acquire opens the file, if it is not open, and keeps it open until release. create makes a new, empty file. Errors match
-// errNotExist if the file was deleted or replaced, and are also a *DamageError if this log has not done that.
+// acquire opens the file, if it is not open, and keeps it open until release. create makes a new,
+// empty file. Errors match errNotExist if the file was deleted or replaced, and are also a
+// *DamageError if this log has not done that.
 func (s *slot) acquire(create bool) (vfs.File, error) {
 	f := s.files
 	f.mu.Lock()
@@ -127,8 +129,8 @@ func (s *slot) release() {
 	f.closeVictims(victims)
 }
 
-// forget closes the file for good, because it is about to be removed or was replaced. Those who have acquired it can
-// still use it. It returns true if there are none.
+// forget closes the file for good, because it is about to be removed or was replaced. Those who
+// have acquired it can still use it. It returns true if there are none.
 func (s *slot) forget() (unused bool) {
 	return s.close(true)
 }

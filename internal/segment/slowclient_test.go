@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A slow client takes the 64 MiB of an answer in 17 minutes, as the server allows. Then it stops reading. The kernel keeps the last part until the
-// server breaks the connection, which takes up to half of extent.SentFor. Until then no new records may be written over that part: the client would
+// A slow client takes the 64 MiB of an answer in 17 minutes, as the server allows. Then it stops
+// reading. The kernel keeps the last part until the server breaks the connection, which takes up to
+// half of extent.SentFor. Until then no new records may be written over that part: the client would
 // get records of another topic.
 func TestAFileIsNotReusedWhileASlowClientTakesTheLastOfIt(t *testing.T) {
 	disk, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(t0))

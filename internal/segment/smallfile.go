@@ -12,8 +12,8 @@ import (
 // file returns the path of a file in the log's directory.
 func (l *Log) file(name string) string { return filepath.Join(l.dir, name) }
 
-// readFile returns a small file's content, nil if the file is missing. A file longer than limit bytes is a
-// *DamageError.
+// readFile returns a small file's content, nil if the file is missing. A file longer than limit
+// bytes is a *DamageError.
 func readFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -37,8 +37,8 @@ func readFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// replaceFile replaces a file: a crash leaves the old content or the new one. It is durable once the caller has synced
-// the directory.
+// replaceFile replaces a file: a crash leaves the old content or the new one. It is durable once
+// the caller has synced the directory.
 func replaceFile(fsys vfs.FS, name string, b []byte) error {
 	tmp := name + tmpExt
 	if err := writeSynced(fsys, tmp, b); err != nil {
@@ -47,8 +47,8 @@ func replaceFile(fsys vfs.FS, name string, b []byte) error {
 	return ioErr("rename", name, fsys.Rename(tmp, name))
 }
 
-// writeSynced creates a file whose content is durable when it returns. Its name is durable once the caller has synced
-// the directory.
+// writeSynced creates a file whose content is durable when it returns. Its name is durable once the
+// caller has synced the directory.
 func writeSynced(fsys vfs.FS, name string, b []byte) error {
 	f, err := fsys.Create(name)
 	if err != nil {

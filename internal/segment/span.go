@@ -7,8 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Span is a part of a segment's file, [Off, Off+Size), that holds whole batches. They were checked, and are in the page
-// cache. The file stays open until Release, also if the segment is deleted meanwhile.
+// Span is a part of a segment's file, [Off, Off+Size), that holds whole batches. They were checked,
+// and are in the page cache. The file stays open until Release, also if the segment is deleted
+// meanwhile.
 type Span struct {
 	File      vfs.File // nil in a Span that is empty
 	Off, Size int64
@@ -29,8 +30,9 @@ func (s *Span) Release() {
 // minSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
 const minSpan = 32 << 10
 
-// noteChecked notes that the batches b, which begin at a place, were found sound. replaced is what Log.replaced was before
-// that: if it has changed, they were compared with leader epochs that do not count any more.
+// noteChecked notes that the batches b, which begin at a place, were found sound. replaced is what
+// Log.replaced was before that: if it has changed, they were compared with leader epochs that do
+// not count any more.
 func (l *Log) noteChecked(at *place, b []byte, replaced int) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -45,10 +47,11 @@ func (l *Log) noteChecked(at *place, b []byte, replaced int) {
 	}
 }
 
-// span fills out with what may be sent of the batches from at on, and returns the offset after it. It returns false if
-// the batches must be read: because they were not checked, are not in the page cache or are small, or because half of
-// the files that may be open are being sent already, perhaps to slow clients. They are also read if the place was
-// searched in the file, because the search may have brought them back from the disk.
+// span fills out with what may be sent of the batches from at on, and returns the offset after it.
+// It returns false if the batches must be read: because they were not checked, are not in the page
+// cache or are small, or because half of the files that may be open are being sent already, perhaps
+// to slow clients. They are also read if the place was searched in the file, because the search may
+// have brought them back from the disk.
 func (l *Log) span(at *place, limit int64, maxBytes int, out *Span) (next int64, ok bool) {
 	s := at.s
 	most := min(int64(maxBytes), at.size-at.pos)
@@ -57,7 +60,8 @@ func (l *Log) span(at *place, limit int64, maxBytes int, out *Span) (next int64,
 	}
 	end, more, known := s.checked.until(at.pos, at.pos+most, min(limit, at.end)-s.base)
 	size := int64(end.pos) - at.pos
-	// A short piece in front of batches that were not checked is read together with them, which makes all of it known.
+	// A short piece in front of batches that were not checked is read together with them, which
+	// makes all of it known.
 	if !known || size < minSpan || !more && size < most/2 && int64(end.pos) < at.size {
 		return 0, false
 	}

@@ -97,7 +97,8 @@ func TestSpansHoldWhatAReadReturns(t *testing.T) {
 	}
 }
 
-// Bytes that have changed on the disk are read and checked again, although they were sound when they were appended.
+// Bytes that have changed on the disk are read and checked again, although they were sound when
+// they were appended.
 func TestDamagedBytesAreNotServedAsASpan(t *testing.T) {
 	mem := vfs.NewMem(1)
 	l := opener{t: t, fs: mem, dir: "/t-0", start: -1}.open()

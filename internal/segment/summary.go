@@ -12,13 +12,14 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// summaryFile has a summary of each sealed segment: what the segment must hold. Below CleanPoint.Holes compaction
-// leaves gaps, so without summaries a lost file or a changed offset would look like the work of compaction.
+// summaryFile has a summary of each sealed segment: what the segment must hold. Below
+// CleanPoint.Holes compaction leaves gaps, so without summaries a lost file or a changed offset
+// would look like the work of compaction.
 //
-// The file begins with summaryMagic, and grows by an entry when a segment is sealed or replaced. An entry replaces all
-// earlier ones with overlapping offsets. One entry belongs to no segment: it repeats CleanPoint.Holes (holesSummary).
-// If cleaner-checkpoint is lost, the gaps of a compacted log would look like damage without it. docs/segment-format.md
-// describes the fields.
+// The file begins with summaryMagic, and grows by an entry when a segment is sealed or replaced. An
+// entry replaces all earlier ones with overlapping offsets. One entry belongs to no segment: it
+// repeats CleanPoint.Holes (holesSummary). If cleaner-checkpoint is lost, the gaps of a compacted
+// log would look like damage without it. docs/segment-format.md describes the fields.
 const (
 	summaryFile  = "segment-summaries"
 	summaryMagic = "CSUM\x00\x01\x00\x2c" // version 1, entries of 44 bytes
@@ -74,8 +75,8 @@ type summaries struct {
 	entries int       // in the file, -1 if it must be written anew
 }
 
-// readSummaries reads the file, and leaves out entries that can't be read. Their segments are treated like those of an
-// older release, which wrote no summaries.
+// readSummaries reads the file, and leaves out entries that can't be read. Their segments are
+// treated like those of an older release, which wrote no summaries.
 func readSummaries(fsys vfs.FS, name string) (s summaries, err error) {
 	b, err := readFile(fsys, name, maxSummaries)
 	switch {
@@ -148,8 +149,8 @@ func (s *segment) summaryLocked() summary {
 	return x
 }
 
-// writeSummaries writes the missing summaries of sealed segments, durably. The files of these segments are durable
-// already. The caller holds flushMu.
+// writeSummaries writes the missing summaries of sealed segments, durably. The files of these
+// segments are durable already. The caller holds flushMu.
 func (l *Log) writeSummaries() error {
 	l.mu.RLock()
 	segs := l.unsummedLocked()
@@ -172,8 +173,9 @@ func (l *Log) writeSummaries() error {
 	return nil
 }
 
-// forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one new segment is about
-// to replace them. They stay invalid if the replacement fails. The caller holds flushMu.
+// forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one
+// new segment is about to replace them. They stay invalid if the replacement fails. The caller
+// holds flushMu.
 func (l *Log) forgetSummaries(base, end int64) error {
 	l.mu.Lock()
 	for _, s := range l.segs {
@@ -183,8 +185,9 @@ func (l *Log) forgetSummaries(base, end int64) error {
 	return l.addSummaries(summary{base: base, end: end, tally: untallied})
 }
 
-// cutSummaries makes the summaries of the segment at base and of all later ones invalid, because the log is about to be cut at offset, in that
-// segment. They would contradict the segments that are written there next. The caller holds flushMu.
+// cutSummaries makes the summaries of the segment at base and of all later ones invalid, because
+// the log is about to be cut at offset, in that segment. They would contradict the segments that
+// are written there next. The caller holds flushMu.
 func (l *Log) cutSummaries(base, offset int64) error {
 	found, err := readSummaries(l.files.fs, l.file(summaryFile))
 	if err != nil || !slices.ContainsFunc(found.list, func(x summary) bool { return x.end > offset }) {
@@ -193,8 +196,8 @@ func (l *Log) cutSummaries(base, offset int64) error {
 	return l.forgetSummaries(base, math.MaxInt64)
 }
 
-// addSummaries adds entries to the file, durably. It writes the whole file if there is none, or if most
-// of its entries no longer count. The caller holds flushMu.
+// addSummaries adds entries to the file, durably. It writes the whole file if there is none, or if
+// most of its entries no longer count. The caller holds flushMu.
 func (l *Log) addSummaries(list ...summary) error {
 	l.mu.RLock()
 	most := 2*len(l.segs) + 64
@@ -256,8 +259,8 @@ func appendSynced(fsys vfs.FS, name string, b []byte, size int64) error {
 	return err
 }
 
-// checkSummaries compares the flushed segments with their summaries. Batches that a summary has and the segment lacks
-// are noted as lost.
+// checkSummaries compares the flushed segments with their summaries. Batches that a summary has and
+// the segment lacks are noted as lost.
 func (r *recovery) checkSummaries() error {
 	l := r.l
 	for _, x := range r.summaries.list {
@@ -276,7 +279,8 @@ func (r *recovery) checkSummaries() error {
 	}
 	for i, s := range l.segs {
 		x, ok := found.of(s.base)
-		// An entry that ends behind the segment belongs to a replacement of several segments that was interrupted.
+		// An entry that ends behind the segment belongs to a replacement of several segments that
+		// was interrupted.
 		if !ok || i+1 == len(l.segs) || s.end > flushed || x.end > s.end {
 			continue
 		}
@@ -334,8 +338,8 @@ func (s *segment) knownLocked() tally {
 	return s.summaryLocked().tally
 }
 
-// counted compares read, the tally of a segment that had size bytes when it was read, with the expected one. wrong says
-// that they differ, and due that a summary has to be written.
+// counted compares read, the tally of a segment that had size bytes when it was read, with the
+// expected one. wrong says that they differ, and due that a summary has to be written.
 func (l *Log) counted(s *segment, size int64, read tally) (wrong, due bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// summed returns a closed log that was compacted: batches at every tenth offset below 200, and a last
-// segment behind them.
+// summed returns a closed log that was compacted: batches at every tenth offset below 200, and a
+// last segment behind them.
 func summed(t *testing.T) (o opener, mem *vfs.Mem) {
 	t.Helper()
 	mem = vfs.NewMem(1)
@@ -36,8 +36,8 @@ func summed(t *testing.T) (o opener, mem *vfs.Mem) {
 	return o, mem
 }
 
-// lost returns what a log has lost, as the next start and a scrubber find it. The offline check must
-// find the same.
+// lost returns what a log has lost, as the next start and a scrubber find it. The offline check
+// must find the same.
 func (o opener) lost() (all []Lost) {
 	o.t.Helper()
 	rep, err := VerifyDir(o.fs, o.dir, 0, -1)
@@ -191,8 +191,8 @@ func TestSummariesOfReplacedSegmentsDoNotCount(t *testing.T) {
 	}
 }
 
-// cleaner-checkpoint is lost. The gaps that compaction has left must not count as damage. Some are in sealed segments, some in the active segment of
-// a replica that was filled from a compacted log.
+// cleaner-checkpoint is lost. The gaps that compaction has left must not count as damage. Some are
+// in sealed segments, some in the active segment of a replica that was filled from a compacted log.
 func TestALostCleanersCheckpointMakesNoGapDamage(t *testing.T) {
 	for _, damaged := range []bool{false, true} {
 		o, mem := summed(t)
@@ -230,8 +230,9 @@ func TestALostCleanersCheckpointMakesNoGapDamage(t *testing.T) {
 	}
 }
 
-// In a compacted log a field has changed in the header of a batch: part of the offset, the leader epoch, the magic or the CRC. It is repaired in
-// place, in a sealed segment and in the active one, before a restart and after it.
+// In a compacted log a field has changed in the header of a batch: part of the offset, the leader
+// epoch, the magic or the CRC. It is repaired in place, in a sealed segment and in the active one,
+// before a restart and after it.
 func TestAChangedHeaderIsPutRight(t *testing.T) {
 	fields := [][]byte{7: {1}, 6: {0, 13}, 0: {1, 2, 3, 4, 5, 6, 7, 8}, 12: {0, 0, 1, 1}, 16: {3}, 17: {9, 9, 9, 9}}
 	for i := range 4 * len(fields) {

@@ -7,13 +7,16 @@ import (
 	"sync/atomic"
 )
 
-// Which segments have an exact time index, one with the timestamps of the records, and how the others get one.
+// Which segments have an exact time index, one with the timestamps of the records, and how the
+// others get one.
 //
-// Where nobody has compared the headers of batches with their records (batchtimes.go), a segment's time index may be
-// wrong. A lookup that depends on it returns an UnsureError. CheckTimes then reads the segment's records and corrects
-// the index. The recovery point says for which segments that was done.
+// Where nobody has compared the headers of batches with their records (batchtimes.go), a segment's
+// time index may be wrong. A lookup that depends on it returns an UnsureError. CheckTimes then
+// reads the segment's records and corrects the index. The recovery point says for which segments
+// that was done.
 
-// uncheckedTimes says which batches have headers whose timestamps perhaps nobody has compared with the records.
+// uncheckedTimes says which batches have headers whose timestamps perhaps nobody has compared with
+// the records.
 type uncheckedTimes struct {
 	uncheckedBelow atomic.Int64 // the offset below which such batches may be
 	mixed          atomic.Bool  // see SetMixed
@@ -22,20 +25,20 @@ type uncheckedTimes struct {
 	opaque map[int64]struct{} // base offsets of batches whose records can't be read and that were logged. Guarded by Log.mu.
 }
 
-// OlderRelease reports whether batches that were not flushed before the log was opened may come from leaders of an
-// older release, which do not compare a batch's header with its records. That is so if such a release wrote the log, if
-// SetMixed was on, or if nothing was ever flushed.
+// OlderRelease reports whether batches that were not flushed before the log was opened may come
+// from leaders of an older release, which do not compare a batch's header with its records. That is
+// so if such a release wrote the log, if SetMixed was on, or if nothing was ever flushed.
 func (l *Log) OlderRelease() bool { return l.older }
 
-// SetMixed sets whether batches may come from leaders of an older release. Each flush writes it down, for a restart
-// after the process was killed.
+// SetMixed sets whether batches may come from leaders of an older release. Each flush writes it
+// down, for a restart after the process was killed.
 func (l *Log) SetMixed(on bool) { l.mixed.Store(on) }
 
 // allUnchecked is the value of uncheckedBelow that includes every batch.
 const allUnchecked = int64(math.MaxInt64)
 
-// UnsureError says that an answer depends on a segment whose timestamps come from headers that nobody has compared with
-// the records. Call CheckTimes for the segment, and ask again.
+// UnsureError says that an answer depends on a segment whose timestamps come from headers that
+// nobody has compared with the records. Call CheckTimes for the segment, and ask again.
 type UnsureError struct {
 	Base int64 // offset that the segment begins with
 }
@@ -44,7 +47,8 @@ func (e *UnsureError) Error() string {
 	return fmt.Sprintf("the times of the records from offset %d on have yet to be read", e.Base)
 }
 
-// unsure reports whether a segment's time index was made from headers that nobody has compared with the records.
+// unsure reports whether a segment's time index was made from headers that nobody has compared with
+// the records.
 func (l *Log) unsure(s *segment) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -55,16 +59,17 @@ func (l *Log) unsureLocked(s *segment) bool {
 	return !s.exactTimes && s.size > 0 && s.base < l.uncheckedBelow.Load()
 }
 
-// writtenBefore reports whether a segment was last written so long before ts that none of its records can be as young.
-// A lookup does not have to wait until the records of such a segment were read.
+// writtenBefore reports whether a segment was last written so long before ts that none of its
+// records can be as young. A lookup does not have to wait until the records of such a segment were
+// read.
 func (l *Log) writtenBefore(s *segment, ts int64) bool {
 	info, err := l.files.fs.Stat(s.log.path())
 	return err == nil && info.ModTime.UnixMilli() < ts-plausibleSpread
 }
 
-// CheckTimes begins to read the timestamps of the records in the segment that holds offset. When it is done, the
-// segment's time index is exact. An active segment is sealed first. If there is nothing to check, the first Step
-// reports that it is done.
+// CheckTimes begins to read the timestamps of the records in the segment that holds offset. When it
+// is done, the segment's time index is exact. An active segment is sealed first. If there is
+// nothing to check, the first Step reports that it is done.
 func (l *Log) CheckTimes(offset int64) (*Scrubber, error) {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
@@ -85,8 +90,8 @@ func (l *Log) CheckTimes(offset int64) (*Scrubber, error) {
 	return c, nil
 }
 
-// finishTimeCheck ends the check of a segment. x made the exact entries; same says that the segment's index has the
-// same ones.
+// finishTimeCheck ends the check of a segment. x made the exact entries; same says that the
+// segment's index has the same ones.
 func (l *Log) finishTimeCheck(s *segment, x indexer, same bool) error {
 	if !same {
 		err := l.setIndex(s, x, s.size)
@@ -115,9 +120,9 @@ func (l *Log) exactTimesEnd() (end int64) {
 	return end
 }
 
-// restoreUnchecked finds out, at the end of a recovery, which batches have unchecked headers, and which time indexes
-// are exact. If the recovery point can't be read, or an older release wrote it, all headers are unchecked and no time
-// index is exact.
+// restoreUnchecked finds out, at the end of a recovery, which batches have unchecked headers, and
+// which time indexes are exact. If the recovery point can't be read, or an older release wrote it,
+// all headers are unchecked and no time index is exact.
 func (r *recovery) restoreUnchecked() {
 	l, p := r.l, r.point
 	byOlderRelease := r.hasPoint() && p.uncheckedBelow < 0

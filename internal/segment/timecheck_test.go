@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// claims sets the largest timestamp in a batch's header to one that the records do not have, as some producers do.
+// claims sets the largest timestamp in a batch's header to one that the records do not have, as
+// some producers do.
 func claims(b []byte, largest int64) []byte {
 	binary.BigEndian.PutUint64(b[35:], uint64(largest))
 	return resum(b)
@@ -43,7 +44,8 @@ var liars = []liar{
 	{"the truth", func(h record.Header) int64 { return h.MaxTimestamp }},
 }
 
-// spread builds a batch of three records. The second one is the latest, an hour and a half after the first.
+// spread builds a batch of three records. The second one is the latest, an hour and a half after
+// the first.
 func spread(t testing.TB, base, ts int64, codec record.Codec) []byte {
 	t.Helper()
 	b := record.NewBuilder()
@@ -56,8 +58,9 @@ func spread(t testing.TB, base, ts int64, codec record.Codec) []byte {
 	return out
 }
 
-// oldRelease changes a closed log's directory to what an older release would have written, which believed every header:
-// the time indexes have the timestamps of the headers, and the recovery point has no doubt field.
+// oldRelease changes a closed log's directory to what an older release would have written, which
+// believed every header: the time indexes have the timestamps of the headers, and the recovery
+// point has no doubt field.
 func oldRelease(t testing.TB, o opener) {
 	t.Helper()
 	files := content(t, o.fs, o.dir, logExt)
@@ -119,7 +122,8 @@ func oldPoint(p recoveryPoint) []byte {
 	return out
 }
 
-// sure repeats a lookup until it returns a result, and calls CheckTimes for the segments that it depends on.
+// sure repeats a lookup until it returns a result, and calls CheckTimes for the segments that it
+// depends on.
 func sure(t testing.TB, l *Log, lookup func() error) (checks int) {
 	t.Helper()
 	for {
@@ -180,8 +184,9 @@ func checkByTime(t testing.TB, l *Log, recs []rec) (checks int) {
 	return checks
 }
 
-// Lookups in a directory of an older release, whose time indexes were made from wrong headers, give the right result.
-// The indexes are rebuilt when the first lookup needs them, and only once. The batches do not change.
+// Lookups in a directory of an older release, whose time indexes were made from wrong headers, give
+// the right result. The indexes are rebuilt when the first lookup needs them, and only once. The
+// batches do not change.
 func TestStoredBatchesCountByTheirRecordsTimes(t *testing.T) {
 	for _, who := range liars {
 		t.Run(who.name, func(t *testing.T) {
@@ -288,7 +293,8 @@ func TestNothingIsDeletedBeforeItsTimesWereRead(t *testing.T) {
 	}
 }
 
-// While a cluster is being upgraded, leaders of the older release still accept batches with wrong headers.
+// While a cluster is being upgraded, leaders of the older release still accept batches with wrong
+// headers.
 func TestBatchesThatContradictThemselvesAreLookedInto(t *testing.T) {
 	for _, who := range liars {
 		for _, doubtful := range []bool{false, true} {
@@ -325,9 +331,9 @@ func TestBatchesThatContradictThemselvesAreLookedInto(t *testing.T) {
 	}
 }
 
-// testdata/older-release is a partition's directory that a server of the previous release has written. One record is
-// two days old and one a day. The records between and after them come from sarama 1.43.3, which sets a batch's largest
-// timestamp to -1.
+// testdata/older-release is a partition's directory that a server of the previous release has
+// written. One record is two days old and one a day. The records between and after them come from
+// sarama 1.43.3, which sets a batch's largest timestamp to -1.
 func TestADirectoryOfTheReleaseBefore(t *testing.T) {
 	o := onDisk(t, Config{IndexIntervalBytes: 512, IndexBytes: 64})
 	if err := os.CopyFS(o.dir, os.DirFS("testdata/older-release")); err != nil {
@@ -368,7 +374,8 @@ func TestADirectoryOfTheReleaseBefore(t *testing.T) {
 	}
 }
 
-// A start does not read the records that an older release has left for their timestamps, however many there are.
+// A start does not read the records that an older release has left for their timestamps, however
+// many there are.
 func TestAStartReadsNoRecordsForTheirTimes(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small, start: -1}

@@ -13,10 +13,10 @@ const maxRecordsBytes = record.MaxInflated
 // errFound ends a walk over records.
 var errFound = errors.New("found")
 
-// OffsetForTimestamp returns the first record in [start offset, limit) whose timestamp is ts or later (ms since 1970),
-// with its timestamp and its leader epoch; (-1, -1, -1) if there is none. It decompresses only the batch that holds the
-// record, and batches whose headers can't be believed. If the records of a batch can't be read, the timestamp in its
-// header counts.
+// OffsetForTimestamp returns the first record in [start offset, limit) whose timestamp is ts or
+// later (ms since 1970), with its timestamp and its leader epoch; (-1, -1, -1) if there is none. It
+// decompresses only the batch that holds the record, and batches whose headers can't be believed.
+// If the records of a batch can't be read, the timestamp in its header counts.
 //
 // Errors are *UnsureError, *DamageError, *IOError and ErrClosed.
 func (l *Log) OffsetForTimestamp(ts int64, limit int64) (offset, timestamp int64, epoch int32, err error) {
@@ -80,8 +80,9 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 	return offset, timestamp, epoch, err
 }
 
-// MaxTimestamp returns the largest timestamp of the records in [start offset, limit), with the offset of the first
-// record that has it; (-1, -1) if there are none. It returns the same errors as OffsetForTimestamp.
+// MaxTimestamp returns the largest timestamp of the records in [start offset, limit), with the
+// offset of the first record that has it; (-1, -1) if there are none. It returns the same errors as
+// OffsetForTimestamp.
 func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, err error) {
 	offset, timestamp = -1, -1
 	err = l.retryReplaced(func() error {
@@ -89,8 +90,8 @@ func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, err error) {
 		if err != nil || best.s == nil {
 			return err
 		}
-		// In a batch that holds the start offset, the record with the largest timestamp may lie below that offset. Then
-		// the largest one of the others counts.
+		// In a batch that holds the start offset, the record with the largest timestamp may lie
+		// below that offset. Then the largest one of the others counts.
 		largest := record.NoTimestamp
 		_, _, err = l.firstRecord(best.s, best.h, best.pos, func(off, t int64) bool {
 			if off >= start && t > largest {
@@ -145,7 +146,8 @@ type newest struct {
 	ts  int64
 }
 
-// newestIn finds the newest among a segment's batches in [start, limit). whole says that the segment has no others.
+// newestIn finds the newest among a segment's batches in [start, limit). whole says that the
+// segment has no others.
 func (l *Log) newestIn(s *segment, start, limit, holes int64, whole bool) (best newest, err error) {
 	maxTs, size, err := l.segmentTimes(s)
 	if err != nil {
@@ -187,7 +189,8 @@ func (l *Log) retryReplaced(f func() error) error {
 	}
 }
 
-// segmentTimes returns the largest timestamp of a segment (NoTimestamp if there is none) and its size.
+// segmentTimes returns the largest timestamp of a segment (NoTimestamp if there is none) and its
+// size.
 func (l *Log) segmentTimes(s *segment) (maxTs, size int64, err error) {
 	if err := l.ensureIndex(s); err != nil {
 		return 0, 0, err
@@ -200,8 +203,8 @@ func (l *Log) segmentTimes(s *segment) (maxTs, size int64, err error) {
 	return s.indexer.maxTs, s.size, nil
 }
 
-// floorTimePos returns a position before which no batch has a timestamp of ts or above. If the index does not agree
-// with the log, it is rebuilt, once.
+// floorTimePos returns a position before which no batch has a timestamp of ts or above. If the
+// index does not agree with the log, it is rebuilt, once.
 func (l *Log) floorTimePos(s *segment, ts int64) (int64, error) {
 	for rebuilt := false; ; rebuilt = true {
 		pos, err := l.floorTimeOnce(s, ts)
@@ -233,7 +236,8 @@ func (l *Log) floorTimeOnce(s *segment, ts int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	// Check the entry: from there on, a batch must end exactly at its offset and have its timestamp.
+	// Check the entry: from there on, a batch must end exactly at its offset and have its
+	// timestamp.
 	exact := false
 	first := pos
 	err = walk(&s.log, first, size, -1, math.MaxInt64, func(h record.Header, p int64) (bool, error) {
@@ -254,8 +258,8 @@ func (l *Log) floorTimeOnce(s *segment, ts int64) (int64, error) {
 	return pos, err
 }
 
-// firstRecord returns the first record of a batch that want accepts, or -1. If the records can't be read to the end,
-// want is asked about the first one that can't be, with the header's timestamp.
+// firstRecord returns the first record of a batch that want accepts, or -1. If the records can't be
+// read to the end, want is asked about the first one that can't be, with the header's timestamp.
 func (l *Log) firstRecord(s *segment, h record.Header, pos int64, want func(off, ts int64) bool) (offset, ts int64, err error) {
 	b, err := s.batchAt(h, pos)
 	if err != nil {

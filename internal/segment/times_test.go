@@ -9,7 +9,8 @@ import (
 // rec is a record's offset and timestamp.
 type rec struct{ off, ts int64 }
 
-// recordsOf returns all records in b. A lookup by time must give the same result as a search through them.
+// recordsOf returns all records in b. A lookup by time must give the same result as a search
+// through them.
 func recordsOf(t testing.TB, all []byte) (recs []rec) {
 	t.Helper()
 	if err := record.Each(all, func(h record.Header, b []byte) error {

@@ -13,13 +13,16 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Kafka's .txnindex: the aborted transactions whose markers a segment holds, ascending by the marker's offset.
+// Kafka's .txnindex: the aborted transactions whose markers a segment holds, ascending by the
+// marker's offset.
 //
-// The file of a segment must never lack one of them. That it has none can't be seen in it, so the order of things matters:
+// The file of a segment must never lack one of them. That it has none can't be seen in it, so the
+// order of things matters:
 //
 //   - It is written for sealed segments only, complete, and put in place by renaming it.
-//   - A segment below the one that the recovery point names is as it was when its file was written. Recovery removes the
-//     files of the others, and the next recovery point is written once that is durable.
+//   - A segment below the one that the recovery point names is as it was when its file was written.
+//     Recovery removes the files of the others, and the next recovery point is written once that is
+//     durable.
 //   - Before something else takes the place of a segment's .log, its file is removed durably.
 
 const (
@@ -30,8 +33,8 @@ const (
 
 // txnIndex is a segment's list of aborted transactions. Log.mu guards it.
 type txnIndex struct {
-	// The list has the markers from the offset since on. Those in the unread bytes before it are not in the list. If since
-	// is not above the segment's base, the list is complete.
+	// The list has the markers from the offset since on. Those in the unread bytes before it are
+	// not in the list. If since is not above the segment's base, the list is complete.
 	since, unread int64
 
 	list []AbortedTxn // ascending by Last
@@ -80,7 +83,8 @@ type txnFile struct {
 	buf       []byte
 }
 
-// openTxnFile opens the file of a segment, which ends at the offset end. Then the caller must release the slot.
+// openTxnFile opens the file of a segment, which ends at the offset end. Then the caller must
+// release the slot.
 func openTxnFile(s *slot, end int64) (*txnFile, error) {
 	f, err := s.acquire(false)
 	if err != nil {
@@ -127,7 +131,8 @@ func (f *txnFile) read(b []byte, at int64) error {
 	}
 }
 
-// searchTxnIndex adds the transactions that belong to an answer from the file of a segment that ends at the offset end.
+// searchTxnIndex adds the transactions that belong to an answer from the file of a segment that
+// ends at the offset end.
 func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) error {
 	file := x.file
 	f, err := openTxnFile(file, end)
@@ -158,8 +163,8 @@ func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) e
 	return err
 }
 
-// checkTxnIndex compares the file of a sealed segment with the transactions that its batches abort, and replaces it if it
-// has others.
+// checkTxnIndex compares the file of a sealed segment with the transactions that its batches abort,
+// and replaces it if it has others.
 func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error {
 	f, err := openTxnFile(file, math.MaxInt64)
 	if err == nil {
@@ -193,8 +198,9 @@ func (l *Log) newTxnIndex(base int64, none bool) txnIndex {
 	return txnIndex{file: &f, none: none}
 }
 
-// writeTxnIndexes writes the lists of sealed segments that are only in memory, and reports whether there were any. Then
-// the directory has to be synced. The caller holds flushMu, so that nobody replaces segments.
+// writeTxnIndexes writes the lists of sealed segments that are only in memory, and reports whether
+// there were any. Then the directory has to be synced. The caller holds flushMu, so that nobody
+// replaces segments.
 func (l *Log) writeTxnIndexes() (wrote bool, err error) {
 	l.mu.RLock()
 	waiting := l.waitingTxnIndexesLocked()
@@ -216,8 +222,8 @@ func (l *Log) writeTxnIndexes() (wrote bool, err error) {
 	return len(waiting) > 0, nil
 }
 
-// saveTxnIndexes is writeTxnIndexes between two flushes. If it fails, the lists stay in memory, and the next flush tries
-// again or returns the error.
+// saveTxnIndexes is writeTxnIndexes between two flushes. If it fails, the lists stay in memory, and
+// the next flush tries again or returns the error.
 func (l *Log) saveTxnIndexes() {
 	if l.usable() != nil {
 		return
@@ -229,8 +235,8 @@ func (l *Log) saveTxnIndexes() {
 	l.mu.Unlock()
 }
 
-// waitingTxnIndexesLocked returns the segments whose lists writeTxnIndexes has to write. Those below the first aborted
-// transaction need none.
+// waitingTxnIndexesLocked returns the segments whose lists writeTxnIndexes has to write. Those
+// below the first aborted transaction need none.
 func (l *Log) waitingTxnIndexesLocked() (segs []*segment) {
 	if l.abortsFrom < 0 {
 		return nil
@@ -243,8 +249,8 @@ func (l *Log) waitingTxnIndexesLocked() (segs []*segment) {
 	return segs
 }
 
-// replaceTxnIndex gives up the file of a segment, which is missing or wrong, for another state. It returns false if the
-// segment was deleted or replaced.
+// replaceTxnIndex gives up the file of a segment, which is missing or wrong, for another state. It
+// returns false if the segment was deleted or replaced.
 func (l *Log) replaceTxnIndex(s *segment, file *slot, by txnIndex, why error) bool {
 	l.mu.Lock()
 	gone, same := l.closed || s.gone, s.txns.file == file

@@ -145,7 +145,8 @@ func (w *txnWorld) cut(end int64) {
 	}
 }
 
-// committed returns the values that a read_committed client must find in a log that ends at an offset.
+// committed returns the values that a read_committed client must find in a log that ends at an
+// offset.
 func (w *txnWorld) committed(end int64) map[string]string {
 	values := map[string]string{}
 	for _, r := range w.recs[:w.stable(end)] {
@@ -162,7 +163,8 @@ func set(values map[string]string, key, value string) {
 	}
 }
 
-// client reads a log as Kafka's client does with isolation.level=read_committed, in pieces of about the given size.
+// client reads a log as Kafka's client does with isolation.level=read_committed, in pieces of about
+// the given size.
 func (w *txnWorld) client(l *Log, size int) (map[string]string, error) {
 	values := map[string]string{}
 	for at, stable := int64(0), w.stable(l.EndOffset()); at < stable; {
@@ -210,8 +212,8 @@ func (w *txnWorld) client(l *Log, size int) (map[string]string, error) {
 	return values, nil
 }
 
-// check compares what clients find in a log with what was committed, and the list of aborted transactions with the
-// markers in the log.
+// check compares what clients find in a log with what was committed, and the list of aborted
+// transactions with the markers in the log.
 func (w *txnWorld) check(l *Log, what string) {
 	w.t.Helper()
 	end := l.EndOffset()
@@ -290,9 +292,9 @@ func (w *txnWorld) rebuild(l *Log) {
 	}
 }
 
-// TestClientsSeeCommittedRecordsOnly compares what read_committed clients find with a map, in random histories: with
-// transactions that interleave, compaction with little memory, restarts, repairs, and a follower that lags behind. A
-// power cut is tried before operations of all of these.
+// TestClientsSeeCommittedRecordsOnly compares what read_committed clients find with a map, in
+// random histories: with transactions that interleave, compaction with little memory, restarts,
+// repairs, and a follower that lags behind. A power cut is tried before operations of all of these.
 func TestClientsSeeCommittedRecordsOnly(t *testing.T) {
 	markers := int64(0)
 	for seed := range compactSeeds() * 2 {
@@ -366,8 +368,8 @@ func TestClientsSeeCommittedRecordsOnly(t *testing.T) {
 	}
 }
 
-// A marker stays while its transaction has batches, and then until its delete horizon. The transaction leaves the list
-// with it.
+// A marker stays while its transaction has batches, and then until its delete horizon. The
+// transaction leaves the list with it.
 func TestMarkersStayUntilTheirHorizon(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l := &txnLog{Log: o.open(), t: t}

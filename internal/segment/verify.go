@@ -16,13 +16,15 @@ type FileReport struct {
 	From, To int64 // offsets of the sound batches: [From, To)
 	Batches  int64
 	Lost     []Lost
-	// Torn, if not negative, is the position from which on the file holds no whole batches. Nothing there is known to
-	// have been on disk. That is what a power cut leaves: the next start cuts it off, and the write-ahead log has the
-	// batches.
+	// Torn, if not negative, is the position from which on the file holds no whole batches. Nothing
+	// there is known to have been on disk. That is what a power cut leaves: the next start cuts it
+	// off, and the write-ahead log has the batches.
 	Torn int64
-	// Dropped says why the next start removes the file although the plan keeps it; empty if it stays.
+	// Dropped says why the next start removes the file although the plan keeps it; empty if it
+	// stays.
 	Dropped string
-	// Index is what is wrong with the segment's indexes, nil if nothing. They are rebuilt when they are needed.
+	// Index is what is wrong with the segment's indexes, nil if nothing. They are rebuilt when they
+	// are needed.
 	Index error
 }
 
@@ -58,14 +60,14 @@ type dirCheck struct {
 	out         *DirReport
 }
 
-// VerifyDir checks every byte in a log's directory and reports what the next start will make of it. It changes nothing,
-// and the log may be in use.
+// VerifyDir checks every byte in a log's directory and reports what the next start will make of it.
+// It changes nothing, and the log may be in use.
 //
-// Everything below the offset flushed is known to have been on disk. The recovery point may say more; -1 relies on that
-// alone. start is where the log starts, -1 if that is not known.
+// Everything below the offset flushed is known to have been on disk. The recovery point may say
+// more; -1 relies on that alone. start is where the log starts, -1 if that is not known.
 //
-// What compaction may have removed is no damage, and neither is what a crash leaves of a compaction, of a deletion, or
-// of batches that were not known to be on disk.
+// What compaction may have removed is no damage, and neither is what a crash leaves of a
+// compaction, of a deletion, or of batches that were not known to be on disk.
 func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error) {
 	plan, err := ReadPlan(fsys, dir, start)
 	if err != nil {
@@ -132,8 +134,8 @@ func (c *dirCheck) missing(file string, at int64, format string, args ...any) {
 	c.out.Missing = append(c.out.Missing, DamageError{File: filepath.Join(c.dir, file), Offset: at, Reason: fmt.Sprintf(format, args...)})
 }
 
-// ends finds out where the log will start and end. next is the offset after the last file that stays, -1 if there is
-// none.
+// ends finds out where the log will start and end. next is the offset after the last file that
+// stays, -1 if there is none.
 func (c *dirCheck) ends(start, next int64) {
 	out := c.out
 	if i := slices.IndexFunc(out.Files, func(f FileReport) bool { return f.Torn >= 0 }); c.noPoint && i >= 0 {
@@ -173,7 +175,8 @@ func (c *dirCheck) dropAll(format string, start int64) {
 	}
 }
 
-// noteDamageBelowStart turns damage below the log start into notes. It does no harm, because nobody reads there.
+// noteDamageBelowStart turns damage below the log start into notes. It does no harm, because nobody
+// reads there.
 func (c *dirCheck) noteDamageBelowStart() {
 	for i := range c.out.Files {
 		f := &c.out.Files[i]
@@ -187,8 +190,8 @@ func (c *dirCheck) noteDamageBelowStart() {
 	}
 }
 
-// epoch checks a batch's leader epoch. Below the offset flushed it must be the one in leader-epoch-checkpoint; above,
-// it must not be lower than an earlier one.
+// epoch checks a batch's leader epoch. Below the offset flushed it must be the one in
+// leader-epoch-checkpoint; above, it must not be lower than an earlier one.
 func (c *dirCheck) epoch(h record.Header) error {
 	if c.epochsSaved && h.BaseOffset < c.flushed {
 		return c.epochs.check(h)

@@ -40,8 +40,8 @@ func (c *dirCheck) file(r *FileReport) error {
 	return nil
 }
 
-// damage notes a damaged place. If nothing there is known to have been on disk, a power cut has torn the file, and the
-// scan ends.
+// damage notes a damaged place. If nothing there is known to have been on disk, a power cut has
+// torn the file, and the scan ends.
 func (f *fileCheck) damage(pos int64, bad *DamageError) error {
 	if f.next >= f.flushed && !badPage(bad.Err) {
 		f.report.Torn = pos
@@ -105,7 +105,8 @@ func (f *fileCheck) end() {
 	}
 }
 
-// compareSummary compares the file with its summary, to tell lost batches from those that compaction has removed.
+// compareSummary compares the file with its summary, to tell lost batches from those that
+// compaction has removed.
 func (f *fileCheck) compareSummary() {
 	r := f.report
 	x, ok := f.summaries.of(r.Base)

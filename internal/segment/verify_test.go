@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// offlineWorld is a log with a random history, and the offsets that the partition's checkpoint would have.
+// offlineWorld is a log with a random history, and the offsets that the partition's checkpoint
+// would have.
 type offlineWorld struct {
 	t          testing.TB
 	rng        *rand.Rand
@@ -107,7 +108,8 @@ func (w *offlineWorld) step() string {
 	}
 }
 
-// predicted compares what VerifyDir reports about a directory with what the next start finds and does.
+// predicted compares what VerifyDir reports about a directory with what the next start finds and
+// does.
 func (w *offlineWorld) predicted(mem *vfs.Mem, what string) (rep *DirReport, l *Log) {
 	t := w.t
 	t.Helper()
@@ -162,9 +164,9 @@ func (w *offlineWorld) predicted(mem *vfs.Mem, what string) (rep *DirReport, l *
 	return rep, l
 }
 
-// TestVerifyPredictsTheNextStart cuts the power before each operation in a log's history: appends, rolls, flushes,
-// deletions, compactions and repairs. VerifyDir must report exactly what the next start finds and does, and never
-// damage.
+// TestVerifyPredictsTheNextStart cuts the power before each operation in a log's history: appends,
+// rolls, flushes, deletions, compactions and repairs. VerifyDir must report exactly what the next
+// start finds and does, and never damage.
 func TestVerifyPredictsTheNextStart(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range 2 * compactSeeds() {
@@ -234,8 +236,8 @@ func TestVerifyPredictsTheNextStart(t *testing.T) {
 	}
 }
 
-// TestVerifyFindsWhatTheServerFinds damages a directory at random after a power cut. VerifyDir must report damage if
-// and only if the server finds some, at its start or with the scrubber.
+// TestVerifyFindsWhatTheServerFinds damages a directory at random after a power cut. VerifyDir must
+// report damage if and only if the server finds some, at its start or with the scrubber.
 func TestVerifyFindsWhatTheServerFinds(t *testing.T) {
 	verdicts := map[bool]int{}
 	for seed := range 40 * compactSeeds() {
@@ -324,8 +326,8 @@ func TestVerifyFindsWhatTheServerFinds(t *testing.T) {
 	}
 }
 
-// All flushed segments were deleted. A power cut brings back the first file, and loses the name of the file with the newer records, which are in the
-// write-ahead log.
+// All flushed segments were deleted. A power cut brings back the first file, and loses the name of
+// the file with the newer records, which are in the write-ahead log.
 func TestAFileThatWasNotFlushedIsNotMissing(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l := opener{t: t, fs: disk, dir: "/log", cfg: small, start: -1}.open()

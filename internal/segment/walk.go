@@ -14,9 +14,9 @@ const walkChunk = 16 << 10
 
 var walkBufs = sync.Pool{New: func() any { return new([walkChunk]byte) }}
 
-// walk calls fn with the header and the position of every batch in bytes [pos, size) of a segment, until fn returns
-// stop. It does not read records. The first batch must begin at the offset next; below holes it may begin later. With
-// next -1 it may begin anywhere.
+// walk calls fn with the header and the position of every batch in bytes [pos, size) of a segment,
+// until fn returns stop. It does not read records. The first batch must begin at the offset next;
+// below holes it may begin later. With next -1 it may begin anywhere.
 func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos int64) (stop bool, err error)) error {
 	buf := walkBufs.Get().(*[walkChunk]byte)
 	defer walkBufs.Put(buf)
@@ -52,8 +52,8 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 	return nil
 }
 
-// checkPlace checks that the batch at pos fits into the segment, and that it begins at the offset next or, below holes,
-// later.
+// checkPlace checks that the batch at pos fits into the segment, and that it begins at the offset
+// next or, below holes, later.
 func checkPlace(s *slot, h record.Header, pos, size, next, holes int64) error {
 	if reason := misplaced(h, s.base, pos, size, next, holes); reason != "" {
 		return &DamageError{File: s.path(), Offset: pos, Reason: reason}
@@ -69,7 +69,8 @@ func checkEnd(s *slot, h record.Header, pos, end int64) error {
 	return &DamageError{File: s.path(), Offset: pos, Reason: fmt.Sprintf("batch ends at offset %d, the segment at %d", h.LastOffset(), end-1)}
 }
 
-// misplaced returns why a batch can't be at pos in a segment that begins at the offset base and has size bytes, or "".
+// misplaced returns why a batch can't be at pos in a segment that begins at the offset base and has
+// size bytes, or "".
 func misplaced(h record.Header, base, pos, size, next, holes int64) string {
 	switch {
 	case int64(h.Size()) > size-pos:
@@ -80,8 +81,8 @@ func misplaced(h record.Header, base, pos, size, next, holes int64) string {
 	return ""
 }
 
-// shortRead returns a *DamageError if err is that of a read beyond the file's end: the file should be longer.
-// It does the same for a bad page.
+// shortRead returns a *DamageError if err is that of a read beyond the file's end: the file should
+// be longer. It does the same for a bad page.
 func shortRead(s *slot, pos int64, err error) error {
 	if badPage(err) {
 		return &DamageError{File: s.path(), Offset: pos, Reason: unreadablePage, Err: err}

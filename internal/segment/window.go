@@ -7,9 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// window reads a file ahead, chunk by chunk, without filling the page cache. It drops each chunk from the cache twice:
-// before reading, so that the disk is read and not the memory, and after reading, so that files which clients read stay
-// in the cache.
+// window reads a file ahead, chunk by chunk, without filling the page cache. It drops each chunk
+// from the cache twice: before reading, so that the disk is read and not the memory, and after
+// reading, so that files which clients read stay in the cache.
 type window struct {
 	r    io.ReaderAt
 	drop func(off, n int64) // drops a range of the file from the page cache
@@ -21,8 +21,8 @@ type window struct {
 
 const windowBytes = 256 << 10
 
-// windowBufs holds buffers for reuse. With many small segments, buffers would otherwise be most of what a pass over a
-// log allocates.
+// windowBufs holds buffers for reuse. With many small segments, buffers would otherwise be most of
+// what a pass over a log allocates.
 var windowBufs = sync.Pool{New: func() any { return new([windowBytes]byte) }}
 
 // ReadAt implements io.ReaderAt.

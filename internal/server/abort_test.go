@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// If the server stops before it has answered a client's first request, the connection is reset, even if ApiVersions was
-// answered. After an orderly end a client takes the server for one that requires SASL or TLS: franz-go then gives up
-// its records, which the next broker would have taken.
+// If the server stops before it has answered a client's first request, the connection is reset,
+// even if ApiVersions was answered. After an orderly end a client takes the server for one that
+// requires SASL or TLS: franz-go then gives up its records, which the next broker would have taken.
 func TestAStoppingServerResetsWhoWasNeverAnswered(t *testing.T) {
 	s := start(t, newEcho(), nil)
 	unanswered, greeted, served := dial(t, s), dial(t, s), dial(t, s)

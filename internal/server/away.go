@@ -5,12 +5,15 @@ import (
 	"time"
 )
 
-// A connection's reader notices that the client has closed the connection when it reads the end of the stream. It does not read while it waits
-// for the client's quota, for the answers to earlier requests, or for memory. During that time a closed connection would still count against the
-// limit of its address. So the server checks the sockets that are not being read.
+// A connection's reader notices that the client has closed the connection when it reads the end of
+// the stream. It does not read while it waits for the client's quota, for the answers to earlier
+// requests, or for memory. During that time a closed connection would still count against the limit
+// of its address. So the server checks the sockets that are not being read.
 //
-// This check misses a closed connection if the client had sent more than the socket buffers hold, because the end of the stream comes after that.
-// So a connection that has waited for its quota for a while is closed if a new one needs its place (makeRoom), and otherwise after Config.IdleTimeout.
+// This check misses a closed connection if the client had sent more than the socket buffers hold,
+// because the end of the stream comes after that. So a connection that has waited for its quota for
+// a while is closed if a new one needs its place (makeRoom), and otherwise after
+// Config.IdleTimeout.
 
 // watchInterval is how often the server checks these sockets.
 const watchInterval = time.Second
@@ -44,8 +47,9 @@ type watched struct {
 	held  int       // how many checks in a row found the client waiting for its quota
 }
 
-// watch checks whether the client has closed the connection, if it was not read since the last check. If so, requests stop waiting, because the
-// client reads no answers. The reader has IOTimeout to read the data that the client had sent before: it may be records that need no
+// watch checks whether the client has closed the connection, if it was not read since the last
+// check. If so, requests stop waiting, because the client reads no answers. The reader has
+// IOTimeout to read the data that the client had sent before: it may be records that need no
 // acknowledgement.
 func (c *conn) watch(now time.Time) {
 	w := &c.watched
@@ -74,8 +78,9 @@ func (c *conn) watch(now time.Time) {
 	}
 }
 
-// makeRoom closes a connection whose client has waited long for its quota (conn.yields), and says whether there was one. With addr it closes only a
-// connection from that address. The connection may take a moment to end. mu must be held.
+// makeRoom closes a connection whose client has waited long for its quota (conn.yields), and says
+// whether there was one. With addr it closes only a connection from that address. The connection
+// may take a moment to end. mu must be held.
 func (s *Server) makeRoom(addr string) bool {
 	for c := range s.conns {
 		if (addr == "" || c.addr == addr) && c.yields.CompareAndSwap(true, false) {
@@ -88,7 +93,8 @@ func (s *Server) makeRoom(addr string) bool {
 	return false
 }
 
-// closedByClient says whether the client has closed a connection. It returns false for connections that are not sockets.
+// closedByClient says whether the client has closed a connection. It returns false for connections
+// that are not sockets.
 func closedByClient(nc net.Conn) (closed bool) {
 	if raw := rawConn(nc); raw != nil {
 		_ = raw.Control(func(fd uintptr) { closed = hungUp(fd) }) // an error says that the connection is closed here

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// throttling makes every client wait before its second request, until the connection ends or the server stops.
+// throttling makes every client wait before its second request, until the connection ends or the
+// server stops.
 type throttling struct{ *echo }
 
 func (h throttling) Connect(c auth.Connection) (Login, Begin, func(context.Context), func()) {
@@ -25,8 +26,9 @@ func (h throttling) Connect(c auth.Connection) (Login, Begin, func(context.Conte
 	}, closed
 }
 
-// While a client has to wait for its quota, its connection is not read. The server still notices that the client has closed the connection. It handles
-// the requests that were sent before, and frees everything.
+// While a client has to wait for its quota, its connection is not read. The server still notices
+// that the client has closed the connection. It handles the requests that were sent before, and
+// frees everything.
 func TestAThrottledConnectionEndsWithItsClient(t *testing.T) {
 	t.Parallel()
 	e := newEcho()
@@ -40,8 +42,8 @@ func TestAThrottledConnectionEndsWithItsClient(t *testing.T) {
 	until(t, "the others, and the end", func() bool { return e.begun.Load() == 3 && e.closed.Load() == 1 && s.Connections() == 0 })
 }
 
-// The server can't notice a closed connection if the client had sent more than the socket buffers hold. Such connections must not keep new ones from
-// the same address out.
+// The server can't notice a closed connection if the client had sent more than the socket buffers
+// hold. Such connections must not keep new ones from the same address out.
 func TestThrottledConnectionsMakeRoomForOthers(t *testing.T) {
 	t.Parallel()
 	e := newEcho()
@@ -70,7 +72,8 @@ func TestThrottledConnectionsMakeRoomForOthers(t *testing.T) {
 	})
 }
 
-// Without others that need its place, such a connection ends when it has waited for as long as a connection may be idle.
+// Without others that need its place, such a connection ends when it has waited for as long as a
+// connection may be idle.
 func TestAThrottledConnectionEndsAfterTheIdleTimeout(t *testing.T) {
 	e := newEcho()
 	reg := prometheus.NewRegistry()

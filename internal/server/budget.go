@@ -9,13 +9,13 @@ import (
 
 var errClosed = errors.New("server: closed")
 
-// budget bounds the bytes of all frames in flight on this node. A connection that needs more than is left waits, and is
-// not read during that time. Claims are granted in the order of their arrival. Thousands of connections may wait, so a
-// grant wakes up only the one that it is for.
+// budget bounds the bytes of all frames in flight on this node. A connection that needs more than
+// is left waits, and is not read during that time. Claims are granted in the order of their
+// arrival. Thousands of connections may wait, so a grant wakes up only the one that it is for.
 //
-// Large frames take their bytes in several steps, so that two of them could wait for each other forever. To prevent
-// that, one frame at a time may exceed the limit: it holds the overdraft. The bytes in flight are therefore bounded by
-// the limit plus one frame.
+// Large frames take their bytes in several steps, so that two of them could wait for each other
+// forever. To prevent that, one frame at a time may exceed the limit: it holds the overdraft. The
+// bytes in flight are therefore bounded by the limit plus one frame.
 type budget struct {
 	limit int64
 
@@ -43,12 +43,12 @@ type claim struct {
 
 func newBudget(limit int64) *budget { return &budget{limit: limit} }
 
-// smallFrame is the size of the largest frame that may use the reserve. Frequent requests are smaller: heartbeats,
-// commits, fetches.
+// smallFrame is the size of the largest frame that may use the reserve. Frequent requests are
+// smaller: heartbeats, commits, fetches.
 const smallFrame = 8 << 10
 
-// grow takes n more bytes for a frame. A small frame asks once, for all its bytes. If it would have to wait for the main
-// budget, which can take long with a slow disk, it uses the reserve.
+// grow takes n more bytes for a frame. A small frame asks once, for all its bytes. If it would have
+// to wait for the main budget, which can take long with a slow disk, it uses the reserve.
 func (s *Server) grow(ctx context.Context, a *account, n int64) error {
 	if a.bytes == 0 {
 		a.b = s.budget
@@ -83,7 +83,8 @@ func (a *account) grow(ctx context.Context, n int64) error {
 		b.mu.Unlock()
 		return errClosed
 	}
-	// No frame overtakes those that wait, except the holder of the overdraft, because the others wait for its end.
+	// No frame overtakes those that wait, except the holder of the overdraft, because the others
+	// wait for its end.
 	if b.overdraft == a || b.queue.Len() == 0 && b.fits(n) {
 		b.takeLocked(a, n)
 		b.mu.Unlock()
@@ -117,8 +118,8 @@ func (b *budget) takeLocked(a *account, n int64) {
 	a.bytes += n
 }
 
-// serveLocked grants the claims that fit, in order. If the overdraft is free, it then goes to the first waiting frame
-// that already holds bytes.
+// serveLocked grants the claims that fit, in order. If the overdraft is free, it then goes to the
+// first waiting frame that already holds bytes.
 func (b *budget) serveLocked() {
 	for e := b.queue.Front(); e != nil && b.fits(e.Value.(*claim).n); e = b.queue.Front() {
 		b.grantLocked(e)
@@ -148,7 +149,8 @@ func (a *account) release() {
 	a.b.give(a.handOver())
 }
 
-// handOver resets a, and returns the number of bytes that it held. The caller must give them back. a must be settled.
+// handOver resets a, and returns the number of bytes that it held. The caller must give them back.
+// a must be settled.
 func (a *account) handOver() (n int64) {
 	n, a.bytes, a.grown = a.bytes, 0, 0
 	return n

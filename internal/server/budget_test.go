@@ -131,8 +131,8 @@ func TestBudgetCloseEndsWaits(t *testing.T) {
 	holder.release()
 }
 
-// FuzzFrame reads frames from any bytes. A frame has the bytes that arrived, and never takes more memory than these
-// allow.
+// FuzzFrame reads frames from any bytes. A frame has the bytes that arrived, and never takes more
+// memory than these allow.
 func FuzzFrame(f *testing.F) {
 	f.Add(request(0, 1, []byte("body")))
 	f.Add([]byte{0x06, 0x40, 0, 0, 1, 2, 3})
@@ -173,7 +173,8 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// A small frame never waits for the main budget, even if large frames take the last of it right before its claim.
+// A small frame never waits for the main budget, even if large frames take the last of it right
+// before its claim.
 func TestSmallFramesDoNotQueueForTheMainBudget(t *testing.T) {
 	s, err := New(Config{Handler: newEcho(), Listeners: []ListenerConfig{{}}, MaxBytes: 1 << 20})
 	if err != nil {

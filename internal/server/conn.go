@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// conn is a client's connection. An idle connection takes little more memory than the goroutine that waits for its
-// socket.
+// conn is a client's connection. An idle connection takes little more memory than the goroutine
+// that waits for its socket.
 type conn struct {
 	s        *Server
 	listener *boundListener
@@ -39,7 +39,8 @@ type conn struct {
 	deadline  time.Time // the read deadline that is set, zero if there is none; see readPrefix
 	writer    sync.WaitGroup
 
-	// Used by the goroutine that finishes requests: the reader while no request waits, otherwise the writer.
+	// Used by the goroutine that finishes requests: the reader while no request waits, otherwise
+	// the writer.
 	out  output
 	dead bool // an answer could not be sent; later ones are dropped
 
@@ -48,7 +49,8 @@ type conn struct {
 	watched    watched            // used by Server.watch only
 }
 
-// apiVersions is the key of ApiVersions. A client sends this request first, before it asks for anything else.
+// apiVersions is the key of ApiVersions. A client sends this request first, before it asks for
+// anything else.
 const apiVersions = 18
 
 func newConn(s *Server, listener *boundListener, addr string, nc net.Conn) *conn {
@@ -92,7 +94,8 @@ func (c *conn) serve() {
 	closed()
 }
 
-// connect makes the TLS connection on a listener that has it, and tells the handler about the client. closed is never nil.
+// connect makes the TLS connection on a listener that has it, and tells the handler about the
+// client. closed is never nil.
 func (c *conn) connect() (closed func(), err error) {
 	closed = func() {}
 	if c.tls != nil {
@@ -115,9 +118,9 @@ func (c *conn) connect() (closed func(), err error) {
 	return closed, err
 }
 
-// abort closes a connection with a reset. It is used when the server stops, for clients that have made no request other
-// than ApiVersions. Such a client takes an orderly end for a broker that requires SASL or TLS, and gives up. After a
-// reset it tries another broker.
+// abort closes a connection with a reset. It is used when the server stops, for clients that have
+// made no request other than ApiVersions. Such a client takes an orderly end for a broker that
+// requires SASL or TLS, and gives up. After a reset it tries another broker.
 func abort(nc net.Conn) {
 	if l, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
 		_ = l.SetLinger(0) // makes Close send a reset
@@ -128,14 +131,15 @@ func abort(nc net.Conn) {
 // inThePast is a deadline that ends every read at once.
 var inThePast = time.Unix(1, 0)
 
-// drain makes the reader stop after the current frame, or within it if the rest has not arrived. Requests that were
-// begun are answered.
+// drain makes the reader stop after the current frame, or within it if the rest has not arrived.
+// Requests that were begun are answered.
 func (c *conn) drain() {
 	c.draining.Store(true)
 	c.nc.SetReadDeadline(inThePast)
 }
 
-// read reads requests until the connection ends, or until the server stops. In that case it returns nil.
+// read reads requests until the connection ends, or until the server stops. In that case it returns
+// nil.
 func (c *conn) read() error {
 	for {
 		if err := c.inFlight.awaitCapacity(c.ctx, c.s.cfg.MaxInFlight, c.s.cfg.MaxInFlightBytes); err != nil {
@@ -176,7 +180,8 @@ func (c *conn) wait() {
 	}
 }
 
-// readRequest reads a frame of the given size and begins its request. The request is finished here or by the writer.
+// readRequest reads a frame of the given size and begins its request. The request is finished here
+// or by the writer.
 func (c *conn) readRequest(size int) error {
 	frame, err := readFrame(&c.in, size, c)
 	c.acct.settle()
@@ -218,9 +223,10 @@ func (c *conn) readRequest(size int) error {
 	return nil
 }
 
-// grow implements grower. It takes n bytes of the node's budget for the frame. The time in which the client must send
-// these bytes begins after the wait for the budget, because that wait is not the client's fault. The time is for these
-// bytes only, so that the claim of a large frame does not give a client the time for one.
+// grow implements grower. It takes n bytes of the node's budget for the frame. The time in which
+// the client must send these bytes begins after the wait for the budget, because that wait is not
+// the client's fault. The time is for these bytes only, so that the claim of a large frame does not
+// give a client the time for one.
 func (c *conn) grow(n int64) error {
 	err := c.s.grow(c.ctx, &c.acct, n)
 	if int64(c.in.buffered()) < n {
@@ -229,9 +235,9 @@ func (c *conn) grow(n int64) error {
 	return err
 }
 
-// finishInOrder decides which goroutine finishes a request. The reader does it at once if the request is quick and no
-// other waits, because waking or starting another goroutine would cost more than most quick requests. Otherwise the
-// writer does it, after the requests before this one.
+// finishInOrder decides which goroutine finishes a request. The reader does it at once if the
+// request is quick and no other waits, because waking or starting another goroutine would cost more
+// than most quick requests. Otherwise the writer does it, after the requests before this one.
 func (c *conn) finishInOrder(p pending, quick bool) {
 	switch c.inFlight.add(p, quick) {
 	case finishNow:
@@ -241,11 +247,12 @@ func (c *conn) finishInOrder(p pending, quick bool) {
 	}
 }
 
-// readPrefix waits for the first bytes of a frame, which give its size. The connection is not idle while a request waits
-// for its answer. A client that has never sent anything has less time.
+// readPrefix waits for the first bytes of a frame, which give its size. The connection is not idle
+// while a request waits for its answer. A client that has never sent anything has less time.
 //
-// The deadline is not moved with every request, because that has a cost. If it ends the wait too early, because there
-// was a request after it had been set, readPrefix sets a later one and waits again.
+// The deadline is not moved with every request, because that has a cost. If it ends the wait too
+// early, because there was a request after it had been set, readPrefix sets a later one and waits
+// again.
 func (c *conn) readPrefix(prefix []byte) error {
 	timeout, late := c.s.cfg.IdleTimeout, cutIdle
 	if !c.received {

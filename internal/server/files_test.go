@@ -35,8 +35,9 @@ func (f *fromFiles) Connect(auth.Connection) (Login, Begin, func(context.Context
 // plain hides the socket of a connection, as TLS does.
 type plain struct{ net.Conn }
 
-// Answers whose parts are in files and in memory arrive complete and in order: from the kernel, and copied where it can't send
-// the file or the socket. A client that reads late gets the rest when it reads.
+// Answers whose parts are in files and in memory arrive complete and in order: from the kernel, and
+// copied where it can't send the file or the socket. A client that reads late gets the rest when it
+// reads.
 func TestAnswersFromFiles(t *testing.T) {
 	data := make([]byte, 9<<20)
 	rng := rand.NewChaCha8([32]byte{1})
@@ -90,7 +91,8 @@ func TestAnswersFromFiles(t *testing.T) {
 	}
 }
 
-// If a file is shorter than the answer says, the client must not take what comes next for the rest of it.
+// If a file is shorter than the answer says, the client must not take what comes next for the rest
+// of it.
 func TestAnAnswerFromATruncatedFileEndsTheConnection(t *testing.T) {
 	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {

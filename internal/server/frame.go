@@ -11,15 +11,15 @@ import (
 const (
 	// headerBytes is the size of the fields that every request has: key, version, correlation id.
 	headerBytes = 8
-	// A large frame gets memory in steps: firstBytes before any of its bytes have arrived, secondBytes after those, and
-	// then growth times what has arrived.
+	// A large frame gets memory in steps: firstBytes before any of its bytes have arrived,
+	// secondBytes after those, and then growth times what has arrived.
 	firstBytes  = 64 << 10
 	secondBytes = 2 << 20
 	growth      = 8
 )
 
-// The first steps of a large frame use pooled buffers, so that a frame of common size is allocated once and in its own
-// size.
+// The first steps of a large frame use pooled buffers, so that a frame of common size is allocated
+// once and in its own size.
 var (
 	firstBuffers  = sync.Pool{New: func() any { b := make([]byte, firstBytes); return &b }}
 	secondBuffers = sync.Pool{New: func() any { b := make([]byte, secondBytes); return &b }}
@@ -41,11 +41,13 @@ func frameSize(prefix [4]byte, limit int) (int, error) {
 	return int(n), nil
 }
 
-// grower is asked before memory for n more bytes is allocated. It may wait, or refuse with an error.
+// grower is asked before memory for n more bytes is allocated. It may wait, or refuse with an
+// error.
 type grower interface{ grow(n int64) error }
 
-// readFrame reads a frame of size bytes. It takes memory as the bytes arrive, so that a client that only claims a large
-// frame gets no more than firstBytes. It asks g before each step. The result belongs to the caller.
+// readFrame reads a frame of size bytes. It takes memory as the bytes arrive, so that a client that
+// only claims a large frame gets no more than firstBytes. It asks g before each step. The result
+// belongs to the caller.
 func readFrame(r io.Reader, size int, g grower) ([]byte, error) {
 	if size <= firstBytes {
 		return readRest(r, nil, size, g)

@@ -14,8 +14,9 @@ type pending struct {
 	of     *budget // the budget that size was taken from
 }
 
-// inFlight has the requests of a connection that were begun and are not finished. The reader adds them. The writer,
-// which runs only while there are any in the queue, takes them from there in order.
+// inFlight has the requests of a connection that were begun and are not finished. The reader adds
+// them. The writer, which runs only while there are any in the queue, takes them from there in
+// order.
 type inFlight struct {
 	mu       sync.Mutex
 	writing  bool       // the writer runs
@@ -56,7 +57,8 @@ func (f *inFlight) add(p pending, quick bool) (todo int) {
 	return startWriter
 }
 
-// next takes the next request from the queue. If there is none it returns false, and the writer must end.
+// next takes the next request from the queue. If there is none it returns false, and the writer
+// must end.
 func (f *inFlight) next() (pending, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,14 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ioBuffer is the size of a buffer for small requests and answers, each of which needs one system call. Larger requests
-// are read into their own memory, and larger answers are written from the handler's.
+// ioBuffer is the size of a buffer for small requests and answers, each of which needs one system
+// call. Larger requests are read into their own memory, and larger answers are written from the
+// handler's.
 const ioBuffer = 4 << 10
 
 var ioBuffers = sync.Pool{New: func() any { return new([ioBuffer]byte) }}
 
-// input reads from a connection. It holds no buffer while it waits: it takes one when the poller says that the socket
-// has data.
+// input reads from a connection. It holds no buffer while it waits: it takes one when the poller
+// says that the socket has data.
 type input struct {
 	nc   net.Conn
 	raw  syscall.RawConn       // nil if nc is not a plain socket; then nc.Read is used

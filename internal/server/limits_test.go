@@ -39,8 +39,8 @@ func metric(t testing.TB, reg *prometheus.Registry, name, reason string) float64
 	return 0
 }
 
-// Refused and closed connections are counted by reason, and the highest number of connections of one address is
-// remembered.
+// Refused and closed connections are counted by reason, and the highest number of connections of
+// one address is remembered.
 func TestLimitsAreCounted(t *testing.T) {
 	withLongerLimits(t, 50*time.Millisecond, testLimitsAreCounted)
 }
@@ -76,13 +76,14 @@ func testLimitsAreCounted(t testing.TB, unit time.Duration) {
 	}
 }
 
-// While memory is short, a client that does not read is disconnected within one or two seconds, long before its time is
-// over. A client that reads slowly is not.
+// While memory is short, a client that does not read is disconnected within one or two seconds,
+// long before its time is over. A client that reads slowly is not.
 func TestWhoDoesNotReadIsCutFirstWhenMemoryIsShort(t *testing.T) {
 	withLongerLimits(t, 250*time.Millisecond, func(a testing.TB, unit time.Duration) { testWhoDoesNotReadIsCutFirst(t, a, unit) })
 }
 
-// testWhoDoesNotReadIsCutFirst fails a if the client that reads was too slow, and t for everything else.
+// testWhoDoesNotReadIsCutFirst fails a if the client that reads was too slow, and t for everything
+// else.
 func testWhoDoesNotReadIsCutFirst(t *testing.T, a testing.TB, unit time.Duration) {
 	const size = 32 << 20 // more than the sockets' buffers
 	reg := prometheus.NewRegistry()
@@ -124,7 +125,8 @@ func testWhoDoesNotReadIsCutFirst(t *testing.T, a testing.TB, unit time.Duration
 	until(t, "nothing is held", func() bool { return s.responses.Load() == 0 })
 }
 
-// An answer that there is no memory for is dropped, and its connection is closed. Other clients are served.
+// An answer that there is no memory for is dropped, and its connection is closed. Other clients are
+// served.
 func TestResponsesBeyondTheLimitAreDropped(t *testing.T) {
 	const size = 32 << 20
 	reg := prometheus.NewRegistry()

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/extent"
 )
 
-// listen binds addr. For "localhost" it returns a listener for IPv4, and one for IPv6 if the machine has that.
+// listen binds addr. For "localhost" it returns a listener for IPv4, and one for IPv6 if the
+// machine has that.
 func listen(addr string) ([]net.Listener, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -23,7 +24,8 @@ func listen(addr string) ([]net.Listener, error) {
 		}
 		return []net.Listener{l}, nil
 	}
-	// With port 0 the port that is free for IPv4 may be taken for IPv6. A few attempts find one that is free for both.
+	// With port 0 the port that is free for IPv4 may be taken for IPv6. A few attempts find one
+	// that is free for both.
 	for try := 0; ; try++ {
 		v4, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", port))
 		if err != nil {

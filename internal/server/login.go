@@ -12,16 +12,18 @@ import (
 	"github.com/chronik-go/chronik/internal/payload"
 )
 
-// Login takes a frame of a client that has not logged in, without its size, and returns the frame to answer with, nil for
-// none. in says that the client has logged in, so that requests follow. An error closes the connection, once the answer
-// has been sent; the handler logs it. Frames may be shorter than a request's header, and their answers too.
+// Login takes a frame of a client that has not logged in, without its size, and returns the frame
+// to answer with, nil for none. in says that the client has logged in, so that requests follow. An
+// error closes the connection, once the answer has been sent; the handler logs it. Frames may be
+// shorter than a request's header, and their answers too.
 type Login = func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 
-// maxLoginFrame bounds a frame of a client that has not logged in: Kafka's sasl.server.max.receive.size.
+// maxLoginFrame bounds a frame of a client that has not logged in: Kafka's
+// sasl.server.max.receive.size.
 const maxLoginFrame = 512 << 10
 
-// logIn gives the client's frames to the handler, one after another, until it has logged in. All of it must be done
-// within FirstTimeout. It returns false and no error if the server stops.
+// logIn gives the client's frames to the handler, one after another, until it has logged in. All of
+// it must be done within FirstTimeout. It returns false and no error if the server stops.
 func (c *conn) logIn(login Login) (in bool, err error) {
 	end := time.Now().Add(c.s.cfg.FirstTimeout)
 	for !in {
@@ -72,8 +74,9 @@ func (c *conn) loginFrame() ([]byte, error) {
 	return frame, err
 }
 
-// loginMemory bounds the frames of all clients that have not logged in. They take nothing from Config.MaxBytes, which is for those that
-// have. Ordinary logins take less than smallFrame, and so do not wait for larger ones either.
+// loginMemory bounds the frames of all clients that have not logged in. They take nothing from
+// Config.MaxBytes, which is for those that have. Ordinary logins take less than smallFrame, and so
+// do not wait for larger ones either.
 type loginMemory struct{ small, large *budget }
 
 func newLoginMemory() loginMemory {

@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// gate lets a client in that sends "open", and refuses one that sends "no". Everything else is sent back.
+// gate lets a client in that sends "open", and refuses one that sends "no". Everything else is sent
+// back.
 type gate struct{ *echo }
 
 func (g gate) Connect(c auth.Connection) (Login, Begin, func(context.Context), func()) {
@@ -132,7 +133,8 @@ func TestALoginMustEndInTime(t *testing.T) {
 	}
 }
 
-// Clients that send the beginning of a login and then nothing use up only the memory for logins. Others make requests and log in.
+// Clients that send the beginning of a login and then nothing use up only the memory for logins.
+// Others make requests and log in.
 func TestSilentLoginsTakeNoMemoryFromOthers(t *testing.T) {
 	s := start(t, gate{newEcho()}, func(c *Config) { c.MaxBytes = 1 << 20 })
 	in := dial(t, s)

@@ -18,8 +18,8 @@ const (
 	refusedAddr     = "too many connections from this address"
 )
 
-// Reasons for the server to end a connection. They are labels of connections_cut_total, which does not count
-// connections that the client ends.
+// Reasons for the server to end a connection. They are labels of connections_cut_total, which does
+// not count connections that the client ends.
 const (
 	cutIdle       = "idle"
 	cutSilent     = "nothing sent"

@@ -42,9 +42,9 @@ func (o *output) init(s *Server, nc net.Conn, raw syscall.RawConn) {
 	o.put = o.putNow
 }
 
-// answer sends one response: its size, the correlation id and the parts. That is one system call if the client reads
-// fast enough and no part is in a file. A client that reads slower than MinRate is disconnected when its time is over,
-// or earlier if others need the memory of its answer.
+// answer sends one response: its size, the correlation id and the parts. That is one system call if
+// the client reads fast enough and no part is in a file. A client that reads slower than MinRate is
+// disconnected when its time is over, or earlier if others need the memory of its answer.
 func (o *output) answer(corr int32, parts []payload.Part) error {
 	size, held := 4, int64(4) // held: in memory
 	for i := range parts {
@@ -95,10 +95,12 @@ func (o *output) forget() {
 	}
 }
 
-// keptParts is for how many parts an idle connection keeps memory: enough for a fetch of five partitions.
+// keptParts is for how many parts an idle connection keeps memory: enough for a fetch of five
+// partitions.
 const keptParts = 16
 
-// write writes parts, which is what is left of an answer of size bytes, as fast as the client reads.
+// write writes parts, which is what is left of an answer of size bytes, as fast as the client
+// reads.
 func (o *output) write(size int) error {
 	s := o.s
 	end := time.Now().Add(s.ioTime(size))
@@ -117,8 +119,9 @@ func (o *output) write(size int) error {
 	}
 }
 
-// stalled decides what follows when a step of a write has ended with err, after n bytes. It returns nil if the client may have
-// another step, because the answer's time is not over and nobody needs its memory.
+// stalled decides what follows when a step of a write has ended with err, after n bytes. It returns
+// nil if the client may have another step, because the answer's time is not over and nobody needs
+// its memory.
 func (o *output) stalled(n int64, end time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
@@ -132,7 +135,8 @@ func (o *output) stalled(n int64, end time.Time, err error) error {
 	return nil
 }
 
-// send writes what is left of bufs and parts until the write deadline. It may be called again after an error of the deadline.
+// send writes what is left of bufs and parts until the write deadline. It may be called again after
+// an error of the deadline.
 func (o *output) send() (total int64, err error) {
 	for {
 		if len(o.bufs) > 0 {
@@ -163,7 +167,8 @@ func (o *output) send() (total int64, err error) {
 	}
 }
 
-// sendFile sends a part that is in a file, and moves the part's beginning over what was sent. The kernel does it if it can.
+// sendFile sends a part that is in a file, and moves the part's beginning over what was sent. The
+// kernel does it if it can.
 func (o *output) sendFile(p *payload.Part) (total int64, err error) {
 	for p.Size > 0 && err == nil {
 		var n int64

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A connection whose requests are answered at once has one goroutine. The writer runs only while a request waits.
+// A connection whose requests are answered at once has one goroutine. The writer runs only while a
+// request waits.
 func TestQuickRequestsNeedNoSecondGoroutine(t *testing.T) {
 	e := newEcho()
 	s := start(t, e, nil)
@@ -38,8 +39,8 @@ func TestQuickRequestsNeedNoSecondGoroutine(t *testing.T) {
 	until(t, "the writers have gone", func() bool { return runtime.NumGoroutine()-before <= n })
 }
 
-// A client that reads late gets all small answers complete and in order, and later ones too. The deadline that one
-// answer needed does not end answers that need none.
+// A client that reads late gets all small answers complete and in order, and later ones too. The
+// deadline that one answer needed does not end answers that need none.
 func TestSmallAnswersSurviveAClientThatReadsLate(t *testing.T) {
 	t.Parallel()
 	s := start(t, newEcho(), nil)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// rateLog logs each message once in an interval. The next line says how many were suppressed. So clients that send
-// bad requests can't fill the disk with log lines.
+// rateLog logs each message once in an interval. The next line says how many were suppressed. So
+// clients that send bad requests can't fill the disk with log lines.
 type rateLog struct {
 	log   *slog.Logger
 	every time.Duration
@@ -37,8 +37,8 @@ const (
 // Warn logs msg. There must be only a few different messages, because each is remembered.
 func (r *rateLog) Warn(msg string, args ...any) { r.warn("", msg, "", args) }
 
-// WarnClient is like Warn, for an error that one client has caused. Each client has its own rate limit, so that its errors do not keep those of
-// other clients out of the log.
+// WarnClient is like Warn, for an error that one client has caused. Each client has its own rate
+// limit, so that its errors do not keep those of other clients out of the log.
 func (r *rateLog) WarnClient(client, msg string, err error, args ...any) {
 	r.warn(client, msg, err.Error(), append(args, "error", err))
 }

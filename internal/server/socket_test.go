@@ -88,7 +88,8 @@ func TestSlowFramesAreCut(t *testing.T) {
 	}
 }
 
-// A client that sends single bytes is disconnected too, because they do not extend the deadline of the frame.
+// A client that sends single bytes is disconnected too, because they do not extend the deadline of
+// the frame.
 func TestTricklingBytesDoNotExtendADeadline(t *testing.T) {
 	s := start(t, newEcho(), func(c *Config) { c.IOTimeout = 200 * time.Millisecond })
 	nc := dial(t, s)
@@ -147,7 +148,8 @@ func TestRequestsInFlightAreBounded(t *testing.T) {
 	send(t, nc, all)
 	until(t, "as many as may be", func() bool { return e.begun.Load() >= 4 })
 	time.Sleep(50 * time.Millisecond) // the test is that nothing more happens
-	// The server has read those in the queue, the one that the writer finishes, and the one that the reader waits with.
+	// The server has read those in the queue, the one that the writer finishes, and the one that
+	// the reader waits with.
 	if n := e.begun.Load(); n > 6 {
 		t.Errorf("%d begun at a limit of 4", n)
 	}
@@ -427,8 +429,8 @@ func TestStartBindsAllOrNothing(t *testing.T) {
 	}
 }
 
-// Under load from many connections, all requests that were received are answered, no new connections are accepted, and
-// no goroutine is left.
+// Under load from many connections, all requests that were received are answered, no new
+// connections are accepted, and no goroutine is left.
 func TestShutdownUnderLoadAnswersWhatWasBegun(t *testing.T) {
 	e := newEcho()
 	s := start(t, e, func(c *Config) { c.Listeners[0].Addr = freeAddr(t) })

@@ -40,7 +40,8 @@ func TestAConnectionThatTakesNothingIsBroken(t *testing.T) {
 	if !errors.Is(err, syscall.ETIMEDOUT) {
 		t.Fatalf("the write ended with %v", err)
 	}
-	// The client must get an error, not a normal end of the stream, so that it notices the missing data.
+	// The client must get an error, not a normal end of the stream, so that it notices the missing
+	// data.
 	if _, err := io.Copy(io.Discard, client); err == nil {
 		t.Error("the client takes the broken connection for the end of the answer")
 	}

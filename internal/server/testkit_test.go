@@ -18,8 +18,9 @@ import (
 	"github.com/chronik-go/chronik/internal/payload"
 )
 
-// echo is a handler. It answers key 0 at once with the body of the request. Key 1 waits until it is released or the
-// connection ends. Key 2 is answered with as many bytes as the first four bytes say. Key 3 is refused.
+// echo is a handler. It answers key 0 at once with the body of the request. Key 1 waits until it is
+// released or the connection ends. Key 2 is answered with as many bytes as the first four bytes
+// say. Key 3 is refused.
 type echo struct {
 	release  chan struct{}
 	begun    atomic.Int64
@@ -94,8 +95,8 @@ func (l *lines) all() []string {
 
 const bound = time.Minute // the limit of every wait
 
-// withLongerLimits runs a test whose client must be faster than a time limit of the server. On a busy machine it
-// repeats the test with longer limits until the client is.
+// withLongerLimits runs a test whose client must be faster than a time limit of the server. On a
+// busy machine it repeats the test with longer limits until the client is.
 func withLongerLimits(t *testing.T, unit time.Duration, test func(t testing.TB, unit time.Duration)) {
 	t.Helper()
 	for i := range 4 {
@@ -115,7 +116,8 @@ func withLongerLimits(t *testing.T, unit time.Duration, test func(t testing.TB, 
 	t.Error("however much time there is")
 }
 
-// attempt is a run of a test that may fail. The errors that its cleanups find count for the whole test.
+// attempt is a run of a test that may fail. The errors that its cleanups find count for the whole
+// test.
 type attempt struct {
 	testing.TB
 	failed string

@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/payload"
 )
 
-// secured is the TLS layer of a connection, between the parts that read and write frames and the socket.
+// secured is the TLS layer of a connection, between the parts that read and write frames and the
+// socket.
 type secured struct {
 	*tls.Conn
 	below *ciphertext
@@ -29,8 +30,8 @@ func newSecured(o *output, socket net.Conn, cfg *tls.Config) *secured {
 // firstRead is how much of a client's first bytes is read before they are known to be TLS.
 const firstRead = 1 << 10
 
-// errPlaintext says that a client does not speak TLS. The connection ends without an alert, because a Java client reads that as a
-// frame of several hundred megabytes (KAFKA-4090).
+// errPlaintext says that a client does not speak TLS. The connection ends without an alert, because
+// a Java client reads that as a frame of several hundred megabytes (KAFKA-4090).
 var errPlaintext = errors.New("the client does not speak TLS, and this listener does: set the client's security.protocol to SSL or SASL_SSL, or connect it to another listener")
 
 // handshake waits for the client's first bytes, and makes the TLS connection.
@@ -100,7 +101,8 @@ func (c *conn) describe() (auth.Connection, error) {
 	return out, nil
 }
 
-// CheckCertificates closes the connections of clients whose certificates ListenerConfig.ClientName refuses by now.
+// CheckCertificates closes the connections of clients whose certificates ListenerConfig.ClientName
+// refuses by now.
 func (s *Server) CheckCertificates() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,11 +125,13 @@ const (
 	recordVersion   = 0x03
 )
 
-// errTLS says that a client speaks TLS on a listener without it. As the size of a frame, its first bytes are 369,295,616.
+// errTLS says that a client speaks TLS on a listener without it. As the size of a frame, its first
+// bytes are 369,295,616.
 var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
 
-// ciphertext is the socket under a tls.Conn, which fails for good after a write that timed out. So the time limits of writes are
-// kept here: a write ends when everything is written, or when the connection must end.
+// ciphertext is the socket under a tls.Conn, which fails for good after a write that timed out. So
+// the time limits of writes are kept here: a write ends when everything is written, or when the
+// connection must end.
 type ciphertext struct {
 	net.Conn
 	o     *output
@@ -161,7 +165,8 @@ func (t *ciphertext) Write(p []byte) (int, error) {
 	return t.write(p)
 }
 
-// begin sets the end of what is written next. If that is large, its records are written several at a time, until finish.
+// begin sets the end of what is written next. If that is large, its records are written several at
+// a time, until finish.
 func (t *ciphertext) begin(end time.Time, large bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -214,7 +219,8 @@ func (t *ciphertext) SetWriteDeadline(time.Time) error { return nil }
 // SetDeadline implements net.Conn.
 func (t *ciphertext) SetDeadline(d time.Time) error { return t.Conn.SetReadDeadline(d) }
 
-// gathered is how many bytes of an answer are encrypted, and how many encrypted bytes are written, at a time.
+// gathered is how many bytes of an answer are encrypted, and how many encrypted bytes are written,
+// at a time.
 const gathered = 64 << 10
 
 var gatherers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, gathered) }}
@@ -235,7 +241,8 @@ type socketWriter struct{ t *ciphertext }
 
 func (w socketWriter) Write(p []byte) (int, error) { return w.t.write(p) }
 
-// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a record.
+// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a
+// record.
 func (o *output) writeSecured(parts []payload.Part, size int) error {
 	t := o.tls.below
 	t.begin(time.Now().Add(o.s.ioTime(size)), size > gathered/4)

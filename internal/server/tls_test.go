@@ -117,8 +117,8 @@ func TestAnswersOverTLS(t *testing.T) {
 	}
 }
 
-// Each protocol on the wrong port ends the connection in order, without a byte that the client could misread, and the log says what
-// to do.
+// Each protocol on the wrong port ends the connection in order, without a byte that the client
+// could misread, and the log says what to do.
 func TestTheWrongProtocolIsNamedInTheLog(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	s, _, logged := startTLS(t, ca.Dir(1), certs.NoCertificate, newEcho(), nil)
@@ -199,7 +199,8 @@ func TestAReplacedCertificateNeedsNoRestart(t *testing.T) {
 	dialTLS(t, s, next.ClientConfig("", 0))
 }
 
-// A write over TLS takes as long as its client needs. A client that does not read is disconnected when others need the memory.
+// A write over TLS takes as long as its client needs. A client that does not read is disconnected
+// when others need the memory.
 func TestSlowReadersOverTLS(t *testing.T) {
 	t.Parallel()
 	withLongerLimits(t, 250*time.Millisecond, func(a testing.TB, unit time.Duration) {
@@ -231,7 +232,8 @@ func TestSlowReadersOverTLS(t *testing.T) {
 	})
 }
 
-// A client that sends nothing, or half of a handshake, is disconnected in time. A stopping server resets clients without a request.
+// A client that sends nothing, or half of a handshake, is disconnected in time. A stopping server
+// resets clients without a request.
 func TestTLSConnectionsAreBounded(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	s, _, _ := startTLS(t, ca.Dir(1), certs.NoCertificate, newEcho(), func(c *Config) { c.FirstTimeout, c.IOTimeout = 50*time.Millisecond, 50*time.Millisecond })

@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/faults"
 )
 
-// Every fault and every event of coverage.go must have happened in a campaign of enoughSeeds, or of enoughStorms if Campaign.Power is set.
+// Every fault and every event of coverage.go must have happened in a campaign of enoughSeeds, or of
+// enoughStorms if Campaign.Power is set.
 const (
 	enoughSeeds  = 100
 	enoughStorms = 20
@@ -22,7 +23,8 @@ type Campaign struct {
 	From  uint64        // the first
 	Seeds uint64        // how many
 	For   time.Duration // the longest that it may take; 0: no limit
-	// Power sets Options.Power. The campaign ends when the power of the whole cluster has failed Cuts times; 0: after all seeds.
+	// Power sets Options.Power. The campaign ends when the power of the whole cluster has failed
+	// Cuts times; 0: after all seeds.
 	Power bool
 	Cuts  int
 	// Brief sets Options.Brief. Such runs need not include every fault.
@@ -31,11 +33,12 @@ type Campaign struct {
 	Failures int
 	// Whole disables the search for the fewest faults with which a seed still fails.
 	Whole bool
-	// Jobs is how many seeds run at the same time, each in a process that Worker starts. With 0 or 1 they run in this process. The report is the
-	// same, and in the same order.
+	// Jobs is how many seeds run at the same time, each in a process that Worker starts. With 0 or
+	// 1 they run in this process. The report is the same, and in the same order.
 	Jobs   int
 	Worker func() *exec.Cmd
-	// Out is where the campaign reports violations, with the commands that repeat them, and its progress.
+	// Out is where the campaign reports violations, with the commands that repeat them, and its
+	// progress.
 	Out io.Writer
 	// Stop ends the campaign when the present seeds have ended.
 	Stop <-chan struct{}
@@ -109,7 +112,8 @@ func (c Campaign) Run() Total {
 	return t
 }
 
-// Cuts returns how many power cuts of the whole cluster came after it had recovered from the one before.
+// Cuts returns how many power cuts of the whole cluster came after it had recovered from the one
+// before.
 func (t Total) Cuts() int { return t.Counts[faults.CutsOfAll] }
 
 func (c Campaign) over(began time.Time) bool {
@@ -130,7 +134,8 @@ func (t *Total) add(r Result) {
 	t.Counts.Add(r.Counts)
 }
 
-// report describes a violation: the fewest faults with which it still happens, the end of the trace, and the command that repeats it.
+// report describes a violation: the fewest faults with which it still happens, the end of the
+// trace, and the command that repeats it.
 func (c Campaign) report(r Result) {
 	fmt.Fprintf(c.Out, "seed %d: %s\n", r.Seed, r.Violation)
 	o := c.options(r.Seed - c.From)

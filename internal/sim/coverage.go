@@ -39,7 +39,8 @@ var mustHappenInStorms = []string{
 	"log files recycled", "entries read from files", "groups carried forward", "staged by delta", "snapshot installed", "logs compacted",
 }
 
-// missing returns the events that have not happened. If there are any, the campaign has not tested everything that it is for.
+// missing returns the events that have not happened. If there are any, the campaign has not tested
+// everything that it is for.
 func missing(c engine.Counts, faults, mustHappen []string) (names []string) {
 	for _, f := range faults {
 		if name := engine.FaultPrefix + f; c[name] == 0 {
@@ -54,13 +55,15 @@ func missing(c engine.Counts, faults, mustHappen []string) (names []string) {
 	return names
 }
 
-// probePrefix is the prefix of counts of rare situations (package probe). Such a count is the number of seeds that have reached the situation.
+// probePrefix is the prefix of counts of rare situations (package probe). Such a count is the
+// number of seeds that have reached the situation.
 const probePrefix = "seeds with: "
 
 // A campaign of at least probedSeeds seeds must reach each situation in at least probedLeast seeds.
 const probedSeeds, probedLeast = 2000, 20
 
-// countProbes sets the count of each situation that this seed has reached to 1. before has the probes' counts at the start of the seed.
+// countProbes sets the count of each situation that this seed has reached to 1. before has the
+// probes' counts at the start of the seed.
 func countProbes(c engine.Counts, before []uint64) {
 	now := probe.Counts()
 	for i, name := range probe.Names() {

@@ -1,13 +1,17 @@
-// Package sim tests whole clusters of one to seven nodes under faults, in one thread. The nodes run the real write-ahead log, Raft service,
-// partitions, segments, controller, broker and group coordinator, on simulated disks, a simulated network and simulated time. A seed decides
+// Package sim tests whole clusters of one to seven nodes under faults, in one thread. The nodes run
+// the real write-ahead log, Raft service, partitions, segments, controller, broker and group
+// coordinator, on simulated disks, a simulated network and simulated time. A seed decides
 // everything that is left to chance, so that the same seed gives the same run, to the last message.
 //
-// In a run, clients produce, fetch and delete while power fails, processes are killed, links break and disks stall. Then all faults end, and what the
-// clients were told is compared with what the replicas hold. The letters are those of docs/reliability.md: every acknowledged record is readable at its
-// offset (L), each offset has one value on every replica and high watermarks never go back (O), idempotent producers write no duplicates (X), the
-// cluster makes progress after the faults (V), and no replica is fenced (R).
+// In a run, clients produce, fetch and delete while power fails, processes are killed, links break
+// and disks stall. Then all faults end, and what the clients were told is compared with what the
+// replicas hold. The letters are those of docs/reliability.md: every acknowledged record is
+// readable at its offset (L), each offset has one value on every replica and high watermarks never
+// go back (O), idempotent producers write no duplicates (X), the cluster makes progress after the
+// faults (V), and no replica is fenced (R).
 //
-// A run that fails prints its seed. chronik sim --seed n --trace repeats it with its whole trace. chronik sim --from a --seeds n runs many seeds.
+// A run that fails prints its seed. chronik sim --seed n --trace repeats it with its whole trace.
+// chronik sim --from a --seeds n runs many seeds.
 //
 // The packages below this one, each of which may import those before it:
 //
@@ -16,9 +20,11 @@
 //	clients  producers, consumers, members of groups and administrators, over Kafka's requests
 //	faults   what goes wrong, and when
 //
-// Only engine stands on its own. The others share their state: a Nemesis embeds the Load of clients, which embeds the Model of the checks, which embeds
-// the Cluster. So a fault can look at anything, and the packages export many names to each other. Narrow interfaces between them would hide little and
-// need more code.
+// Only engine stands on its own. The others share their state: a Nemesis embeds the Load of
+// clients, which embeds the Model of the checks, which embeds the Cluster. So a fault can look at
+// anything, and the packages export many names to each other. Narrow interfaces between them would
+// hide little and need more code.
 //
-// This package draws the settings of a run, puts the parts together, and runs seeds. In its tests a Script runs commands in place of a seed's clients and faults.
+// This package draws the settings of a run, puts the parts together, and runs seeds. In its tests a
+// Script runs commands in place of a seed's clients and faults.
 package sim

@@ -6,7 +6,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// finish heals the cluster, lets the producers finish, and checks everything that must hold in the end.
+// finish heals the cluster, lets the producers finish, and checks everything that must hold in the
+// end.
 func (w *world) finish() {
 	w.Heal()
 	w.Run(w.set.calm, nil)

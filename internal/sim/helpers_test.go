@@ -41,7 +41,8 @@ func (s trial) asClient(f func(c *clients.Client)) {
 	s.must(err)
 }
 
-// raft returns a node's replica of a topic's first partition, or of the metadata. It returns nil if the node has none, or does not run.
+// raft returns a node's replica of a topic's first partition, or of the metadata. It returns nil if
+// the node has none, or does not run.
 func (s trial) raft(node int32, topic string) *multiraft.Replica {
 	n := s.w.Nodes[node-1]
 	if !n.Up() || n.Process.Core == nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// A worker is a process that runs seeds for a campaign. Two runs at a time need two processes, because a run replaces crypto/rand.Reader. Each line
-// of JSON on its standard input is an order, and it answers with a line of JSON on its standard output.
+// A worker is a process that runs seeds for a campaign. Two runs at a time need two processes,
+// because a run replaces crypto/rand.Reader. Each line of JSON on its standard input is an order,
+// and it answers with a line of JSON on its standard output.
 
 // order is what a worker is to run.
 type order struct {
@@ -43,8 +44,8 @@ func Work(in io.Reader, out io.Writer) error {
 // farAhead is how many results of each worker may wait for the result of an earlier seed.
 const farAhead = 64
 
-// share has the workers run the seeds of the campaign. It calls hear with the results in the order of the seeds, until that returns false. It returns
-// when all workers have ended.
+// share has the workers run the seeds of the campaign. It calls hear with the results in the order
+// of the seeds, until that returns false. It returns when all workers have ended.
 func (c Campaign) share(began time.Time, hear func(Result) (more bool)) {
 	var mu sync.Mutex
 	next, over := uint64(0), false
@@ -98,7 +99,8 @@ func (c Campaign) share(began time.Time, hear func(Result) (more bool)) {
 			more = hear(r)
 		}
 		if !more {
-			// The results of seeds that still run are dropped: with one job they would not have begun.
+			// The results of seeds that still run are dropped: with one job they would not have
+			// begun.
 			mu.Lock()
 			over = true
 			mu.Unlock()

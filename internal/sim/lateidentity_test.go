@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// Behind one address, a request for a producer id can reach the coordinator after its client has given it up and begun to write with
-// another epoch. The late request fences this epoch. The writer then has to get a new one, as Kafka's clients do, and all clients end.
+// Behind one address, a request for a producer id can reach the coordinator after its client has
+// given it up and begun to write with another epoch. The late request fences this epoch. The writer
+// then has to get a new one, as Kafka's clients do, and all clients end.
 func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
 	s := newTrial(t, 3)
 	s.w.Config.Current = true // so that there are transactions

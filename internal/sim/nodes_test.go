@@ -16,8 +16,10 @@ import (
 
 // These tests are about nodes that join, leave and return.
 
-// One of two nodes is down, and somebody asks for its removal. That can't be decided without it, so the request fails. When the node is back, the cluster
-// must work. It must not carry the request out then, because the node that is left can't go on without the vote of the one that it has removed.
+// One of two nodes is down, and somebody asks for its removal. That can't be decided without it, so
+// the request fails. When the node is back, the cluster must work. It must not carry the request
+// out then, because the node that is left can't go on without the vote of the one that it has
+// removed.
 func TestANodeThatIsBackIsNotRemoved(t *testing.T) {
 	s := newTrial(t, 2)
 	s.must(s.Topic("t", 1, 1, "", 1))
@@ -48,8 +50,9 @@ func TestANodeThatIsBackIsNotRemoved(t *testing.T) {
 	}
 }
 
-// One node has founded the cluster, and a second one has joined. The first is drained, so that its vote on the metadata goes to the second. Before that is
-// done, the second node stops and the first one restarts. The first one still is the only voter: it must start, and serve.
+// One node has founded the cluster, and a second one has joined. The first is drained, so that its
+// vote on the metadata goes to the second. Before that is done, the second node stops and the first
+// one restarts. The first one still is the only voter: it must start, and serve.
 func TestTheOnlyVoterRestartsWhileItsVoteGoesToAnotherNode(t *testing.T) {
 	s := newTrial(t, 1)
 	s.must(s.Run(time.Second))
@@ -77,8 +80,9 @@ func TestTheOnlyVoterRestartsWhileItsVoteGoesToAnotherNode(t *testing.T) {
 	t.Logf("node 1 up %v, node %d up %v", first.Up(), second, s.w.Nodes[second-1].Up())
 }
 
-// A node was down while another one joined and got a vote on the cluster's metadata. If the new node leads the metadata when the old one comes back,
-// the old one must learn of it, and serve again.
+// A node was down while another one joined and got a vote on the cluster's metadata. If the new
+// node leads the metadata when the old one comes back, the old one must learn of it, and serve
+// again.
 func TestNodeReturnsToAMetadataLeaderItDoesNotKnow(t *testing.T) {
 	s := newTrial(t, 5)
 	s.must(s.Run(2 * time.Second))
@@ -101,8 +105,8 @@ func TestNodeReturnsToAMetadataLeaderItDoesNotKnow(t *testing.T) {
 	}
 }
 
-// The metadata's leader has lost its majority and has not noticed yet. A request that it can't decide before the client's timeout must not
-// be carried out when the other nodes are back.
+// The metadata's leader has lost its majority and has not noticed yet. A request that it can't
+// decide before the client's timeout must not be carried out when the other nodes are back.
 func TestARequestWithoutAMajorityIsNotCarriedOutLater(t *testing.T) {
 	s := newTrial(t, 3)
 	s.must(s.Topic("t", 1, 1, "", 1))
@@ -132,8 +136,9 @@ func TestARequestWithoutAMajorityIsNotCarriedOutLater(t *testing.T) {
 	}
 }
 
-// The metadata's leader loses its majority just after it has written a decision to its log. The client is told that the change may still be carried
-// out. The cluster's status names the change until it is decided.
+// The metadata's leader loses its majority just after it has written a decision to its log. The
+// client is told that the change may still be carried out. The cluster's status names the change
+// until it is decided.
 func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 	s := newTrial(t, 3)
 	s.must(s.Topic("t", 1, 1, "", 1))
@@ -193,7 +198,8 @@ func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 	}
 }
 
-// While a node was down, all the others were replaced. It finds the new nodes by its --peers, and serves again.
+// While a node was down, all the others were replaced. It finds the new nodes by its --peers, and
+// serves again.
 func TestNodeReturnsAfterAllOthersWereReplaced(t *testing.T) {
 	s := newTrial(t, 3)
 	_, err := s.Join()

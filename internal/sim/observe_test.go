@@ -32,8 +32,9 @@ func parse(t *testing.T, path string) *ast.File {
 	return f
 }
 
-// The simulator counts events by the messages that nodes log, and lets the power fail at some of them. If a message changes, it must change in
-// observe.go as well. Otherwise the simulator tests less, and nothing else shows that.
+// The simulator counts events by the messages that nodes log, and lets the power fail at some of
+// them. If a message changes, it must change in observe.go as well. Otherwise the simulator tests
+// less, and nothing else shows that.
 func TestObservedMessagesAreLogged(t *testing.T) {
 	observed := map[string]bool{}
 	ast.Inspect(parse(t, "observe.go"), func(n ast.Node) bool {

@@ -19,17 +19,21 @@ const memoryOfARun = 384 << 20
 // Options say how to run a seed.
 type Options struct {
 	Seed uint64
-	// Trace is given every line of the trace, in order. nil disables the lines, which is much faster. The run and its hash are the same either way.
+	// Trace is given every line of the trace, in order. nil disables the lines, which is much
+	// faster. The run and its hash are the same either way.
 	Trace func(line string)
 
 	// Only are the faults of the plan that happen, by number; nil for all.
 	Only []int
-	// Bench replaces the settings of the seed by those of the benchmark: three nodes with the timing of a server, eight partitions, a steady load,
-	// and a fault every few seconds, for a minute.
+	// Bench replaces the settings of the seed by those of the benchmark: three nodes with the
+	// timing of a server, eight partitions, a steady load, and a fault every few seconds, for a
+	// minute.
 	Bench bool
-	// Power lets the power of the whole cluster fail again and again, at moments that the seed decides, with few other faults.
+	// Power lets the power of the whole cluster fail again and again, at moments that the seed
+	// decides, with few other faults.
 	Power bool
-	// Brief makes the time with faults, and the load after it, five times shorter. It has no effect together with Power.
+	// Brief makes the time with faults, and the load after it, five times shorter. It has no effect
+	// together with Power.
 	Brief bool
 }
 
@@ -54,8 +58,9 @@ type Result struct {
 	Hollow bool
 }
 
-// Run runs a seed from beginning to end. Meanwhile everything in this process that reads crypto/rand gets numbers that the seed decides. So no server
-// may run in the process, and a second Run waits for the first.
+// Run runs a seed from beginning to end. Meanwhile everything in this process that reads
+// crypto/rand gets numbers that the seed decides. So no server may run in the process, and a second
+// Run waits for the first.
 func Run(o Options) (res Result) {
 	reached := probe.Counts()
 	defer engine.SeedRandom(o.Seed)()

@@ -14,9 +14,11 @@ import (
 	"github.com/chronik-go/chronik/internal/sim"
 )
 
-// TestScenarios plays testdata/*.txt. Each file is the life of a cluster, to be read from the top: a command, "----", and its answer. After an
-// intended change, go test ./internal/sim -run TestScenarios -rewrite writes the new answers. Each scenario is played with several seeds, and its answers
-// must not depend on who wins an election, or in which term. So after an election it transfers the leadership to the node that it names next.
+// TestScenarios plays testdata/*.txt. Each file is the life of a cluster, to be read from the top:
+// a command, "----", and its answer. After an intended change, go test ./internal/sim -run
+// TestScenarios -rewrite writes the new answers. Each scenario is played with several seeds, and
+// its answers must not depend on who wins an election, or in which term. So after an election it
+// transfers the leadership to the node that it names next.
 //
 //	cluster nodes=3                        starts the cluster
 //	        copies=shown                   answers how replicas catch up, too. When a leader took a checkpoint decides about short copies.

@@ -18,8 +18,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Script is a simulated cluster that runs commands, one after the other. It has no faults and no clients but those of the commands. Text scenarios
-// use it. No other run is possible until it is closed.
+// Script is a simulated cluster that runs commands, one after the other. It has no faults and no
+// clients but those of the commands. Text scenarios use it. No other run is possible until it is
+// closed.
 type Script struct {
 	w       *world
 	free    func()
@@ -28,7 +29,8 @@ type Script struct {
 	terms   map[string]uint64 // of each topic's last known leader
 }
 
-// NewScript starts a cluster. Its logs are small, so that little data fills them. The seed decides who wins elections, and how long things take.
+// NewScript starts a cluster. Its logs are small, so that little data fills them. The seed decides
+// who wins elections, and how long things take.
 func NewScript(nodes int, seed uint64) *Script { return newScript(nodes, seed, nil) }
 
 // newScript is like NewScript, and lets change adjust the settings.
@@ -61,7 +63,8 @@ func (s *Script) Close() {
 // told are parts of the lines of the trace that a scenario shows.
 var told = []string{"catching up", "snapshot staged", "snapshot installed", "fenced", "must stop", "power cut within a step", "VIOLATION"}
 
-// chance matches the attributes of a line that depend on how many elections and Raft groups there were. Scenarios must not depend on those.
+// chance matches the attributes of a line that depend on how many elections and Raft groups there
+// were. Scenarios must not depend on those.
 var chance = regexp.MustCompile(` (index|group|term|epoch|replica)=\d+`)
 
 func (s *Script) hear(line string) {
@@ -76,7 +79,8 @@ func (s *Script) hear(line string) {
 	}
 }
 
-// Events returns the lines that were written to the trace since the last call, as far as scenarios show them.
+// Events returns the lines that were written to the trace since the last call, as far as scenarios
+// show them.
 func (s *Script) Events() []string {
 	out := s.lines
 	s.lines = nil
@@ -121,8 +125,9 @@ func (s *Script) client(f func(c *clients.Client) string) (string, error) {
 	return out, err
 }
 
-// Topic creates a topic and waits until a leader serves. policy is its cleanup.policy, if it is not empty. Its replicas are on the given nodes, if
-// there are any. Most commands are about the first partition of a topic.
+// Topic creates a topic and waits until a leader serves. policy is its cleanup.policy, if it is not
+// empty. Its replicas are on the given nodes, if there are any. Most commands are about the first
+// partition of a topic.
 func (s *Script) Topic(name string, partitions int32, replicas int16, policy string, on ...int32) error {
 	var configs []string
 	if policy != "" {
@@ -179,8 +184,8 @@ func (s *Script) replica(n *engine.Node, topic string) *partition.Partition {
 	return p
 }
 
-// Put sends one batch of records to a node. They have the form key=value, or key- for a tombstone. It returns "offset N" for the first one, or the
-// name of the error.
+// Put sends one batch of records to a node. They have the form key=value, or key- for a tombstone.
+// It returns "offset N" for the first one, or the name of the error.
 func (s *Script) Put(node int32, topic string, records ...string) (string, error) {
 	b := record.NewBuilder()
 	for _, r := range records {
@@ -193,7 +198,8 @@ func (s *Script) Put(node int32, topic string, records ...string) (string, error
 	return s.send(node, topic, b)
 }
 
-// Produce sends one record to a node, and returns "offset N" or the name of the error. A producer id below 0 means none.
+// Produce sends one record to a node, and returns "offset N" or the name of the error. A producer
+// id below 0 means none.
 func (s *Script) Produce(node int32, topic, value string, id int64, epoch int16, seq int32) (string, error) {
 	b := record.NewBuilder()
 	if id >= 0 {
@@ -214,7 +220,8 @@ func (s *Script) send(node int32, topic string, b *record.Builder) (string, erro
 	})
 }
 
-// write sends a batch to the first partition of a topic, and returns "offset N" or the name of the error.
+// write sends a batch to the first partition of a topic, and returns "offset N" or the name of the
+// error.
 func write(k *clients.Conn, topic string, b *record.Builder) string {
 	records, err := b.Build()
 	if err != nil {
@@ -240,8 +247,9 @@ func write(k *clients.Conn, topic string, b *record.Builder) string {
 
 func epochTime(s *Script) int64 { return s.w.Clock.Now().UnixMilli() }
 
-// Read returns the committed records of a replica, in the form offset:value. If there are many it returns the first and the last. If but is not
-// empty, it leaves out the records whose keys begin with it.
+// Read returns the committed records of a replica, in the form offset:value. If there are many it
+// returns the first and the last. If but is not empty, it leaves out the records whose keys begin
+// with it.
 func (s *Script) Read(node int32, topic, but string) (string, error) {
 	p := s.replica(s.w.Nodes[node-1], topic)
 	if p == nil {
@@ -285,7 +293,8 @@ func (s *Script) Read(node int32, topic, but string) (string, error) {
 	return strings.Join(out, " "), nil
 }
 
-// Compacted waits until a replica has compacted everything below its active segment, so that there is only the last record of each key.
+// Compacted waits until a replica has compacted everything below its active segment, so that there
+// is only the last record of each key.
 func (s *Script) Compacted(node int32, topic string) error {
 	return s.until("compaction", func() bool {
 		p := s.replica(s.w.Nodes[node-1], topic)
@@ -297,7 +306,8 @@ func (s *Script) Compacted(node int32, topic string) error {
 	})
 }
 
-// Elected waits for a leader in a later term than the last one that Topic, Leader, Transfer or Elected have seen.
+// Elected waits for a leader in a later term than the last one that Topic, Leader, Transfer or
+// Elected have seen.
 func (s *Script) Elected(topic string) error {
 	before := s.terms[topic]
 	return s.until("an election", func() bool {
@@ -309,7 +319,8 @@ func (s *Script) Elected(topic string) error {
 	})
 }
 
-// Status describes the replica of every node. It leaves out the numbers of terms, which depend on chance.
+// Status describes the replica of every node. It leaves out the numbers of terms, which depend on
+// chance.
 func (s *Script) Status(topic string) []string {
 	var out []string
 	_, latest, _ := s.leads(topic)
@@ -422,7 +433,8 @@ func (s *Script) Pause(node int32, stop bool) {
 	p.Resume()
 }
 
-// Transfer asks the leader to transfer its leadership to a node, as often as necessary, and waits until that node leads and the others know it.
+// Transfer asks the leader to transfer its leadership to a node, as often as necessary, and waits
+// until that node leads and the others know it.
 func (s *Script) Transfer(topic string, to int32) error {
 	asked := time.Time{}
 	return s.until("the transfer", func() bool {

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Wipe kills a node, empties its disk, and starts it under its old id. It returns when the cluster has refused the node, which then stays down.
+// Wipe kills a node, empties its disk, and starts it under its old id. It returns when the cluster
+// has refused the node, which then stays down.
 func (s *Script) Wipe(node int32) error {
 	n := s.w.Nodes[node-1]
 	n.Wipe()
@@ -38,8 +39,8 @@ func (s *Script) Join() (int32, error) {
 	return n.ID, s.until("a new node", func() bool { return n.Up() && n.Process.Registered })
 }
 
-// Remove asks for a node to be removed, and returns "removed" or the error. If the cluster has not noticed yet that the node is stopped, it tries
-// again.
+// Remove asks for a node to be removed, and returns "removed" or the error. If the cluster has not
+// noticed yet that the node is stopped, it tries again.
 func (s *Script) Remove(node int32) (string, error) {
 	n := s.w.Nodes[node-1]
 	out, err := s.client(func(c *clients.Client) string {

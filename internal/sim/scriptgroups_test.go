@@ -9,14 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// Timeouts of a script's members. They are long compared with an election, and with a few requests to a node that is paused.
+// Timeouts of a script's members. They are long compared with an election, and with a few requests
+// to a node that is paused.
 const (
 	scriptSession   = 12 * time.Second
 	scriptRebalance = 14 * time.Second
 )
 
-// Member starts a member of a group that subscribes to a topic. protocol is classic or consumer (KIP-848). By the latter it may subscribe by a
-// regular expression. If instance is not empty it is a static member.
+// Member starts a member of a group that subscribes to a topic. protocol is classic or consumer
+// (KIP-848). By the latter it may subscribe by a regular expression. If instance is not empty it is
+// a static member.
 func (s *Script) Member(name, groupName, topic, protocol, instance string, regex bool) error {
 	if s.members[name] != nil {
 		return fmt.Errorf("there is a member %s already", name)
@@ -132,7 +134,8 @@ func (s *Script) Hang(member string, hang bool) error {
 	return nil
 }
 
-// Group waits until a group has a generation of so many members, and all of them know it. It returns what they own.
+// Group waits until a group has a generation of so many members, and all of them know it. It
+// returns what they own.
 func (s *Script) Group(name string, members int) (string, error) {
 	g := s.w.GroupLogs.Group(name)
 	if g == nil {
@@ -167,7 +170,8 @@ func tells(m checks.MemberState) string {
 	return fmt.Sprintf("%s has %s", m.Name, owns)
 }
 
-// ResumeAsked continues a paused node, which finds a request for a group's offsets waiting, and returns its answer.
+// ResumeAsked continues a paused node, which finds a request for a group's offsets waiting, and
+// returns its answer.
 func (s *Script) ResumeAsked(node int32, name string) (string, error) {
 	g := s.w.GroupLogs.Group(name)
 	if g == nil || !s.w.Nodes[node-1].Up() {

@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// BeginMove asks for a partition to be moved to other nodes, or without nodes for its move to be cancelled. It waits for the answer, and not for the
-// move.
+// BeginMove asks for a partition to be moved to other nodes, or without nodes for its move to be
+// cancelled. It waits for the answer, and not for the move.
 func (s *Script) BeginMove(topic string, nodes ...int32) (string, error) {
 	req := moveRequest(topic, 0, nodes)
 	return s.client(func(c *clients.Client) string {
@@ -36,7 +36,8 @@ func (s *Script) BeginMove(topic string, nodes ...int32) (string, error) {
 	})
 }
 
-// moveRequest returns a request to move a partition to other nodes, or without nodes to cancel its move.
+// moveRequest returns a request to move a partition to other nodes, or without nodes to cancel its
+// move.
 func moveRequest(topic string, partition int32, nodes []int32) *kmsg.AlterPartitionAssignmentsRequest {
 	p := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
 	p.Partition, p.Replicas = partition, nodes
@@ -69,7 +70,8 @@ func (s *Script) Reassign(topic string, nodes ...int32) (string, error) {
 	return answer, s.Moved(topic, nodes...)
 }
 
-// Moved waits until all nodes know that a partition is on these nodes, and that no move is under way.
+// Moved waits until all nodes know that a partition is on these nodes, and that no move is under
+// way.
 func (s *Script) Moved(topic string, nodes ...int32) error {
 	sort.Slice(nodes, func(i, j int) bool { return nodes[i] < nodes[j] })
 	return s.until("the move", func() bool {
@@ -101,8 +103,10 @@ func (s *Script) Replicas(node int32, topic string) (string, error) {
 	return out, nil
 }
 
-// Throttle limits what replicas of a topic that catch up are sent and receive, in bytes a second for each node. A rate below 0 removes the limit. If
-// side is leader or follower, only what is sent or what is received is limited. It waits until every node knows the limit, except for paused ones.
+// Throttle limits what replicas of a topic that catch up are sent and receive, in bytes a second
+// for each node. A rate below 0 removes the limit. If side is leader or follower, only what is sent
+// or what is received is limited. It waits until every node knows the limit, except for paused
+// ones.
 func (s *Script) Throttle(topic, side string, rate int64) error {
 	var among [2]string
 	for i, of := range checks.Sides {
@@ -123,7 +127,8 @@ func (s *Script) Throttle(topic, side string, rate int64) error {
 	}
 	_, err := s.client(func(c *clients.Client) string {
 		for !known() {
-			// Without an answer from a paused node this returns after a timeout, or when all nodes show the change.
+			// Without an answer from a paused node this returns after a timeout, or when all nodes
+			// show the change.
 			_ = c.SetThrottle(s.anybody(c), rate, among, []string{topic})
 			c.Sleep(100 * ms)
 		}

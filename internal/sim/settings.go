@@ -12,11 +12,13 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// settings are the configuration of a run, which the seed decides, so that the same operations are tested under many of them.
+// settings are the configuration of a run, which the seed decides, so that the same operations are
+// tested under many of them.
 type settings struct {
 	nodes  int
 	topics []int // partitions of each topic that stays
-	// compacted is the cleanup.policy of each topic that stays, "" for delete. The next fields are about those that are compacted.
+	// compacted is the cleanup.policy of each topic that stays, "" for delete. The next fields are
+	// about those that are compacted.
 	compacted    []string
 	keys         int           // of each of their partitions
 	keptSegment  int64         // their segment.bytes
@@ -162,7 +164,8 @@ func smallLimits(r *rand.Rand) wal.Limits {
 	}
 }
 
-// benchSettings are the settings of the benchmark: three nodes with the timing of a server, eight partitions, and a steady load.
+// benchSettings are the settings of the benchmark: three nodes with the timing of a server, eight
+// partitions, and a steady load.
 func benchSettings() settings {
 	s := drawSettings(rand.New(rand.NewPCG(1, 1)))
 	s.nodes, s.topics, s.compacted, s.replication, s.busy, s.produceBytes = 3, []int{8}, []string{""}, 3, false, 1<<20
@@ -180,7 +183,8 @@ func benchSettings() settings {
 	return s
 }
 
-// powerSettings are the settings of Options.Power. Such clusters recover fast and hold little, so that the power can fail often.
+// powerSettings are the settings of Options.Power. Such clusters recover fast and hold little, so
+// that the power can fail often.
 func powerSettings(r *rand.Rand) settings {
 	s := drawSettings(r)
 	s.nodes, s.replication = engine.Pick(r, 1, 3, 3, 3, 3, 5), 3
@@ -198,7 +202,8 @@ func powerSettings(r *rand.Rand) settings {
 	return s
 }
 
-// makeBusy changes settings to those of a busy run, which has no faults but slow disks and transfers of leadership.
+// makeBusy changes settings to those of a busy run, which has no faults but slow disks and
+// transfers of leadership.
 func (s *settings) makeBusy() {
 	s.busy, s.patience = true, time.Minute
 	s.syncTime, s.produceBytes = 15*ms, min(s.produceBytes, 32<<10)

@@ -18,7 +18,8 @@ type transactional struct {
 	txnExpiration time.Duration // transactional.id.expiration.ms
 }
 
-// drawTransactional draws from random numbers of its own, so that the other settings of a seed do not depend on it.
+// drawTransactional draws from random numbers of its own, so that the other settings of a seed do
+// not depend on it.
 func drawTransactional(r *rand.Rand, power bool) transactional {
 	t := transactional{
 		transactional: engine.Pick(r, 0, 0, 1, 2, 3), txnParts: 1 + r.Int32N(4), txnTimeout: engine.Pick[time.Duration](r, 1, 3) * time.Second,

@@ -8,9 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// Clients of all kinds write and read numbered records, with the nodes' own addresses and behind a load balancer, while partitions move,
-// leaders change, nodes die, links fail one by one, and a topic is deleted and created again. Each client must get the acknowledged
-// records once and in order, and nothing else. No answer may make it go back or give up.
+// Clients of all kinds write and read numbered records, with the nodes' own addresses and behind a
+// load balancer, while partitions move, leaders change, nodes die, links fail one by one, and a
+// topic is deleted and created again. Each client must get the acknowledged records once and in
+// order, and nothing else. No answer may make it go back or give up.
 func TestRandomClients(t *testing.T) {
 	walks(t, long.Or[uint64](1, 4), func(w *walk) {
 		w.start(3+w.r.IntN(3), func(s *settings) {

@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// A partition is moved, moved elsewhere and turned back at random, and blocks of its log go bad. Once everything is healed it must have a leader, all
-// records that were acknowledged, and the replicas that the metadata name and no others.
+// A partition is moved, moved elsewhere and turned back at random, and blocks of its log go bad.
+// Once everything is healed it must have a leader, all records that were acknowledged, and the
+// replicas that the metadata name and no others.
 func TestRandomMoves(t *testing.T) {
 	walks(t, long.Or[uint64](1, 4), func(w *walk) {
 		w.start(4+w.r.IntN(4), nil)
@@ -82,7 +83,8 @@ func (w *walk) load(writers int) *load {
 	return l
 }
 
-// move requests a move, or cancels it if no nodes are named. If no answer comes in time, the request is repeated at other nodes, as scripts do.
+// move requests a move, or cancels it if no nodes are named. If no answer comes in time, the
+// request is repeated at other nodes, as scripts do.
 func (w *walk) move(topic string, partition int32, to []int32) {
 	req := moveRequest(topic, partition, to)
 	req.TimeoutMillis = 1000
@@ -102,7 +104,8 @@ func (w *walk) move(topic string, partition int32, to []int32) {
 	})
 }
 
-// spoil damages the log of a replica, as the scrubber finds it, and returns the replica's id. It does nothing while the last one has not been replaced.
+// spoil damages the log of a replica, as the scrubber finds it, and returns the replica's id. It
+// does nothing while the last one has not been replaced.
 func (w *walk) spoil(last uint64) uint64 {
 	img, n := w.w.LatestImage(), w.node()
 	if img == nil || img.Topics.At("t") == nil || !answers(n) {
@@ -121,7 +124,8 @@ func (w *walk) spoil(last uint64) uint64 {
 	return r.ID
 }
 
-// settled says whether the last move of t-0 has ended, and exactly the nodes that the metadata name have a replica.
+// settled says whether the last move of t-0 has ended, and exactly the nodes that the metadata name
+// have a replica.
 func (w *walk) settled() bool {
 	img := w.w.LatestImage()
 	if img == nil || img.Topics.At("t").Partitions[0].Change != nil {

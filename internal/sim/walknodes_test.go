@@ -12,8 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Nodes join, are stopped and removed at random, and removed ones are started with their old disks. Once everything is healed the cluster must take
-// requests, all its nodes must serve, and the removed ones must have been refused.
+// Nodes join, are stopped and removed at random, and removed ones are started with their old disks.
+// Once everything is healed the cluster must take requests, all its nodes must serve, and the
+// removed ones must have been refused.
 func TestRandomNodes(t *testing.T) {
 	walks(t, long.Or[uint64](3, 8), func(w *walk) {
 		w.start(1+w.r.IntN(5), nil)
@@ -61,8 +62,9 @@ func (w *walk) knowsAny(n *engine.Node) bool {
 	return false
 }
 
-// remove stops a node and asks for its removal, again and again for a while. Without an answer in time, the node may be removed or not:
-// it is started again only if it still belongs to the cluster.
+// remove stops a node and asks for its removal, again and again for a while. Without an answer in
+// time, the node may be removed or not: it is started again only if it still belongs to the
+// cluster.
 func (w *walk) remove(n *engine.Node) {
 	if n.Up() {
 		w.Kill(n.ID)

@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// A walk is a cluster whose operator does random things, most of which are a bad idea at that moment, while nodes die and links fail one by one.
+// A walk is a cluster whose operator does random things, most of which are a bad idea at that
+// moment, while nodes die and links fail one by one.
 type walk struct {
 	trial
 	seed  uint64
@@ -51,7 +52,8 @@ func walks(t *testing.T, count uint64, do func(w *walk)) {
 	}
 }
 
-// start starts a cluster. One in four is being upgraded: some of its nodes speak with each other as earlier releases do.
+// start starts a cluster. One in four is being upgraded: some of its nodes speak with each other as
+// earlier releases do.
 func (w *walk) start(nodes int, change func(*settings)) {
 	w.Script = newScript(nodes, w.seed, change)
 	w.w.Config.Current = w.seed%4 != 0
@@ -112,7 +114,8 @@ func (w *walk) disturb(topic string) {
 	}
 }
 
-// breakLink changes the link between two nodes, in one direction or both: it loses nothing, everything or some messages, or it is slow.
+// breakLink changes the link between two nodes, in one direction or both: it loses nothing,
+// everything or some messages, or it is slow.
 func (w *walk) breakLink(a, b int32) {
 	kind := w.r.IntN(6)
 	for _, l := range []*engine.Link{w.w.Network.Link(a, b), w.w.Network.Link(b, a)} {

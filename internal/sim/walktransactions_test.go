@@ -16,8 +16,9 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// Each transaction writes to three topics, one of which is deleted and created again at random, while nodes die and links fail one by one. Once everything
-// is healed no transaction is open, and each is in both of the other topics or in neither, as its producer was told.
+// Each transaction writes to three topics, one of which is deleted and created again at random,
+// while nodes die and links fail one by one. Once everything is healed no transaction is open, and
+// each is in both of the other topics or in neither, as its producer was told.
 func TestRandomTransactions(t *testing.T) {
 	long.Test(t)
 	walks(t, 4, func(w *walk) {
@@ -102,7 +103,8 @@ type txnLoad struct {
 	commits map[string]int  // by transactional id
 }
 
-// produce runs transactions, each with one record for each topic, until the load is stopped and the last one has ended.
+// produce runs transactions, each with one record for each topic, until the load is stopped and the
+// last one has ended.
 func (l *txnLoad) produce(c *clients.Client, id string) {
 	producer, epoch := int64(-1), int16(-1)
 	for n := 1; !l.stop; n++ {
@@ -146,7 +148,8 @@ func (l *txnLoad) produce(c *clients.Client, id string) {
 	}
 }
 
-// coordinator asks the coordinator of a transactional id, as far as a random node knows it. It returns nil if there is no answer.
+// coordinator asks the coordinator of a transactional id, as far as a random node knows it. It
+// returns nil if there is no answer.
 func (l *txnLoad) coordinator(c *clients.Client, id string, req kmsg.Request) kmsg.Response {
 	k := c.Dial(l.w.node().ID)
 	if k == nil {
@@ -202,7 +205,8 @@ func (l *txnLoad) write(c *clients.Client, id string, producer int64, epoch int1
 	return false
 }
 
-// committed returns the committed records of a topic. It finds aborted transactions by their markers alone.
+// committed returns the committed records of a topic. It finds aborted transactions by their
+// markers alone.
 func (w *walk) committed(topic string) map[string]bool {
 	leader, _, err := w.Leader(topic)
 	w.must(err)

@@ -1,9 +1,10 @@
-// Package throttle bounds the bandwidth of replicas that catch up, with Kafka's replication quotas (KIP-73). A node has two
-// budgets of bytes a second: leader.replication.throttled.rate for what it sends, and follower.replication.throttled.rate
-// for what it receives. The configs of a topic say which replicas' traffic counts.
+// Package throttle bounds the bandwidth of replicas that catch up, with Kafka's replication quotas
+// (KIP-73). A node has two budgets of bytes a second: leader.replication.throttled.rate for what it
+// sends, and follower.replication.throttled.rate for what it receives. The configs of a topic say
+// which replicas' traffic counts.
 //
-// Nothing here waits or reads a clock. A sender asks how long to wait, and reports what it has sent. Everything is safe for
-// concurrent use.
+// Nothing here waits or reads a clock. A sender asks how long to wait, and reports what it has
+// sent. Everything is safe for concurrent use.
 package throttle
 
 import (
@@ -17,11 +18,12 @@ import (
 // Unlimited is the rate without a bound. It is Kafka's default.
 const Unlimited = math.MaxInt64
 
-// maxWait is the longest time that Limit.Wait returns. Senders ask again after it, so a raised rate takes effect at once.
+// maxWait is the longest time that Limit.Wait returns. Senders ask again after it, so a raised rate
+// takes effect at once.
 const maxWait = 500 * time.Millisecond
 
-// Limit is a budget of bytes a second: a token bucket that holds one second's bytes. It may go into debt, so a piece of any
-// size can be sent.
+// Limit is a budget of bytes a second: a token bucket that holds one second's bytes. It may go into
+// debt, so a piece of any size can be sent.
 type Limit struct {
 	rate func() int64
 
@@ -34,17 +36,20 @@ type Limit struct {
 	waited    time.Duration // since start
 }
 
-// NewLimit makes a budget. rate returns its bytes a second and is called at each use. A rate of 0 lets nothing pass.
+// NewLimit makes a budget. rate returns its bytes a second and is called at each use. A rate of 0
+// lets nothing pass.
 func NewLimit(rate func() int64) *Limit { return &Limit{rate: rate, perSecond: Unlimited} }
 
-// Wait returns how long to wait before the next piece is sent, at most maxWait. 0 means that it may be sent now.
+// Wait returns how long to wait before the next piece is sent, at most maxWait. 0 means that it may
+// be sent now.
 func (l *Limit) Wait(now time.Time) time.Duration {
 	rate := max(0, l.rate())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refill(rate, now)
 	if !l.denied.IsZero() {
-		// Count no more than twice maxWait: a sender that asks later than that had nothing to send meanwhile.
+		// Count no more than twice maxWait: a sender that asks later than that had nothing to send
+		// meanwhile.
 		l.waited += max(0, min(now.Sub(l.denied), 2*maxWait))
 		l.denied = time.Time{}
 	}
@@ -91,25 +96,28 @@ func (l *Limit) Spend(bytes int) {
 	}
 }
 
-// Rate returns the rate at the last call of Wait, in bytes a second. It is Unlimited without a bound.
+// Rate returns the rate at the last call of Wait, in bytes a second. It is Unlimited without a
+// bound.
 func (l *Limit) Rate() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.perSecond
 }
 
-// Piece returns the size for a piece of at most size bytes, so that it takes about a second at most.
+// Piece returns the size for a piece of at most size bytes, so that it takes about a second at
+// most.
 func (l *Limit) Piece(size int) int { return int(max(1, min(int64(size), l.rate()))) }
 
-// Spent returns how many bytes were taken out of the budget since start, and how long senders have waited for it.
+// Spent returns how many bytes were taken out of the budget since start, and how long senders have
+// waited for it.
 func (l *Limit) Spent() (bytes int64, waited time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.bytes, l.waited
 }
 
-// Replicas is the value of a topic's leader.replication.throttled.replicas or follower.replication.throttled.replicas. It
-// names the replicas whose traffic is throttled.
+// Replicas is the value of a topic's leader.replication.throttled.replicas or
+// follower.replication.throttled.replicas. It names the replicas whose traffic is throttled.
 type Replicas struct {
 	all   bool
 	pairs map[pair]bool
@@ -119,8 +127,8 @@ type pair struct {
 	partition, node int32
 }
 
-// ParseReplicas parses such a value: *, or partition:broker pairs separated by commas. Anything else is ignored, because it
-// was refused when the config was set.
+// ParseReplicas parses such a value: *, or partition:broker pairs separated by commas. Anything
+// else is ignored, because it was refused when the config was set.
 func ParseReplicas(value string) Replicas {
 	value = strings.TrimSpace(value)
 	if value == "*" {
@@ -151,9 +159,11 @@ func (r Replicas) Has(partition, node int32) bool {
 type Replication struct {
 	// Node is this node's id.
 	Node int32
-	// Leader bounds what this node sends to replicas that catch up, Follower what it receives as one of them.
+	// Leader bounds what this node sends to replicas that catch up, Follower what it receives as
+	// one of them.
 	Leader, Follower *Limit
-	// Replicas returns which replicas of a topic are throttled. It is called often and must be fast.
+	// Replicas returns which replicas of a topic are throttled. It is called often and must be
+	// fast.
 	Replicas func(topic string) (leader, follower Replicas)
 }
 
@@ -174,7 +184,8 @@ func (r *Replication) Sends(topic string, partition int32) bool {
 	return leader.Has(partition, r.Node)
 }
 
-// Receives says whether what a node receives for its replica of a partition is taken out of that node's Follower.
+// Receives says whether what a node receives for its replica of a partition is taken out of that
+// node's Follower.
 func (r *Replication) Receives(topic string, partition, node int32) bool {
 	if r == nil {
 		return false

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// drain sends pieces as fast as the budget allows for a time d, and returns the bytes that were sent.
+// drain sends pieces as fast as the budget allows for a time d, and returns the bytes that were
+// sent.
 func drain(l *Limit, from time.Time, d time.Duration, piece int) (sent int) {
 	for now := from; now.Before(from.Add(d)); {
 		if w := l.Wait(now); w > 0 {

@@ -13,7 +13,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// benchHandler counts entry bytes; tokens limits the messages that are not delivered yet, as raft's inflight window does.
+// benchHandler counts entry bytes; tokens limits the messages that are not delivered yet, as raft's
+// inflight window does.
 type benchHandler struct {
 	recorder
 	tokens chan struct{}
@@ -36,8 +37,8 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkAppendEntries sends MsgApps through real sockets. Sender and receiver run in this process, so that cpu-ms/MB is the
-// cost of both.
+// BenchmarkAppendEntries sends MsgApps through real sockets. Sender and receiver run in this
+// process, so that cpu-ms/MB is the cost of both.
 func BenchmarkAppendEntries(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {

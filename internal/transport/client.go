@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Client sends to the peers of this node. Its clones share one pool of connections, which closes with the last of them. All
-// methods are safe for concurrent use.
+// Client sends to the peers of this node. Its clones share one pool of connections, which closes
+// with the last of them. All methods are safe for concurrent use.
 type Client struct {
 	pool   *pool
 	closed atomic.Bool
 }
 
-// NewClient returns a Client without peers. It tells h about dropped messages and about connections that come and go. Messages
-// from peers arrive through a Server.
+// NewClient returns a Client without peers. It tells h about dropped messages and about connections
+// that come and go. Messages from peers arrive through a Server.
 func NewClient(cfg Config, h Handler) *Client {
 	return &Client{pool: newPool(cfg.withDefaults(), h)}
 }
@@ -32,9 +32,10 @@ func (c *Client) Clone() *Client {
 	return n
 }
 
-// Close closes this clone. The last clone closes all connections and waits for the pool's goroutines: requests that are not
-// answered yet end with ErrUnknownOutcome or ErrNotSent, and dropped messages are no longer reported. Close may be called more
-// than once. It must not be called from a Handler's method or from the done function of a Forward.
+// Close closes this clone. The last clone closes all connections and waits for the pool's
+// goroutines: requests that are not answered yet end with ErrUnknownOutcome or ErrNotSent, and
+// dropped messages are no longer reported. Close may be called more than once. It must not be
+// called from a Handler's method or from the done function of a Forward.
 func (c *Client) Close() error {
 	if !c.closed.Swap(true) {
 		c.pool.unref()
@@ -42,8 +43,9 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// AddPeer starts to connect to a peer, and keeps trying until the peer is removed. A peer that can't be reached is not an error.
-// For a known peer, AddPeer replaces it if the address differs, and does nothing otherwise.
+// AddPeer starts to connect to a peer, and keeps trying until the peer is removed. A peer that
+// can't be reached is not an error. For a known peer, AddPeer replaces it if the address differs,
+// and does nothing otherwise.
 func (c *Client) AddPeer(id int32, addr string) error {
 	if c.closed.Load() {
 		return ErrClosed
@@ -51,7 +53,8 @@ func (c *Client) AddPeer(id int32, addr string) error {
 	return c.pool.add(id, addr)
 }
 
-// RemovePeer removes a peer. Messages that wait for it are dropped and reported. It does not wait for the connections to end.
+// RemovePeer removes a peer. Messages that wait for it are dropped and reported. It does not wait
+// for the connections to end.
 func (c *Client) RemovePeer(id int32) {
 	if !c.closed.Load() {
 		c.pool.remove(id)
@@ -67,7 +70,8 @@ func (c *Client) Connected(id int32) bool {
 	return p != nil && p.connected()
 }
 
-// PeerVersion returns the newest protocol version that this node and a peer both support, 0 while the peer is not connected.
+// PeerVersion returns the newest protocol version that this node and a peer both support, 0 while
+// the peer is not connected.
 func (c *Client) PeerVersion(id int32) uint32 {
 	if p := c.pool.peer(id); p != nil {
 		return p.commonVersion()
@@ -75,16 +79,17 @@ func (c *Client) PeerVersion(id int32) uint32 {
 	return 0
 }
 
-// Wake ends the pause before the next attempt to connect to a peer. It is called when the peer has connected to this node: see
-// Config.OnInbound.
+// Wake ends the pause before the next attempt to connect to a peer. It is called when the peer has
+// connected to this node: see Config.OnInbound.
 func (c *Client) Wake(id int32) {
 	if p := c.pool.peer(id); p != nil {
 		p.wakeUp()
 	}
 }
 
-// Send queues an envelope for a node. It never blocks. An envelope that can't be queued or sent is dropped, and another goroutine
-// reports it with Handler.HandleDropped. The bytes that env refers to must not be changed afterwards.
+// Send queues an envelope for a node. It never blocks. An envelope that can't be queued or sent is
+// dropped, and another goroutine reports it with Handler.HandleDropped. The bytes that env refers
+// to must not be changed afterwards.
 func (c *Client) Send(node int32, env Envelope) {
 	if c.closed.Load() {
 		return
@@ -107,10 +112,12 @@ func (c *Client) Send(node int32, env Envelope) {
 	box.Push(env)
 }
 
-// Call sends a request to a peer and waits for the answer, at most until ctx ends or for Config.CallTimeout. Its errors:
+// Call sends a request to a peer and waits for the answer, at most until ctx ends or for
+// Config.CallTimeout. Its errors:
 //   - ErrPeerUnknown, ErrPeerDown: the peer did not handle the request.
 //   - *RemoteError: the peer handled the request, and it failed.
-//   - ErrUnknownOutcome, with the context's error if that is the cause: the peer may have handled the request.
+//   - ErrUnknownOutcome, with the context's error if that is the cause: the peer may have handled
+//     the request.
 func (c *Client) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
 	if c.closed.Load() {
 		return nil, fmt.Errorf("call of node %d: %w: %w", node, ErrPeerDown, ErrClosed)
@@ -122,18 +129,21 @@ func (c *Client) Call(ctx context.Context, node int32, method uint16, body []byt
 	return p.call(ctx, method, body)
 }
 
-// Forward sends a request that the peer starts to handle after all that were forwarded to it before. done is called exactly once,
-// on another goroutine, and must not block. It gets the answer or one of these errors:
+// Forward sends a request that the peer starts to handle after all that were forwarded to it
+// before. done is called exactly once, on another goroutine, and must not block. It gets the answer
+// or one of these errors:
 //   - *RemoteError: the peer handled the request, and it failed.
 //   - ErrNotSent: the peer certainly did not handle the request.
-//   - ErrUnknownOutcome: the stream broke or Config.ForwardTimeout passed, and the peer may have handled the request.
+//   - ErrUnknownOutcome: the stream broke or Config.ForwardTimeout passed, and the peer may have
+//     handled the request.
 //
-// When a stream breaks, all requests on it that are not answered yet fail, in order, before anything new is sent. If a request
-// could not be sent in time, those behind it fail as well. So does a request that is forwarded before the failure of an earlier one
-// was reported, even if the peer's address has changed in between. Otherwise it would overtake the retry of the earlier one.
+// When a stream breaks, all requests on it that are not answered yet fail, in order, before
+// anything new is sent. If a request could not be sent in time, those behind it fail as well. So
+// does a request that is forwarded before the failure of an earlier one was reported, even if the
+// peer's address has changed in between. Otherwise it would overtake the retry of the earlier one.
 //
-// body must not be changed any more, even after a failure: a socket may still be reading it. done is called before Forward
-// returns only if the client is closed.
+// body must not be changed any more, even after a failure: a socket may still be reading it. done
+// is called before Forward returns only if the client is closed.
 func (c *Client) Forward(node int32, method uint16, body []byte, done func(body []byte, err error)) {
 	if c.closed.Load() {
 		done(nil, fmt.Errorf("forward to node %d: %w: %w", node, ErrNotSent, ErrClosed))
@@ -213,8 +223,8 @@ func (p *pool) unref() {
 	p.wg.Wait()
 }
 
-// dropped reports a dropped message to the handler. Once the pool closes nothing is reported, because the layers above are
-// closing as well.
+// dropped reports a dropped message to the handler. Once the pool closes nothing is reported,
+// because the layers above are closing as well.
 func (p *pool) dropped(node int32, group, to uint64, snapshot bool) {
 	if !p.closing.Load() {
 		p.handler.HandleDropped(node, group, to, snapshot)
@@ -285,8 +295,9 @@ func (p *pool) expireForwards() {
 	}
 }
 
-// unknownPeers reports that messages and requests to nodes that are not peers could not be sent. The address of such a node is not known
-// yet, or not any more. The reports are made on one goroutine (loop), because Send and Forward must not call the handler themselves.
+// unknownPeers reports that messages and requests to nodes that are not peers could not be sent.
+// The address of such a node is not known yet, or not any more. The reports are made on one
+// goroutine (loop), because Send and Forward must not call the handler themselves.
 type unknownPeers struct {
 	dropped func(node int32, group, to uint64, snapshot bool)
 
@@ -305,7 +316,8 @@ type unknownKey struct {
 	dropKey
 }
 
-// maxUnknownKeys limits the memory of unknownPeers. At the limit all keys are forgotten, and their next messages are reported again.
+// maxUnknownKeys limits the memory of unknownPeers. At the limit all keys are forgotten, and their
+// next messages are reported again.
 const maxUnknownKeys = 64 << 10
 
 func newUnknownPeers(dropped func(int32, uint64, uint64, bool)) *unknownPeers {
@@ -333,7 +345,8 @@ func (o *unknownPeers) drop(node int32, env *Envelope) {
 	o.cond.Signal()
 }
 
-// fail has report called on the goroutine of loop, for a request to a node that failed. It returns false if that goroutine has ended.
+// fail has report called on the goroutine of loop, for a request to a node that failed. It returns
+// false if that goroutine has ended.
 func (o *unknownPeers) fail(node int32, report func()) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -365,7 +378,8 @@ func (o *unknownPeers) failing(node int32) bool {
 	return o.failed[node] > 0
 }
 
-// peerAdded is called when a node becomes a peer. If it is removed again, its dropped messages are reported again.
+// peerAdded is called when a node becomes a peer. If it is removed again, its dropped messages are
+// reported again.
 func (o *unknownPeers) peerAdded(node int32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -166,7 +166,8 @@ func TestConcurrentSendsKeepOrder(t *testing.T) {
 			defer cl.Close()
 			for i := range uint64(each) {
 				if s%2 == 0 {
-					// All messages fit into the queue of a link that is not connected yet. The bulk link may be the last to connect.
+					// All messages fit into the queue of a link that is not connected yet. The bulk
+					// link may be the last to connect.
 					cl.Send(2, appendMsg(uint64(s+1), 2, i, binary.AppendUvarint(make([]byte, i%250), i)))
 				} else {
 					cl.Send(2, heartbeat(uint64(s+1), 2, i))
@@ -213,7 +214,8 @@ func TestSendFailuresAreReported(t *testing.T) {
 	}
 }
 
-// Messages to a peer whose address is not known yet are reported as dropped. Once it is known, messages arrive.
+// Messages to a peer whose address is not known yet are reported as dropped. Once it is known,
+// messages arrive.
 func TestPeerAddressRegisteredLate(t *testing.T) {
 	a, b := newNode(t, 1), newNode(t, 2).started()
 	for range 3 {
@@ -278,8 +280,8 @@ func TestServiceAnswersOnceStarted(t *testing.T) {
 	}
 }
 
-// Idle connections stay open. The server probes every second here, and nothing is sent for several seconds. gRPC's client can't
-// probe more often than every ten seconds.
+// Idle connections stay open. The server probes every second here, and nothing is sent for several
+// seconds. gRPC's client can't probe more often than every ten seconds.
 func TestIdleConnectionsSurvive(t *testing.T) {
 	t.Parallel()
 	keep := func(c *Config, _ *recorder) { c.KeepaliveTime, c.KeepaliveTimeout = 2*time.Second, bound }
@@ -321,7 +323,8 @@ func TestReconnectAfterServerRestart(t *testing.T) {
 		b.srv.Start()
 		a.awaitUp(2)
 	}
-	// A server that is closing may take a connection once more, so there can be more than three losses.
+	// A server that is closing may take a connection once more, so there can be more than three
+	// losses.
 	losses := 0
 	within(t, "ups and downs alternate", func() bool {
 		losses = strings.Count(a.rec.history(), "down 2")
@@ -332,7 +335,8 @@ func TestReconnectAfterServerRestart(t *testing.T) {
 	}
 }
 
-// When a peer connects to this node, this node connects to the peer at once, even if its backoff has grown long.
+// When a peer connects to this node, this node connects to the peer at once, even if its backoff
+// has grown long.
 func TestPeerThatCallsIsDialledAtOnce(t *testing.T) {
 	addr := absentAddr(t)
 	a := newNode(t, 1, func(c *Config, _ *recorder) { c.BackoffMin, c.BackoffMax = time.Hour, time.Hour }).started()
@@ -345,7 +349,8 @@ func TestPeerThatCallsIsDialledAtOnce(t *testing.T) {
 	within(t, "dialled back, long before the backoff's half an hour at least", func() bool { return a.cl.Connected(2) })
 }
 
-// While nobody answers at a peer's address, the other one that is configured is tried, and the peer's own again after that.
+// While nobody answers at a peer's address, the other one that is configured is tried, and the
+// peer's own again after that.
 func TestPeerIsFoundAtItsOtherAddress(t *testing.T) {
 	own, other := absentAddr(t), absentAddr(t)
 	a := newNode(t, 1, func(c *Config, _ *recorder) { c.OtherAddr = func(int32) string { return other } }).started()
@@ -382,7 +387,8 @@ func TestPeerWithNewAddressReplacesTheOld(t *testing.T) {
 	}
 }
 
-// A peer that reads nothing must not block senders. Messages that do not fit into the queue are reported.
+// A peer that reads nothing must not block senders. Messages that do not fit into the queue are
+// reported.
 func TestStalledPeerDoesNotBlockSend(t *testing.T) {
 	release := make(chan struct{})
 	a := newNode(t, 1, func(c *Config, _ *recorder) { c.BulkBytes = 8 << 20 })

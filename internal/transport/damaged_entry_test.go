@@ -10,9 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// An entry was damaged in the sender's memory after its checksum was known, so the receiver refuses the frame. The sender must not
-// send the same frame for ever: no other group's message would get through. The receiver gets the damaged entry, and its partition
-// finds the damage.
+// An entry was damaged in the sender's memory after its checksum was known, so the receiver refuses
+// the frame. The sender must not send the same frame for ever: no other group's message would get
+// through. The receiver gets the damaged entry, and its partition finds the damage.
 func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
 	sound := bytes.Repeat([]byte("sound"), 5000)
 	damaged := bytes.Clone(sound)

@@ -9,9 +9,9 @@ import (
 //
 //	code | group | from | to | (raft) mask, the fields it names, in the mask's order | (others) body length
 //
-// code is the Kind, or raftCode plus the raft message type. All numbers are varints, so that a heartbeat takes about ten bytes
-// while terms and indexes are small. The payload has the context, the snapshot's data and the entries, in this order; for other
-// kinds it has the body.
+// code is the Kind, or raftCode plus the raft message type. All numbers are varints, so that a
+// heartbeat takes about ten bytes while terms and indexes are small. The payload has the context,
+// the snapshot's data and the entries, in this order; for other kinds it has the body.
 const (
 	raftCode = 0x40
 
@@ -37,8 +37,9 @@ const (
 	entryOverhead    = 48
 )
 
-// crossesNetwork reports whether one node may send another a raft message of this type. The other types are for a replica's own
-// storage and clock. A peer that sends one has a bug or is not a Chronik node.
+// crossesNetwork reports whether one node may send another a raft message of this type. The other
+// types are for a replica's own storage and clock. A peer that sends one has a bug or is not a
+// Chronik node.
 func crossesNetwork(t raftpb.MessageType) bool {
 	switch t {
 	case raftpb.MsgProp, raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgSnap,
@@ -50,8 +51,8 @@ func crossesNetwork(t raftpb.MessageType) bool {
 	}
 }
 
-// isBulk reports whether an envelope is sent on the bulk stream. Messages that may be large are. So are all MsgApps, even empty
-// ones, so that those of a Raft group keep their order.
+// isBulk reports whether an envelope is sent on the bulk stream. Messages that may be large are. So
+// are all MsgApps, even empty ones, so that those of a Raft group keep their order.
 func (e *Envelope) isBulk() bool {
 	switch e.Kind {
 	case KindRaft:
@@ -63,7 +64,8 @@ func (e *Envelope) isBulk() bool {
 	}
 }
 
-// isSnapshot reports whether an envelope offers a snapshot. The loss of such an envelope must always be reported.
+// isSnapshot reports whether an envelope offers a snapshot. The loss of such an envelope must
+// always be reported.
 func (e *Envelope) isSnapshot() bool { return e.Kind == KindRaft && e.Raft.Type == raftpb.MsgSnap }
 
 // size returns how many bytes an envelope counts for in limits.
@@ -202,8 +204,9 @@ type envelopeDecoder struct {
 	lengths []int // of the entries of the envelope that is being decoded
 }
 
-// decode decodes a frame. The slice is valid until the next call. The bytes that its envelopes refer to are new memory, allocated
-// for each envelope, so that an entry that is kept does not keep the bytes of other messages. The caller still owns data.
+// decode decodes a frame. The slice is valid until the next call. The bytes that its envelopes
+// refer to are new memory, allocated for each envelope, so that an entry that is kept does not keep
+// the bytes of other messages. The caller still owns data.
 func (d *envelopeDecoder) decode(data mem.BufferSlice) ([]Envelope, error) {
 	clear(d.envs) // the last frame's entries can be freed
 	d.envs = d.envs[:0]
@@ -266,8 +269,10 @@ func (d *envelopeDecoder) envelope(e *Envelope) error {
 
 // raft decodes a raft message in two steps:
 //
-//  1. It reads the fields in the header. They include the lengths of the message's parts of the payload.
-//  2. It copies all these parts at once, into one piece of memory, and cuts that into context, snapshot data and entries.
+//  1. It reads the fields in the header. They include the lengths of the message's parts of the
+//     payload.
+//  2. It copies all these parts at once, into one piece of memory, and cuts that into context,
+//     snapshot data and entries.
 func (d *envelopeDecoder) raft(m *raftpb.Message) error {
 	r := &d.r
 	mask, err := r.uvarint()
@@ -347,7 +352,8 @@ func (d *envelopeDecoder) snapshot(m *raftpb.Message, claimed int) (dataLen int,
 	return d.r.length(claimed)
 }
 
-// entries reads the headers of the entries, and puts their lengths into d.lengths. It returns claimed with these lengths added.
+// entries reads the headers of the entries, and puts their lengths into d.lengths. It returns
+// claimed with these lengths added.
 func (d *envelopeDecoder) entries(m *raftpb.Message, claimed int) (int, error) {
 	r := &d.r
 	count, err := r.uvarint()

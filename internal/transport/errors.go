@@ -12,7 +12,8 @@ var (
 	ErrPeerDown = errors.New("peer not connected")
 	// ErrNotSent: the peer certainly did not handle the request.
 	ErrNotSent = errors.New("not sent")
-	// ErrUnknownOutcome: the request was sent, but its answer will not arrive. The peer may have handled it or not.
+	// ErrUnknownOutcome: the request was sent, but its answer will not arrive. The peer may have
+	// handled it or not.
 	ErrUnknownOutcome = errors.New("outcome unknown")
 	// ErrOverloaded: a queue has reached its limit of bytes or requests. Nothing was sent.
 	ErrOverloaded = errors.New("too many bytes in flight")
@@ -20,16 +21,20 @@ var (
 	ErrTooLarge = errors.New("message too large")
 	// ErrClosed: the client or server was closed.
 	ErrClosed = errors.New("transport closed")
-	// ErrFrame matches every error of decoding a frame. The frame was damaged, or the sender is not a Chronik node.
+	// ErrFrame matches every error of decoding a frame. The frame was damaged, or the sender is not
+	// a Chronik node.
 	ErrFrame = errors.New("bad frame")
 
-	// errNotFormed: this node or the peer belongs to no cluster yet. That is normal while a cluster starts.
+	// errNotFormed: this node or the peer belongs to no cluster yet. That is normal while a cluster
+	// starts.
 	errNotFormed = errors.New("no cluster yet")
 )
 
-// RemoteError is the error with which a peer's handler answered a Call or a Forward. The peer handled the request, and it failed.
+// RemoteError is the error with which a peer's handler answered a Call or a Forward. The peer
+// handled the request, and it failed.
 //
-// A handler sends a Code by returning an error that wraps a *RemoteError. Any other error is sent with code 0.
+// A handler sends a Code by returning an error that wraps a *RemoteError. Any other error is sent
+// with code 0.
 type RemoteError struct {
 	Node    int32  // the peer that answered
 	Method  uint16 // the method that was called
@@ -54,8 +59,9 @@ func remoteCode(err error) (code uint32, message string) {
 	return 0, err.Error()
 }
 
-// RefusedError: a peer and this node can't work together. The peer belongs to another cluster, is another node than expected, or
-// has no protocol version in common with this node. Retrying does not help until someone changes the configuration.
+// RefusedError: a peer and this node can't work together. The peer belongs to another cluster, is
+// another node than expected, or has no protocol version in common with this node. Retrying does
+// not help until someone changes the configuration.
 type RefusedError struct {
 	Node   int32  // the expected peer
 	Addr   string // its address

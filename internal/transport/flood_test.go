@@ -18,8 +18,8 @@ func closedSoon(t *testing.T, nc net.Conn) {
 	}
 }
 
-// Clients that are no peers can use a limited number of connections for a limited time, however many and however slow they are.
-// The peers are not affected.
+// Clients that are no peers can use a limited number of connections for a limited time, however
+// many and however slow they are. The peers are not affected.
 func TestStrangersAtThePeerPortAreBounded(t *testing.T) {
 	t.Parallel()
 	quick := func(c *Config, _ *recorder) {
@@ -40,8 +40,8 @@ func TestStrangersAtThePeerPortAreBounded(t *testing.T) {
 		defer nc.Close()
 		strangers = append(strangers, nc)
 		if i == 0 {
-			// One of them speaks HTTP/2 but opens no stream, and is closed like the others. If this test runs slowly, that has
-			// already happened.
+			// One of them speaks HTTP/2 but opens no stream, and is closed like the others. If this
+			// test runs slowly, that has already happened.
 			_, _ = nc.Write([]byte("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"))
 		}
 	}

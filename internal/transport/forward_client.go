@@ -10,15 +10,17 @@ import (
 	"google.golang.org/grpc"
 )
 
-// forwardClient is the requesting side of the forward stream to one peer. Requests are sent in the order in which they were
-// pushed. Answers arrive in any order and name their request by id.
+// forwardClient is the requesting side of the forward stream to one peer. Requests are sent in the
+// order in which they were pushed. Answers arrive in any order and name their request by id.
 //
-// A request that fails without an answer is reported by report, on one goroutine and in the order in which the requests were pushed.
-// This is not the goroutine that sends, because sending blocks while the peer takes nothing.
+// A request that fails without an answer is reported by report, on one goroutine and in the order
+// in which the requests were pushed. This is not the goroutine that sends, because sending blocks
+// while the peer takes nothing.
 type forwardClient struct {
 	cfg  *Config
 	node int32
-	// before is closed when every request to the previous peer with this id has ended. nil if there was none.
+	// before is closed when every request to the previous peer with this id has ended. nil if there
+	// was none.
 	before <-chan struct{}
 
 	mu     sync.Mutex
@@ -85,7 +87,8 @@ func (f *forwardClient) push(method uint16, body []byte, done func([]byte, error
 	case len(body) > MaxBodyBytes:
 		err = f.errorf(ErrNotSent, ErrTooLarge)
 	case len(f.failed) > 0 || f.reporting || !f.previousEnded():
-		// The caller does not know yet that an earlier request has failed. If this one were sent, it would overtake the retry of that.
+		// The caller does not know yet that an earlier request has failed. If this one were sent,
+		// it would overtake the retry of that.
 		err = f.errorf(ErrNotSent, errBehind)
 	case f.stream == nil && f.tried:
 		err = f.errorf(ErrNotSent, ErrPeerDown)
@@ -121,8 +124,8 @@ func (f *forwardClient) attach(stream grpc.ClientStream) {
 	f.cond.Signal()
 }
 
-// broken implements streamUser. It also fails the requests that were not sent yet, because they would overtake the retries of
-// those that were lost.
+// broken implements streamUser. It also fails the requests that were not sent yet, because they
+// would overtake the retries of those that were lost.
 func (f *forwardClient) broken(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -164,8 +167,9 @@ func (f *forwardClient) endLocked(r *forwardRequest) {
 	delete(f.waiting, r.id)
 }
 
-// expire fails the requests whose deadline has passed. If one of them was not sent yet, all behind it fail as well, because they
-// would overtake its retry. Those behind a request that was sent do not: the peer gets them after it.
+// expire fails the requests whose deadline has passed. If one of them was not sent yet, all behind
+// it fail as well, because they would overtake its retry. Those behind a request that was sent do
+// not: the peer gets them after it.
 func (f *forwardClient) expire(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -231,7 +235,8 @@ func (f *forwardClient) answered(it *forwardItem) {
 	}
 }
 
-// waitFailed blocks until report has something to do. It returns false once the client is closed and all failures are reported.
+// waitFailed blocks until report has something to do. It returns false once the client is closed
+// and all failures are reported.
 func (f *forwardClient) waitFailed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -297,7 +302,8 @@ func (f *forwardClient) step() {
 	}
 }
 
-// takeLocked moves the requests for one frame from queue to written. From then on their outcome is unknown until the peer answers.
+// takeLocked moves the requests for one frame from queue to written. From then on their outcome is
+// unknown until the peer answers.
 func (f *forwardClient) takeLocked() {
 	n, bytes := 0, 0
 	for n < len(f.queue) && n < forwardFrameCount && (n == 0 || bytes+f.queue[n].size <= f.cfg.FrameBytes) {

@@ -50,7 +50,8 @@ type forwardDecoder struct {
 	items []forwardItem
 }
 
-// decode returns the items of a frame. The slice is valid until the next call. The bodies are new memory.
+// decode returns the items of a frame. The slice is valid until the next call. The bodies are new
+// memory.
 func (d *forwardDecoder) decode(data mem.BufferSlice, kind byte) ([]forwardItem, error) {
 	d.release()
 	if err := d.r.begin(data); err != nil {

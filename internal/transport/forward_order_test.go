@@ -16,7 +16,8 @@ type sink struct{ grpc.ClientStream }
 
 func (sink) SendMsg(any) error { return nil }
 
-// A request that was not sent in time is sent again by its caller. Those behind it must not reach the peer before that.
+// A request that was not sent in time is sent again by its caller. Those behind it must not reach
+// the peer before that.
 func TestForwardThatIsNotSentInTimeFailsThoseBehindIt(t *testing.T) {
 	c := clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	f := newForwardClient(&Config{Clock: c, ForwardTimeout: 10 * time.Second, ForwardBytes: 1 << 20, FrameBytes: 1 << 20}, 2)
@@ -45,7 +46,8 @@ func TestForwardThatIsNotSentInTimeFailsThoseBehindIt(t *testing.T) {
 	}
 }
 
-// The handlers of a peer may be so busy that it reads nothing more. The time of a request ends nevertheless.
+// The handlers of a peer may be so busy that it reads nothing more. The time of a request ends
+// nevertheless.
 func TestForwardsTimeOutWhileThePeerTakesNothing(t *testing.T) {
 	a := newNode(t, 1, func(c *Config, _ *recorder) { c.ForwardBytes = 200 << 20; c.ForwardTimeout = 200 * time.Millisecond })
 	b := newNode(t, 2, func(c *Config, r *recorder) {
@@ -63,7 +65,8 @@ func TestForwardsTimeOutWhileThePeerTakesNothing(t *testing.T) {
 	}
 }
 
-// The peers of a node can change between a request and its retry. The order of requests to a node must not.
+// The peers of a node can change between a request and its retry. The order of requests to a node
+// must not.
 func TestForwardsStayInOrderWhenAPeerChanges(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// forwardServer is the serving side of one forward stream. It limits the memory of requests that are being handled, and sends
-// answers in the order in which the handler gives them.
+// forwardServer is the serving side of one forward stream. It limits the memory of requests that
+// are being handled, and sends answers in the order in which the handler gives them.
 type forwardServer struct {
 	limit int
 
@@ -26,8 +26,9 @@ func newForwardServer(limit int) *forwardServer {
 	return fs
 }
 
-// admit waits until a request of n bytes is within the limit, and counts it. It returns false if the stream is closing. While it
-// waits nothing is read from the stream, so that flow control slows the peer down.
+// admit waits until a request of n bytes is within the limit, and counts it. It returns false if
+// the stream is closing. While it waits nothing is read from the stream, so that flow control slows
+// the peer down.
 func (fs *forwardServer) admit(n int) bool {
 	n += forwardOverhead
 	fs.mu.Lock()
@@ -39,7 +40,8 @@ func (fs *forwardServer) admit(n int) bool {
 	return !fs.closed
 }
 
-// reply returns the function with which the handler answers the request with this id. Only its first call has an effect.
+// reply returns the function with which the handler answers the request with this id. Only its
+// first call has an effect.
 func (fs *forwardServer) reply(id uint64, size int) func([]byte, error) {
 	var done atomic.Bool
 	return func(body []byte, err error) {

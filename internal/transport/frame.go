@@ -16,9 +16,10 @@ import (
 //
 //	version u8 | kind u8 | header length u32 | payload CRC u32 | header CRC u32 | header | payload
 //
-// Integers are little-endian, CRCs are CRC-32C. The header CRC covers the ten bytes before it and the header. The header has the
-// small fields (Raft group, terms, lengths) and is decoded first. The payload has the bytes whose lengths the header gives, one
-// after the other and nothing else. The transport checks CRCs because TCP's checksum has only 16 bits, and not all entries have a
+// Integers are little-endian, CRCs are CRC-32C. The header CRC covers the ten bytes before it and
+// the header. The header has the small fields (Raft group, terms, lengths) and is decoded first.
+// The payload has the bytes whose lengths the header gives, one after the other and nothing else.
+// The transport checks CRCs because TCP's checksum has only 16 bits, and not all entries have a
 // checksum of their own.
 const (
 	frameVersion    = 1
@@ -84,7 +85,8 @@ func (w *frameWriter) part(b []byte, sum uint32) {
 	}
 }
 
-// finish returns the frame. Its buffers refer to the slices given to data. The stream frees the buffers once they are sent.
+// finish returns the frame. Its buffers refer to the slices given to data. The stream frees the
+// buffers once they are sent.
 func (w *frameWriter) finish() mem.BufferSlice {
 	binary.LittleEndian.PutUint32(w.head[2:], uint32(len(w.head)-framePrefix))
 	binary.LittleEndian.PutUint32(w.head[6:], w.crc)
@@ -126,7 +128,8 @@ func (w *frameWriter) finish() mem.BufferSlice {
 	return out
 }
 
-// frameReader decodes a frame. The zero value is ready for use. It can be reused for any number of frames.
+// frameReader decodes a frame. The zero value is ready for use. It can be reused for any number of
+// frames.
 type frameReader struct {
 	kind    byte
 	hdr     []byte // the part of the header that is not read yet
@@ -139,7 +142,8 @@ type frameReader struct {
 	wantCRC uint32
 }
 
-// begin checks the frame's prefix and header. The caller still owns data, and must not free it before end.
+// begin checks the frame's prefix and header. The caller still owns data, and must not free it
+// before end.
 func (r *frameReader) begin(data mem.BufferSlice) error {
 	total := data.Len()
 	if total < framePrefix {
@@ -177,7 +181,8 @@ func (r *frameReader) begin(data mem.BufferSlice) error {
 	return nil
 }
 
-// end checks that the whole frame was read, and that its payload is undamaged. Nothing read from the frame may be used before.
+// end checks that the whole frame was read, and that its payload is undamaged. Nothing read from
+// the frame may be used before.
 func (r *frameReader) end() error {
 	r.bufs = nil
 	if len(r.hdr) != 0 {
@@ -220,7 +225,8 @@ func (r *frameReader) bytes(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// length reads the length of a payload part. claimed is the length of the parts before it that are not taken yet.
+// length reads the length of a payload part. claimed is the length of the parts before it that are
+// not taken yet.
 func (r *frameReader) length(claimed int) (int, error) {
 	v, err := r.uvarint()
 	if err != nil {
@@ -252,14 +258,14 @@ func (r *frameReader) copyOut(dst []byte) {
 	}
 }
 
-// take copies the next n payload bytes into new memory. This is the only copy that the transport makes of them. length must have
-// checked n.
+// take copies the next n payload bytes into new memory. This is the only copy that the transport
+// makes of them. length must have checked n.
 func (r *frameReader) take(n int) []byte {
 	if n == 0 {
 		return nil
 	}
-	// strings.Builder is the only way to get memory that is not cleared first. It is ordinary garbage-collected memory to which
-	// nothing else refers, so the receiver may write to it.
+	// strings.Builder is the only way to get memory that is not cleared first. It is ordinary
+	// garbage-collected memory to which nothing else refers, so the receiver may write to it.
 	var sb strings.Builder
 	sb.Grow(n)
 	for n > 0 {

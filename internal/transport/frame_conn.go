@@ -13,16 +13,20 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
-// The frames of the control and bulk streams travel on connections of their own to the same port. gRPC would wake two more
-// goroutines for each of them. It still opens the streams, identifies the nodes, and says why a stream has ended:
+// The frames of the control and bulk streams travel on connections of their own to the same port.
+// gRPC would wake two more goroutines for each of them. It still opens the streams, identifies the
+// nodes, and says why a stream has ended:
 //
 //  1. The server answers a new stream with a ticket in the headers.
-//  2. The client opens another connection with the same credentials, and sends greeting, the ticket and greetingEnd.
-//  3. The server answers welcome. From now on the client sends frames, each with its length in front (u32, little-endian).
+//  2. The client opens another connection with the same credentials, and sends greeting, the ticket
+//     and greetingEnd.
+//  3. The server answers welcome. From now on the client sends frames, each with its length in
+//     front (u32, little-endian).
 //
-// If that fails, the frames travel through gRPC: a proxy between the nodes may pass nothing but HTTP/2. A node of an older release
-// sends no ticket, and asks for no connection. Whichever way frames take, the server answers an empty one on the gRPC stream. So the
-// client knows that they arrive.
+// If that fails, the frames travel through gRPC: a proxy between the nodes may pass nothing but
+// HTTP/2. A node of an older release sends no ticket, and asks for no connection. Whichever way
+// frames take, the server answers an empty one on the gRPC stream. So the client knows that they
+// arrive.
 const (
 	mdTicket = "chronik-frames" // the header with the ticket
 
@@ -32,7 +36,8 @@ const (
 	welcome     = "ok\r\n"
 )
 
-// openFrames returns a stream that sends frames on a connection of their own, or through gRPC if that fails.
+// openFrames returns a stream that sends frames on a connection of their own, or through gRPC if
+// that fails.
 func (s *session) openFrames(stream grpc.ClientStream, name, ticket string) (grpc.ClientStream, error) {
 	s.timeout.Reset(2 * s.peer.pool.cfg.DialTimeout) // for the connection, and for the answer
 	conn, err := dialFrames(s.ctx, &s.peer.pool.cfg, s.addr, s.peer.id, ticket)
@@ -61,7 +66,8 @@ func (s *session) openFrames(stream grpc.ClientStream, name, ticket string) (grp
 	return stream, nil
 }
 
-// dialFrames opens a connection for the frames of the stream with this ticket. It takes Config.DialTimeout at most.
+// dialFrames opens a connection for the frames of the stream with this ticket. It takes
+// Config.DialTimeout at most.
 func dialFrames(ctx context.Context, cfg *Config, addr string, node int32, ticket string) (_ net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cfg.DialTimeout)
 	defer cancel()
@@ -102,7 +108,8 @@ type frameStream struct {
 	w *bufio.Writer
 }
 
-// SendMsg implements grpc.ClientStream. It blocks while the peer takes nothing, until the session ends.
+// SendMsg implements grpc.ClientStream. It blocks while the peer takes nothing, until the session
+// ends.
 func (s frameStream) SendMsg(m any) error {
 	bufs := m.(*outFrame).bufs
 	defer bufs.Free()

@@ -36,7 +36,8 @@ import (
 // noFrames is the log message of a node that sends its frames through gRPC.
 const noFrames = "a peer takes no connection for frames"
 
-// arriveInOrder sends small and large messages on both streams, and checks that the peer gets all of them in order.
+// arriveInOrder sends small and large messages on both streams, and checks that the peer gets all
+// of them in order.
 func arriveInOrder(t *testing.T, from, to *testNode) {
 	t.Helper()
 	large := make([]byte, 3*framePiece)
@@ -77,7 +78,8 @@ func TestFramesHaveConnectionsOfTheirOwn(t *testing.T) {
 
 var silent = log.New(io.Discard, "", 0)
 
-// http2Proxy starts a proxy such as the sidecar of a service mesh, and returns its address. It passes HTTP/2 on and nothing else.
+// http2Proxy starts a proxy such as the sidecar of a service mesh, and returns its address. It
+// passes HTTP/2 on and nothing else.
 func http2Proxy(t *testing.T, target string, protocols http.Protocols, change func(*http.Request)) string {
 	t.Helper()
 	var h2c http.Protocols
@@ -199,7 +201,8 @@ func (c *tapped) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Something between the nodes ends all connections that it does not understand, at once or when it sees an answer.
+// Something between the nodes ends all connections that it does not understand, at once or when it
+// sees an answer.
 func TestMessagesTravelThroughGRPCIfNothingElsePasses(t *testing.T) {
 	for _, answer := range []bool{false, true} {
 		t.Run(fmt.Sprint("cut at the answer ", answer), func(t *testing.T) {
@@ -216,8 +219,8 @@ func TestMessagesTravelThroughGRPCIfNothingElsePasses(t *testing.T) {
 	}
 }
 
-// A connection ends, or stands and swallows everything. What was sent on it is reported, and the peer counts as down until it can be
-// sent messages again.
+// A connection ends, or stands and swallows everything. What was sent on it is reported, and the
+// peer counts as down until it can be sent messages again.
 func TestFailureOfAConnectionForFramesIsNoticed(t *testing.T) {
 	for name, fail := range map[string]func(*tap){
 		"it ends": func(f *tap) {
@@ -324,7 +327,8 @@ func TestOlderPeerGetsMessagesThroughGRPC(t *testing.T) {
 	}
 }
 
-// The client of an older node offers frames between those of gRPC. The server must not agree, and gets them through gRPC then.
+// The client of an older node offers frames between those of gRPC. The server must not agree, and
+// gets them through gRPC then.
 func TestOlderPeerSendsThroughGRPC(t *testing.T) {
 	b := newNode(t, 2).started()
 	s, end := rawControl(t, b, 1, "chronik-direct", "1")
@@ -386,7 +390,8 @@ func (a *testAuthority) secure(id int) func(*Config, *recorder) {
 	}
 }
 
-// A connection for frames needs what gRPC's connections need, and the ticket of a stream that the same node has opened.
+// A connection for frames needs what gRPC's connections need, and the ticket of a stream that the
+// same node has opened.
 func TestConnectionForFramesIsCheckedLikeGRPCs(t *testing.T) {
 	ca, foreign := &testAuthority{t: t}, &testAuthority{t: t}
 	ca.issue("authority")
@@ -449,7 +454,8 @@ func TestConnectionForFramesIsCheckedLikeGRPCs(t *testing.T) {
 	}
 }
 
-// A length is not believed before the bytes have come, and a frame that is too large ends only its own stream.
+// A length is not believed before the bytes have come, and a frame that is too large ends only its
+// own stream.
 func TestDamagedFrameOnItsConnectionEndsTheStream(t *testing.T) {
 	b := newNode(t, 2).started()
 	for name, frame := range map[string][]byte{
@@ -477,8 +483,8 @@ func TestDamagedFrameOnItsConnectionEndsTheStream(t *testing.T) {
 	}
 }
 
-// FuzzFrameReceiver reads frames from any bytes. Written frames must come out unchanged, and no frame may be longer than
-// the bytes that have arrived.
+// FuzzFrameReceiver reads frames from any bytes. Written frames must come out unchanged, and no
+// frame may be longer than the bytes that have arrived.
 func FuzzFrameReceiver(f *testing.F) {
 	f.Add([]byte("\x03\x00\x00\x00abc"), uint32(70000))
 	f.Add([]byte("\xff\xff\xff\xff"), uint32(0))

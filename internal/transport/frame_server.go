@@ -14,7 +14,8 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
-// frameCredentials takes connections for frames away from gRPC, after the same handshake as for gRPC's connections.
+// frameCredentials takes connections for frames away from gRPC, after the same handshake as for
+// gRPC's connections.
 type frameCredentials struct {
 	credentials.TransportCredentials
 	server *Server
@@ -42,7 +43,8 @@ func (c frameCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.A
 	return nil, nil, credentials.ErrConnDispatched
 }
 
-// acceptFrames reads the ticket from a connection, and begins to receive the frames of that ticket's stream.
+// acceptFrames reads the ticket from a connection, and begins to receive the frames of that
+// ticket's stream.
 func (s *Server) acceptFrames(conn net.Conn, info credentials.AuthInfo) error {
 	rest := make([]byte, ticketBytes+len(greetingEnd))
 	if _, err := io.ReadFull(conn, rest); err != nil {
@@ -74,7 +76,8 @@ func (s *Server) acceptFrames(conn net.Conn, info credentials.AuthInfo) error {
 	return nil
 }
 
-// receiveFrames passes the messages that arrive on a connection to the handler until the connection ends.
+// receiveFrames passes the messages that arrive on a connection to the handler until the connection
+// ends.
 func (s *Server) receiveFrames(in *inbound, from *bufio.Reader) error {
 	r := frameReceiver{r: from}
 	defer r.release()

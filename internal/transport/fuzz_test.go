@@ -65,8 +65,8 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzHeaders tests the headers in which a peer identifies itself. The server accepts a peer only with the identity in the
-// headers, and only if both nodes can work together.
+// FuzzHeaders tests the headers in which a peer identifies itself. The server accepts a peer only
+// with the identity in the headers, and only if both nodes can work together.
 func FuzzHeaders(f *testing.F) {
 	f.Add("c", "2", "1", uuid.UUID{9}.String(), "1", "1")
 	f.Add("c", "-1", "1", "", "1", "1")
@@ -111,8 +111,8 @@ func FuzzCall(f *testing.F) {
 	})
 }
 
-// FuzzFrameCodec passes messages through the streams' codec. They are unchanged, whatever buffers they are divided into, and
-// every buffer is freed once.
+// FuzzFrameCodec passes messages through the streams' codec. They are unchanged, whatever buffers
+// they are divided into, and every buffer is freed once.
 func FuzzFrameCodec(f *testing.F) {
 	f.Add(encode(f, sampleEnvelopes()[:2]), uint16(3))
 	f.Add([]byte{}, uint16(0))

@@ -197,8 +197,8 @@ func (n *testNode) started() *testNode {
 	return n
 }
 
-// connect adds to as a peer of n and waits until all three streams are open. The peer counts as connected when its control stream
-// is open, and the others may open later.
+// connect adds to as a peer of n and waits until all three streams are open. The peer counts as
+// connected when its control stream is open, and the others may open later.
 func (n *testNode) connect(to *testNode) {
 	n.t.Helper()
 	if err := n.cl.AddPeer(to.cfg.NodeID, to.addr()); err != nil {
@@ -226,7 +226,8 @@ func (n *testNode) awaitUp(id int32) {
 	within(n.t, fmt.Sprintf("node %d connects to %d", n.cfg.NodeID, id), func() bool { return n.cl.Connected(id) })
 }
 
-// absentAddr returns an address at which nothing listens. A test may listen there later, because nothing else will use it.
+// absentAddr returns an address at which nothing listens. A test may listen there later, because
+// nothing else will use it.
 func absentAddr(t *testing.T) string {
 	t.Helper()
 	ports, err := freeport.Ports(1)

@@ -17,7 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// The headers in which both sides identify themselves. A server sends its own before it reads a frame.
+// The headers in which both sides identify themselves. A server sends its own before it reads a
+// frame.
 const (
 	mdCluster    = "chronik-cluster"
 	mdNode       = "chronik-node"
@@ -103,7 +104,8 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 	return p, nil
 }
 
-// mismatch returns a sentence for the operator that says why two nodes can't work together, "" if they can.
+// mismatch returns a sentence for the operator that says why two nodes can't work together, "" if
+// they can.
 func mismatch(self, peer PeerInfo) string {
 	switch {
 	case peer.Version < self.MinVersion || peer.MinVersion > self.Version:
@@ -118,7 +120,8 @@ func mismatch(self, peer PeerInfo) string {
 	return ""
 }
 
-// admit checks the identity of the node that opens a stream or sends a call. A refusal is logged, and returned as a gRPC status.
+// admit checks the identity of the node that opens a stream or sends a call. A refusal is logged,
+// and returned as a gRPC status.
 func (s *Server) admit(ctx context.Context, what, remote string) (PeerInfo, error) {
 	self := s.cfg.self()
 	if self.ClusterID == "" {
@@ -151,8 +154,8 @@ func (s *Server) admit(ctx context.Context, what, remote string) (PeerInfo, erro
 	return PeerInfo{}, status.Error(codeRefused, reason)
 }
 
-// checkAnswer checks the identity in the headers with which a server accepted a stream. It returns the reason to refuse the
-// server, "" if there is none.
+// checkAnswer checks the identity in the headers with which a server accepted a stream. It returns
+// the reason to refuse the server, "" if there is none.
 func checkAnswer(cfg *Config, node int32, conn *grpcpeer.Peer, md metadata.MD) (PeerInfo, string) {
 	peer, err := parseHeaders(md)
 	if err != nil {
@@ -176,8 +179,8 @@ func checkAnswer(cfg *Config, node int32, conn *grpcpeer.Peer, md metadata.MD) (
 	return peer, ""
 }
 
-// throttledLog logs at most one line for each key and interval, so that a misconfigured peer that keeps connecting does not fill
-// the disk.
+// throttledLog logs at most one line for each key and interval, so that a misconfigured peer that
+// keeps connecting does not fill the disk.
 type throttledLog struct {
 	logger   *slog.Logger
 	clock    clock.Clock
@@ -187,7 +190,8 @@ type throttledLog struct {
 	last map[string]time.Time
 }
 
-// maxLogKeys limits the memory of a throttledLog. At the limit all keys are forgotten, and their next lines are logged.
+// maxLogKeys limits the memory of a throttledLog. At the limit all keys are forgotten, and their
+// next lines are logged.
 const maxLogKeys = 1024
 
 func (s *throttledLog) warn(key, msg string, args ...any) {

@@ -17,12 +17,12 @@ import (
 	"github.com/chronik-go/chronik/internal/transport/peerpb"
 )
 
-// still stops a node's clock. Otherwise the log would repeat a line after ten seconds, and a test may take longer than that on a
-// slow machine.
+// still stops a node's clock. Otherwise the log would repeat a line after ten seconds, and a test
+// may take longer than that on a slow machine.
 func still(c *Config, _ *recorder) { c.Clock = &fakeClock{now: time.Now()} }
 
-// refusedBoth checks that b refuses a's attempts to connect, and that both nodes log the reason once. The nodes' clocks must be
-// stopped.
+// refusedBoth checks that b refuses a's attempts to connect, and that both nodes log the reason
+// once. The nodes' clocks must be stopped.
 func refusedBoth(t *testing.T, a, b *testNode, reason string) {
 	t.Helper()
 	if err := a.cl.AddPeer(2, b.addr()); err != nil {
@@ -160,7 +160,8 @@ func TestOnlyHelloBeforeTheClusterIsFormed(t *testing.T) {
 	if _, err := a.cl.Call(t.Context(), 2, 1, nil); !errors.Is(err, ErrPeerDown) {
 		t.Errorf("a call before formation: %v", err)
 	}
-	// A node of a cluster meets one that belongs to none. There is still no stream, and no warning in the logs.
+	// A node of a cluster meets one that belongs to none. There is still no stream, and no warning
+	// in the logs.
 	c := newNode(t, 3)
 	if err := c.cl.AddPeer(2, b.addr()); err != nil {
 		t.Fatal(err)
@@ -199,7 +200,8 @@ func rawControl(t *testing.T, n *testNode, from int32, headers ...string) (grpc.
 	return openControl(t, n, &cfg, headers...)
 }
 
-// openControl opens a control stream to n as the node of cfg, with headers beside those that identify it.
+// openControl opens a control stream to n as the node of cfg, with headers beside those that
+// identify it.
 func openControl(t *testing.T, n *testNode, cfg *Config, headers ...string) (grpc.ClientStream, func()) {
 	t.Helper()
 	cc, closeConn, err := dial(t.Context(), cfg, n.addr())
@@ -229,7 +231,8 @@ func sendRaw(t *testing.T, s grpc.ClientStream, envs ...Envelope) {
 	}
 }
 
-// The peer has replaced a stream whose last frames are not read yet. They must not be delivered, because they would be out of order.
+// The peer has replaced a stream whose last frames are not read yet. They must not be delivered,
+// because they would be out of order.
 func TestSupersededStreamDeliversNothing(t *testing.T) {
 	b := newNode(t, 2).started()
 	old, closeOld := rawControl(t, b, 1)

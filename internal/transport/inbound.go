@@ -39,9 +39,10 @@ type slotKey struct {
 	stream string
 }
 
-// slot makes sure that the handler gets the messages of one peer and kind of stream one at a time and in order. A peer may open a
-// new stream while this node still reads frames of the old one, because it has not noticed that the old connection is dead. So
-// only the newest stream owns the slot, and an older one delivers nothing any more.
+// slot makes sure that the handler gets the messages of one peer and kind of stream one at a time
+// and in order. A peer may open a new stream while this node still reads frames of the old one,
+// because it has not noticed that the old connection is dead. So only the newest stream owns the
+// slot, and an older one delivers nothing any more.
 type slot struct {
 	mu       sync.Mutex
 	owner    uint64        // number of the newest stream, from 1
@@ -83,7 +84,8 @@ func (sl *slot) deliver(owner uint64, fn func()) error {
 	return nil
 }
 
-// accept checks the peer that opens a stream, takes its slot, and answers with this node's identity.
+// accept checks the peer that opens a stream, takes its slot, and answers with this node's
+// identity.
 func (s *Server) accept(stream grpc.ServerStream, name string) (*inbound, error) {
 	ctx := stream.Context()
 	info, err := s.admit(ctx, name, remoteAddr(ctx))
@@ -123,9 +125,9 @@ func (s *Server) release(in *inbound) {
 	}
 }
 
-// serve runs receive on its own goroutine until the stream ends, is replaced, or the server closes. It does not wait for a
-// receive that is blocked: gRPC ends the stream when serve has returned, and only that unblocks receive. Close waits for the
-// goroutine.
+// serve runs receive on its own goroutine until the stream ends, is replaced, or the server closes.
+// It does not wait for a receive that is blocked: gRPC ends the stream when serve has returned, and
+// only that unblocks receive. Close waits for the goroutine.
 func (s *Server) serve(in *inbound, receive func() error) error {
 	ended := make(chan error, 1)
 	s.streams.Go(func() { ended <- receive() })
@@ -209,8 +211,9 @@ func (s *Server) deliver(in *inbound, dec *envelopeDecoder, frame mem.BufferSlic
 	return in.slot.deliver(in.owner, func() { s.handler.HandleEnvelopes(in.from, envs) })
 }
 
-// badFrame logs a frame that could not be decoded. Its result ends the stream, and the peer opens a new one. By
-// the code DataLoss the peer knows that it must not use known checksums for a while (outboxStream).
+// badFrame logs a frame that could not be decoded. Its result ends the stream, and the peer opens a
+// new one. By the code DataLoss the peer knows that it must not use known checksums for a while
+// (outboxStream).
 func (s *Server) badFrame(in *inbound, err error) error {
 	s.refusals.warn(fmt.Sprintf("frame/%d/%s", in.from, in.name), "a peer sent a damaged frame", "peer", in.from,
 		"stream", in.name, "err", err)

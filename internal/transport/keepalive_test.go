@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// http2Conn supports only the part of HTTP/2 that keepalive needs. With it a test can probe more often than gRPC's client does,
-// or leave probes unanswered.
+// http2Conn supports only the part of HTTP/2 that keepalive needs. With it a test can probe more
+// often than gRPC's client does, or leave probes unanswered.
 type http2Conn struct {
 	t  *testing.T
 	nc net.Conn
@@ -60,8 +60,8 @@ func (c *http2Conn) read(d time.Duration) (kind, flags byte, payload []byte, err
 	return head[3], head[4], payload, err
 }
 
-// The server must not treat its clients' probes as a flood and close their connections. By default gRPC allows one probe in five
-// minutes.
+// The server must not treat its clients' probes as a flood and close their connections. By default
+// gRPC allows one probe in five minutes.
 func TestProbesOfAnIdleConnectionAreWelcome(t *testing.T) {
 	t.Parallel()
 	const keep = 400 * time.Millisecond
@@ -82,7 +82,8 @@ func TestProbesOfAnIdleConnectionAreWelcome(t *testing.T) {
 	}
 }
 
-// A power failure or a lost link leaves a connection half open. The server closes it when the peer does not answer a probe.
+// A power failure or a lost link leaves a connection half open. The server closes it when the peer
+// does not answer a probe.
 func TestHalfOpenConnectionIsEnded(t *testing.T) {
 	t.Parallel()
 	b := newNode(t, 2, func(c *Config, _ *recorder) {
@@ -102,7 +103,8 @@ func TestHalfOpenConnectionIsEnded(t *testing.T) {
 	}
 }
 
-// vanishing is a connection to a machine that can lose its power. From then on nothing arrives any more, and there is no error.
+// vanishing is a connection to a machine that can lose its power. From then on nothing arrives any
+// more, and there is no error.
 type vanishing struct {
 	net.Conn
 	gone *atomic.Bool
@@ -115,8 +117,8 @@ func (v vanishing) Write(b []byte) (int, error) {
 	return v.Conn.Write(b)
 }
 
-// This is the other end of a half-open connection. A node whose peer has lost its power notices by its own probes. A peer of an
-// older release answers only those of gRPC.
+// This is the other end of a half-open connection. A node whose peer has lost its power notices by
+// its own probes. A peer of an older release answers only those of gRPC.
 func TestAPeerThatVanishesIsNoticed(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) string{

@@ -18,11 +18,13 @@ const (
 	KindDeltaRequest
 	// KindDeltaChunk answers a KindDeltaRequest.
 	KindDeltaChunk
-	// KindLeaders spreads what a node knows of leaders, as triples of Raft group, term and leader. Group is 0.
+	// KindLeaders spreads what a node knows of leaders, as triples of Raft group, term and leader.
+	// Group is 0.
 	KindLeaders
 	// KindFitness tells the leader of a Raft group whether the sender should not lead (multiraft).
 	KindFitness
-	// KindProof carries checksums of the applied log between the leader of a Raft group and its followers (partition).
+	// KindProof carries checksums of the applied log between the leader of a Raft group and its
+	// followers (partition).
 	KindProof
 	// KindAllowance asks a learner how much it may be sent, and carries the answer (multiraft).
 	KindAllowance
@@ -36,11 +38,13 @@ const (
 	KindLagging
 )
 
-// Envelope is one message between two replicas of a Raft group, or between two nodes (Group is 0 then).
+// Envelope is one message between two replicas of a Raft group, or between two nodes (Group is 0
+// then).
 //
-// From and To are replica ids, which the controller never assigns twice. A receiver drops an envelope that is not addressed to
-// the replica that it has. The receiver owns the bytes of entries and Body once they are delivered. The sender must not change
-// them after Send, because raft, the WAL's cache and the applier may refer to the same bytes.
+// From and To are replica ids, which the controller never assigns twice. A receiver drops an
+// envelope that is not addressed to the replica that it has. The receiver owns the bytes of entries
+// and Body once they are delivered. The sender must not change them after Send, because raft, the
+// WAL's cache and the applier may refer to the same bytes.
 type Envelope struct {
 	Kind     Kind
 	Group    uint64 // of raft; 0: between nodes
@@ -49,15 +53,17 @@ type Envelope struct {
 	Body     []byte         // for every other kind; opaque to the transport
 }
 
-// Handler receives what peers send. The transport's goroutines call its methods, one at a time for each peer and stream, in the
-// order in which the peer sent. HandleEnvelopes, HandlePeerUp and HandlePeerDown must not block.
+// Handler receives what peers send. The transport's goroutines call its methods, one at a time for
+// each peer and stream, in the order in which the peer sent. HandleEnvelopes, HandlePeerUp and
+// HandlePeerDown must not block.
 type Handler interface {
-	// HandleEnvelopes receives the messages of a frame. The handler may use the slice until it returns. It owns the bytes that
-	// the envelopes refer to.
+	// HandleEnvelopes receives the messages of a frame. The handler may use the slice until it
+	// returns. It owns the bytes that the envelopes refer to.
 	HandleEnvelopes(from int32, envs []Envelope)
-	// HandleDropped reports that messages to a peer were dropped, because the outbox was full or the stream broke. It is called
-	// once for each burst and replica, so that raft can reset its view of that follower (ReportUnreachable). group and to name
-	// the replica that missed the messages. snapshot is true if a MsgSnap was among them.
+	// HandleDropped reports that messages to a peer were dropped, because the outbox was full or
+	// the stream broke. It is called once for each burst and replica, so that raft can reset its
+	// view of that follower (ReportUnreachable). group and to name the replica that missed the
+	// messages. snapshot is true if a MsgSnap was among them.
 	HandleDropped(peer int32, group, to uint64, snapshot bool)
 	// HandlePeerUp reports that a peer is connected.
 	HandlePeerUp(peer int32)
@@ -65,7 +71,8 @@ type Handler interface {
 	HandlePeerDown(peer int32)
 	// HandleCall answers a Call of a peer before ctx ends. The transport does not interpret method.
 	HandleCall(ctx context.Context, from int32, method uint16, body []byte) ([]byte, error)
-	// HandleForward starts to handle a Forward of a peer. It is called in the order in which the peer sent, and must not block.
-	// The handler calls reply exactly once, from any goroutine and at any time. It owns body.
+	// HandleForward starts to handle a Forward of a peer. It is called in the order in which the
+	// peer sent, and must not block. The handler calls reply exactly once, from any goroutine and
+	// at any time. It owns body.
 	HandleForward(from int32, method uint16, body []byte, reply func(body []byte, err error))
 }

@@ -15,8 +15,8 @@ type OutboxConfig struct {
 	DownBytes  int // largest size of the queue while not connected
 	FrameBytes int // size from which a frame takes no further message
 	FrameCount int // largest number of messages in a frame
-	// TrackInFlight makes Break also report the replicas to which something was sent recently. Messages in the buffers of the
-	// socket and of gRPC are lost without an error.
+	// TrackInFlight makes Break also report the replicas to which something was sent recently.
+	// Messages in the buffers of the socket and of gRPC are lost without an error.
 	TrackInFlight bool
 	Clock         clock.Clock
 	// Dropped is called by Step only. See Handler.HandleDropped.
@@ -26,12 +26,12 @@ type OutboxConfig struct {
 // Sink sends messages as one frame. It may block. It must not keep the slice.
 type Sink func([]Envelope) error
 
-// Outbox is the queue of messages to one peer on one stream. Push may be called from any goroutine. Step reports dropped messages
-// and sends one frame. It is called by one goroutine only.
+// Outbox is the queue of messages to one peer on one stream. Push may be called from any goroutine.
+// Step reports dropped messages and sends one frame. It is called by one goroutine only.
 //
-// Dropped messages are reported once for each burst, Raft group and replica. A dropped MsgSnap is always reported, because its
-// follower makes no progress until raft knows of the loss. A burst ends when a stream opens, or when a message for that replica
-// is accepted while a stream is open.
+// Dropped messages are reported once for each burst, Raft group and replica. A dropped MsgSnap is
+// always reported, because its follower makes no progress until raft knows of the loss. A burst
+// ends when a stream opens, or when a message for that replica is accepted while a stream is open.
 type Outbox struct {
 	cfg OutboxConfig
 
@@ -47,8 +47,8 @@ type Outbox struct {
 	reports []dropReport
 	pending map[dropKey]int // index into reports
 
-	// sent has the replicas to which messages were sent since rotated, sentBefore those of the interval before. The value is true
-	// if a MsgSnap was among them.
+	// sent has the replicas to which messages were sent since rotated, sentBefore those of the
+	// interval before. The value is true if a MsgSnap was among them.
 	sent, sentBefore map[dropKey]bool
 	rotated          time.Time
 
@@ -64,8 +64,8 @@ type dropReport struct {
 	snapshot bool
 }
 
-// inFlightFor is how long a sent message can stay undelivered. By then outboxStream.probe has noticed a peer that does not answer,
-// even if the message was behind a frame of the largest size.
+// inFlightFor is how long a sent message can stay undelivered. By then outboxStream.probe has
+// noticed a peer that does not answer, even if the message was behind a frame of the largest size.
 const inFlightFor = 90 * time.Second
 
 // newOutbox returns an empty Outbox with no stream.
@@ -81,7 +81,8 @@ func newOutbox(cfg OutboxConfig) *Outbox {
 	return o
 }
 
-// Push queues a message. If the queue is full or closed, it drops the message and returns false. It never blocks.
+// Push queues a message. If the queue is full or closed, it drops the message and returns false. It
+// never blocks.
 func (o *Outbox) Push(env Envelope) bool {
 	size := env.size()
 	o.mu.Lock()
@@ -133,8 +134,8 @@ func (o *Outbox) Probe() {
 	o.wake.Signal()
 }
 
-// Break tells the Outbox that the stream has ended, or could not be opened. All messages in the queue are dropped, and the next
-// Step reports them.
+// Break tells the Outbox that the stream has ended, or could not be opened. All messages in the
+// queue are dropped, and the next Step reports them.
 func (o *Outbox) Break() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -189,7 +190,8 @@ func (o *Outbox) reportLocked(key dropKey, snapshot bool) {
 	o.reports = append(o.reports, dropReport{key, snapshot})
 }
 
-// Step reports dropped messages, then sends at most one frame. It returns whether there is more to do.
+// Step reports dropped messages, then sends at most one frame. It returns whether there is more to
+// do.
 func (o *Outbox) Step() (more bool) {
 	o.mu.Lock()
 	reports := o.reports
@@ -261,7 +263,8 @@ func (o *Outbox) readyLocked() bool {
 	return len(o.reports) > 0 || (o.sink != nil && (o.probe || o.queue.n > 0))
 }
 
-// Wait blocks until Step has something to do. It returns false once the Outbox is closed and everything is reported.
+// Wait blocks until Step has something to do. It returns false once the Outbox is closed and
+// everything is reported.
 func (o *Outbox) Wait() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

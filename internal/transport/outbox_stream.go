@@ -15,10 +15,11 @@ type outboxStream struct {
 	cfg *Config
 	w   frameWriter // only for the goroutine that calls Outbox.Step
 
-	// refused is set when the peer has refused a frame. If an entry was damaged in this node's memory, its known checksum
-	// (Config.Checksum) does not match. The peer would refuse the same frame for ever, and block the messages of all Raft groups
-	// behind it. So on the next stream, checksums are at first computed from the bytes as they are. Then the entry arrives, and
-	// the follower finds the damage before it applies the entry (docs/raft.md, rule 19).
+	// refused is set when the peer has refused a frame. If an entry was damaged in this node's
+	// memory, its known checksum (Config.Checksum) does not match. The peer would refuse the same
+	// frame for ever, and block the messages of all Raft groups behind it. So on the next stream,
+	// checksums are at first computed from the bytes as they are. Then the entry arrives, and the
+	// follower finds the damage before it applies the entry (docs/raft.md, rule 19).
 	refused   bool
 	sumItself time.Time // until this time Config.Checksum is not used
 
@@ -69,8 +70,8 @@ func (b *outboxStream) answered() {
 	b.asked, b.largest = time.Time{}, 0
 }
 
-// probe asks the peer for an answer. It returns false if the peer has not given the last one in time. A large frame may
-// take a second longer for each MB.
+// probe asks the peer for an answer. It returns false if the peer has not given the last one in
+// time. A large frame may take a second longer for each MB.
 func (b *outboxStream) probe() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -110,7 +110,8 @@ func TestOutboxOverflowReportsOncePerBurst(t *testing.T) {
 	}
 	wantDrops(t, b.takeDrops(), drop{0, 1, 2, false}, drop{0, 2, 2, false})
 
-	// The queue is empty again. An accepted message ends the burst of group 1, and of no other group.
+	// The queue is empty again. An accepted message ends the burst of group 1, and of no other
+	// group.
 	if !push(1) {
 		t.Fatal("an empty outbox refused a message")
 	}
@@ -123,7 +124,8 @@ func TestOutboxOverflowReportsOncePerBurst(t *testing.T) {
 	wantDrops(t, b.takeDrops(), drop{0, 1, 2, false})
 }
 
-// Every dropped MsgSnap is reported. A follower would make no progress any more after one whose loss raft does not know of.
+// Every dropped MsgSnap is reported. A follower would make no progress any more after one whose
+// loss raft does not know of.
 func TestEveryDroppedSnapshotIsReported(t *testing.T) {
 	b := newBoxTest(1000, true)
 	for range 3 { // not connected: the attempt fails each time

@@ -45,8 +45,9 @@ type peerStream struct {
 	user streamUser
 }
 
-// callConn is a session's gRPC connection, which calls share. It is closed when the session has ended and no call uses it any
-// more. A peer that shuts down ends its streams first, and still answers the calls in progress.
+// callConn is a session's gRPC connection, which calls share. It is closed when the session has
+// ended and no call uses it any more. A peer that shuts down ends its streams first, and still
+// answers the calls in progress.
 type callConn struct {
 	client peerpb.PeerClient
 	close  func()
@@ -91,8 +92,9 @@ func newPeer(pl *pool, id int32, addr string) *peer {
 	return p
 }
 
-// run connects to the peer and sends what is in its queues until the peer is removed. before is closed when the previous peer with this id has ended.
-// run waits for that, so that the handler gets the last events of the previous peer before the first of this one.
+// run connects to the peer and sends what is in its queues until the peer is removed. before is
+// closed when the previous peer with this id has ended. run waits for that, so that the handler
+// gets the last events of the previous peer before the first of this one.
 func (p *peer) run(before <-chan struct{}) {
 	defer close(p.done)
 	defer p.cancel()
@@ -179,8 +181,8 @@ func (p *peer) down(err error) {
 	p.isUp = false
 	p.lastErr = err.Error()
 	var refused *RefusedError
-	// connect logs refusals itself, and a cluster that is not formed yet is normal. A different error may follow, so neither
-	// sets p.logged.
+	// connect logs refusals itself, and a cluster that is not formed yet is normal. A different
+	// error may follow, so neither sets p.logged.
 	quiet := p.logged || p.ctx.Err() != nil || errors.As(err, &refused) || errors.Is(err, errNotFormed)
 	p.logged = p.logged || !quiet
 	p.mu.Unlock()

@@ -72,7 +72,8 @@ func TestCall(t *testing.T) {
 	}
 }
 
-// begun repeats a call whose deadline passed before the call was sent. Its error then says, correctly, that it was not handled.
+// begun repeats a call whose deadline passed before the call was sent. Its error then says,
+// correctly, that it was not handled.
 func begun(call func() error) (err error) {
 	for range 100 {
 		if err = call(); !errors.Is(err, ErrPeerDown) || !errors.Is(err, context.DeadlineExceeded) {
@@ -82,8 +83,8 @@ func begun(call func() error) (err error) {
 	return err
 }
 
-// The peer knows the deadline too, and its timer may be the first. Then the call ends with the peer's status while the context of
-// this node has not ended yet.
+// The peer knows the deadline too, and its timer may be the first. Then the call ends with the
+// peer's status while the context of this node has not ended yet.
 func TestADeadlineThatThePeerSawFirstIsOne(t *testing.T) {
 	for _, c := range []struct {
 		code codes.Code
@@ -153,7 +154,8 @@ func TestServerCloseWaitsForCallsInFlight(t *testing.T) {
 	}
 }
 
-// It is not an error if a handler needs some time to notice that its context has ended, as it does on an overloaded machine.
+// It is not an error if a handler needs some time to notice that its context has ended, as it does
+// on an overloaded machine.
 func TestServerCloseWaitsForHandlersThatAreSlowToEnd(t *testing.T) {
 	inside, release := make(chan struct{}), make(chan struct{})
 	const grace = 30 * time.Millisecond
@@ -282,7 +284,8 @@ func TestForwardAnswersComeInAnyOrder(t *testing.T) {
 	}
 }
 
-// When a stream breaks, requests that were sent may have been handled, and the others certainly were not. They fail in order.
+// When a stream breaks, requests that were sent may have been handled, and the others certainly
+// were not. They fail in order.
 func TestForwardsOfABrokenStream(t *testing.T) {
 	a := newNode(t, 1, func(c *Config, _ *recorder) { c.ForwardBytes = 200 << 20 })
 	b := newNode(t, 2, func(c *Config, r *recorder) {
@@ -416,7 +419,8 @@ func TestForwardsEndWhenTheClientCloses(t *testing.T) {
 	}
 }
 
-// The server stops reading while the requests in its handlers exceed the limit, and continues when they are answered.
+// The server stops reading while the requests in its handlers exceed the limit, and continues when
+// they are answered.
 func TestForwardServerBoundsWhatIsHandled(t *testing.T) {
 	var mu sync.Mutex
 	var held []func([]byte, error)

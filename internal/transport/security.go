@@ -15,15 +15,18 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
-// Security encrypts the connections between nodes, and says whose they are. One value belongs to the Server and the Client of a
-// node.
+// Security encrypts the connections between nodes, and says whose they are. One value belongs to
+// the Server and the Client of a node.
 type Security struct {
-	// Server and Client configure TLS. Unless Optional is set, they refuse a peer whose certificate Node would refuse.
+	// Server and Client configure TLS. Unless Optional is set, they refuse a peer whose certificate
+	// Node would refuse.
 	Server, Client *tls.Config
-	// Node verifies the certificate that a peer has shown, and returns the id of the node that it belongs to.
+	// Node verifies the certificate that a peer has shown, and returns the id of the node that it
+	// belongs to.
 	Node func(tls.ConnectionState) (int32, error)
-	// Optional is for a cluster that changes to TLS, or back. Peers without TLS, or with a certificate that Node refuses, are served
-	// too: nobody knows who they are, as without TLS. The client tries TLS first.
+	// Optional is for a cluster that changes to TLS, or back. Peers without TLS, or with a
+	// certificate that Node refuses, are served too: nobody knows who they are, as without TLS. The
+	// client tries TLS first.
 	Optional bool
 	// Refused is told of peers that were refused, or that Optional has let in. It may be nil.
 	Refused func(remote net.Addr, accepted bool, why error)
@@ -47,7 +50,8 @@ type certified struct {
 // AuthType implements credentials.AuthInfo.
 func (certified) AuthType() string { return "tls" }
 
-// certifiedNode returns the id of the node at the other end of a connection, unknownNode if no certificate has shown it.
+// certifiedNode returns the id of the node at the other end of a connection, unknownNode if no
+// certificate has shown it.
 func certifiedNode(p *grpcpeer.Peer) int32 {
 	if p != nil {
 		if c, ok := p.AuthInfo.(certified); ok {
@@ -57,7 +61,8 @@ func certifiedNode(p *grpcpeer.Peer) int32 {
 	return unknownNode
 }
 
-// impostor returns a sentence for the operator if a peer calls itself another node than its certificate says, otherwise "".
+// impostor returns a sentence for the operator if a peer calls itself another node than its
+// certificate says, otherwise "".
 func impostor(p *grpcpeer.Peer, claimed int32) string {
 	if id := certifiedNode(p); id != unknownNode && id != claimed {
 		return fmt.Sprintf("a node that calls itself %d has the certificate of node %d: each node needs its own --certs-dir", claimed, id)
@@ -96,7 +101,8 @@ func (s *Security) track(c *securedConn) net.Conn {
 	return c
 }
 
-// Unverified returns how many open connections are not encrypted, or with a peer whose certificate was refused.
+// Unverified returns how many open connections are not encrypted, or with a peer whose certificate
+// was refused.
 func (s *Security) Unverified() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -108,11 +114,13 @@ func (s *Security) Unverified() (n int) {
 	return n
 }
 
-// redialPause is the time between two connections that Renew ends, so that their nodes are not without all of them at once.
+// redialPause is the time between two connections that Renew ends, so that their nodes are not
+// without all of them at once.
 const redialPause = 100 * time.Millisecond
 
-// Renew ends the connections that the certificates of the moment would not allow any more, and those that this node has opened with a
-// certificate that it has replaced. Their links connect again at once. It returns when it is done or ctx has ended.
+// Renew ends the connections that the certificates of the moment would not allow any more, and
+// those that this node has opened with a certificate that it has replaced. Their links connect
+// again at once. It returns when it is done or ctx has ended.
 func (s *Security) Renew(ctx context.Context) {
 	s.mu.Lock()
 	var old, invalid []*securedConn
@@ -228,7 +236,8 @@ func (peerCredentials) Info() credentials.ProtocolInfo {
 // Clone implements credentials.TransportCredentials.
 func (c peerCredentials) Clone() credentials.TransportCredentials { return c }
 
-// OverrideServerName implements credentials.TransportCredentials. Peers are not known by the names of their hosts.
+// OverrideServerName implements credentials.TransportCredentials. Peers are not known by the names
+// of their hosts.
 func (peerCredentials) OverrideServerName(string) error { return nil }
 
 // replayed is a connection whose first bytes were read already.

@@ -19,8 +19,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport/peerpb"
 )
 
-// Settings of gRPC. The flow-control windows are fixed, because gRPC's estimate of the bandwidth would start at 64 KiB and gains
-// nothing between nodes of a cluster. Without a write buffer, sending would cost twice as much for each byte.
+// Settings of gRPC. The flow-control windows are fixed, because gRPC's estimate of the bandwidth
+// would start at 64 KiB and gains nothing between nodes of a cluster. Without a write buffer,
+// sending would cost twice as much for each byte.
 const (
 	grpcBuffer         = 128 << 10
 	streamWindow       = 8 << 20
@@ -30,7 +31,8 @@ const (
 	refusalInterval    = 10 * time.Second
 )
 
-// Server answers the peers of this node. It listens from NewServer on, and serves from Start until Close.
+// Server answers the peers of this node. It listens from NewServer on, and serves from Start until
+// Close.
 type Server struct {
 	peerpb.UnimplementedPeerServer
 
@@ -81,12 +83,12 @@ func NewServer(cfg Config, h Handler) (*Server, error) {
 		grpc.MaxConcurrentStreams(maxPeerStreams),
 		grpc.ConnectionTimeout(cfg.DialTimeout),
 		grpc.WaitForHandlers(true),
-		// There is no MaxConnectionAge, because streams stay open as long as the nodes run. Connections without a stream are
-		// closed as idle.
+		// There is no MaxConnectionAge, because streams stay open as long as the nodes run.
+		// Connections without a stream are closed as idle.
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: cfg.IdleTimeout,
 			Time: cfg.KeepaliveTime / serverPingFraction, Timeout: cfg.KeepaliveTimeout}),
-		// Clients probe every KeepaliveTime. The default policy allows one probe in five minutes, and the server would close
-		// their connections.
+		// Clients probe every KeepaliveTime. The default policy allows one probe in five minutes,
+		// and the server would close their connections.
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
 			MinTime: min(cfg.KeepaliveTime, 10*time.Second) / 4, PermitWithoutStream: true}),
 	)
@@ -119,13 +121,13 @@ func (s *Server) Start() {
 	}()
 }
 
-// stuckAfter is how long Close waits for a handler whose context has ended. A handler that takes longer hangs: it would have
-// returned by then even on an overloaded machine.
+// stuckAfter is how long Close waits for a handler whose context has ended. A handler that takes
+// longer hangs: it would have returned by then even on an overloaded machine.
 const stuckAfter = 30 * time.Second
 
-// Close ends the streams and refuses new calls. It waits for calls in progress, and after Config.CloseTimeout it ends their
-// contexts. It returns when all handlers have returned, or an error if they have not after another 30 seconds. It may be called
-// more than once.
+// Close ends the streams and refuses new calls. It waits for calls in progress, and after
+// Config.CloseTimeout it ends their contexts. It returns when all handlers have returned, or an
+// error if they have not after another 30 seconds. It may be called more than once.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	started := s.started
@@ -164,7 +166,8 @@ func (s *Server) Close() error {
 	}
 }
 
-// Hello implements peerpb.PeerServer. It answers any node, because nodes use it before they know each other.
+// Hello implements peerpb.PeerServer. It answers any node, because nodes use it before they know
+// each other.
 func (s *Server) Hello(ctx context.Context, req *peerpb.HelloRequest) (*peerpb.HelloResponse, error) {
 	from, err := fromProto(req.GetFrom())
 	if err != nil {

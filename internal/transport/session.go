@@ -29,8 +29,8 @@ type streamUser interface {
 	broken(err error)
 }
 
-// session is a connection to a peer with its three streams. It is open only while all three streams are open, so a connected
-// peer can be sent messages of every kind.
+// session is a connection to a peer with its three streams. It is open only while all three streams
+// are open, so a connected peer can be sent messages of every kind.
 type session struct {
 	peer    *peer
 	addr    string
@@ -58,7 +58,8 @@ func (p *peer) connect() {
 	backoff, addr := cfg.BackoffMin, p.addr
 	for p.ctx.Err() == nil {
 		if cfg.ClusterID() == "" {
-			// This does not count as an attempt, because this node has no identity to connect with yet.
+			// This does not count as an attempt, because this node has no identity to connect with
+			// yet.
 			p.down(fmt.Errorf("this node: %w", errNotFormed))
 			p.pause(formationPoll, false)
 			continue
@@ -81,11 +82,12 @@ func (p *peer) connect() {
 		if !s.opened {
 			addr = p.nextAddr(addr)
 		}
-		// The pause is random, between half of the backoff and all of it, so that the nodes of a cluster do not connect at the
-		// same time.
+		// The pause is random, between half of the backoff and all of it, so that the nodes of a
+		// cluster do not connect at the same time.
 		if p.pause(backoff/2+rand.N(backoff/2+1), refused == nil) {
 			backoff = cfg.BackoffMin
-			// Without this pause two nodes whose sessions keep breaking would wake each other in a busy loop.
+			// Without this pause two nodes whose sessions keep breaking would wake each other in a
+			// busy loop.
 			p.pause(wakeGap-time.Since(began), false)
 		} else {
 			backoff = min(2*backoff, cfg.BackoffMax)
@@ -93,7 +95,8 @@ func (p *peer) connect() {
 	}
 }
 
-// nextAddr returns the address for the attempt after one that failed: the peer's and that of Config.OtherAddr take turns.
+// nextAddr returns the address for the attempt after one that failed: the peer's and that of
+// Config.OtherAddr take turns.
 func (p *peer) nextAddr(failed string) string {
 	if other := p.pool.cfg.OtherAddr; other != nil && failed == p.addr {
 		if addr := other(p.id); addr != "" {
@@ -103,7 +106,8 @@ func (p *peer) nextAddr(failed string) string {
 	return p.addr
 }
 
-// pause waits for d. If wakeable is set and the peer is woken (Client.Wake), it returns true at once.
+// pause waits for d. If wakeable is set and the peer is woken (Client.Wake), it returns true at
+// once.
 func (p *peer) pause(d time.Duration, wakeable bool) (woken bool) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -188,7 +192,8 @@ func (s *session) watch() {
 	}
 }
 
-// open opens a stream. It returns when the peer has identified itself, and, if it can, has answered a frame.
+// open opens a stream. It returns when the peer has identified itself, and, if it can, has answered
+// a frame.
 func (s *session) open(name string) (grpc.ClientStream, error) {
 	p, cfg := s.peer, &s.peer.pool.cfg
 	stream, err := s.begin(identify(s.ctx, cfg.to(p.id), p.id), name)
@@ -244,8 +249,8 @@ func (s *session) classify(err error) error {
 	return statusReason(err)
 }
 
-// dial opens a connection and creates a gRPC client on it. If gRPC opened the connection itself, it would also reconnect by its
-// own schedule. So a client has one connection, and ends with it.
+// dial opens a connection and creates a gRPC client on it. If gRPC opened the connection itself, it
+// would also reconnect by its own schedule. So a client has one connection, and ends with it.
 func dial(ctx context.Context, cfg *Config, addr string) (*grpc.ClientConn, func(), error) {
 	dctx, cancel := context.WithTimeout(ctx, cfg.DialTimeout)
 	defer cancel()
@@ -280,8 +285,9 @@ func dial(ctx context.Context, cfg *Config, addr string) (*grpc.ClientConn, func
 	}, nil
 }
 
-// Hello asks the node that listens at addr for its identity, and sends it this node's. It works without AddPeer, before a cluster
-// is formed, and with nodes of other clusters and versions. It waits at most until ctx ends or for Config.CallTimeout.
+// Hello asks the node that listens at addr for its identity, and sends it this node's. It works
+// without AddPeer, before a cluster is formed, and with nodes of other clusters and versions. It
+// waits at most until ctx ends or for Config.CallTimeout.
 func (c *Client) Hello(ctx context.Context, addr string) (PeerInfo, error) {
 	if c.closed.Load() {
 		return PeerInfo{}, ErrClosed

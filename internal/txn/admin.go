@@ -41,8 +41,8 @@ func (c *Coordinator) Describe(id string, done func(Description, error)) {
 	})
 }
 
-// List describes the transactional ids that this node coordinates, by id. It answers with ErrLoading while a partition is still loading,
-// because its ids are not known yet.
+// List describes the transactional ids that this node coordinates, by id. It answers with
+// ErrLoading while a partition is still loading, because its ids are not known yet.
 func (c *Coordinator) List(done func([]Description, error)) {
 	var out []Description
 	c.AskAll(func(st coord.State) {

@@ -37,21 +37,24 @@ type Config struct {
 	Partitions func() int32
 	// Log returns this node's replica of a partition, false if it has none.
 	Log func(partition int32) (coord.Log, bool)
-	// End has a partition end a transaction. done is called once, on any goroutine, with nil once the partition has the marker, or
-	// has been deleted. After another error End is called again.
+	// End has a partition end a transaction. done is called once, on any goroutine, with nil once
+	// the partition has the marker, or has been deleted. After another error End is called again.
 	End      func(p Partition, e partition.Ending, done func(error))
 	Settings Settings // its fields have no defaults; see defaultSettings
-	// IDsPerShard is the largest number of transactional ids in one partition of __transaction_state; default 100,000. Requests that
-	// would create more get ErrNotAvailable.
+	// IDsPerShard is the largest number of transactional ids in one partition of
+	// __transaction_state; default 100,000. Requests that would create more get ErrNotAvailable.
 	IDsPerShard int
 	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. An ongoing
-	// transaction stays within it, because a coordinator of an earlier release can't end a larger one.
+	// transaction stays within it, because a coordinator of an earlier release can't end a larger
+	// one.
 	MaxMessageBytes func() int
 }
 
-// Coordinator coordinates the transactional ids whose partitions this node leads. It is safe for concurrent use.
+// Coordinator coordinates the transactional ids whose partitions this node leads. It is safe for
+// concurrent use.
 //
-// Its methods call their done function exactly once, from any goroutine and possibly before they return. done must not block.
+// Its methods call their done function exactly once, from any goroutine and possibly before they
+// return. done must not block.
 type Coordinator struct {
 	*coord.Runtime
 	cfg      Config

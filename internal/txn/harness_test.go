@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-// world has several nodes with a coordinator on replicas of one partition, and the partitions of transactions. Everything runs on one
-// thread.
+// world has several nodes with a coordinator on replicas of one partition, and the partitions of
+// transactions. Everything runs on one thread.
 type world struct {
 	t       *testing.T
 	clock   *clock.Sim

@@ -13,7 +13,8 @@ const (
 	lastPause  = time.Second
 )
 
-// sendMarkers sends the markers that are missing and not on their way. The transaction is complete once there are none.
+// sendMarkers sends the markers that are missing and not on their way. The transaction is complete
+// once there are none.
 func (s *shard) sendMarkers(t *transaction) {
 	if !t.state.ends() {
 		return
@@ -55,8 +56,9 @@ func (s *shard) marked(t *transaction, number int64, p Partition, err error) {
 	}
 }
 
-// complete ends a transaction of which every partition has its marker. The next one need not wait until that is written: its record
-// comes later in the log. Without this record a new coordinator only sends the markers again.
+// complete ends a transaction of which every partition has its marker. The next one need not wait
+// until that is written: its record comes later in the log. Without this record a new coordinator
+// only sends the markers again.
 func (s *shard) complete(t *transaction) {
 	s.StopTimer(&t.markerTimer)
 	t.unmarked = nil

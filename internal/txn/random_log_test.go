@@ -5,7 +5,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// randomLog is the coordinator's log. Its writes can wait, fail, or be committed although they fail.
+// randomLog is the coordinator's log. Its writes can wait, fail, or be committed although they
+// fail.
 type randomLog struct {
 	batches [][]byte
 	end     int64

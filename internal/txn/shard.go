@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// shard has the transactional ids of one partition. Its methods are called with the lock of its coord.Shard held.
+// shard has the transactional ids of one partition. Its methods are called with the lock of its
+// coord.Shard held.
 type shard struct {
 	*coord.Shard
 	coordinator *Coordinator
@@ -68,7 +69,8 @@ func (s *shard) Unloaded() {
 	s.ids = map[string]*transaction{}
 }
 
-// sorted returns the ids in order. Nothing may depend on the order of a map, so that simulations repeat exactly.
+// sorted returns the ids in order. Nothing may depend on the order of a map, so that simulations
+// repeat exactly.
 func (s *shard) sorted() []*transaction {
 	out := make([]*transaction, 0, len(s.ids))
 	for _, t := range s.ids {

@@ -42,7 +42,8 @@ func (s State) ends() bool { return s == PrepareCommit || s == PrepareAbort }
 // Partition is a partition of a topic.
 type Partition struct {
 	Topic string
-	// ID is the topic's id. Zero means the topic that has the name now: nodes of earlier releases know and write only the name.
+	// ID is the topic's id. Zero means the topic that has the name now: nodes of earlier releases
+	// know and write only the name.
 	ID    uuid.UUID
 	Index int32
 }
@@ -51,15 +52,16 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), slices.Compare(a.ID[:], b.ID[:]), cmp.Compare(a.Index, b.Index))
 }
 
-// lastEpoch is the highest epoch with which a producer may begin a transaction. The one above it fences.
+// lastEpoch is the highest epoch with which a producer may begin a transaction. The one above it
+// fences.
 const lastEpoch = math.MaxInt16 - 1
 
 // facts are what the log has of a transactional id. They are replaced, not changed.
 type facts struct {
 	producer int64
 	epoch    int16 // -1: the id is new
-	// before is the producer's epoch before it was last raised. With this epoch the producer may repeat its request, or go on after a
-	// timeout. -1: another producer has taken over.
+	// before is the producer's epoch before it was last raised. With this epoch the producer may
+	// repeat its request, or go on after a timeout. -1: another producer has taken over.
 	before int16
 	// previous is the producer id whose epochs were used up, -1 if there is none.
 	previous int64
@@ -68,8 +70,8 @@ type facts struct {
 	timeout    int32 // in ms
 	state      State
 	partitions []Partition // sorted
-	// started is when the transaction began, in ms since 1970, but at least 1 more than for the one before. It is the
-	// transaction's number.
+	// started is when the transaction began, in ms since 1970, but at least 1 more than for the one
+	// before. It is the transaction's number.
 	started int64
 	updated int64 // in ms since 1970
 }
@@ -154,7 +156,8 @@ func (f *facts) has(all []Partition) bool {
 	return true
 }
 
-// names reports whether the transaction is ongoing and has partitions with these names, whatever the topics' ids.
+// names reports whether the transaction is ongoing and has partitions with these names, whatever
+// the topics' ids.
 func (f *facts) names(all []Partition) bool {
 	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool {
 		return !slices.ContainsFunc(f.partitions, func(q Partition) bool { return q.Topic == p.Topic && q.Index == p.Index })
@@ -194,14 +197,16 @@ func (f *facts) complete(now int64) facts {
 	return next
 }
 
-// rotated returns the facts with another producer id, because the epochs of the present one are used up.
+// rotated returns the facts with another producer id, because the epochs of the present one are
+// used up.
 func (f *facts) rotated(producer int64, now int64) facts {
 	next := *f
 	next.producer, next.epoch, next.previous, next.updated = producer, 0, f.producer, now
 	return next
 }
 
-// identity returns the producer id and the epoch with which the producer goes on after this transaction.
+// identity returns the producer id and the epoch with which the producer goes on after this
+// transaction.
 func (f *facts) identity() identity {
 	if f.next >= 0 {
 		return identity{f.next, 0}

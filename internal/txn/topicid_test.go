@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A producer of transaction version 1 names a topic once, and then writes to it. The topic is deleted and created again in between.
+// A producer of transaction version 1 names a topic once, and then writes to it. The topic is
+// deleted and created again in between.
 func TestATopicThatIsCreatedAgainJoinsTheTransactionUnderItsName(t *testing.T) {
 	w := newWorld(t, 1)
 	p := w.init("a", anew).ok()
@@ -30,7 +31,8 @@ func TestATopicThatIsCreatedAgainJoinsTheTransactionUnderItsName(t *testing.T) {
 	}
 }
 
-// Kafka's tools and earlier releases read the names of topics, and skip the ids. Records that earlier releases wrote have no ids.
+// Kafka's tools and earlier releases read the names of topics, and skip the ids. Records that
+// earlier releases wrote have no ids.
 func TestOthersReadTheTopicsOfATransactionByName(t *testing.T) {
 	f := newFacts(7)
 	f.epoch, f.state = 1, Ongoing

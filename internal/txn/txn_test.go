@@ -57,7 +57,8 @@ func TestTheEndRaisesTheEpoch(t *testing.T) {
 	}
 }
 
-// A producer may abort a transaction that has no partition yet, because the one before is still being completed.
+// A producer may abort a transaction that has no partition yet, because the one before is still
+// being completed.
 func TestAnAbortWaitsForTheTransactionBefore(t *testing.T) {
 	w := newWorld(t, 1)
 	p := w.init("a", anew).ok()
@@ -97,7 +98,8 @@ func TestANewProducerFencesTheOneBefore(t *testing.T) {
 	w.init("b", who{77, 1}).ok() // an id that has expired: the producer gets a new one
 }
 
-// The next coordinator's clock may be far behind. A transaction must not stay open for the difference.
+// The next coordinator's clock may be far behind. A transaction must not stay open for the
+// difference.
 func TestATransactionTimesOutWhateverTheClocksSay(t *testing.T) {
 	w := newWorld(t, 2)
 	w.ahead = time.Hour
@@ -110,7 +112,8 @@ func TestATransactionTimesOutWhateverTheClocksSay(t *testing.T) {
 	w.stateIs("a", CompleteAbort)
 }
 
-// A producer goes on after its transaction has timed out. With transaction version 2 an abort is enough: its answer has the new epoch.
+// A producer goes on after its transaction has timed out. With transaction version 2 an abort is
+// enough: its answer has the new epoch.
 func TestAProducerGoesOnAfterATimeout(t *testing.T) {
 	for _, raises := range []bool{false, true} {
 		w := newWorld(t, 2)

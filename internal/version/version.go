@@ -11,7 +11,8 @@ import (
 // Build is what a binary was built from. Its JSON names are printed by chronik version -o json.
 type Build struct {
 	Version string `json:"version"`
-	// Commit is the commit's hash, or its first 12 digits if the binary was built from a module without its repository.
+	// Commit is the commit's hash, or its first 12 digits if the binary was built from a module
+	// without its repository.
 	Commit string `json:"commit,omitempty"`
 	// Date is the time of the commit, in UTC.
 	Date string `json:"date,omitempty"`
@@ -27,11 +28,12 @@ func This() Build {
 	return read(info)
 }
 
-// pseudoVersion matches the end of the versions that Go gives to commits without a tag: their time and the start of their hash.
+// pseudoVersion matches the end of the versions that Go gives to commits without a tag: their time
+// and the start of their hash.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+.*)?$`)
 
-// read takes commit and date from the repository that the binary was built in. What go install has built from a version of the
-// module has no such entries, but the version tells both.
+// read takes commit and date from the repository that the binary was built in. What go install has
+// built from a version of the module has no such entries, but the version tells both.
 func read(info *debug.BuildInfo) Build {
 	b := Build{Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info == nil {

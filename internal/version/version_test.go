@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Commit and date are known however the binary was built: in a clone, from a version of the module, or without either.
+// Commit and date are known however the binary was built: in a clone, from a version of the module,
+// or without either.
 func TestBuildNamesItsCommit(t *testing.T) {
 	clone := []debug.BuildSetting{
 		{Key: "vcs", Value: "git"}, {Key: "vcs.revision", Value: "7ddd00f1df8b189f44cda891786790af7328f6fe"},

@@ -34,7 +34,8 @@ func errnoOf(err error) string {
 	return err.Error()
 }
 
-// twin carries out each operation on the operating system's file system and on a Mem, and compares what a caller sees.
+// twin carries out each operation on the operating system's file system and on a Mem, and compares
+// what a caller sees.
 type twin struct {
 	t       *testing.T
 	root    string
@@ -106,7 +107,8 @@ func tree(t *testing.T, fsys FS, root string) string {
 	return b.String()
 }
 
-// Without faults and power cuts, Mem behaves like the operating system's file system, and returns the same errors.
+// Without faults and power cuts, Mem behaves like the operating system's file system, and returns
+// the same errors.
 func TestMemBehavesLikeTheOperatingSystem(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -9,7 +9,8 @@ import (
 	"syscall"
 )
 
-// ReadFile returns the content of a file. It returns an error if the file is longer than limit bytes.
+// ReadFile returns the content of a file. It returns an error if the file is longer than limit
+// bytes.
 func ReadFile(fsys FS, name string, limit int64) (data []byte, err error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -30,9 +31,10 @@ func ReadFile(fsys FS, name string, limit int64) (data []byte, err error) {
 	return data, nil
 }
 
-// WriteFileAtomic replaces the content of a file. A crash at any moment leaves the old content or the new one, and the
-// new one is durable when WriteFileAtomic returns nil. It writes name + ".tmp" first, so that only one caller at a time
-// may write a file. The next call overwrites a ".tmp" that a crash has left.
+// WriteFileAtomic replaces the content of a file. A crash at any moment leaves the old content or
+// the new one, and the new one is durable when WriteFileAtomic returns nil. It writes name + ".tmp"
+// first, so that only one caller at a time may write a file. The next call overwrites a ".tmp" that
+// a crash has left.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	tmp := name + ".tmp"
 	f, err := fsys.Create(tmp)

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// After a power cut at any operation of WriteFileAtomic the file has the old content or the new one. Once the call has
-// returned, it has the new one.
+// After a power cut at any operation of WriteFileAtomic the file has the old content or the new
+// one. Once the call has returned, it has the new one.
 func TestWriteFileAtomicSurvivesAPowerCutAtEveryStep(t *testing.T) {
 	m := NewMem(1)
 	old, fresh := bytes.Repeat([]byte("old"), 3000), bytes.Repeat([]byte("NEW!"), 5000)

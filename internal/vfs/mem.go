@@ -17,17 +17,20 @@ const unlimited = 1 << 40
 
 // Mem is a disk in memory for tests and the simulator. It behaves as badly as a real disk may:
 //
-//   - It knows what is durable, for every 512-byte sector, file length and name. Crash and CrashClone cut the power:
-//     then each of these survives or not, independently of the others, unless it was synced.
+//   - It knows what is durable, for every 512-byte sector, file length and name. Crash and
+//     CrashClone cut the power: then each of these survives or not, independently of the others,
+//     unless it was synced.
 //   - Kill ends the process, as kill -9 does.
 //   - Inject makes operations fail or stall, SetCapacity makes the disk full, FlipBit damages it.
 //
-// Where file systems differ, Mem is stricter than most. A synced file may be lost if its name was not synced. A
-// directory that was not synced into its parent may be lost with everything in it. Unsynced changes of unrelated names
-// survive in any combination. The new length of a file can survive without the bytes, which then read as zeros.
+// Where file systems differ, Mem is stricter than most. A synced file may be lost if its name was
+// not synced. A directory that was not synced into its parent may be lost with everything in it.
+// Unsynced changes of unrelated names survive in any combination. The new length of a file can
+// survive without the bytes, which then read as zeros.
 //
-// The same calls in the same order with the same seeds give the same disk: everything random comes from the seed of
-// NewMem and from those of the crashes. Paths are those of a Unix file system with the root as working directory.
+// The same calls in the same order with the same seeds give the same disk: everything random comes
+// from the seed of NewMem and from those of the crashes. Paths are those of a Unix file system with
+// the root as working directory.
 type Mem struct {
 	mu       sync.Mutex
 	rng      *rand.Rand
@@ -47,8 +50,8 @@ type Mem struct {
 
 var _ FS = (*Mem)(nil)
 
-// NewMem returns an empty disk with unlimited capacity and without faults. Unless SetNow sets a clock, its clock starts
-// at 1970 and advances by a microsecond with each reading.
+// NewMem returns an empty disk with unlimited capacity and without faults. Unless SetNow sets a
+// clock, its clock starts at 1970 and advances by a microsecond with each reading.
 func NewMem(seed uint64) *Mem {
 	m := &Mem{rng: rand.New(rand.NewPCG(seed, 0x6d656d)), locks: make(map[*inode]*memLock)}
 	m.root = newDir(time.UnixMicro(0))
@@ -63,8 +66,9 @@ func (m *Mem) SetNow(now func() time.Time) {
 	m.now = now
 }
 
-// SetCapacity bounds how many bytes may be allocated, in pages of 4 KiB; 0 removes the bound. A write beyond it writes
-// what fits and fails with syscall.ENOSPC. Overwriting allocated pages always works. Holes and names take no space.
+// SetCapacity bounds how many bytes may be allocated, in pages of 4 KiB; 0 removes the bound. A
+// write beyond it writes what fits and fails with syscall.ENOSPC. Overwriting allocated pages
+// always works. Holes and names take no space.
 func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -178,7 +182,8 @@ func (m *Mem) removeAt(at place) error {
 	return nil
 }
 
-// RemoveAll implements FS. It removes names one by one, and each removal may survive a power cut without the others.
+// RemoveAll implements FS. It removes names one by one, and each removal may survive a power cut
+// without the others.
 func (m *Mem) RemoveAll(name string) error {
 	err := m.enter(OpRemove, name)
 	defer m.mu.Unlock()
@@ -415,7 +420,8 @@ type memLock struct {
 	name string
 }
 
-// Close releases the lock. It returns fs.ErrClosed the second time, and after the process has ended.
+// Close releases the lock. It returns fs.ErrClosed the second time, and after the process has
+// ended.
 func (l *memLock) Close() error {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"slices"
 )
 
-// PowerCut decides what survives of unsynced state when the power fails. Synced state always survives.
+// PowerCut decides what survives of unsynced state when the power fails. Synced state always
+// survives.
 type PowerCut struct {
 	seed uint64
 	keep float64 // the probability that an unsynced sector, length or name survives
@@ -17,22 +18,23 @@ type PowerCut struct {
 	bits   uint64 // see Choose
 }
 
-// RandomCut decides by chance, for every sector, length and name, whether it survives. The probability differs between
-// files: often nothing of a file survives, or everything.
+// RandomCut decides by chance, for every sector, length and name, whether it survives. The
+// probability differs between files: often nothing of a file survives, or everything.
 func RandomCut(seed uint64) PowerCut { return PowerCut{seed: seed, vary: true} }
 
-// LoseUnsynced keeps exactly what was synced, and what StartWriteback or the kernel had written to the disk before.
+// LoseUnsynced keeps exactly what was synced, and what StartWriteback or the kernel had written to
+// the disk before.
 func LoseUnsynced() PowerCut { return PowerCut{} }
 
 // KeepUnsynced keeps everything as it was written, except what a failed sync has lost.
 func KeepUnsynced() PowerCut { return PowerCut{keep: 1} }
 
-// Choose lets a test decide which unsynced changes survive: those whose bits are set. Undecided says how many changes
-// there are, so that a test can try all combinations.
+// Choose lets a test decide which unsynced changes survive: those whose bits are set. Undecided
+// says how many changes there are, so that a test can try all combinations.
 func Choose(bits uint64) PowerCut { return PowerCut{chosen: true, bits: bits} }
 
-// Undecided returns how many unsynced changes a power cut could lose at this moment. Each operation on names counts as one, and so does the unsynced
-// content of each file, with its length.
+// Undecided returns how many unsynced changes a power cut could lose at this moment. Each operation
+// on names counts as one, and so does the unsynced content of each file, with its length.
 func (m *Mem) Undecided() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,8 +104,8 @@ func (r *CutReport) add(o CutReport) {
 // Crash is CrashWith(RandomCut(seed)).
 func (m *Mem) Crash(seed uint64) CutReport { return m.CrashWith(RandomCut(seed)) }
 
-// CrashWith cuts the power and turns it on again. Afterwards every open file returns fs.ErrClosed, and every lock is
-// free.
+// CrashWith cuts the power and turns it on again. Afterwards every open file returns fs.ErrClosed,
+// and every lock is free.
 func (m *Mem) CrashWith(cut PowerCut) CutReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -118,9 +120,9 @@ func (m *Mem) CrashWith(cut PowerCut) CutReport {
 // CrashClone is CrashCloneWith(RandomCut(seed)).
 func (m *Mem) CrashClone(seed uint64) *Mem { return m.CrashCloneWith(RandomCut(seed)) }
 
-// CrashCloneWith returns the disk as a power cut at this moment would leave it. m itself does not change, so that a
-// test can cut the power at every point of one run. The clone has m's capacity and clock, and no faults. Its Stats
-// contain the CutReport.
+// CrashCloneWith returns the disk as a power cut at this moment would leave it. m itself does not
+// change, so that a test can cut the power at every point of one run. The clone has m's capacity
+// and clock, and no faults. Its Stats contain the CutReport.
 func (m *Mem) CrashCloneWith(cut PowerCut) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -131,9 +133,9 @@ func (m *Mem) CrashCloneWith(cut PowerCut) *Mem {
 	return c
 }
 
-// Kill ends the process that uses the disk, as kill -9 does. Open files return fs.ErrClosed and locks are free.
-// Everything that was written stays, synced or not, because the kernel still has it. A later power cut can remove what
-// was not synced.
+// Kill ends the process that uses the disk, as kill -9 does. Open files return fs.ErrClosed and
+// locks are free. Everything that was written stays, synced or not, because the kernel still has
+// it. A later power cut can remove what was not synced.
 func (m *Mem) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -141,8 +143,8 @@ func (m *Mem) Kill() {
 	m.stats.Kills++
 }
 
-// dropHandles ends every open file and every lock. It counts the used space again, because files without a name are
-// gone with their last handle.
+// dropHandles ends every open file and every lock. It counts the used space again, because files
+// without a name are gone with their last handle.
 func (m *Mem) dropHandles() {
 	m.gen++
 	m.locks = make(map[*inode]*memLock)
@@ -150,8 +152,8 @@ func (m *Mem) dropHandles() {
 	m.used = m.root.countPages()
 }
 
-// image returns the tree of files that survives. reuse says that m's own tree will not be used again, so that the
-// result may contain parts of it.
+// image returns the tree of files that survives. reuse says that m's own tree will not be used
+// again, so that the result may contain parts of it.
 func (m *Mem) image(cut PowerCut, reuse bool) (*inode, CutReport) {
 	c := imager{
 		files: len(m.pending),
@@ -178,7 +180,8 @@ type imager struct {
 	unsettled map[*fileData]int
 }
 
-// chance returns the probability that an unsynced change survives. Its number is that of its bit in cut (Choose).
+// chance returns the probability that an unsynced change survives. Its number is that of its bit in
+// cut (Choose).
 func (c *imager) chance(number int) float64 {
 	if !c.cut.chosen {
 		return c.cut.draw(c.rng)
@@ -186,8 +189,8 @@ func (c *imager) chance(number int) float64 {
 	return float64(c.cut.bits >> number & 1)
 }
 
-// surviveNames decides for each unsynced operation on names whether it survives. One that depends on a lost one is lost
-// as well: see nameOp.
+// surviveNames decides for each unsynced operation on names whether it survives. One that depends
+// on a lost one is lost as well: see nameOp.
 func (c *imager) surviveNames(pending []*nameOp) {
 	keep := 0.0
 	if !c.cut.chosen {
@@ -214,8 +217,8 @@ func (c *imager) surviveNames(pending []*nameOp) {
 	}
 }
 
-// copy returns what survives of ino and everything below it. It goes through names in sorted order, so that the result
-// repeats.
+// copy returns what survives of ino and everything below it. It goes through names in sorted order,
+// so that the result repeats.
 func (c *imager) copy(ino *inode) *inode {
 	if n := c.done[ino]; n != nil {
 		n.links++
@@ -285,9 +288,9 @@ func (c *imager) copyData(d *fileData) *fileData {
 	return n
 }
 
-// survivingSize draws the length of a file. If it was truncated, the truncation has survived. The result is the new
-// length, the length before the file grew, or one between them, because a file grows on the disk while its data is
-// being written.
+// survivingSize draws the length of a file. If it was truncated, the truncation has survived. The
+// result is the new length, the length before the file grew, or one between them, because a file
+// grows on the disk while its data is being written.
 func (c *imager) survivingSize(d *fileData, keep float64) int64 {
 	if d.size <= d.minSize || c.rng.Float64() < keep {
 		return d.size

@@ -19,9 +19,9 @@ type page [pageSize]byte
 
 var zeroPage page
 
-// pageState holds two versions of a page: cur as a reader sees it, and dur as it certainly is on the disk. nil is a
-// page of zeros. Both versions, and clones of a disk, share pages. A page is copied when it is written, so that a sync
-// only copies pointers.
+// pageState holds two versions of a page: cur as a reader sees it, and dur as it certainly is on
+// the disk. nil is a page of zeros. Both versions, and clones of a disk, share pages. A page is
+// copied when it is written, so that a sync only copies pointers.
 type pageState struct {
 	cur, dur *page
 	dirty    uint8 // sectors that were written since the last sync; bit i is sector i
@@ -29,27 +29,28 @@ type pageState struct {
 	owned    bool  // nothing else refers to cur, so that it may be written in place
 }
 
-// chunk is chunkPages pages. pages is nil as long as all bytes are zero, so that a preallocated file takes almost no
-// memory.
+// chunk is chunkPages pages. pages is nil as long as all bytes are zero, so that a preallocated
+// file takes almost no memory.
 type chunk struct {
 	alloc uint64 // pages that take space on the disk
 	pages *[chunkPages]pageState
 }
 
-// fileData is the content of one file: what readers see, what is on the disk, and what may be there.
+// fileData is the content of one file: what readers see, what is on the disk, and what may be
+// there.
 //
 // In pageState.cur all bytes from size on are zero, in pageState.dur all bytes from durSize on.
 type fileData struct {
 	chunks    map[int64]*chunk
 	unsettled map[int64]struct{} // chunks with dirty or lost sectors
 	size      int64
-	// durSize is the length on the disk, and minSize the smallest length since the last sync. If minSize < durSize, a
-	// truncation is unsynced, and bytes that were written beyond minSize since then can only be on the disk if the
-	// truncation is.
+	// durSize is the length on the disk, and minSize the smallest length since the last sync. If
+	// minSize < durSize, a truncation is unsynced, and bytes that were written beyond minSize since
+	// then can only be on the disk if the truncation is.
 	durSize, minSize int64
 	pages            int64 // allocated
-	// spoiled says that bytes have changed without being written. A machine notices that once it reads them from its disk,
-	// so that from then on nothing of the file counts as cached.
+	// spoiled says that bytes have changed without being written. A machine notices that once it
+	// reads them from its disk, so that from then on nothing of the file counts as cached.
 	spoiled bool
 	sent    []sent // parts that the kernel may still be sending; a power cut ends that
 }
@@ -77,7 +78,8 @@ func (d *fileData) page(n int64, create bool) *pageState {
 	return &c.pages[n%chunkPages]
 }
 
-// allocate allocates page n, unless it is allocated already. take reports whether there is space for it.
+// allocate allocates page n, unless it is allocated already. take reports whether there is space
+// for it.
 func (d *fileData) allocate(n int64, take func() bool) bool {
 	c := d.chunks[n/chunkPages]
 	if c != nil && c.alloc&(1<<(n%chunkPages)) != 0 {
@@ -110,8 +112,8 @@ func (p *pageState) own() *page {
 	return p.cur
 }
 
-// clone returns a copy of a page; nil is a page of zeros. It uses append because new(page) would clear the memory
-// first.
+// clone returns a copy of a page; nil is a page of zeros. It uses append because new(page) would
+// clear the memory first.
 func (pg *page) clone() *page {
 	if pg == nil {
 		return new(page)
@@ -125,9 +127,9 @@ func sectorMask(from, to int) uint8 {
 	return allSectors >> (pageSectors - 1 - (last - first)) << first
 }
 
-// write copies b to off and returns how many bytes there was space for. rng decides whether the kernel has written the
-// sectors to the disk that are now overwritten: after a power cut a disk may hold any version of a sector, not only the
-// last one.
+// write copies b to off and returns how many bytes there was space for. rng decides whether the
+// kernel has written the sectors to the disk that are now overwritten: after a power cut a disk may
+// hold any version of a sector, not only the last one.
 func (d *fileData) write(b []byte, off int64, rng *rand.Rand, take func() bool) int {
 	done := 0
 	for done < len(b) {
@@ -162,9 +164,9 @@ func (d *fileData) writePage(n int64, from int, b []byte, rng *rand.Rand) {
 	d.markUnsettled(n)
 }
 
-// writeback writes about half of the dirty sectors of a page to the disk, as the kernel may do at any time. It leaves
-// out sectors beyond the end that the file has on the disk, because they can't be read there before the new length is
-// on the disk.
+// writeback writes about half of the dirty sectors of a page to the disk, as the kernel may do at
+// any time. It leaves out sectors beyond the end that the file has on the disk, because they can't
+// be read there before the new length is on the disk.
 func (d *fileData) writeback(n int64, p *pageState, rng *rand.Rand) {
 	var mask uint8
 	for s := range pageSectors {
@@ -324,9 +326,9 @@ func (d *fileData) sync() {
 	d.durSize, d.minSize = d.size, d.size
 }
 
-// failSync is a sync that fails in the same way as on Linux: some sectors have reached the disk, the others are lost,
-// and the kernel marks all of them as clean. A new length stays unsynced, because the file system's journal will write
-// it later.
+// failSync is a sync that fails in the same way as on Linux: some sectors have reached the disk,
+// the others are lost, and the kernel marks all of them as clean. A new length stays unsynced,
+// because the file system's journal will write it later.
 func (d *fileData) failSync(rng *rand.Rand) {
 	for _, ci := range slices.Sorted(maps.Keys(d.unsettled)) {
 		c := d.chunks[ci]
@@ -341,7 +343,8 @@ func (d *fileData) failSync(rng *rand.Rand) {
 	}
 }
 
-// dropCache makes readers see what is on the disk instead of the sectors that a failed sync has lost.
+// dropCache makes readers see what is on the disk instead of the sectors that a failed sync has
+// lost.
 func (d *fileData) dropCache() {
 	for ci := range d.unsettled {
 		c := d.chunks[ci]

@@ -34,15 +34,15 @@ const (
 // Fault makes operations fail, stall, or both.
 type Fault struct {
 	Ops Op // which operations; 0 is OpAny
-	// Match is a pattern for path.Match. It is compared with the whole path if it contains a slash, otherwise with the
-	// last name. An empty one matches everything. For an open file the name counts under which it was opened, for a
-	// rename the old name.
+	// Match is a pattern for path.Match. It is compared with the whole path if it contains a slash,
+	// otherwise with the last name. An empty one matches everything. For an open file the name
+	// counts under which it was opened, for a rename the old name.
 	Match string
 	Skip  int // how many matching operations succeed first
 	Count int // how many fail then; 0 is one, a negative number all
-	// Err is the error that they return, in a *fs.PathError. nil is syscall.EIO, or no error if there is a Delay. A
-	// failing write may write any part of its bytes. A failing sync loses dirty sectors for good. Any other failing
-	// operation does nothing.
+	// Err is the error that they return, in a *fs.PathError. nil is syscall.EIO, or no error if
+	// there is a Delay. A failing write may write any part of its bytes. A failing sync loses dirty
+	// sectors for good. Any other failing operation does nothing.
 	Err   error
 	Delay time.Duration // how much longer the operation takes: see TakeStall
 }
@@ -56,8 +56,8 @@ type Injected struct {
 	fired uint64
 }
 
-// Inject adds a fault. If several faults match an operation, the first one decides the error, all of them count it, and
-// their delays are added.
+// Inject adds a fault. If several faults match an operation, the first one decides the error, all
+// of them count it, and their delays are added.
 func (m *Mem) Inject(f Fault) *Injected {
 	if _, err := path.Match(f.Match, ""); err != nil {
 		panic("vfs: bad pattern " + f.Match)
@@ -104,7 +104,8 @@ func (m *Mem) dropSpent() {
 	m.faults = kept
 }
 
-// hits reports whether the fault affects an operation. It counts the matching ones that Fault.Skip leaves out.
+// hits reports whether the fault affects an operation. It counts the matching ones that Fault.Skip
+// leaves out.
 func (i *Injected) hits(op Op, name string) bool {
 	if i.fault.Ops&op == 0 {
 		return false
@@ -124,9 +125,9 @@ func (i *Injected) hits(op Op, name string) bool {
 	return true
 }
 
-// Hook is called at the beginning of every operation on an open file or a name, before the operation has any effect. No
-// lock is held: the hook may clone the disk, or block until a test lets the operation continue. delay is how much
-// longer faults make the operation.
+// Hook is called at the beginning of every operation on an open file or a name, before the
+// operation has any effect. No lock is held: the hook may clone the disk, or block until a test
+// lets the operation continue. delay is how much longer faults make the operation.
 type Hook func(op Op, name string, delay time.Duration)
 
 // SetHook sets the hook; nil removes it.
@@ -136,9 +137,10 @@ func (m *Mem) SetHook(h Hook) {
 	m.hook = h
 }
 
-// TakeStall returns by how much faults have delayed operations since the last call. Nothing here sleeps. The simulator
-// calls TakeStall after each step of an actor, and does not step that actor again until so much simulated time has
-// passed. A test with goroutines can block in the hook instead.
+// TakeStall returns by how much faults have delayed operations since the last call. Nothing here
+// sleeps. The simulator calls TakeStall after each step of an actor, and does not step that actor
+// again until so much simulated time has passed. A test with goroutines can block in the hook
+// instead.
 func (m *Mem) TakeStall() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -147,8 +149,8 @@ func (m *Mem) TakeStall() time.Duration {
 	return d
 }
 
-// enter begins an operation. It returns the error of a fault, if one matches. In any case m.mu is locked afterwards,
-// and the caller must unlock it.
+// enter begins an operation. It returns the error of a fault, if one matches. In any case m.mu is
+// locked afterwards, and the caller must unlock it.
 func (m *Mem) enter(op Op, name string) (err error) {
 	m.mu.Lock()
 	return m.begin(op, name)
@@ -236,8 +238,8 @@ func (m *Mem) Stats() MemStats {
 	return m.stats
 }
 
-// FlipBit inverts one bit (0 to 7) of the byte at off, both on the disk and for readers. No operation returns an error
-// because of it.
+// FlipBit inverts one bit (0 to 7) of the byte at off, both on the disk and for readers. No
+// operation returns an error because of it.
 func (m *Mem) FlipBit(name string, off int64, bit uint) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -253,8 +255,8 @@ func (m *Mem) FlipBit(name string, off int64, bit uint) error {
 	return nil
 }
 
-// DropCaches makes readers see what is on the disk instead of the sectors that a failed sync has lost. That happens
-// when the kernel evicts the pages some time later.
+// DropCaches makes readers see what is on the disk instead of the sectors that a failed sync has
+// lost. That happens when the kernel evicts the pages some time later.
 func (m *Mem) DropCaches() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// As on Linux, a failed sync is reported once, and the pages count as clean. Readers see data that never gets to the
-// disk.
+// As on Linux, a failed sync is reported once, and the pages count as clean. Readers see data that
+// never gets to the disk.
 func TestFailedSyncLosesDataForGood(t *testing.T) {
 	m := NewMem(1)
 	old := bytes.Repeat([]byte{1}, 64*sectorSize)

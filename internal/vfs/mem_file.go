@@ -29,8 +29,8 @@ func (m *Mem) handle(ino *inode, name string, write bool) *memFile {
 	return &memFile{m: m, ino: ino, name: name, gen: m.gen, write: write}
 }
 
-// enter begins an operation. It returns an error if the file is closed or a fault matches. In any case m.mu is locked
-// afterwards, and the caller must unlock it.
+// enter begins an operation. It returns an error if the file is closed or a fault matches. In any
+// case m.mu is locked afterwards, and the caller must unlock it.
 func (f *memFile) enter(op Op) error {
 	f.m.mu.Lock()
 	if f.dead() {
@@ -140,7 +140,8 @@ func (f *memFile) Size() (int64, error) {
 	return f.ino.data.size, nil
 }
 
-// Truncate implements File. If the file grows, the new part is a hole, which takes no space until it is written.
+// Truncate implements File. If the file grows, the new part is a hole, which takes no space until
+// it is written.
 func (f *memFile) Truncate(size int64) error {
 	err := f.enter(OpTruncate)
 	defer f.m.mu.Unlock()
@@ -204,8 +205,8 @@ func (f *memFile) evict(int64) bool {
 	return !slices.ContainsFunc(f.ino.data.sent, func(s sent) bool { return now.Sub(s.at) <= kernelKeeps })
 }
 
-// kernelKeeps is how long the kernel may need a part of a file after it was sent, because the client is slow. It sends the part from the page cache,
-// even if the process has ended.
+// kernelKeeps is how long the kernel may need a part of a file after it was sent, because the
+// client is slow. It sends the part from the page cache, even if the process has ended.
 const kernelKeeps = 15 * time.Minute
 
 // sent is a part of a file that was sent.

@@ -8,8 +8,9 @@ import (
 	"testing"
 )
 
-// dataModel is what one file may hold after a power cut: for every sector any version since the one that was last known
-// to be durable. It is a simple model with plain slices, to which the optimised Mem is compared.
+// dataModel is what one file may hold after a power cut: for every sector any version since the one
+// that was last known to be durable. It is a simple model with plain slices, to which the optimised
+// Mem is compared.
 type dataModel struct {
 	cur        []byte
 	versions   map[int][][]byte // of sectors with more than one possible content; the first is the durable one
@@ -83,7 +84,8 @@ func (d *dataModel) sync(failed bool) {
 			delete(d.versions, i)
 			continue
 		}
-		// A truncation is durable now, even if the sector is lost. So old versions may end at the smallest length.
+		// A truncation is durable now, even if the sector is lost. So old versions may end at the
+		// smallest length.
 		for _, v := range vs {
 			c := bytes.Clone(v)
 			clear(c[min(max(d.minS-i*sectorSize, 0), sectorSize):])
@@ -109,7 +111,8 @@ func (d *dataModel) verify(t *testing.T, got []byte) {
 		}
 		ok := false
 		for _, v := range vs {
-			// The file may end within the sector. Then the part before the end is that of a version.
+			// The file may end within the sector. Then the part before the end is that of a
+			// version.
 			ok = ok || bytes.Equal(part, v[:len(part)]) || d.clipped(part, v, i)
 		}
 		if !ok {
@@ -118,8 +121,8 @@ func (d *dataModel) verify(t *testing.T, got []byte) {
 	}
 }
 
-// clipped reports whether part is v with zeros from the smallest length on. That is left of an old version if a
-// truncation has survived, and nothing that was written after it.
+// clipped reports whether part is v with zeros from the smallest length on. That is left of an old
+// version if a truncation has survived, and nothing that was written after it.
 func (d *dataModel) clipped(part, v []byte, i int) bool {
 	keep := min(max(d.minS-i*sectorSize, 0), len(part))
 	return bytes.Equal(part[:keep], v[:keep]) && len(bytes.Trim(part[keep:], "\x00")) == 0
@@ -168,9 +171,9 @@ func (d *dataModel) step(t *testing.T, m *Mem, f File, r *rand.Rand) {
 	}
 }
 
-// TestDataModel compares Mem with the model after random writes, truncations, syncs (some of which fail), write-backs
-// and power cuts. What was synced survives, every sector holds one of its versions, and readers always see the last
-// one.
+// TestDataModel compares Mem with the model after random writes, truncations, syncs (some of which
+// fail), write-backs and power cuts. What was synced survives, every sector holds one of its
+// versions, and readers always see the last one.
 func TestDataModel(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -195,7 +198,8 @@ func TestDataModel(t *testing.T) {
 	}
 }
 
-// A power cut directly after a successful sync leaves exactly what readers saw, unless an earlier sync has failed.
+// A power cut directly after a successful sync leaves exactly what readers saw, unless an earlier
+// sync has failed.
 func TestSyncedStateIsExactUnderEveryCut(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 17))

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// maxPendingNames bounds how many operations on names are kept as unsynced. Beyond it the oldest half becomes durable,
-// as a file system's journal does after some time. So a long simulation that never syncs a directory does not need more
-// and more memory.
+// maxPendingNames bounds how many operations on names are kept as unsynced. Beyond it the oldest
+// half becomes durable, as a file system's journal does after some time. So a long simulation that
+// never syncs a directory does not need more and more memory.
 const maxPendingNames = 1024
 
-// inode is a file, which has data, or a directory. A directory has two sets of names: cur as readers see them, and dur
-// as they certainly are on the disk.
+// inode is a file, which has data, or a directory. A directory has two sets of names: cur as
+// readers see them, and dur as they certainly are on the disk.
 type inode struct {
 	data     *fileData
 	cur, dur map[string]*inode
@@ -62,14 +62,15 @@ func (c nameChange) applyTo(names map[string]*inode) {
 	}
 }
 
-// nameOp is one unsynced operation on names. It survives a power cut completely or not at all; a rename is never half
-// done. It is independent of the others, except that it can't survive without an earlier one that it depends on:
+// nameOp is one unsynced operation on names. It survives a power cut completely or not at all; a
+// rename is never half done. It is independent of the others, except that it can't survive without
+// an earlier one that it depends on:
 //
 //   - any operation depends on earlier ones that set the same name;
-//   - the removal of a directory depends on changes of names in it, because a directory on the disk must be empty when
-//     it is removed;
-//   - a rename depends on the creation of the directories in the new path, because otherwise moving a synced file would
-//     lose it.
+//   - the removal of a directory depends on changes of names in it, because a directory on the disk
+//     must be empty when it is removed;
+//   - a rename depends on the creation of the directories in the new path, because otherwise moving
+//     a synced file would lose it.
 //
 // So a file that was synced and not removed is always found under one of the names that it had.
 type nameOp struct {
@@ -195,8 +196,8 @@ func (m *Mem) commitDir(dir *inode) {
 	m.pending = later
 }
 
-// place is the result of following a path: the directories in it, the last name, and the file or directory with that
-// name, nil if there is none. The root has neither parent nor name.
+// place is the result of following a path: the directories in it, the last name, and the file or
+// directory with that name, nil if there is none. The root has neither parent nor name.
 type place struct {
 	via  []*inode // root first, parent last
 	name string

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// outcomes cuts the power in many ways. It returns how often List then returns which names for dir, as in "a b c".
+// outcomes cuts the power in many ways. It returns how often List then returns which names for dir,
+// as in "a b c".
 func outcomes(t *testing.T, m *Mem, dir string) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
@@ -75,7 +76,8 @@ func TestMoveBetweenDirectoriesNeverLosesTheFile(t *testing.T) {
 	check(t, m.MkdirAll("x"))
 	touch(t, m, "x/f")
 	check(t, errors.Join(m.SyncDir("x"), m.SyncDir("/")))
-	// The file is moved to a directory whose own name is not durable. Then its old directory is removed.
+	// The file is moved to a directory whose own name is not durable. Then its old directory is
+	// removed.
 	check(t, m.MkdirAll("y/z"))
 	check(t, m.Rename("x/f", "y/z/f"))
 	check(t, m.Remove("x"))
@@ -87,7 +89,8 @@ func TestMoveBetweenDirectoriesNeverLosesTheFile(t *testing.T) {
 			t.Fatalf("seed %d: x/f %v, y/z/f %v\n%s", seed, e1, e2, tree(t, c, "/"))
 		}
 	}
-	// Syncing either directory makes the whole move durable, and with it the directories in the new path.
+	// Syncing either directory makes the whole move durable, and with it the directories in the new
+	// path.
 	check(t, m.SyncDir("y/z"))
 	c := m.CrashCloneWith(LoseUnsynced())
 	if got := tree(t, c, "/"); got != "/x/\n/y/\n/y/z/\n/y/z/f \n" {
@@ -95,8 +98,8 @@ func TestMoveBetweenDirectoriesNeverLosesTheFile(t *testing.T) {
 	}
 }
 
-// When the removal of a directory becomes durable, so does the earlier move of a file out of it, even if the file's new
-// directory was not synced.
+// When the removal of a directory becomes durable, so does the earlier move of a file out of it,
+// even if the file's new directory was not synced.
 func TestSyncedRemovalOfADirectoryKeepsWhatWasMovedOut(t *testing.T) {
 	m := NewMem(1)
 	check(t, m.MkdirAll("/p/x"))
@@ -170,7 +173,8 @@ func TestUnsyncedNamesAreBounded(t *testing.T) {
 	}
 }
 
-// nameModel knows which names may exist after a power cut. Each file has a number, which is its content.
+// nameModel knows which names may exist after a power cut. Each file has a number, which is its
+// content.
 type nameModel struct {
 	m       *Mem
 	next    int
@@ -271,7 +275,8 @@ func (w *nameModel) verify(t *testing.T, c *Mem, dirs []string) map[string]int {
 	return found
 }
 
-// TestNamesModel compares Mem with the model after random creations, removals, moves, directory syncs and power cuts.
+// TestNamesModel compares Mem with the model after random creations, removals, moves, directory
+// syncs and power cuts.
 func TestNamesModel(t *testing.T) {
 	dirs := []string{"/a", "/b", "/c"}
 	for seed := range uint64(60) {

@@ -76,7 +76,8 @@ func TestPowerCutKeepsWhatWasSynced(t *testing.T) {
 	}
 }
 
-// Of an unsynced overwrite, any of the sectors may survive, in every combination, but never half a sector.
+// Of an unsynced overwrite, any of the sectors may survive, in every combination, but never half a
+// sector.
 func TestPowerCutTearsUnsyncedWritesBySector(t *testing.T) {
 	m := NewMem(1)
 	f := durableFile(t, m, "f", sectors(1, 1, 1, 1))
@@ -117,8 +118,8 @@ func TestPowerCutTearsUnsyncedWritesBySector(t *testing.T) {
 	}
 }
 
-// A file that has grown may have the old length, the new one, or one between them. Bytes that are not on the disk read
-// as zeros.
+// A file that has grown may have the old length, the new one, or one between them. Bytes that are
+// not on the disk read as zeros.
 func TestPowerCutLeavesAnyLengthOfAGrownFile(t *testing.T) {
 	m := NewMem(1)
 	f := durableFile(t, m, "f", sectors(1))
@@ -150,8 +151,8 @@ func TestPowerCutLeavesAnyLengthOfAGrownFile(t *testing.T) {
 	}
 }
 
-// An unsynced truncation may survive or not. If it has not, nothing that was written beyond it afterwards has survived.
-// If it has, none of the old bytes beyond it are left.
+// An unsynced truncation may survive or not. If it has not, nothing that was written beyond it
+// afterwards has survived. If it has, none of the old bytes beyond it are left.
 func TestPowerCutOrdersTruncationBeforeWhatFollows(t *testing.T) {
 	m := NewMem(1)
 	f := durableFile(t, m, "f", sectors(1, 1, 1))
@@ -301,8 +302,9 @@ func TestKernelWritesBackUnasked(t *testing.T) {
 	}
 }
 
-// A sector that a failed sync has lost becomes dirty when it is written again. DropCaches then leaves it alone, and the
-// next sync makes it durable. That is also true of zeros, written where a truncation was lost.
+// A sector that a failed sync has lost becomes dirty when it is written again. DropCaches then
+// leaves it alone, and the next sync makes it durable. That is also true of zeros, written where a
+// truncation was lost.
 func TestALostSectorIsDurableOnceWrittenAgain(t *testing.T) {
 	m := NewMem(1)
 	f := durableFile(t, m, "f", bytes.Repeat([]byte{1}, 4*pageSize))
@@ -337,7 +339,8 @@ func TestALostSectorIsDurableOnceWrittenAgain(t *testing.T) {
 	}
 }
 
-// A file of 64 MiB that was filled with zeros takes little memory, and so does each small write and sync of it.
+// A file of 64 MiB that was filled with zeros takes little memory, and so does each small write and
+// sync of it.
 func TestPreallocatedFilesAreCheap(t *testing.T) {
 	m := NewMem(1)
 	f := durableFile(t, m, "wal", nil)

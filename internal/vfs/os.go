@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// OS is the operating system's file system. Its zero value is ready to use. Files are created with mode 0640,
-// directories with 0750, both under the process's umask.
+// OS is the operating system's file system. Its zero value is ready to use. Files are created with
+// mode 0640, directories with 0750, both under the process's umask.
 type OS struct{}
 
 var _ FS = OS{}
@@ -79,9 +79,10 @@ func (OS) Stat(name string) (FileInfo, error) {
 	return info, nil
 }
 
-// Lock implements FS with flock. The lock belongs to the open file: a second Lock fails in the same way in this process
-// and in another one, and the kernel releases the lock however the process ends. Close does not remove the file,
-// because then a third process could lock a new file of that name while a second one has opened the old one.
+// Lock implements FS with flock. The lock belongs to the open file: a second Lock fails in the same
+// way in this process and in another one, and the kernel releases the lock however the process
+// ends. Close does not remove the file, because then a third process could lock a new file of that
+// name while a second one has opened the old one.
 func (OS) Lock(name string) (io.Closer, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o640)
 	if err != nil {
@@ -106,8 +107,8 @@ func (OS) Locked(name string) bool {
 	return flock(f) != nil
 }
 
-// osFile is an open file of the operating system. System calls that the os package does not offer go through raw, which
-// keeps the descriptor open meanwhile, so that its number can't be reused.
+// osFile is an open file of the operating system. System calls that the os package does not offer
+// go through raw, which keeps the descriptor open meanwhile, so that its number can't be reused.
 type osFile struct {
 	*os.File
 	raw syscall.RawConn

@@ -47,8 +47,8 @@ func (f *osFile) WriteVecAt(bufs [][]byte, off int64) (int, error) {
 	return total, nil
 }
 
-// SyncData implements File with Sync, because no cheaper call makes data durable. On darwin os.File.Sync uses
-// F_FULLFSYNC.
+// SyncData implements File with Sync, because no cheaper call makes data durable. On darwin
+// os.File.Sync uses F_FULLFSYNC.
 func (f *osFile) SyncData() error { return f.Sync() }
 
 // StartWriteback implements File. The system has no call for it.

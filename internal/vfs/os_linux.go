@@ -27,8 +27,9 @@ func (OS) TotalSpace(dir string) (uint64, error) {
 	return (st.Blocks - st.Bfree + st.Bavail) * blockSize(&st), err
 }
 
-// blockSize returns the unit in which a file system counts its space. It is Frsize: Bsize is the size for fast transfers, which is 256 times as large in
-// the folders that Docker Desktop shares. Some old file systems leave Frsize out.
+// blockSize returns the unit in which a file system counts its space. It is Frsize: Bsize is the
+// size for fast transfers, which is 256 times as large in the folders that Docker Desktop shares.
+// Some old file systems leave Frsize out.
 func blockSize(st *unix.Statfs_t) uint64 { return uint64(cmp.Or(st.Frsize, st.Bsize)) }
 
 func statfs(dir string) (st unix.Statfs_t, err error) {
@@ -74,8 +75,9 @@ func (f *osFile) WriteVecAt(bufs [][]byte, off int64) (int, error) {
 // SyncData implements File with fdatasync.
 func (f *osFile) SyncData() error { return f.control("fdatasync", unix.Fdatasync) }
 
-// StartWriteback implements File with sync_file_range(SYNC_FILE_RANGE_WRITE). That queues dirty pages and does not wait
-// until they are written, although it may wait for space in the device's queue.
+// StartWriteback implements File with sync_file_range(SYNC_FILE_RANGE_WRITE). That queues dirty
+// pages and does not wait until they are written, although it may wait for space in the device's
+// queue.
 func (f *osFile) StartWriteback(off, n int64) error {
 	if n <= 0 {
 		return nil // the kernel takes 0 for everything up to the end of the file

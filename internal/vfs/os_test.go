@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// WriteVecAt writes more buffers than the kernel takes in one call completely and in order, also if some are empty.
+// WriteVecAt writes more buffers than the kernel takes in one call completely and in order, also if
+// some are empty.
 func TestOSWriteVecAtLongerThanIovMax(t *testing.T) {
 	f, err := OS{}.Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {
@@ -34,8 +35,8 @@ func TestOSWriteVecAtLongerThanIovMax(t *testing.T) {
 	}
 }
 
-// A write beside Close writes to the right file or returns fs.ErrClosed. It never writes to another file that has got
-// the same descriptor.
+// A write beside Close writes to the right file or returns fs.ErrClosed. It never writes to another
+// file that has got the same descriptor.
 func TestOSCloseDuringVectoredWrite(t *testing.T) {
 	dir := t.TempDir()
 	for range 50 {

@@ -2,24 +2,25 @@ package vfs
 
 import "errors"
 
-// DropCache asks the operating system to drop f's bytes [off, off+n) from the page cache, as far as they are on disk. A
-// reader that checks a whole disk calls it, so that it reads from the disk and not from memory, and does not displace
-// files that others use. It promises nothing.
+// DropCache asks the operating system to drop f's bytes [off, off+n) from the page cache, as far as
+// they are on disk. A reader that checks a whole disk calls it, so that it reads from the disk and
+// not from memory, and does not displace files that others use. It promises nothing.
 func DropCache(f File, off, n int64) {
 	if d, ok := f.(interface{ dropCache(off, n int64) }); ok && n > 0 {
 		d.dropCache(off, n)
 	}
 }
 
-// Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if the system does not
-// tell.
+// Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if
+// the system does not tell.
 func Cached(f File, off, n int64) bool {
 	c, ok := f.(interface{ cached(off, n int64) bool })
 	return ok && n > 0 && c.cached(off, n)
 }
 
-// Evict drops f, which has size bytes, from the page cache, and reports whether all of it is gone. Bytes that the kernel is still sending (Send)
-// stay, however slow the client is. So do bytes that are not on the disk yet.
+// Evict drops f, which has size bytes, from the page cache, and reports whether all of it is gone.
+// Bytes that the kernel is still sending (Send) stay, however slow the client is. So do bytes that
+// are not on the disk yet.
 func Evict(f File, size int64) bool {
 	e, ok := f.(interface{ evict(size int64) bool })
 	return !ok || e.evict(size) // else the system can't send from there
@@ -28,9 +29,10 @@ func Evict(f File, size int64) bool {
 // ErrWouldBlock says that a socket takes no more bytes at the moment.
 var ErrWouldBlock = errors.New("vfs: the socket is full")
 
-// Send sends up to n of f's bytes from off on to a socket that does not block, without copying them to the process. It
-// returns how many bytes the socket has taken; 0 without an error means that the file ends at off. Errors are
-// ErrWouldBlock, errors.ErrUnsupported if f or the system can't do this, and *fs.PathError.
+// Send sends up to n of f's bytes from off on to a socket that does not block, without copying them
+// to the process. It returns how many bytes the socket has taken; 0 without an error means that the
+// file ends at off. Errors are ErrWouldBlock, errors.ErrUnsupported if f or the system can't do
+// this, and *fs.PathError.
 func Send(socket uintptr, f File, off, n int64) (int64, error) {
 	if s, ok := f.(interface {
 		send(socket int, off, n int64) (int64, error)

@@ -31,8 +31,8 @@ func (f *osFile) evict(size int64) bool {
 	return err == nil && count == 0
 }
 
-// pages counts the pages with bytes of [off, off+n) that are in the page cache, with cachestat, or with mincore before Linux 6.5, which
-// costs ten times as much.
+// pages counts the pages with bytes of [off, off+n) that are in the page cache, with cachestat, or
+// with mincore before Linux 6.5, which costs ten times as much.
 func (f *osFile) pages(off, n int64) (count int64, err error) {
 	if !withoutCachestat.Load() {
 		var st unix.Cachestat_t
@@ -63,7 +63,8 @@ func (f *osFile) pages(off, n int64) (count int64, err error) {
 	return count, err
 }
 
-// send implements Send with sendfile. That leaves the file's shared position alone, because it is given one.
+// send implements Send with sendfile. That leaves the file's shared position alone, because it is
+// given one.
 func (f *osFile) send(socket int, off, n int64) (int64, error) {
 	var sent int
 	var full bool

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// SyncAll calls SyncData of several files, at the same time if they belong to the operating system, and returns when all calls
-// have ended. The errors are joined.
+// SyncAll calls SyncData of several files, at the same time if they belong to the operating system,
+// and returns when all calls have ended. The errors are joined.
 func SyncAll(files []File) error {
 	if len(files) < 2 {
 		for _, f := range files {

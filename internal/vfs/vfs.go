@@ -1,20 +1,22 @@
-// Package vfs is the interface to the file system: few calls, explicit offsets, explicit durability.
+// Package vfs is the interface to the file system: few calls, explicit offsets, explicit
+// durability.
 //
-// Everything that uses a disk takes an FS, so that the same code runs on the operating system (OS) and on a simulated
-// disk (Mem) that loses, tears and reorders unsynced writes at a power cut.
+// Everything that uses a disk takes an FS, so that the same code runs on the operating system (OS)
+// and on a simulated disk (Mem) that loses, tears and reorders unsynced writes at a power cut.
 //
 // What is durable, for every implementation:
 //
-//   - Written bytes are durable once Sync or SyncData of that File has returned nil. That promises nothing about the
-//     file's name.
-//   - A created, linked, renamed or removed name is durable once SyncDir of its directory has returned nil. The name of a new
-//     directory needs SyncDir of its parent; MkdirAllSync does that.
-//   - After a failed sync nothing may be assumed about the bytes written before it. The caller must not retry it,
-//     because the kernel may have dropped the dirty pages ("Can applications recover from fsync failures?", USENIX ATC
-//     2020).
+//   - Written bytes are durable once Sync or SyncData of that File has returned nil. That promises
+//     nothing about the file's name.
+//   - A created, linked, renamed or removed name is durable once SyncDir of its directory has
+//     returned nil. The name of a new directory needs SyncDir of its parent; MkdirAllSync does
+//     that.
+//   - After a failed sync nothing may be assumed about the bytes written before it. The caller must
+//     not retry it, because the kernel may have dropped the dirty pages ("Can applications recover
+//     from fsync failures?", USENIX ATC 2020).
 //
-// Errors are *fs.PathError or *os.LinkError around fs.ErrNotExist, fs.ErrClosed, syscall.EIO, syscall.ENOSPC and the
-// like: match them with errors.Is.
+// Errors are *fs.PathError or *os.LinkError around fs.ErrNotExist, fs.ErrClosed, syscall.EIO,
+// syscall.ENOSPC and the like: match them with errors.Is.
 package vfs
 
 import (
@@ -23,7 +25,8 @@ import (
 	"time"
 )
 
-// ErrLocked is matched by the error of FS.Lock when the lock is held, by another process or by this one.
+// ErrLocked is matched by the error of FS.Lock when the lock is held, by another process or by this
+// one.
 var ErrLocked = errors.New("vfs: locked by another user of the directory")
 
 // FS is a file system. Implementations are safe for concurrent use.
@@ -36,12 +39,13 @@ type FS interface {
 	OpenReadWrite(name string) (File, error)
 	// Remove removes a file or an empty directory. Open files stay readable.
 	Remove(name string) error
-	// RemoveAll removes a file or a directory with everything in it. It is no error if name does not exist.
+	// RemoveAll removes a file or a directory with everything in it. It is no error if name does
+	// not exist.
 	RemoveAll(name string) error
 	// Rename renames a file. It replaces newname atomically, if that exists.
 	Rename(oldname, newname string) error
-	// Link gives the file oldname a second name in the same file system. newname must not exist. Not every file system can do
-	// it, and none can across two of them.
+	// Link gives the file oldname a second name in the same file system. newname must not exist.
+	// Not every file system can do it, and none can across two of them.
 	Link(oldname, newname string) error
 	// MkdirAll creates a directory and its parents.
 	MkdirAll(dir string) error
@@ -51,23 +55,25 @@ type FS interface {
 	List(dir string) ([]string, error)
 	// Stat describes a file or a directory. The error is fs.ErrNotExist if name does not exist.
 	Stat(name string) (FileInfo, error)
-	// Lock takes an exclusive advisory lock on the file name, which it creates if it is missing. Close releases the
-	// lock, and so does the end of the process. The error is ErrLocked if another process or this one holds the lock.
+	// Lock takes an exclusive advisory lock on the file name, which it creates if it is missing.
+	// Close releases the lock, and so does the end of the process. The error is ErrLocked if
+	// another process or this one holds the lock.
 	Lock(name string) (io.Closer, error)
 	// FreeSpace returns the bytes available to this process on the device of dir.
 	FreeSpace(dir string) (uint64, error)
-	// TotalSpace returns how many bytes of the device of dir are used or available to this process. What is reserved for others does not count.
+	// TotalSpace returns how many bytes of the device of dir are used or available to this process.
+	// What is reserved for others does not count.
 	TotalSpace(dir string) (uint64, error)
 }
 
-// File is an open file. ReadAt and WriteAt are safe for concurrent use; only the file's owner may call the other
-// methods.
+// File is an open file. ReadAt and WriteAt are safe for concurrent use; only the file's owner may
+// call the other methods.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// WriteVecAt writes bufs one after the other at off, in one call and without copying them (pwritev). It may modify
-	// the slice bufs.
+	// WriteVecAt writes bufs one after the other at off, in one call and without copying them
+	// (pwritev). It may modify the slice bufs.
 	WriteVecAt(bufs [][]byte, off int64) (int, error)
 	// Size returns the file's length in bytes.
 	Size() (int64, error)
@@ -77,7 +83,8 @@ type File interface {
 	Sync() error
 	// SyncData makes data durable, and the length if it changed (fdatasync).
 	SyncData() error
-	// StartWriteback asks the kernel to begin writing the bytes [off, off+n) to the disk. It promises nothing.
+	// StartWriteback asks the kernel to begin writing the bytes [off, off+n) to the disk. It
+	// promises nothing.
 	StartWriteback(off, n int64) error
 	// Name returns the name the file was opened under.
 	Name() string
@@ -86,7 +93,8 @@ type File interface {
 // FileInfo describes a file or a directory.
 type FileInfo struct {
 	Size int64
-	// Allocated is how many bytes the file takes on the disk. It is less than Size if the file has holes, or is compressed.
+	// Allocated is how many bytes the file takes on the disk. It is less than Size if the file has
+	// holes, or is compressed.
 	Allocated int64
 	Links     uint64 // names of the file
 	ModTime   time.Time

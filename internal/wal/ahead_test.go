@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// lossyFS is a disk that loses bytes of a log file while the kernel writes them back. As in Linux (errseq_t), each
-// descriptor gets the error once: after that, a sync through the same descriptor succeeds.
+// lossyFS is a disk that loses bytes of a log file while the kernel writes them back. As in Linux
+// (errseq_t), each descriptor gets the error once: after that, a sync through the same descriptor
+// succeeds.
 type lossyFS struct {
 	*vfs.Mem
 	losses int    // so far
@@ -48,8 +49,9 @@ func (f *lossyFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// TestTheWriterHearsOfALossThatTheBackgroundMeetsFirst: the background writes and syncs zeros in the file that the writer is
-// writing to. Blocks of the writer are lost, and the background's sync is the first to fail. The log must stop.
+// TestTheWriterHearsOfALossThatTheBackgroundMeetsFirst: the background writes and syncs zeros in
+// the file that the writer is writing to. Blocks of the writer are lost, and the background's sync
+// is the first to fail. The log must stop.
 func TestTheWriterHearsOfALossThatTheBackgroundMeetsFirst(t *testing.T) {
 	o, _ := memOptions(nil)
 	o.FileBytes, o.MaxBytes = 8<<20, 32<<20
@@ -78,8 +80,9 @@ func TestTheWriterHearsOfALossThatTheBackgroundMeetsFirst(t *testing.T) {
 	}
 }
 
-// TestAFileTakenWhileItsSyncFailsStopsTheLog: if a sync of the next file fails, the file can be replaced, because it is
-// empty. But if the writer has continued in it before the sync returns, the log must stop.
+// TestAFileTakenWhileItsSyncFailsStopsTheLog: if a sync of the next file fails, the file can be
+// replaced, because it is empty. But if the writer has continued in it before the sync returns, the
+// log must stop.
 func TestAFileTakenWhileItsSyncFailsStopsTheLog(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

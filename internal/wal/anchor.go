@@ -12,12 +12,13 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The anchor is a small file beside the log that states up to where the log was durable at some moment. Blocks state this as
-// well, but each only for what comes before it. So a log that has lost its end, for example because its last file was
-// deleted or truncated, looks like a shorter log without damage. The anchor shows the difference.
+// The anchor is a small file beside the log that states up to where the log was durable at some
+// moment. Blocks state this as well, but each only for what comes before it. So a log that has lost
+// its end, for example because its last file was deleted or truncated, looks like a shorter log
+// without damage. The anchor shows the difference.
 //
-// It is a lower bound. It is written after an fdatasync of the log, and synced itself only by Close. So an old anchor, or
-// none, is no error and proves nothing.
+// It is a lower bound. It is written after an fdatasync of the log, and synced itself only by
+// Close. So an old anchor, or none, is no error and proves nothing.
 const (
 	anchorName  = "DURABLE"
 	anchorMagic = "CHRONANC"
@@ -38,7 +39,8 @@ func encodeAnchor(x pos) []byte {
 	return b
 }
 
-// readAnchor returns the position that the directory's anchor states, 0 if there is none or it is damaged.
+// readAnchor returns the position that the directory's anchor states, 0 if there is none or it is
+// damaged.
 func readAnchor(fsys vfs.FS, dir string) (pos, error) {
 	f, err := fsys.Open(filepath.Join(dir, anchorName))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -83,8 +85,8 @@ func (l *Log) openAnchor() error {
 	return nil
 }
 
-// putAnchor writes up to where the log is durable now. A failure is only logged: the anchor merely helps to detect damage,
-// and a disk that fails will fail the next commit, too.
+// putAnchor writes up to where the log is durable now. A failure is only logged: the anchor merely
+// helps to detect damage, and a disk that fails will fail the next commit, too.
 func (l *Log) putAnchor() {
 	a := &l.wr.anchor
 	if a.f == nil || a.stated == l.wr.durable {
@@ -96,7 +98,8 @@ func (l *Log) putAnchor() {
 	}
 }
 
-// anchorDue says whether the log has grown by Limits.AnchorEvery, or has continued in another file, since the last putAnchor.
+// anchorDue says whether the log has grown by Limits.AnchorEvery, or has continued in another file,
+// since the last putAnchor.
 func (l *Log) anchorDue() bool {
 	stated, now := l.wr.anchor.stated, l.wr.durable
 	return stated.seq() != now.seq() || now.off()-stated.off() >= l.opt.Limits.AnchorEvery

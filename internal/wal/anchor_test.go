@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// closedLog returns a cleanly closed log: group 1 has a vote and an entry in one block, group 2 an entry in the next.
+// closedLog returns a cleanly closed log: group 1 has a vote and an entry in one block, group 2 an
+// entry in the next.
 func closedLog(t *testing.T) (Options, image) {
 	t.Helper()
 	disk := vfs.NewMem(1)
@@ -60,7 +61,8 @@ func TestALostEndIsNotTakenForASoundLog(t *testing.T) {
 	}
 }
 
-// TestADamagedAnchorIsNoDamage: the anchor only helps to detect damage, so the log opens without it.
+// TestADamagedAnchorIsNoDamage: the anchor only helps to detect damage, so the log opens without
+// it.
 func TestADamagedAnchorIsNoDamage(t *testing.T) {
 	for name, b := range map[string][]byte{"missing": nil, "empty": {}, "short": encodeAnchor(5)[:20], "garbage": make([]byte, 100), "old": encodeAnchor(mkPos(1, headerSize))} {
 		t.Run(name, func(t *testing.T) {
@@ -83,8 +85,8 @@ func TestADamagedAnchorIsNoDamage(t *testing.T) {
 	}
 }
 
-// TestDamageLeavesTheVoteAlone: after a damaged record, recovery searches later blocks for their durable position. That must
-// not change what it has read from the other records of the same block.
+// TestDamageLeavesTheVoteAlone: after a damaged record, recovery searches later blocks for their
+// durable position. That must not change what it has read from the other records of the same block.
 func TestDamageLeavesTheVoteAlone(t *testing.T) {
 	o, img := closedLog(t)
 	delete(img, anchorName) // so that the entries of the last file are read during the replay
@@ -119,8 +121,8 @@ func TestDamageLeavesTheVoteAlone(t *testing.T) {
 	}
 }
 
-// TestDamageBesideARemovalIsForgottenWithIt: damage to the records of a removed group does not affect the group that was
-// created again with its id.
+// TestDamageBesideARemovalIsForgottenWithIt: damage to the records of a removed group does not
+// affect the group that was created again with its id.
 func TestDamageBesideARemovalIsForgottenWithIt(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)
@@ -158,8 +160,8 @@ func TestDamageBesideARemovalIsForgottenWithIt(t *testing.T) {
 	}
 }
 
-// TestAGroupLostWithAClosedFilesEndIsNamed: a file was truncated at the end of a block, and the only records of a group were
-// in the next block.
+// TestAGroupLostWithAClosedFilesEndIsNamed: a file was truncated at the end of a block, and the
+// only records of a group were in the next block.
 func TestAGroupLostWithAClosedFilesEndIsNamed(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

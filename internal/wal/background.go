@@ -92,8 +92,9 @@ func (b *background) isStopped() bool {
 	return b.stopped
 }
 
-// StepBackground does one piece of the work that writes should not wait for: it reads entries ahead, recycles a file, makes
-// the next file, or writes a chunk of zeros. It returns true if there is more to do.
+// StepBackground does one piece of the work that writes should not wait for: it reads entries
+// ahead, recycles a file, makes the next file, or writes a chunk of zeros. It returns true if there
+// is more to do.
 func (l *Log) StepBackground() (more bool) {
 	b := &l.back
 	b.stepMu.Lock()
@@ -115,8 +116,9 @@ func (l *Log) StepBackground() (more bool) {
 	return more && err == nil
 }
 
-// prepare recycles a freed file, or writes zeros ahead in the active file, or prepares the next file: the first of these
-// that is needed. It returns true if there is more to do. prep must be held.
+// prepare recycles a freed file, or writes zeros ahead in the active file, or prepares the next
+// file: the first of these that is needed. It returns true if there is more to do. prep must be
+// held.
 func (l *Log) prepare() (more bool, err error) {
 	s := &l.files
 	if done, err := l.extents.Tidy(); done {
@@ -183,7 +185,8 @@ func (l *Log) usedOf(f *file) int64 {
 	return p.off()
 }
 
-// noteStuck logs that a freed file could neither be reused nor deleted, and has it tried again after retryInterval.
+// noteStuck logs that a freed file could neither be reused nor deleted, and has it tried again
+// after retryInterval.
 func (l *Log) noteStuck(err error) {
 	b := &l.back
 	b.mu.Lock()
@@ -221,7 +224,8 @@ func (b *background) wakeAfter(l *Log, t *clock.Timer, d time.Duration) {
 	}
 }
 
-// noteSpace records whether the next file can be prepared. If not, it is tried again after retryInterval.
+// noteSpace records whether the next file can be prepared. If not, it is tried again after
+// retryInterval.
 func (l *Log) noteSpace(err error) {
 	b := &l.back
 	b.mu.Lock()

@@ -82,8 +82,8 @@ func TestUnreadableEntriesDoNotKeepTheLogFromShrinking(t *testing.T) {
 	}
 }
 
-// The metadata's group stores a checkpoint only after many entries, or when the log asks for one. In
-// a quiet cluster a follower would get neither the entry nor a snapshot.
+// The metadata's group stores a checkpoint only after many entries, or when the log asks for one.
+// In a quiet cluster a follower would get neither the entry nor a snapshot.
 func TestAnUnreadableLiveEntryDoesNotStallAFollower(t *testing.T) {
 	var l *Log
 	l, g := withBadPage(t, func(group, _ uint64) {

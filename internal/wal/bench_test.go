@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// BenchmarkGroupCommit writes to many groups at once, each with one pending write, on the operating system's disk. It
-// reports how many bytes are written to the file for each byte of payload, and how many writes share an fdatasync.
+// BenchmarkGroupCommit writes to many groups at once, each with one pending write, on the operating
+// system's disk. It reports how many bytes are written to the file for each byte of payload, and
+// how many writes share an fdatasync.
 func BenchmarkGroupCommit(b *testing.B) {
 	for _, c := range []struct{ groups, size int }{{1, 1 << 10}, {64, 1 << 10}, {64, 64 << 10}, {16, 1 << 20}} {
 		b.Run(fmt.Sprintf("groups=%d/size=%d", c.groups, c.size), func(b *testing.B) {

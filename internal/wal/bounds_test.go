@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// TestCarryingIdleGroupsCostsLittle: a thousand idle groups add little to the bytes that are written. Each is carried
-// forward about once in the time in which all files are reused. As by default, the files have an eighth of the limit.
+// TestCarryingIdleGroupsCostsLittle: a thousand idle groups add little to the bytes that are
+// written. Each is carried forward about once in the time in which all files are reused. As by
+// default, the files have an eighth of the limit.
 func TestCarryingIdleGroupsCostsLittle(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)
@@ -55,8 +56,8 @@ func TestCarryingIdleGroupsCostsLittle(t *testing.T) {
 	}
 }
 
-// TestTwoHundredRestartsLeaveABoundedLog: each Open begins a new file, after a clean stop or a crash, with or without
-// writes. The old files must be freed all the same.
+// TestTwoHundredRestartsLeaveABoundedLog: each Open begins a new file, after a clean stop or a
+// crash, with or without writes. The old files must be freed all the same.
 func TestTwoHundredRestartsLeaveABoundedLog(t *testing.T) {
 	for _, busy := range []bool{false, true} {
 		disk := vfs.NewMem(1)
@@ -105,8 +106,9 @@ func TestTwoHundredRestartsLeaveABoundedLog(t *testing.T) {
 	}
 }
 
-// A replica has stopped with many entries above its last checkpoint, for example because its files are damaged, and no other can take its place. The
-// log keeps these entries, but must not keep all that others write after them.
+// A replica has stopped with many entries above its last checkpoint, for example because its files
+// are damaged, and no other can take its place. The log keeps these entries, but must not keep all
+// that others write after them.
 func TestALargeGroupThatHasStoppedDoesNotKeepTheWholeLog(t *testing.T) {
 	o := simOptions(vfs.NewMem(1))
 	o.FileBytes, o.MaxBytes = 256<<10, 1<<20

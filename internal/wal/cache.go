@@ -6,10 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// cache limits how much memory the entries of all groups take. Entries are evicted in the order in which they were added, by
-// a queue of tickets. A ticket whose entries are not all applied and written goes to the end of the queue again.
+// cache limits how much memory the entries of all groups take. Entries are evicted in the order in
+// which they were added, by a queue of tickets. A ticket whose entries are not all applied and
+// written goes to the end of the queue again.
 //
-// Lock order: push and trim lock groups, so they must not be called with a group's lock held. mu is not held while they do.
+// Lock order: push and trim lock groups, so they must not be called with a group's lock held. mu is
+// not held while they do.
 type cache struct {
 	lim   *Limits
 	limit int64
@@ -48,9 +50,9 @@ func (c *cache) push(t ticket) {
 	c.trim()
 }
 
-// dropStale removes the tickets whose entries have left memory in other ways, for example because they were replaced.
-// Without it the queue could grow without limit. It runs each time the queue has doubled. While it examines the tickets, the
-// queue has only those that were added since.
+// dropStale removes the tickets whose entries have left memory in other ways, for example because
+// they were replaced. Without it the queue could grow without limit. It runs each time the queue
+// has doubled. While it examines the tickets, the queue has only those that were added since.
 func (c *cache) dropStale() {
 	c.mu.Lock()
 	old := c.queue[c.head:]
@@ -82,8 +84,8 @@ func (t *ticket) stale() bool {
 	return len(t.g.tail) == 0 || t.g.tailFirst() > t.index
 }
 
-// forget removes the tickets of a group that has no entries in memory any more. Otherwise they would keep the Group
-// itself in memory.
+// forget removes the tickets of a group that has no entries in memory any more. Otherwise they
+// would keep the Group itself in memory.
 func (c *cache) forget(g *Group) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +105,8 @@ func (c *cache) pop() ticket {
 	return t
 }
 
-// trim evicts entries until the cache is within its limit, or Limits.CacheSteps tickets have been handled.
+// trim evicts entries until the cache is within its limit, or Limits.CacheSteps tickets have been
+// handled.
 func (c *cache) trim() {
 	for i := 0; i < c.lim.CacheSteps && c.bytes.Load() > c.limit; i++ {
 		c.mu.Lock()

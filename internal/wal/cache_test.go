@@ -107,8 +107,9 @@ func TestMemoryIsBoundedOverManyGroups(t *testing.T) {
 	}
 }
 
-// TestTicketsAreBoundedBehindOneThatStays: entries of one group stay in memory because they are not applied. Entries of
-// other groups leave it, but not by eviction. Their tickets must be removed from the queue all the same.
+// TestTicketsAreBoundedBehindOneThatStays: entries of one group stay in memory because they are not
+// applied. Entries of other groups leave it, but not by eviction. Their tickets must be removed
+// from the queue all the same.
 func TestTicketsAreBoundedBehindOneThatStays(t *testing.T) {
 	l, _, _ := cacheLog(t, 256<<10)
 	for id := uint64(2); id <= 3; id++ {
@@ -146,8 +147,8 @@ func TestTicketsAreBoundedBehindOneThatStays(t *testing.T) {
 	}
 }
 
-// TestEvictedBuffersAreLetGo is rule 19 of docs/raft.md: once entries have left the cache in any way, the log has no
-// reference to their bytes, and returns them from the file.
+// TestEvictedBuffersAreLetGo is rule 19 of docs/raft.md: once entries have left the cache in any
+// way, the log has no reference to their bytes, and returns them from the file.
 func TestEvictedBuffersAreLetGo(t *testing.T) {
 	for _, way := range []string{"evicted", "partly evicted", "truncated", "installed over", "removed"} {
 		t.Run(way, func(t *testing.T) {
@@ -210,8 +211,8 @@ func TestEvictedBuffersAreLetGo(t *testing.T) {
 	}
 }
 
-// TestPrefetchBringsColdEntriesIntoMemory (rule 10 of docs/raft.md): the caller does not wait for the read. The number
-// of windows and the cache are limited, and truncation removes windows.
+// TestPrefetchBringsColdEntriesIntoMemory (rule 10 of docs/raft.md): the caller does not wait for
+// the read. The number of windows and the cache are limited, and truncation removes windows.
 func TestPrefetchBringsColdEntriesIntoMemory(t *testing.T) {
 	l, g, disk := cacheLog(t, 64<<10)
 	want := entries(2, 401, 1, 1000)
@@ -273,7 +274,8 @@ func TestPrefetchBringsColdEntriesIntoMemory(t *testing.T) {
 	}
 }
 
-// TestReadAheadRacesWithTruncation: entries that are replaced while they are read ahead must not become visible.
+// TestReadAheadRacesWithTruncation: entries that are replaced while they are read ahead must not
+// become visible.
 func TestReadAheadRacesWithTruncation(t *testing.T) {
 	l, g, disk := cacheLog(t, 1)
 	l.Append(Write{Group: 1, Entries: entries(2, 50, 1, 500), Sync: true})
@@ -340,8 +342,8 @@ func TestReplacedEntriesAreReadFromTheirNewPlace(t *testing.T) {
 	checkEntries(t, g, append(entries(2, 9, 1, 500), entries(10, 40, 3, 500)...))
 }
 
-// TestColdDamageBelowTheCheckpointOnlyEndsTheHistory: damage to an entry that no restart needs does not make the group
-// damaged.
+// TestColdDamageBelowTheCheckpointOnlyEndsTheHistory: damage to an entry that no restart needs does
+// not make the group damaged.
 func TestColdDamageBelowTheCheckpointOnlyEndsTheHistory(t *testing.T) {
 	for _, reopen := range []bool{false, true} {
 		l, g, disk := cacheLog(t, 1)

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Callbacks may use the log at once: they may write, make a checkpoint, remove the group and read it. The log that this one
-// replaced called them with a lock held that they needed for their next write.
+// Callbacks may use the log at once: they may write, make a checkpoint, remove the group and read
+// it. The log that this one replaced called them with a lock held that they needed for their next
+// write.
 func TestCallbacksMayWrite(t *testing.T) {
 	l := mustOpen(t, testOptions(t))
 	g, err := l.Create(1, firstState(), nil)

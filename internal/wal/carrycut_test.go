@@ -8,9 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A busy group is carried forward in the group commit that also writes its next entries to an extent. The copy does not fit into one block. The power
-// fails during these writes: the first block survives, but not the other blocks and the extent's data. The group's acknowledged entries must still be
-// there.
+// A busy group is carried forward in the group commit that also writes its next entries to an
+// extent. The copy does not fit into one block. The power fails during these writes: the first
+// block survives, but not the other blocks and the extent's data. The group's acknowledged entries
+// must still be there.
 func TestThePowerMayFailWhileABusyGroupIsCarriedForward(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)

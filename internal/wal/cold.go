@@ -26,11 +26,12 @@ type prefetch struct {
 	done     func()
 }
 
-// Prefetch has StepBackground read entries from lo on, up to maxBytes, into memory. done, if set, is called from there when
-// the read has ended. If it has failed, Entries returns the error. Prefetch never blocks.
+// Prefetch has StepBackground read entries from lo on, up to maxBytes, into memory. done, if set,
+// is called from there when the read has ended. If it has failed, Entries returns the error.
+// Prefetch never blocks.
 //
-// A group has only one read at a time. Prefetch reads nothing during another read, and calls done at the end of that one.
-// The caller may ask again then.
+// A group has only one read at a time. Prefetch reads nothing during another read, and calls done
+// at the end of that one. The caller may ask again then.
 func (g *Group) Prefetch(lo, maxBytes uint64, done func()) {
 	l := g.log
 	p := &prefetch{g: g, lo: lo, maxBytes: maxBytes, done: done}
@@ -198,8 +199,9 @@ func (g *Group) readFile(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
 	return out, nil
 }
 
-// spans joins the locations of the entries from lo on that are close together, and holds their files, which the caller must
-// release. It stops at a file that is not part of the log any more. g.mu must be held.
+// spans joins the locations of the entries from lo on that are close together, and holds their
+// files, which the caller must release. It stops at a file that is not part of the log any more.
+// g.mu must be held.
 func (g *Group) spans(lo uint64, locs []loc) []span {
 	var out []span
 	for i, c := range locs {
@@ -233,8 +235,8 @@ func (g *Group) spans(lo uint64, locs []loc) []span {
 }
 
 // giveUp is called when the disk has refused to read the entries from first to last. It makes those
-// unreadable that a checkpoint covers, so that a follower gets a snapshot in their place. It returns
-// false if there are none. Live entries stay, because the next read may succeed.
+// unreadable that a checkpoint covers, so that a follower gets a snapshot in their place. It
+// returns false if there are none. Live entries stay, because the next read may succeed.
 func (g *Group) giveUp(file string, first, last uint64) bool {
 	g.mu.Lock()
 	last = min(last, g.cp.Index, g.w.cpIndex)
@@ -250,8 +252,9 @@ func (g *Group) giveUp(file string, first, last uint64) bool {
 	return true
 }
 
-// entryDamaged records that the data of an entry is damaged, and returns the error for its reader. If the entry is live, the
-// group becomes damaged. If it is below the checkpoint, it merely can't be read any more, nor can those before it.
+// entryDamaged records that the data of an entry is damaged, and returns the error for its reader.
+// If the entry is live, the group becomes damaged. If it is below the checkpoint, it merely can't
+// be read any more, nor can those before it.
 func (g *Group) entryDamaged(file string, off int64, index uint64) error {
 	reason := fmt.Sprintf("entry %d does not have the checksum it was written with", index)
 	g.log.opt.Logger.Error("a log file is damaged", slog.Uint64("group", g.id), slog.String("file", file), slog.Int64("offset", off), slog.String("reason", reason))

@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A restart copies the entries of a busy group from its extent into the log, where they may fill more than one file. Once a checkpoint covers the
-// entries in the first file, the log frees that file. The next restart must still find the acknowledged entries in the second file.
+// A restart copies the entries of a busy group from its extent into the log, where they may fill
+// more than one file. Once a checkpoint covers the entries in the first file, the log frees that
+// file. The next restart must still find the acknowledged entries in the second file.
 func TestEntriesThatWereCopiedIntoTwoFilesOutliveTheFirst(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)
@@ -51,8 +52,9 @@ func TestEntriesThatWereCopiedIntoTwoFilesOutliveTheFirst(t *testing.T) {
 	l.Close()
 }
 
-// A busy group's acknowledged entries are in an extent when the process is killed, and the disk has less free space than a copy of them takes. The
-// log can't open then. But it must not use up the remaining space: otherwise an operator would have to free more with each attempt.
+// A busy group's acknowledged entries are in an extent when the process is killed, and the disk has
+// less free space than a copy of them takes. The log can't open then. But it must not use up the
+// remaining space: otherwise an operator would have to free more with each attempt.
 func TestAStartWithoutSpaceForTheEntriesInLanesLeavesTheSpaceThatThereIs(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)

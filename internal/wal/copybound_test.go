@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A restart reads all live entries of a busy group into memory, and copies them into the log. So a busy group must be asked for a checkpoint, like
-// any other group, when its live entries exceed the size limit of the log.
+// A restart reads all live entries of a busy group into memory, and copies them into the log. So a
+// busy group must be asked for a checkpoint, like any other group, when its live entries exceed the
+// size limit of the log.
 func TestABusyGroupIsAskedForACheckpointWhenItsLiveEntriesExceedTheLog(t *testing.T) {
 	for name, most := range map[string]allKept{"in the log": 0, "in extents": 1 << 30} {
 		t.Run(name, func(t *testing.T) {

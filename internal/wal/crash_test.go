@@ -21,7 +21,8 @@ var (
 	crashFrom  = flag.Uint64("wal.from", 0, "seed of the first run")
 )
 
-// modelGroup is the expected state of a group after each of its operations: states[k] is the state after the first k.
+// modelGroup is the expected state of a group after each of its operations: states[k] is the state
+// after the first k.
 type modelGroup struct {
 	states []groupState
 	acked  int // after a crash the group must have states[acked] or a later one
@@ -239,8 +240,8 @@ func (m *model) newEntries(from, term uint64, n int) []raftpb.Entry {
 	return es
 }
 
-// check compares a reopened log with the model. Each group must be in its last acknowledged state or in a later one. check
-// returns which one it is, so that the test can continue from there.
+// check compares a reopened log with the model. Each group must be in its last acknowledged state
+// or in a later one. check returns which one it is, so that the test can continue from there.
 func (m *model) check(l *Log) ([]int, error) {
 	at := make([]int, len(m.groups))
 	for i, g := range m.groups {
@@ -300,10 +301,11 @@ func simOptions(fs vfs.FS) Options {
 	return Options{FS: fs, Dir: "/data/wal", Clock: clock.NewSim(time.Unix(1e9, 0)), FileBytes: 64 << 10, MaxBytes: 256 << 10, CacheBytes: 16 << 10, ExtentBytes: 2 << 10}
 }
 
-// TestAckedWritesSurviveAnyPowerCut runs random operations on a disk that can lose, tear and reorder everything that was not
-// synced. It cuts the power at random moments, also during the log's calls of the file system. Acknowledged writes must
-// survive. Others may survive completely. Nothing else may appear. The log then continues with what is left, so that the
-// effects of several power cuts add up. -wal.seeds sets the number of runs.
+// TestAckedWritesSurviveAnyPowerCut runs random operations on a disk that can lose, tear and
+// reorder everything that was not synced. It cuts the power at random moments, also during the
+// log's calls of the file system. Acknowledged writes must survive. Others may survive completely.
+// Nothing else may appear. The log then continues with what is left, so that the effects of several
+// power cuts add up. -wal.seeds sets the number of runs.
 func TestAckedWritesSurviveAnyPowerCut(t *testing.T) {
 	cuts, recycled, placed := 0, 0, uint64(0)
 	for seed := range uint64(*crashSeeds) {
@@ -335,7 +337,8 @@ func crashRun(t *testing.T, seed uint64, placed *uint64) (cuts, recycled int) {
 		m.groups = append(m.groups, &modelGroup{states: []groupState{{}}})
 	}
 	for round := range 12 {
-		// The disk is cloned during a file system call in this run, and checked at the end of the run.
+		// The disk is cloned during a file system call in this run, and checked at the end of the
+		// run.
 		var clone *vfs.Mem
 		var past *model // the model when the disk was cloned
 		left := rng.IntN(120)

@@ -9,9 +9,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Two leaders in a row replace uncommitted entries. The first cuts an extent behind its last committed entry, and adds an entry without data. Now the
-// segment has everything in the extent, and takes the file over at its next flush. The second leader replaces the entry without data. There is
-// nothing to cut, and the log must continue.
+// Two leaders in a row replace uncommitted entries. The first cuts an extent behind its last
+// committed entry, and adds an entry without data. Now the segment has everything in the extent,
+// and takes the file over at its next flush. The second leader replaces the entry without data.
+// There is nothing to cut, and the log must continue.
 func TestASecondLeaderMayReplaceAnEntryBehindAnExtentThatASegmentHasTakenOver(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, g := busyLog(t, disk, 100_000)
@@ -38,8 +39,8 @@ func TestASecondLeaderMayReplaceAnEntryBehindAnExtentThatASegmentHasTakenOver(t 
 	}
 }
 
-// The disk is full when the old leader's entries arrive, so they go into the log. Then a single new leader leads to the
-// same state.
+// The disk is full when the old leader's entries arrive, so they go into the log. Then a single new
+// leader leads to the same state.
 func TestALeaderMayReplaceEntriesThatWereLeftInTheLogBehindATakenExtent(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, g := busyLog(t, disk, 100_000)

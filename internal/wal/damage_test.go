@@ -93,8 +93,9 @@ func (img image) disk(t testing.TB, dir string) *vfs.Mem {
 	return m
 }
 
-// settledLog runs random operations, with power cuts in between. It returns a log whose last block states that everything
-// before it is durable: the log was closed, or was idle for a moment and then killed.
+// settledLog runs random operations, with power cuts in between. It returns a log whose last block
+// states that everything before it is durable: the log was closed, or was idle for a moment and
+// then killed.
 func settledLog(t testing.TB, seed uint64, closed bool) (image, *model) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 77))
@@ -147,9 +148,9 @@ func settledLog(t testing.TB, seed uint64, closed bool) (image, *model) {
 	return takeImage(t, disk, "/data/wal"), m
 }
 
-// openDamaged opens a damaged log and checks that nothing is lost silently. Each group must be as it was, or have Damage; or
-// Open must fail, and say where the damage is and what to do. openDamaged returns the number of damaged groups, -1 if Open
-// failed.
+// openDamaged opens a damaged log and checks that nothing is lost silently. Each group must be as
+// it was, or have Damage; or Open must fail, and say where the damage is and what to do.
+// openDamaged returns the number of damaged groups, -1 if Open failed.
 func openDamaged(t testing.TB, img image, m *model, exact bool) int {
 	t.Helper()
 	disk := img.disk(t, "/data/wal")
@@ -255,8 +256,8 @@ func usedBytes(b []byte) int {
 	return n
 }
 
-// TestDamageBelowDurableIsNeverSilent is the second half of rule 8 of docs/raft.md: after any damage to durable bytes,
-// in any file, the affected groups have Damage, or Open fails.
+// TestDamageBelowDurableIsNeverSilent is the second half of rule 8 of docs/raft.md: after any
+// damage to durable bytes, in any file, the affected groups have Damage, or Open fails.
 func TestDamageBelowDurableIsNeverSilent(t *testing.T) {
 	var refused, quarantined, unharmed int
 	for seed := range uint64(1 + *crashSeeds/5) {
@@ -327,8 +328,9 @@ func reseal(b []byte, seq uint32, off int) {
 	le.PutUint32(head[4:], crc32.Update(seedCRC(seq, int64(off)), castagnoli, head[8:]))
 }
 
-// FuzzOpenDamaged damages a log as the input says. Open must not panic, nor allocate memory by a length that the file does
-// not have. Unless the input also corrects checksums, each group is as it was written or has Damage, or Open fails.
+// FuzzOpenDamaged damages a log as the input says. Open must not panic, nor allocate memory by a
+// length that the file does not have. Unless the input also corrects checksums, each group is as it
+// was written or has Damage, or Open fails.
 func FuzzOpenDamaged(f *testing.F) {
 	type base struct {
 		img image
@@ -376,8 +378,8 @@ func FuzzOpenDamaged(f *testing.F) {
 	})
 }
 
-// TestAGroupMarkedDamagedStaysSo: a group that was marked as damaged stays damaged after restarts and power cuts, and when it
-// is carried forward. It accepts only Remove.
+// TestAGroupMarkedDamagedStaysSo: a group that was marked as damaged stays damaged after restarts
+// and power cuts, and when it is carried forward. It accepts only Remove.
 func TestAGroupMarkedDamagedStaysSo(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

@@ -1,19 +1,21 @@
-// Package wal is the write-ahead log of a node. All Raft groups of the node share it: their entries, hard states and
-// checkpoints are made durable together.
+// Package wal is the write-ahead log of a node. All Raft groups of the node share it: their
+// entries, hard states and checkpoints are made durable together.
 //
-// A group commit takes all queued writes, writes them with one vectored write, and makes them durable with one fdatasync. The
-// files are filled with zeros ahead of the writes, and recycled. docs/wal-format.md describes the bytes, and how recovery
-// tells damage from an unfinished write.
+// A group commit takes all queued writes, writes them with one vectored write, and makes them
+// durable with one fdatasync. The files are filled with zeros ahead of the writes, and recycled.
+// docs/wal-format.md describes the bytes, and how recovery tells damage from an unfinished write.
 //
-// Two step functions do the work. Step writes. StepBackground prepares the next file, recycles old ones, and reads entries
-// ahead (Prefetch). Start runs each in a goroutine; a simulator calls them itself from one thread. If StepBackground is never
-// called, the log is still correct, but writes wait until their files are created, and Prefetch does not complete.
+// Two step functions do the work. Step writes. StepBackground prepares the next file, recycles old
+// ones, and reads entries ahead (Prefetch). Start runs each in a goroutine; a simulator calls them
+// itself from one thread. If StepBackground is never called, the log is still correct, but writes
+// wait until their files are created, and Prefetch does not complete.
 //
 // A write goes through these steps:
 //
-//  1. Append adds it to the memory of its group, where readers find it at once, and queues it as an item (Group.stage).
-//  2. Step takes all queued items, and writes their records in one or more blocks (take, commit). Before, it writes the data of
-//     busy groups to files of their own (placeEntries, place.go).
+//  1. Append adds it to the memory of its group, where readers find it at once, and queues it as an
+//     item (Group.stage).
+//  2. Step takes all queued items, and writes their records in one or more blocks (take, commit).
+//     Before, it writes the data of busy groups to files of their own (placeEntries, place.go).
 //  3. If one of the items asks for that, Step syncs the file (syncActive).
 //  4. Step records where the groups' entries are in the files (publish), and calls each Done.
 //  5. If the log is near its size limit, Step frees the oldest files (reclaim).

@@ -6,10 +6,11 @@ import (
 	"io"
 )
 
-// makeDurable makes everything durable that recovery has read, because a part of it may be in the page cache only. A sync
-// alone is not enough if an earlier process stopped after a failed sync: the kernel then keeps the pages that it could not
-// write, and marks them clean, so that later syncs succeed without writing them ("Can applications recover from fsync
-// failures?", USENIX ATC 2020). So everything above the largest durable position that a block states is written again, in
+// makeDurable makes everything durable that recovery has read, because a part of it may be in the
+// page cache only. A sync alone is not enough if an earlier process stopped after a failed sync:
+// the kernel then keeps the pages that it could not write, and marks them clean, so that later
+// syncs succeed without writing them ("Can applications recover from fsync failures?", USENIX ATC
+// 2020). So everything above the largest durable position that a block states is written again, in
 // place, and then synced.
 func (l *Log) makeDurable(keep []*found, end pos) error {
 	if len(keep) == 0 {

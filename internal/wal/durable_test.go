@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A sync fails, and the process stops (fault 8). The next process reads blocks from the page cache that the disk does not
-// have. What it acknowledges must survive a power cut, although it depends on those blocks.
+// A sync fails, and the process stops (fault 8). The next process reads blocks from the page cache
+// that the disk does not have. What it acknowledges must survive a power cut, although it depends
+// on those blocks.
 func TestRestartAfterAFailedSyncDoesNotTrustThePageCache(t *testing.T) {
 	lost := 0
 	for seed := range uint64(40) {

@@ -23,8 +23,8 @@ func memOptions(disk *vfs.Mem) (Options, *clock.Sim) {
 	return Options{FS: disk, Dir: "/data/wal", Clock: sim, FileBytes: 256 << 10, MaxBytes: 1 << 20, CacheBytes: 1 << 20}, sim
 }
 
-// TestAFailedDiskStopsTheLogForGood: a write or fsync fails once, and would succeed if it were repeated. The log must not
-// repeat it.
+// TestAFailedDiskStopsTheLogForGood: a write or fsync fails once, and would succeed if it were
+// repeated. The log must not repeat it.
 func TestAFailedDiskStopsTheLogForGood(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -107,8 +107,8 @@ func TestAFailedDiskStopsTheLogForGood(t *testing.T) {
 	}
 }
 
-// TestAFailedDiskFreesWhoeverWaits does the same with the log's own goroutines, and with a failure that only the background
-// sees.
+// TestAFailedDiskFreesWhoeverWaits does the same with the log's own goroutines, and with a failure
+// that only the background sees.
 func TestAFailedDiskFreesWhoeverWaits(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)
@@ -149,8 +149,8 @@ func TestAFailedDiskFreesWhoeverWaits(t *testing.T) {
 	}
 }
 
-// TestDiskFullIsToldBeforeWritesFail (rule 11 of docs/raft.md): SpaceErr reports a full disk while there still is a
-// reserve for writes. It is nil again when there is space.
+// TestDiskFullIsToldBeforeWritesFail (rule 11 of docs/raft.md): SpaceErr reports a full disk while
+// there still is a reserve for writes. It is nil again when there is space.
 func TestDiskFullIsToldBeforeWritesFail(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, sim := memOptions(disk)
@@ -196,8 +196,8 @@ func TestDiskFullIsToldBeforeWritesFail(t *testing.T) {
 	}
 }
 
-// TestWritesThatAgeShowAsStalled is rule 11 of docs/raft.md: Stalled counts a write in the queue, and one that the disk
-// does not finish.
+// TestWritesThatAgeShowAsStalled is rule 11 of docs/raft.md: Stalled counts a write in the queue,
+// and one that the disk does not finish.
 func TestWritesThatAgeShowAsStalled(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, sim := memOptions(disk)
@@ -263,8 +263,9 @@ func TestNewerFormatIsRefusedAndLeftAlone(t *testing.T) {
 	}
 }
 
-// TestZerosNeverOvertakeABlock runs the background during the writer's calls of the file system, at each moment of a write,
-// also after the writer has passed the zeros. The zeros must not overwrite a block.
+// TestZerosNeverOvertakeABlock runs the background during the writer's calls of the file system, at
+// each moment of a write, also after the writer has passed the zeros. The zeros must not overwrite
+// a block.
 func TestZerosNeverOvertakeABlock(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)
@@ -309,7 +310,8 @@ func TestZerosNeverOvertakeABlock(t *testing.T) {
 	checkEntries(t, l.Group(1), want)
 }
 
-// TestFilesThatCannotBeRecycledAreKeptAndTriedAgain: writes continue meanwhile, and the files' space is used again later.
+// TestFilesThatCannotBeRecycledAreKeptAndTriedAgain: writes continue meanwhile, and the files'
+// space is used again later.
 func TestFilesThatCannotBeRecycledAreKeptAndTriedAgain(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpRename, vfs.OpRename | vfs.OpRemove} {
 		t.Run(fmt.Sprint(op), func(t *testing.T) {

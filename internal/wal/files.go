@@ -18,9 +18,10 @@ type file struct {
 	name string
 	f    vfs.File
 	pins int // groups for which this is the oldest file needed; fileSet.mu guards it
-	// zeroer is the file opened once more, to write and sync the zeros ahead of the blocks. Nil: not opened yet. The kernel
-	// reports lost writes once to each descriptor. With a shared one the sync of the zeros could get that report, the
-	// writer's next sync would succeed, and lost blocks would be acknowledged.
+	// zeroer is the file opened once more, to write and sync the zeros ahead of the blocks. Nil:
+	// not opened yet. The kernel reports lost writes once to each descriptor. With a shared one the
+	// sync of the zeros could get that report, the writer's next sync would succeed, and lost
+	// blocks would be acknowledged.
 	zeroer vfs.File
 
 	// zeroMu is held while zeros are written, and by claim. So zeros never overwrite a block.
@@ -52,8 +53,8 @@ func (f *file) close() error {
 	return err
 }
 
-// fileSet has the files of the log's directory. A file goes through these stages: next, list, unneeded, freed, spares, and
-// next again under a new name.
+// fileSet has the files of the log's directory. A file goes through these stages: next, list,
+// unneeded, freed, spares, and next again under a new name.
 type fileSet struct {
 	fs  vfs.FS
 	dir string
@@ -108,7 +109,8 @@ func (s *fileSet) unpin(seq uint32) {
 	}
 }
 
-// hold returns file seq, which is not reused until release is called. Nil: the file is not part of the log any more.
+// hold returns file seq, which is not reused until release is called. Nil: the file is not part of
+// the log any more.
 func (s *fileSet) hold(seq uint32) *file {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -152,7 +154,8 @@ func (s *fileSet) takeNext() *file {
 	return f
 }
 
-// nextFile returns the file in which the log continues: the prepared one, or else one that is made now.
+// nextFile returns the file in which the log continues: the prepared one, or else one that is made
+// now.
 func (l *Log) nextFile() (*file, error) {
 	s := &l.files
 	if f := s.takeNext(); f != nil {
@@ -166,9 +169,9 @@ func (l *Log) nextFile() (*file, error) {
 	return s.makeFile()
 }
 
-// makeFile makes an empty log file with the next sequence number, from a spare file if there is one, and makes its name
-// durable. The header is written before the file is renamed, so that no file has the name of one log file and the header of
-// another. prep must be held.
+// makeFile makes an empty log file with the next sequence number, from a spare file if there is
+// one, and makes its name durable. The header is written before the file is renamed, so that no
+// file has the name of one log file and the header of another. prep must be held.
 func (s *fileSet) makeFile() (*file, error) {
 	s.mu.Lock()
 	spare := filepath.Join(s.dir, "new"+spareSuffix)
@@ -192,7 +195,8 @@ func (s *fileSet) makeFile() (*file, error) {
 	if err := s.initFile(nf, spare); err != nil {
 		return nil, errors.Join(err, f.Close(), s.discard(spare), s.discard(nf.name))
 	}
-	// The file was opened under its old name. It is opened again, so that errors have the name that an operator finds.
+	// The file was opened under its old name. It is opened again, so that errors have the name that
+	// an operator finds.
 	g, err := s.fs.OpenReadWrite(nf.name)
 	if err != nil {
 		return nil, errors.Join(err, f.Close(), s.discard(nf.name))
@@ -201,7 +205,8 @@ func (s *fileSet) makeFile() (*file, error) {
 	return nf, f.Close()
 }
 
-// discard removes a file that could not be completed. It is no error if there is no file of this name.
+// discard removes a file that could not be completed. It is no error if there is no file of this
+// name.
 func (s *fileSet) discard(name string) error {
 	if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -238,8 +243,9 @@ const zeroChunk = 1 << 20
 
 var zeros = make([]byte, zeroChunk)
 
-// zeroAhead writes and syncs one chunk of zeros ahead of f's blocks, and says whether there is more to write. Blocks then
-// overwrite allocated bytes, so that their fdatasync needs no write of the file's metadata. prep must be held.
+// zeroAhead writes and syncs one chunk of zeros ahead of f's blocks, and says whether there is more
+// to write. Blocks then overwrite allocated bytes, so that their fdatasync needs no write of the
+// file's metadata. prep must be held.
 func (s *fileSet) zeroAhead(f *file) (more bool, err error) {
 	if f.zeroer == nil {
 		if f.zeroer, err = s.fs.OpenReadWrite(f.name); err != nil {
@@ -267,13 +273,15 @@ func (s *fileSet) zeroAhead(f *file) (more bool, err error) {
 	return from+n < s.max, nil
 }
 
-// syncError is a failed fdatasync of zeros. For the active file it is fatal, because blocks may have been lost as well.
+// syncError is a failed fdatasync of zeros. For the active file it is fatal, because blocks may
+// have been lost as well.
 type syncError struct{ error }
 
 func (e *syncError) Unwrap() error { return e.error }
 
-// reclaimOne makes one freed file a spare, or deletes it if there are keep spares already. done is false if there is no
-// freed file, if a reader has it, or if it can be neither renamed nor removed now. It stays freed then. prep must be held.
+// reclaimOne makes one freed file a spare, or deletes it if there are keep spares already. done is
+// false if there is no freed file, if a reader has it, or if it can be neither renamed nor removed
+// now. It stays freed then. prep must be held.
 func (s *fileSet) reclaimOne(keep int) (done, reused bool, err error) {
 	s.mu.Lock()
 	if len(s.freed) == 0 || s.freed[0].refs.Load() > 0 {
@@ -299,12 +307,13 @@ func (s *fileSet) reclaimOne(keep int) (done, reused bool, err error) {
 		s.spares = append(s.spares, spare)
 	}
 	s.mu.Unlock()
-	// After a power cut the file may have its old name again. Recovery ignores it, since a durable block states that it is
-	// not needed.
+	// After a power cut the file may have its old name again. Recovery ignores it, since a durable
+	// block states that it is not needed.
 	return true, reused, errors.Join(err, f.close(), s.fs.SyncDir(s.dir))
 }
 
-// dropNext deletes the prepared file, which is empty. ok is false if the log has continued in it meanwhile.
+// dropNext deletes the prepared file, which is empty. ok is false if the log has continued in it
+// meanwhile.
 func (s *fileSet) dropNext(f *file) (ok bool, err error) {
 	s.mu.Lock()
 	if s.next != f {

@@ -18,8 +18,9 @@ const (
 	headerMagic = "CHRONWAL"
 	headerSize  = 4096 // one page, so that the first block begins on a page
 
-	// blockAlign is the alignment of blocks. Each begins on a page of its own, so that a durable page is never written again,
-	// and that the kernel need not read the rest of a page from a recycled file before a write.
+	// blockAlign is the alignment of blocks. Each begins on a page of its own, so that a durable
+	// page is never written again, and that the kernel need not read the rest of a page from a
+	// recycled file before a write.
 	blockAlign = 4096
 	blockMagic = 0x42574843 // "CHWB"
 	frameSize  = 64
@@ -66,8 +67,8 @@ func (k Kind) String() string {
 	return "kind-" + strconv.Itoa(int(k))
 }
 
-// pos is a position in the log: the file's sequence number in the high half, the offset in the low half. Later positions are
-// greater.
+// pos is a position in the log: the file's sequence number in the high half, the offset in the low
+// half. Later positions are greater.
 type pos uint64
 
 func mkPos(seq uint32, off int64) pos { return pos(uint64(seq)<<32 | uint64(uint32(off))) }
@@ -102,8 +103,8 @@ const (
 	flagAll     = 1 // of KindIndex: it lists all Raft groups, not only those with records in the previous file
 )
 
-// seedCRC begins a block's checksum with the file's sequence number, which is never used twice, and the block's offset. So
-// old blocks in a recycled file are never valid.
+// seedCRC begins a block's checksum with the file's sequence number, which is never used twice, and
+// the block's offset. So old blocks in a recycled file are never valid.
 func seedCRC(seq uint32, off int64) uint32 {
 	var b [16]byte
 	le.PutUint64(b[0:], uint64(seq))
@@ -134,8 +135,8 @@ func encodeHeader(seq uint32) []byte {
 	return b
 }
 
-// checkHeader verifies a file's first page. It returns ErrNewerFormat if the header is intact and has a newer version. Later
-// formats must keep the places of magic, version and checksum.
+// checkHeader verifies a file's first page. It returns ErrNewerFormat if the header is intact and
+// has a newer version. Later formats must keep the places of magic, version and checksum.
 func checkHeader(b []byte, seq uint32) error {
 	if len(b) < headerSize || string(b[:8]) != headerMagic {
 		return fmt.Errorf("no log file header")
@@ -152,7 +153,8 @@ func checkHeader(b []byte, seq uint32) error {
 	return nil
 }
 
-// putFrame writes the frame to the first frameSize bytes of b. The block's directory is behind them already.
+// putFrame writes the frame to the first frameSize bytes of b. The block's directory is behind them
+// already.
 func putFrame(b []byte, f frame, seq uint32, off int64) {
 	le.PutUint32(b[0:], blockMagic)
 	le.PutUint32(b[8:], f.blockLen)
@@ -167,8 +169,8 @@ func putFrame(b []byte, f frame, seq uint32, off int64) {
 	le.PutUint32(b[4:], crc32.Update(seedCRC(seq, off), castagnoli, b[8:]))
 }
 
-// parseFrame decodes a frame whose block may have up to maxLen bytes. It does not verify the checksum, which also covers the
-// directory: see checkFrame.
+// parseFrame decodes a frame whose block may have up to maxLen bytes. It does not verify the
+// checksum, which also covers the directory: see checkFrame.
 func parseFrame(b []byte, maxLen int64) (frame, bool) {
 	if len(b) < frameSize || le.Uint32(b) != blockMagic {
 		return frame{}, false
@@ -201,7 +203,8 @@ func appendRecord(dst []byte, r *record) []byte {
 	return append(dst, r.inline...)
 }
 
-// parseDir decodes a directory whose checksum is right. An error means that its writer did not follow the format.
+// parseDir decodes a directory whose checksum is right. An error means that its writer did not
+// follow the format.
 func parseDir(dir []byte, f frame, into []record) ([]record, error) {
 	bodies := uint64(f.blockLen) - frameSize - uint64(f.dirLen) // bytes left for the bodies
 	for range f.count {
@@ -239,8 +242,8 @@ func decodeHardState(b []byte) (raftpb.HardState, bool) {
 	return raftpb.HardState{Term: le.Uint64(b), Vote: le.Uint64(b[8:]), Commit: le.Uint64(b[16:])}, true
 }
 
-// encodeBase returns the body of a record with a checkpoint: the damage of the Raft group if there is any, the ConfState, and
-// the state.
+// encodeBase returns the body of a record with a checkpoint: the damage of the Raft group if there
+// is any, the ConfState, and the state.
 func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 	conf, err := cp.ConfState.Marshal()
 	if err != nil {

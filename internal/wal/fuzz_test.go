@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// FuzzBlock tests the decoders of a block's frame and directory with input whose checksum is not verified.
+// FuzzBlock tests the decoders of a block's frame and directory with input whose checksum is not
+// verified.
 func FuzzBlock(f *testing.F) {
 	var dir []byte
 	for _, r := range []record{
@@ -87,8 +88,8 @@ func FuzzBase(f *testing.F) {
 	})
 }
 
-// FuzzAnchor tests the decoder of the anchor. Any bytes must give a position or none. The only error is that of a newer
-// version.
+// FuzzAnchor tests the decoder of the anchor. Any bytes must give a position or none. The only
+// error is that of a newer version.
 func FuzzAnchor(f *testing.F) {
 	f.Add(encodeAnchor(pos(1<<40 | 7)))
 	f.Add([]byte(anchorMagic))
@@ -134,8 +135,9 @@ func writeWhole(t testing.TB, fsys vfs.FS, name string, b []byte) {
 	}
 }
 
-// FuzzScan gives whole log files to Scan and Open, after it has corrected the checksums of the header and the first block.
-// Neither may panic. Open must fail, or return a log that accepts writes.
+// FuzzScan gives whole log files to Scan and Open, after it has corrected the checksums of the
+// header and the first block. Neither may panic. Open must fail, or return a log that accepts
+// writes.
 func FuzzScan(f *testing.F) {
 	img, _ := settledLog(f, 100, true)
 	for _, name := range img.logs() {

@@ -18,9 +18,9 @@ import (
 
 // Log is a node's write-ahead log. Methods are safe for concurrent use.
 //
-// Lock order: stepMu, mu, a Group's mu, fileSet.mu. Done callbacks, OnFatal and OnPinned are called with only stepMu held.
-// For a Prefetch, OnPinned is called with only background.stepMu held. The callbacks may call any
-// method of the log except Step, StepBackground and Close.
+// Lock order: stepMu, mu, a Group's mu, fileSet.mu. Done callbacks, OnFatal and OnPinned are called
+// with only stepMu held. For a Prefetch, OnPinned is called with only background.stepMu held. The
+// callbacks may call any method of the log except Step, StepBackground and Close.
 type Log struct {
 	opt  Options
 	lock io.Closer
@@ -65,8 +65,8 @@ type pending struct {
 	stepDue bool      // the log has failed, and Step is to pass that on although the queue may be empty
 }
 
-// tombstone stands for a removed group until no file has records of it any more. That is when the file with the removal
-// record has been freed, because the oldest files are freed first.
+// tombstone stands for a removed group until no file has records of it any more. That is when the
+// file with the removal record has been freed, because the oldest files are freed first.
 type tombstone struct {
 	count *counter
 	pos   pos // of the removal record; 0: it is queued
@@ -114,8 +114,8 @@ func (l *Log) groupIDs() []uint64 {
 	return ids
 }
 
-// Removed says whether the group was removed and the files may still have records of it. Without such records it returns
-// false, as for a group that never existed.
+// Removed says whether the group was removed and the files may still have records of it. Without
+// such records it returns false, as for a group that never existed.
 func (l *Log) Removed(group uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -129,8 +129,9 @@ func (l *Log) Group(id uint64) *Group {
 	return l.groups[id]
 }
 
-// Create creates a group with the hard state {Term: cp.Term, Commit: cp.Index}, whose entries begin at cp.Index+1. done, if
-// set, is called by Step once that is durable. A removed group may be created again. Errors: ErrGroupExists, ErrClosed.
+// Create creates a group with the hard state {Term: cp.Term, Commit: cp.Index}, whose entries begin
+// at cp.Index+1. done, if set, is called by Step once that is durable. A removed group may be
+// created again. Errors: ErrGroupExists, ErrClosed.
 func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,11 +154,13 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 	return g, nil
 }
 
-// Append queues a write. It never blocks, and the log does not bound the queue: callers bound what they have outstanding,
-// which Stats.QueuedBytes shows. w.Entries and their data must not be changed afterwards.
+// Append queues a write. It never blocks, and the log does not bound the queue: callers bound what
+// they have outstanding, which Stats.QueuedBytes shows. w.Entries and their data must not be
+// changed afterwards.
 //
-// A write that the log can't accept (ErrUnknownGroup, ErrOutOfOrder, ErrDamaged) changes nothing. Its Done gets the error
-// from Step, in order with the other writes. After Close, Done is called at once with ErrClosed.
+// A write that the log can't accept (ErrUnknownGroup, ErrOutOfOrder, ErrDamaged) changes nothing.
+// Its Done gets the error from Step, in order with the other writes. After Close, Done is called at
+// once with ErrClosed.
 func (l *Log) Append(w Write) {
 	it := &item{kind: KindEntry, group: w.Group, entries: w.Entries, cp: w.Install, sync: w.Sync, done: w.Done}
 	if !raft.IsEmptyHardState(w.HardState) {
@@ -189,9 +192,10 @@ func (l *Log) Append(w Write) {
 	}
 }
 
-// Checkpoint records that a group's state at cp.Index is durable, elsewhere or in cp.State. A restart then begins there, and
-// entries up to cp.Index need not be kept. A checkpoint at or below the group's latest one is ignored. done, if set, is
-// called by Step once the checkpoint is durable. Without done no fsync is requested.
+// Checkpoint records that a group's state at cp.Index is durable, elsewhere or in cp.State. A
+// restart then begins there, and entries up to cp.Index need not be kept. A checkpoint at or below
+// the group's latest one is ignored. done, if set, is called by Step once the checkpoint is
+// durable. Without done no fsync is requested.
 func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 	it := &item{kind: KindCheckpoint, group: group, cp: &cp, sync: done != nil, done: done}
 	l.mu.Lock()
@@ -209,9 +213,9 @@ func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 	l.enqueue(it, int64(len(cp.State)))
 }
 
-// MarkDamaged records durably that a group is damaged, for damage that recovery would not detect. From then on the group accepts
-// only Remove, also after a restart. done, if set, is called by Step once that is durable. If the group is damaged already,
-// its Damage stays the same.
+// MarkDamaged records durably that a group is damaged, for damage that recovery would not detect.
+// From then on the group accepts only Remove, also after a restart. done, if set, is called by Step
+// once that is durable. If the group is damaged already, its Damage stays the same.
 func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
 	it := &item{kind: KindFullBegin, group: group, sync: true, done: done} // the same records as for a group that is carried forward
 	l.mu.Lock()
@@ -229,8 +233,8 @@ func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
 	l.enqueue(it, 0)
 }
 
-// Remove removes a group. Its memory is freed at once. done, if set, is called by Step once the removal is durable. Removing
-// an unknown group is no error.
+// Remove removes a group. Its memory is freed at once. done, if set, is called by Step once the
+// removal is durable. Removing an unknown group is no error.
 func (l *Log) Remove(group uint64, done func(error)) {
 	it := &item{kind: KindRemove, group: group, sync: true, done: done}
 	l.mu.Lock()
@@ -271,8 +275,8 @@ func (it *item) finish(err error) {
 	}
 }
 
-// Stalled returns how long the oldest unfinished write has been waiting, 0 if there is none. More than a second means that
-// the disk is failing or overloaded.
+// Stalled returns how long the oldest unfinished write has been waiting, 0 if there is none. More
+// than a second means that the disk is failing or overloaded.
 func (l *Log) Stalled() time.Duration {
 	if at := l.committingSince.Load(); at != 0 {
 		return max(0, l.opt.Clock.Now().Sub(time.Unix(0, at)))
@@ -340,8 +344,8 @@ func (l *Log) runWriter() {
 	}
 }
 
-// Close writes and syncs what is queued, and unlocks the directory. Later writes get ErrClosed. If a failure has stopped the
-// log, Close returns it. Close may be called again.
+// Close writes and syncs what is queued, and unlocks the directory. Later writes get ErrClosed. If
+// a failure has stopped the log, Close returns it. Close may be called again.
 func (l *Log) Close() error {
 	l.closing.Do(func() {
 		l.mu.Lock()
@@ -364,7 +368,8 @@ func (l *Log) Close() error {
 	return l.closeErr
 }
 
-// finishFiles syncs the log, and appends a block which states that everything before it is durable. Then it closes the files.
+// finishFiles syncs the log, and appends a block which states that everything before it is durable.
+// Then it closes the files.
 func (l *Log) finishFiles() error {
 	err := l.failure()
 	if err == nil {
@@ -387,7 +392,8 @@ func (l *Log) finishFiles() error {
 	return err
 }
 
-// Reuse takes over the file of a deleted segment, to write the data of busy groups over it: see extent.Pool.Reuse.
+// Reuse takes over the file of a deleted segment, to write the data of busy groups over it: see
+// extent.Pool.Reuse.
 func (l *Log) Reuse(name string, sent time.Time) bool {
 	return l.failure() == nil && l.extents.Reuse(name, sent)
 }

@@ -28,34 +28,40 @@ type Options struct {
 	Dir    string
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// FileBytes is the size of a log file. The default is 64 MiB. It should exceed the largest write. A larger write gets a
-	// longer file of its own.
+	// FileBytes is the size of a log file. The default is 64 MiB. It should exceed the largest
+	// write. A larger write gets a longer file of its own.
 	FileBytes int64
-	// MaxBytes is the soft limit of all files together. The default is 512 MiB, the minimum 4*FileBytes. Near the limit the
-	// log frees its oldest file: it copies the live records of small Raft groups to the end of the log ("carries them
-	// forward"), and asks for checkpoints of larger ones (OnPinned). Above 1.5*MaxBytes it copies larger ones as well.
+	// MaxBytes is the soft limit of all files together. The default is 512 MiB, the minimum
+	// 4*FileBytes. Near the limit the log frees its oldest file: it copies the live records of
+	// small Raft groups to the end of the log ("carries them forward"), and asks for checkpoints of
+	// larger ones (OnPinned). Above 1.5*MaxBytes it copies larger ones as well.
 	MaxBytes int64
-	// CacheBytes limits the entries of all Raft groups that are kept in memory for readers. The default is 48 MiB. Entries
-	// that are not applied or not written yet are never evicted, so they can exceed the limit.
+	// CacheBytes limits the entries of all Raft groups that are kept in memory for readers. The
+	// default is 48 MiB. Entries that are not applied or not written yet are never evicted, so they
+	// can exceed the limit.
 	CacheBytes int64
-	// ExtentBytes is how many bytes a Raft group must write within a second to get a file of its own, if it has a Placer. A
-	// quarter is enough while all groups together write eight times as much. The default is 4 MiB.
+	// ExtentBytes is how many bytes a Raft group must write within a second to get a file of its
+	// own, if it has a Placer. A quarter is enough while all groups together write eight times as
+	// much. The default is 4 MiB.
 	ExtentBytes int64
-	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes if it knows their CRC from
-	// elsewhere. If they have changed in memory since then, whoever reads the entry again finds that, and only its group is
-	// damaged. The default sums the bytes.
+	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes
+	// if it knows their CRC from elsewhere. If they have changed in memory since then, whoever
+	// reads the entry again finds that, and only its group is damaged. The default sums the bytes.
 	//
-	// Entries in the log's own blocks are always summed. Recovery takes the last block for an unfinished write if a checksum in
-	// it does not match, and would drop the records of all groups in it.
+	// Entries in the log's own blocks are always summed. Recovery takes the last block for an
+	// unfinished write if a checksum in it does not match, and would drop the records of all groups
+	// in it.
 	Checksum func([]byte) uint32
 	// Limits are smaller in tests.
 	Limits Limits
-	// OnFatal is called once, by Step, after a write or an fsync has failed. The log has stopped then, and every pending Done
-	// has been called with the error. Nothing is retried: after a failed fsync a later one may succeed although data is lost.
+	// OnFatal is called once, by Step, after a write or an fsync has failed. The log has stopped
+	// then, and every pending Done has been called with the error. Nothing is retried: after a
+	// failed fsync a later one may succeed although data is lost.
 	OnFatal func(error)
-	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group has a checkpoint at or above
-	// index. It is called once for each file and Raft group. It must not block.
-	// StepBackground also calls it each time the disk refuses to read live entries for Prefetch.
+	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group
+	// has a checkpoint at or above index. It is called once for each file and Raft group. It must
+	// not block. StepBackground also calls it each time the disk refuses to read live entries for
+	// Prefetch.
 	OnPinned func(group, index uint64)
 }
 
@@ -100,26 +106,30 @@ func (o *Options) fill() error {
 
 // Errors of the log, matched with errors.Is.
 var (
-	// ErrLocked means that another process, or another Log in this process, has the directory open. It also matches
-	// vfs.ErrLocked.
+	// ErrLocked means that another process, or another Log in this process, has the directory open.
+	// It also matches vfs.ErrLocked.
 	ErrLocked = errors.New("wal: the directory is in use")
-	// ErrNewerFormat means that a newer version of Chronik wrote the directory. Nothing in it was changed.
+	// ErrNewerFormat means that a newer version of Chronik wrote the directory. Nothing in it was
+	// changed.
 	ErrNewerFormat = errors.New("wal: the log was written in a newer format")
 	// ErrCorrupt is matched by every *CorruptionError.
 	ErrCorrupt = errors.New("wal: the log is damaged")
 	// ErrClosed is the outcome of writes after Close.
 	ErrClosed = errors.New("wal: closed")
-	// ErrUnknownGroup is the outcome of writes for a Raft group that was never created, or was removed.
+	// ErrUnknownGroup is the outcome of writes for a Raft group that was never created, or was
+	// removed.
 	ErrUnknownGroup = errors.New("wal: unknown group")
 	// ErrGroupExists is returned by Create for a Raft group that exists.
 	ErrGroupExists = errors.New("wal: the group exists")
-	// ErrOutOfOrder is the outcome of a write that would leave a gap between a Raft group's entries, or replace entries below
-	// its checkpoint. That is a mistake of the caller. Nothing was written.
+	// ErrOutOfOrder is the outcome of a write that would leave a gap between a Raft group's
+	// entries, or replace entries below its checkpoint. That is a mistake of the caller. Nothing
+	// was written.
 	ErrOutOfOrder = errors.New("wal: write out of order")
 	// ErrDamaged is the outcome of writes for a damaged Raft group, which can only be removed.
 	ErrDamaged = errors.New("wal: the group is damaged")
-	// ErrNoReserve is matched by Stats.SpaceErr: the disk is too full to prepare the next file. Writes still succeed. The
-	// caller should refuse what it can refuse until Stats.SpaceErr is nil again.
+	// ErrNoReserve is matched by Stats.SpaceErr: the disk is too full to prepare the next file.
+	// Writes still succeed. The caller should refuse what it can refuse until Stats.SpaceErr is nil
+	// again.
 	ErrNoReserve = errors.New("wal: no space to prepare the next log file")
 )
 
@@ -161,7 +171,8 @@ type Stats struct {
 	CacheBytes   int64         // size of the entries in memory
 	ColdReads    uint64        // reads of entries from files
 	LastSync     time.Duration // how long the latest fdatasync took
-	// SpaceErr matches ErrNoReserve while the disk is too full to prepare the next file. Otherwise it is nil.
+	// SpaceErr matches ErrNoReserve while the disk is too full to prepare the next file. Otherwise
+	// it is nil.
 	SpaceErr error
 	// Err is the failure that stopped the log. It is nil while the log runs.
 	Err error

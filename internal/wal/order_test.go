@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A write that does not fit the group's log is refused and changes nothing: if it would leave a gap, if its entries or its
-// snapshot are below the checkpoint, or if its entries are not consecutive.
+// A write that does not fit the group's log is refused and changes nothing: if it would leave a
+// gap, if its entries or its snapshot are below the checkpoint, or if its entries are not
+// consecutive.
 func TestWritesOutOfOrderAreRefused(t *testing.T) {
 	o := testOptions(t)
 	l := mustOpen(t, o)
@@ -68,8 +69,9 @@ func TestWritesOutOfOrderAreRefused(t *testing.T) {
 	check()
 }
 
-// TestACheckpointThatChangesNothingIsToldWhenTheOneBeforeIsDurable: a caller deletes what only older checkpoints need once
-// done is called. So even if the checkpoint is ignored, the latest one must be durable then.
+// TestACheckpointThatChangesNothingIsToldWhenTheOneBeforeIsDurable: a caller deletes what only
+// older checkpoints need once done is called. So even if the checkpoint is ignored, the latest one
+// must be durable then.
 func TestACheckpointThatChangesNothingIsToldWhenTheOneBeforeIsDurable(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

@@ -19,19 +19,21 @@ var (
 	probeNoSpace = probe.New("a busy group's entries went into the log, because the disk was full")
 )
 
-// The data of a busy group's entries goes to extents (package extent), and the log's blocks only say where it is. Here the writer decides
-// which entries go there.
+// The data of a busy group's entries goes to extents (package extent), and the log's blocks only
+// say where it is. Here the writer decides which entries go there.
 //
-//   - A group gets an extent when it writes much. The extent ends when the group writes little, when the state machine wants another file, or when
-//     entries are replaced. An extent has no gaps: it holds all data that the state machine keeps, from its first entry to its last.
-//   - Its bytes are synced together with the block that refers to them. After a power cut, a block without them is an unfinished write
-//     (replay.unwritten).
+//   - A group gets an extent when it writes much. The extent ends when the group writes little,
+//     when the state machine wants another file, or when entries are replaced. An extent has no
+//     gaps: it holds all data that the state machine keeps, from its first entry to its last.
+//   - Its bytes are synced together with the block that refers to them. After a power cut, a block
+//     without them is an unfinished write (replay.unwritten).
 //   - The log releases it when it has ended and a checkpoint covers its entries.
 
 // Placer is implemented by a state machine that keeps the data of its entries in files.
 type Placer interface {
-	// Place says whether an entry's data may be appended to a file that has size bytes of earlier entries; with size 0, whether it may begin a file.
-	// The log's writer calls it, in the order of the entries.
+	// Place says whether an entry's data may be appended to a file that has size bytes of earlier
+	// entries; with size 0, whether it may begin a file. The log's writer calls it, in the order of
+	// the entries.
 	Place(data []byte, size int64) Placement
 }
 
@@ -47,18 +49,21 @@ const (
 
 const (
 	rateWindow = time.Second
-	// idleAfter is how long after a group's last write its extent ends. A group that writes in bursts continues in the same extent, because each
-	// extent becomes a segment.
+	// idleAfter is how long after a group's last write its extent ends. A group that writes in
+	// bursts continues in the same extent, because each extent becomes a segment.
 	idleAfter = time.Minute
-	// loadedExtents defines when the log is loaded: all groups together write loadedExtents*ExtentBytes within a second. Then more groups should have
-	// extents (Log.measure).
+	// loadedExtents defines when the log is loaded: all groups together write
+	// loadedExtents*ExtentBytes within a second. Then more groups should have extents
+	// (Log.measure).
 	loadedExtents = 8
-	// While the log is loaded, a group gets an extent if it writes ExtentBytes/loadedRate within a second, or ExtentBytes/loadedWrite at a time, by
-	// default 256 KiB. Writing 256 KiB twice takes a disk longer than one more sync; writing less does not.
+	// While the log is loaded, a group gets an extent if it writes ExtentBytes/loadedRate within a
+	// second, or ExtentBytes/loadedWrite at a time, by default 256 KiB. Writing 256 KiB twice takes
+	// a disk longer than one more sync; writing less does not.
 	loadedRate, loadedWrite = 4, 16
 )
 
-// placed is an extent and the entries in it. Group.mu guards the indexes, and only the writer changes them.
+// placed is an extent and the entries in it. Group.mu guards the indexes, and only the writer
+// changes them.
 type placed struct {
 	*extent.File
 	first, last uint64
@@ -81,7 +86,8 @@ type extentWriter struct {
 	cuts    []cut
 	grown   []*Group // groups whose extent has grown by another FileBytes
 	waiting bool     // the timer that sets idleDue is running
-	// abandoned: the present group commit replaces entries in extents, perhaps even some that it writes itself.
+	// abandoned: the present group commit replaces entries in extents, perhaps even some that it
+	// writes itself.
 	abandoned bool
 	kept      []*extent.File // extents that could not be released, because the log has failed
 }
@@ -140,7 +146,8 @@ func (g *Group) extentOf(index uint64) *placed {
 	return nil
 }
 
-// placeEntries writes the data of busy groups' entries to their extents. syncActive makes it durable, with the blocks that refer to it.
+// placeEntries writes the data of busy groups' entries to their extents. syncActive makes it
+// durable, with the blocks that refer to it.
 func (l *Log) placeEntries(items []*item) error {
 	w := &l.wr
 	for _, it := range items {
@@ -206,11 +213,12 @@ func (l *Log) place(it *item) {
 	}
 }
 
-// measure adds an item to the group's write rate, and says whether the group writes enough for an extent. It ends the extent of a group that writes
-// little.
+// measure adds an item to the group's write rate, and says whether the group writes enough for an
+// extent. It ends the extent of a group that writes little.
 //
-// An extent halves the bytes that are written, but a sync of it costs more than a sync of the log, because the file grows. While the log is loaded,
-// the disk's throughput is the bottleneck. So loadedRate and loadedWrite lower the threshold then.
+// An extent halves the bytes that are written, but a sync of it costs more than a sync of the log,
+// because the file grows. While the log is loaded, the disk's throughput is the bottleneck. So
+// loadedRate and loadedWrite lower the threshold then.
 func (l *Log) measure(g *Group, it *item) (busy bool) {
 	now, n := l.opt.Clock.Now(), int64(0)
 	for i := range it.entries {
@@ -310,14 +318,15 @@ func (l *Log) endIdleExtents() error {
 	return nil
 }
 
-// endExtent stops writes to the group's extent. finishExtents ends the extent once the group commit is written.
+// endExtent stops writes to the group's extent. finishExtents ends the extent once the group commit
+// is written.
 func (l *Log) endExtent(g *Group) {
 	l.wr.extents.ends = append(l.wr.extents.ends, g.extent)
 	g.extent = nil
 }
 
-// cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts them off their
-// extents. If the extent that is being written has some of them, it ends.
+// cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts
+// them off their extents. If the extent that is being written has some of them, it ends.
 func (l *Log) cutExtents(g *Group, index uint64) {
 	for _, x := range slices.Backward(g.extents) {
 		if x.last < index {
@@ -356,8 +365,8 @@ func (g *Group) placedFrom(x *placed, index uint64) int64 {
 	return x.Size()
 }
 
-// replaceExtents ends the group's extent, and marks all of its extents as obsolete: the item that is being written
-// replaces their entries.
+// replaceExtents ends the group's extent, and marks all of its extents as obsolete: the item that
+// is being written replaces their entries.
 func (l *Log) replaceExtents(g *Group) {
 	if g.extent != nil {
 		l.endExtent(g)
@@ -369,8 +378,8 @@ func (l *Log) replaceExtents(g *Group) {
 	}
 }
 
-// leaveInLog puts the entries that the present group commit adds to an extent into the log instead, because the disk is full. The log has
-// space: its files are made ahead.
+// leaveInLog puts the entries that the present group commit adds to an extent into the log instead,
+// because the disk is full. The log has space: its files are made ahead.
 func (l *Log) leaveInLog(x *placed, items []*item) {
 	probeNoSpace.Reached()
 	var g *Group
@@ -391,8 +400,9 @@ func (l *Log) leaveInLog(x *placed, items []*item) {
 	l.wr.extents.none = l.opt.Clock.Now().Add(retryInterval)
 }
 
-// finishExtents ends and cuts extents as the present group commit requires. It runs after the commit was written, and before any Done is called. If
-// entries are replaced, a durable block first states that the group commit is durable (extent's rule 3).
+// finishExtents ends and cuts extents as the present group commit requires. It runs after the
+// commit was written, and before any Done is called. If entries are replaced, a durable block first
+// states that the group commit is durable (extent's rule 3).
 func (l *Log) finishExtents() error {
 	w := &l.wr.extents
 	if w.abandoned {
@@ -439,7 +449,8 @@ func (l *Log) stateDurable() error {
 func (g *Group) unneededExtents(history int64) (free []*extent.File) {
 	keep := g.extents[:0]
 	for _, x := range g.extents {
-		// The entries of the extent before are readable until the group has written enough after it, for followers that are a little behind.
+		// The entries of the extent before are readable until the group has written enough after
+		// it, for followers that are a little behind.
 		old := g.extent == nil || g.extent.Size() >= history
 		switch {
 		case x == g.extent:
@@ -484,8 +495,9 @@ func (l *Log) freeExtents(items []*item) {
 	l.release(free)
 }
 
-// release gives extents back to the pool, which removes them. The records that say that they are not needed are synced first. If that fails, a restart
-// may need the extents, so they stay until then.
+// release gives extents back to the pool, which removes them. The records that say that they are
+// not needed are synced first. If that fails, a restart may need the extents, so they stay until
+// then.
 func (l *Log) release(free []*extent.File) {
 	if len(free) == 0 {
 		return
@@ -498,7 +510,8 @@ func (l *Log) release(free []*extent.File) {
 	l.extents.Release(free)
 }
 
-// askForCheckpoints asks groups for a checkpoint if they have written much to extents since their last one, because a restart copies these entries.
+// askForCheckpoints asks groups for a checkpoint if they have written much to extents since their
+// last one, because a restart copies these entries.
 func (l *Log) askForCheckpoints() {
 	for _, g := range l.wr.extents.grown {
 		g.mu.Lock()
@@ -543,10 +556,12 @@ func encodePlace(at extent.Place, data []byte, sum uint32) []byte {
 	return b
 }
 
-// placeInline is the size of the inline part of a KindPlaced record: number of the extent (4 bytes), size (4), checksum (4), zero (4), offset (8).
+// placeInline is the size of the inline part of a KindPlaced record: number of the extent (4
+// bytes), size (4), checksum (4), zero (4), offset (8).
 const placeInline = 24
 
-// decodePlace returns the extent of a KindPlaced record, and the location of its data. c is the location of the record.
+// decodePlace returns the extent of a KindPlaced record, and the location of its data. c is the
+// location of the record.
 func decodePlace(b []byte, c loc) (number uint32, _ loc, ok bool) {
 	if len(b) < placeInline {
 		return 0, c, false

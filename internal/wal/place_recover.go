@@ -21,8 +21,8 @@ var (
 	probeUnwritten = probe.New("a restart dropped a group commit of which an extent lacked data")
 )
 
-// What a restart does with extents: it copies the live entries in them to the log, and removes the log's names for them. From then on the
-// files are the state machines' alone.
+// What a restart does with extents: it copies the live entries in them to the log, and removes the
+// log's names for them. From then on the files are the state machines' alone.
 
 // placed applies a KindPlaced record. c is the location of the record.
 func (g *replayed) placed(name string, at pos, rec *record, c loc) {
@@ -53,9 +53,10 @@ func (g *Group) forgetPlaced(index uint64) {
 // hasPlaced says whether live entries of the group are in extents.
 func (g *Group) hasPlaced() bool { return slices.ContainsFunc(g.locs[g.firstLive():], loc.placed) }
 
-// unwritten says whether an extent lacks data to which the block refers. Then the block was not durable, and is an unfinished write. Two kinds of
-// missing data do not count: data of entries that the block itself replaces, because release e197422 may have cut it off, and data in an extent that
-// is gone, because a durable record says that nothing in it is needed.
+// unwritten says whether an extent lacks data to which the block refers. Then the block was not
+// durable, and is an unfinished write. Two kinds of missing data do not count: data of entries that
+// the block itself replaces, because release e197422 may have cut it off, and data in an extent
+// that is gone, because a durable record says that nothing in it is needed.
 func (r *replay) unwritten(b *block) (bool, error) {
 	replacedFrom := map[uint64]uint64{} // for each group: the first entry that later records of the block replace
 	complete := map[uint64]bool{}       // the group's KindFullEnd follows, without which its KindFullBegin counts for nothing
@@ -199,8 +200,9 @@ func (g *Group) checkPlaced() error {
 	return nil
 }
 
-// checkRoom returns an error if the disk has no space for the copies that emptyExtents makes. Without this check the start would fail while it
-// copies, and each attempt would use up more of the space that is left.
+// checkRoom returns an error if the disk has no space for the copies that emptyExtents makes.
+// Without this check the start would fail while it copies, and each attempt would use up more of
+// the space that is left.
 func (l *Log) checkRoom() error {
 	var need int64
 	for _, g := range l.groups {
@@ -226,7 +228,8 @@ func (l *Log) checkRoom() error {
 		need>>20+1, l.opt.Dir, free>>20, syscall.ENOSPC)
 }
 
-// emptyExtents copies the live entries that are in extents into the log, and removes the log's names for all extents.
+// emptyExtents copies the live entries that are in extents into the log, and removes the log's
+// names for all extents.
 func (l *Log) emptyExtents() error {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()

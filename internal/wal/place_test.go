@@ -63,8 +63,8 @@ func extents(t *testing.T, disk vfs.FS) (names []string) {
 	return names
 }
 
-// checkPlaces compares extents with the entries, and returns how many extents there are. Entries that follow each other must do so in
-// their extent.
+// checkPlaces compares extents with the entries, and returns how many extents there are. Entries
+// that follow each other must do so in their extent.
 func checkPlaces(t *testing.T, disk vfs.FS, g *Group, from, to uint64, size int) int {
 	t.Helper()
 	var last extent.Place
@@ -216,7 +216,8 @@ func TestExtentsAreLimitedInNumber(t *testing.T) {
 	}
 }
 
-// A checkpoint that was written without a sync covers the extent. After a power cut the log may lack that checkpoint.
+// A checkpoint that was written without a sync covers the extent. After a power cut the log may
+// lack that checkpoint.
 func TestAnExtentStaysUntilItsCheckpointIsDurable(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, g := busyLog(t, disk, 10_000)
@@ -259,8 +260,9 @@ func TestADamagedExtentIsFound(t *testing.T) {
 	}
 }
 
-// An extent and the block that refers to it are synced at the same time. If the power fails meanwhile, the disk may have the block
-// only. The write was not acknowledged, and what was there before stays.
+// An extent and the block that refers to it are synced at the same time. If the power fails
+// meanwhile, the disk may have the block only. The write was not acknowledged, and what was there
+// before stays.
 func TestAPowerCutMayLeaveABlockWithoutItsExtent(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, _ := busyLog(t, disk, 100_000)
@@ -301,7 +303,8 @@ func TestAPowerCutMayLeaveABlockWithoutItsExtent(t *testing.T) {
 	}
 }
 
-// A snapshot replaces entries that were written together with it. The state machine cuts their file, and the power fails.
+// A snapshot replaces entries that were written together with it. The state machine cuts their
+// file, and the power fails.
 func TestAReplacedExtentMayBeCut(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, g := busyLog(t, disk, 100_000)
@@ -377,8 +380,9 @@ func TestAFailedExtentStopsTheLog(t *testing.T) {
 	l.Close()
 }
 
-// A checkpoint covers entries in extents, but the sync of the checkpoint fails. A restart needs the extents, so they must stay, even if the background
-// has looked for a failure just before the sync, or if the group's last extent ends in the same step and a second sync would succeed.
+// A checkpoint covers entries in extents, but the sync of the checkpoint fails. A restart needs the
+// extents, so they must stay, even if the background has looked for a failure just before the sync,
+// or if the group's last extent ends in the same step and a second sync would succeed.
 func TestAFailedCheckpointReleasesNoExtent(t *testing.T) {
 	for seed := range uint64(8) { // it decides what reaches the disk in spite of the failure
 		disk, idle := vfs.NewMem(seed), seed%2 == 1
@@ -422,8 +426,9 @@ func TestAFailedCheckpointReleasesNoExtent(t *testing.T) {
 	}
 }
 
-// An entry was damaged in memory after its checksum was known, and a power cut follows. That must harm no other group. If the entry is
-// in an extent, this holds once the next block has been written, which says that the extent was.
+// An entry was damaged in memory after its checksum was known, and a power cut follows. That must
+// harm no other group. If the entry is in an extent, this holds once the next block has been
+// written, which says that the extent was.
 func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {
 	for _, busy := range []bool{true, false} {
 		disk := vfs.NewMem(1)
@@ -471,8 +476,9 @@ func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {
 	}
 }
 
-// A new leader replaces entries that are written in the same group commit, in another block. They are cut off before anybody is told of the commit,
-// but only after a block states that the commit was durable: the process may end at any moment.
+// A new leader replaces entries that are written in the same group commit, in another block. They
+// are cut off before anybody is told of the commit, but only after a block states that the commit
+// was durable: the process may end at any moment.
 func TestReplacedEntriesAreCutOff(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// reader reads the blocks of one file. It has one window of the file in memory, which is larger than Limits.ReadMost only for a
-// larger directory.
+// reader reads the blocks of one file. It has one window of the file in memory, which is larger
+// than Limits.ReadMost only for a larger directory.
 type reader struct {
 	lim  *Limits
 	f    vfs.File
@@ -28,7 +28,8 @@ type reader struct {
 	searched bool
 }
 
-// block is a block with a valid directory. Its records are valid until the reader reads another one.
+// block is a block with a valid directory. Its records are valid until the reader reads another
+// one.
 type block struct {
 	frame
 	off    int64
@@ -71,8 +72,8 @@ func (r *reader) at(off, n int64) ([]byte, error) {
 // drop frees the reader's memory.
 func (r *reader) drop() { r.buf, r.start, r.n, r.dir = nil, 0, 0, nil }
 
-// frameAt returns the frame at off if there is a valid one, and leaves its directory in r.dir. The block must end before
-// limit.
+// frameAt returns the frame at off if there is a valid one, and leaves its directory in r.dir. The
+// block must end before limit.
 func (r *reader) frameAt(off, limit int64) (frame, bool, error) {
 	limit = min(limit, r.size)
 	head, err := r.at(off, frameSize)
@@ -94,8 +95,9 @@ func (r *reader) frameAt(off, limit int64) (frame, bool, error) {
 	return f, true, nil
 }
 
-// blockAt reads and verifies the block at off. ok is false if there is no valid frame and directory. Damaged bodies of
-// records are marked in the block. The bodies of entries are not read if lazy is set.
+// blockAt reads and verifies the block at off. ok is false if there is no valid frame and
+// directory. Damaged bodies of records are marked in the block. The bodies of entries are not read
+// if lazy is set.
 func (r *reader) blockAt(off, limit int64, lazy bool) (b *block, ok bool, err error) {
 	f, ok, err := r.frameAt(off, limit)
 	if err != nil || !ok {
@@ -131,8 +133,8 @@ func (r *reader) blockAt(off, limit int64, lazy bool) (b *block, ok bool, err er
 	return b, true, nil
 }
 
-// checksum returns the checksum of n bytes at off, or of fewer if the file ends before. It appends them to into if that is
-// not nil.
+// checksum returns the checksum of n bytes at off, or of fewer if the file ends before. It appends
+// them to into if that is not nil.
 func (r *reader) checksum(off, n int64, into *[]byte) (crc uint32, err error) {
 	for n > 0 {
 		p, err := r.at(off, min(n, r.lim.ReadMost))
@@ -163,7 +165,8 @@ func (r *reader) nextFrame(off, limit int64) (f frame, at int64, ok bool, err er
 	return frame{}, 0, false, nil
 }
 
-// maxDurable returns the largest durable position that the file's blocks state. It reads the file once.
+// maxDurable returns the largest durable position that the file's blocks state. It reads the file
+// once.
 func (r *reader) maxDurable() (pos, error) {
 	for off := int64(headerSize); !r.searched; {
 		f, at, ok, err := r.nextFrame(off, r.size)

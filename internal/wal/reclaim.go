@@ -8,12 +8,13 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// The log frees its files oldest first. A file is needed while a group has live records in it: its latest checkpoint or hard
-// state, or entries above the checkpoint. A few such groups would keep all later files, too. So, near the size limit, the
-// live records of small groups are copied to the end of the log, which carries them forward, and larger groups are asked for
-// a checkpoint.
+// The log frees its files oldest first. A file is needed while a group has live records in it: its
+// latest checkpoint or hard state, or entries above the checkpoint. A few such groups would keep
+// all later files, too. So, near the size limit, the live records of small groups are copied to the
+// end of the log, which carries them forward, and larger groups are asked for a checkpoint.
 
-// carryMax is how many live bytes a group may have to be carried forward before the log has twice its size: all of them are in memory meanwhile.
+// carryMax is how many live bytes a group may have to be carried forward before the log has twice
+// its size: all of them are in memory meanwhile.
 const carryMax = 64 << 20
 
 // carried is a group that the current Step carries forward.
@@ -23,8 +24,9 @@ type carried struct {
 	old  []raftpb.Entry // live entries from there on that were not in memory
 }
 
-// pressure says how full the log is. If the oldest file should be freed, most is how many live bytes a group may have to be carried forward for that:
-// the fuller the log, the more. Otherwise most is 0. pins is how many groups need the oldest file.
+// pressure says how full the log is. If the oldest file should be freed, most is how many live
+// bytes a group may have to be carried forward for that: the fuller the log, the more. Otherwise
+// most is 0. pins is how many groups need the oldest file.
 func (l *Log) pressure() (oldest *file, pins int, most int64) {
 	s := &l.files
 	s.mu.Lock()
@@ -48,8 +50,9 @@ func (l *Log) pressure() (oldest *file, pins int, most int64) {
 	return s.list[0], s.list[0].pins, most
 }
 
-// reclaim removes the oldest files from the log while it is too full and no group needs them. It returns true if Step should
-// run again: to state in a durable block that the files are not needed, or to carry groups forward.
+// reclaim removes the oldest files from the log while it is too full and no group needs them. It
+// returns true if Step should run again: to state in a durable block that the files are not needed,
+// or to carry groups forward.
 func (l *Log) reclaim() (more bool) {
 	w := &l.wr
 	freed := l.freeUnneeded()
@@ -88,7 +91,8 @@ func (l *Log) freeUnneeded() bool {
 	return n > 0
 }
 
-// forget removes the locations of entries in files before seq, and the tombstones whose removal record is there.
+// forget removes the locations of entries in files before seq, and the tombstones whose removal
+// record is there.
 func (l *Log) forget(seq uint32) {
 	l.mu.Lock()
 	groups := make([]*Group, 0, len(l.groups))
@@ -106,8 +110,8 @@ func (l *Log) forget(seq uint32) {
 	}
 }
 
-// carryDue says whether to examine the groups that need the oldest file: if the log is too full, at each new file, and each
-// time that a sixteenth of a file has been written.
+// carryDue says whether to examine the groups that need the oldest file: if the log is too full, at
+// each new file, and each time that a sixteenth of a file has been written.
 func (l *Log) carryDue() bool {
 	oldest, pins, most := l.pressure()
 	if most == 0 || pins == 0 || oldest == nil || l.wr.carryCredit <= 0 {
@@ -117,7 +121,8 @@ func (l *Log) carryDue() bool {
 	return s.seq() != l.wr.end.seq() || l.wr.end.off()-s.off() > l.opt.FileBytes/16
 }
 
-// planCarry chooses the groups that this Step carries forward, and asks for checkpoints of those that are too large.
+// planCarry chooses the groups that this Step carries forward, and asks for checkpoints of those
+// that are too large.
 func (l *Log) planCarry() []carried {
 	if !l.carryDue() || l.failure() != nil {
 		return nil
@@ -198,9 +203,10 @@ func (l *Log) readLive(g *Group) (carried, bool) {
 	return c, true
 }
 
-// capture returns an item with the group's state after all writes that were queued: the live entries are those of old, which
-// planCarry has read, followed by those in memory. It returns nil if the two do not fit together, because the group has changed
-// too much since then. Log.mu must be held.
+// capture returns an item with the group's state after all writes that were queued: the live
+// entries are those of old, which planCarry has read, followed by those in memory. It returns nil
+// if the two do not fit together, because the group has changed too much since then. Log.mu must be
+// held.
 func (c *carried) capture(l *Log) *item {
 	g := c.g
 	if l.groups[g.id] != g {

@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// filesWith returns how many log files have records of a group, and whether one of the records is its removal.
+// filesWith returns how many log files have records of a group, and whether one of the records is
+// its removal.
 func filesWith(t *testing.T, fsys vfs.FS, dir string, group uint64) (files int, removal bool) {
 	t.Helper()
 	seen := map[string]bool{}
@@ -27,8 +28,8 @@ func filesWith(t *testing.T, fsys vfs.FS, dir string, group uint64) (files int, 
 	return len(seen), removal
 }
 
-// TestARemovedGroupNeverComesBack is rule 4 of docs/raft.md: the removal record stays until no other file has records
-// of the group, also after restarts and power cuts at any stage.
+// TestARemovedGroupNeverComesBack is rule 4 of docs/raft.md: the removal record stays until no
+// other file has records of the group, also after restarts and power cuts at any stage.
 func TestARemovedGroupNeverComesBack(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)
@@ -74,7 +75,8 @@ func TestARemovedGroupNeverComesBack(t *testing.T) {
 		}
 		if !l.Removed(2) {
 			if files > 0 && removal {
-				// Its tombstone is gone, so all files with its records must be older than the oldest one needed.
+				// Its tombstone is gone, so all files with its records must be older than the
+				// oldest one needed.
 				oldest := l.files.list[0].seq
 				if err := Scan(disk, o.Dir, func(r Record) error {
 					if seq, _ := parseName(r.File[len(r.File)-14:]); r.Group == 2 && r.Kind != KindIndex && seq >= oldest {
@@ -109,8 +111,8 @@ func TestARemovedGroupNeverComesBack(t *testing.T) {
 	}
 }
 
-// TestAGroupMadeAnewHasNothingOfTheOldOne: a group that was removed and created again has no state of the old one, although
-// the files have records of both.
+// TestAGroupMadeAnewHasNothingOfTheOldOne: a group that was removed and created again has no state
+// of the old one, although the files have records of both.
 func TestAGroupMadeAnewHasNothingOfTheOldOne(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

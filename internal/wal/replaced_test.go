@@ -9,9 +9,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A new leader replaces entries that are written in the same group commit. The state machine applies the new entry, and truncates the file with the
-// old ones, as release e197422 did. Then the process ends, or the power fails, before another block states that the group commit was durable. The
-// group commit must not be lost, for any group: it was synced and acknowledged.
+// A new leader replaces entries that are written in the same group commit. The state machine
+// applies the new entry, and truncates the file with the old ones, as release e197422 did. Then the
+// process ends, or the power fails, before another block states that the group commit was durable.
+// The group commit must not be lost, for any group: it was synced and acknowledged.
 func TestAReplacedTailMayBeCut(t *testing.T) {
 	for name, end := range map[string]func(*vfs.Mem){
 		"power cut": func(d *vfs.Mem) { d.CrashWith(vfs.LoseUnsynced()) },

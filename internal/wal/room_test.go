@@ -6,7 +6,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The disk has a little more free space than the live entries in extents take. A start either succeeds, or leaves the space that there is.
+// The disk has a little more free space than the live entries in extents take. A start either
+// succeeds, or leaves the space that there is.
 func TestAStartWithHardlyEnoughSpaceSucceedsOrUsesNone(t *testing.T) {
 	for more := int64(0); more < 4; more++ {
 		disk := vfs.NewMem(1)
@@ -44,7 +45,8 @@ func TestAStartWithHardlyEnoughSpaceSucceedsOrUsesNone(t *testing.T) {
 	}
 }
 
-// After short runs, old log files are short, too. They hold less space than a whole file, and a start must not count on more.
+// After short runs, old log files are short, too. They hold less space than a whole file, and a
+// start must not count on more.
 func TestAStartCountsOnNoMoreThanOldFilesHold(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)

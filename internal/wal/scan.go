@@ -27,9 +27,9 @@ type Record struct {
 	Head   struct{ Durable, Prev, First uint64 } // the block's durable position, the log's end before this file, the oldest file needed
 }
 
-// Scan reads a log directory without changing or locking it. It calls fn for each record in each valid block, oldest file
-// first, including records that recovery ignores because they are incomplete, replaced or not needed any more. Scan returns
-// the first error of fn.
+// Scan reads a log directory without changing or locking it. It calls fn for each record in each
+// valid block, oldest file first, including records that recovery ignores because they are
+// incomplete, replaced or not needed any more. Scan returns the first error of fn.
 func Scan(fsys vfs.FS, dir string, fn func(Record) error) error {
 	names, err := fsys.List(dir)
 	if err != nil {

@@ -6,16 +6,17 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Scrubber reads the durable part of the log again, and verifies all checksums. It needs no lock of the writer for that,
-// because durable bytes are not written again, and a file is not reused while it is read. Only one goroutine may use a
-// Scrubber.
+// Scrubber reads the durable part of the log again, and verifies all checksums. It needs no lock of
+// the writer for that, because durable bytes are not written again, and a file is not reused while
+// it is read. Only one goroutine may use a Scrubber.
 type Scrubber struct {
 	log *Log
 	seq uint32 // the file being read
 	off int64
 }
 
-// Hit is damage that a Scrubber has found. Group is the group that needs the damaged bytes, 0 if there is none.
+// Hit is damage that a Scrubber has found. Group is the group that needs the damaged bytes, 0 if
+// there is none.
 type Hit struct {
 	Group  uint64
 	Damage Damage
@@ -76,8 +77,8 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 	return out, nil
 }
 
-// file returns the file to read next, which the caller must release, and up to where it is durable. It returns nil at the
-// end of the log.
+// file returns the file to read next, which the caller must release, and up to where it is durable.
+// It returns nil at the end of the log.
 func (c *Scrubber) file() (f *file, limit int64) {
 	s := &c.log.files
 	durable := pos(c.log.durableHint.Load())
@@ -114,7 +115,8 @@ func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 			if k := b.recs[i].kind; k != KindEntry && k != KindFullEntry {
 				block = b.off // a group knows its checkpoint by the position of the block
 			}
-			// Only the record's own group is affected. Other groups may have an intact checkpoint in the same block.
+			// Only the record's own group is affected. Other groups may have an intact checkpoint
+			// in the same block.
 			out = append(out, l.hits([]uint64{b.recs[i].group}, f, at, at+n, block, reason)...)
 		}
 		at += n
@@ -122,8 +124,9 @@ func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 	return out
 }
 
-// hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or whose checkpoint or hard
-// state is in the block at offset block. If there is none, it returns one without a group.
+// hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or
+// whose checkpoint or hard state is in the block at offset block. If there is none, it returns one
+// without a group.
 func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason string) (out []Hit) {
 	d := Damage{File: f.name, Offset: off, Reason: reason}
 	for _, id := range groups {
@@ -137,7 +140,8 @@ func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason strin
 	return out
 }
 
-// needsBytes says whether a restart would need bytes of [off, end) of file seq, or the block at offset block.
+// needsBytes says whether a restart would need bytes of [off, end) of file seq, or the block at
+// offset block.
 func (g *Group) needsBytes(seq uint32, off, end, block int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -39,7 +39,8 @@ func threeGroups(t *testing.T) (*vfs.Mem, Options, *Log) {
 	return fs, o, l
 }
 
-// In a running log, the scrubber finds each flipped bit that would matter after a restart, and the groups that it affects.
+// In a running log, the scrubber finds each flipped bit that would matter after a restart, and the
+// groups that it affects.
 func TestScrubFindsWhatARestartWould(t *testing.T) {
 	flips := 300
 	if n, err := strconv.Atoi(os.Getenv("CHRONIK_DAMAGE_FLIPS")); err == nil {
@@ -113,8 +114,8 @@ func TestScrubFindsWhatARestartWould(t *testing.T) {
 	t.Logf("%d of %d flips found; the others lie in padding", found, flips)
 }
 
-// Groups share blocks, but a damaged record affects only its own group. Otherwise the scrubber could report the metadata as
-// damaged, which stops the node until its data directory is emptied.
+// Groups share blocks, but a damaged record affects only its own group. Otherwise the scrubber
+// could report the metadata as damaged, which stops the node until its data directory is emptied.
 func TestScrubBlamesTheGroupWhoseRecordIsDamaged(t *testing.T) {
 	fs, o, l := threeGroups(t)
 	for l.Step() {

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Without the anchor, recovery tells damage from an unfinished write by the durable positions that later blocks state, also
-// in the last file. An invalid block below such a position is damaged.
+// Without the anchor, recovery tells damage from an unfinished write by the durable positions that
+// later blocks state, also in the last file. An invalid block below such a position is damaged.
 func TestDamageBelowALaterBlockIsNotATornTail(t *testing.T) {
 	harmed := 0
 	for seed := range uint64(1 + *crashSeeds/5) {
@@ -52,8 +52,8 @@ func TestDamageBelowALaterBlockIsNotATornTail(t *testing.T) {
 	}
 }
 
-// Raft panics ("to_commit is out of range") if the commit index is above the last entry. After a restart it is not, whatever
-// the hard state in the log says.
+// Raft panics ("to_commit is out of range") if the commit index is above the last entry. After a
+// restart it is not, whatever the hard state in the log says.
 func TestCommitNeverExceedsTheLog(t *testing.T) {
 	o := testOptions(t)
 	l := mustOpen(t, o)

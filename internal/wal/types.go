@@ -2,8 +2,9 @@ package wal
 
 import "go.etcd.io/raft/v3/raftpb"
 
-// Checkpoint ties the applied state of a Raft group to a Raft index. Everything up to Index is durable, either elsewhere (in
-// segments that were synced) or in State itself. So a restart begins at Index (rule 7 of docs/raft.md).
+// Checkpoint ties the applied state of a Raft group to a Raft index. Everything up to Index is
+// durable, either elsewhere (in segments that were synced) or in State itself. So a restart begins
+// at Index (rule 7 of docs/raft.md).
 type Checkpoint struct {
 	Index     uint64
 	Term      uint64
@@ -12,27 +13,30 @@ type Checkpoint struct {
 	State []byte
 }
 
-// Write is what one Raft group asks the log to store. The writes of a Raft group take effect in the order of its Append
-// calls.
+// Write is what one Raft group asks the log to store. The writes of a Raft group take effect in the
+// order of its Append calls.
 type Write struct {
 	Group uint64
 	// HardState replaces term, vote and commit index, unless it is the zero value.
 	HardState raftpb.HardState
-	// Entries replace all entries from Entries[0].Index on. Their data must not be changed any more, because the log writes
-	// it to the file later, and keeps it in memory for readers.
+	// Entries replace all entries from Entries[0].Index on. Their data must not be changed any
+	// more, because the log writes it to the file later, and keeps it in memory for readers.
 	Entries []raftpb.Entry
-	// Install, if set, replaces the checkpoint and all entries by those of a snapshot: the log then begins at
-	// Install.Index+1. It takes effect before Entries.
+	// Install, if set, replaces the checkpoint and all entries by those of a snapshot: the log then
+	// begins at Install.Index+1. It takes effect before Entries.
 	Install *Checkpoint
-	// Sync asks for the write to be durable before Done is called. Without it Done is called once this write has been handed
-	// to the kernel and all earlier writes of the Raft group are done. That is enough for a commit index.
+	// Sync asks for the write to be durable before Done is called. Without it Done is called once
+	// this write has been handed to the kernel and all earlier writes of the Raft group are done.
+	// That is enough for a commit index.
 	Sync bool
-	// Done, if set, is called once, by Step, in the order of the Raft group's Append calls. It must not block. The errors are
-	// those of Append, and the failure that stopped the log (Options.OnFatal).
+	// Done, if set, is called once, by Step, in the order of the Raft group's Append calls. It must
+	// not block. The errors are those of Append, and the failure that stopped the log
+	// (Options.OnFatal).
 	Done func(error)
 }
 
-// Damage says where the log of a Raft group is damaged. Its replica must not vote, since votes may be lost, and is replaced.
+// Damage says where the log of a Raft group is damaged. Its replica must not vote, since votes may
+// be lost, and is replaced.
 type Damage struct {
 	File   string
 	Offset int64

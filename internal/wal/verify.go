@@ -16,7 +16,8 @@ type Report struct {
 	Files  int
 	End    string // file and offset at which the log ends
 	Groups []GroupReport
-	// Corrupt is damage for which Open would fail, because it is not known which Raft groups it affects. Nil: there is none.
+	// Corrupt is damage for which Open would fail, because it is not known which Raft groups it
+	// affects. Nil: there is none.
 	Corrupt *CorruptionError
 }
 
@@ -29,8 +30,9 @@ type GroupReport struct {
 	Damage      *Damage // nil: there is none
 }
 
-// Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a server uses the directory it
-// may report a file that is being reused as damaged. Errors are those of the file system, and ErrNewerFormat.
+// Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a
+// server uses the directory it may report a file that is being reused as damaged. Errors are those
+// of the file system, and ErrNewerFormat.
 func Verify(fsys vfs.FS, dir string) (rep Report, err error) {
 	l := &Log{opt: Options{FS: fsys, Dir: dir, Logger: slog.New(slog.DiscardHandler), Limits: defaultLimits}, groups: map[uint64]*Group{}, removed: map[uint64]*tombstone{}}
 	names, err := fsys.List(dir)

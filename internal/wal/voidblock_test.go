@@ -10,8 +10,8 @@ import (
 )
 
 // A checkpoint without a sync is the first write in a new file, and makes the oldest file unneeded.
-// The next block states that. A power cut keeps this block and loses the blocks before it. The block
-// is void then, and a restart still needs the oldest file.
+// The next block states that. A power cut keeps this block and loses the blocks before it. The
+// block is void then, and a restart still needs the oldest file.
 func TestAVoidBlockFreesNoFile(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)

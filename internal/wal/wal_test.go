@@ -198,7 +198,8 @@ func TestStartedLogFinishesEveryWrite(t *testing.T) {
 			t.Fatalf("only %d writes done; %+v", i, l.Stats())
 		}
 	}
-	// A caller that waits for each Done before it writes again, so that the writer sleeps in between.
+	// A caller that waits for each Done before it writes again, so that the writer sleeps in
+	// between.
 	for i := uint64(0); i < 50; i++ {
 		l.Append(Write{Group: 1, Entries: entries(2+writes+i, 2+writes+i, 1, 10), Sync: true, Done: func(err error) { errs <- err }})
 		select {

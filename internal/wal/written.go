@@ -1,7 +1,7 @@
 package wal
 
-// This file is the written view of a group: what a replay of the files would find. The writer updates it after each group
-// commit (publish). Recovery builds it with the same functions.
+// This file is the written view of a group: what a replay of the files would find. The writer
+// updates it after each group commit (publish). Recovery builds it with the same functions.
 
 // publish adds an item that has been written to the written view.
 func (g *Group) publish(it *item, locs []loc) {
@@ -43,7 +43,8 @@ func (g *Group) putLoc(index uint64, c loc) {
 	g.locs = append(g.locs, c)
 }
 
-// cutLocs removes the locations from index on, so that the next one to be appended is that of index.
+// cutLocs removes the locations from index on, so that the next one to be appended is that of
+// index.
 func (g *Group) cutLocs(index uint64) {
 	switch {
 	case len(g.locs) == 0 || index < g.locFirst:
@@ -96,7 +97,8 @@ func (g *Group) needs() uint32 {
 	return p.seq()
 }
 
-// liveBytes returns how many bytes it takes to carry the group forward. It stops counting above limit.
+// liveBytes returns how many bytes it takes to carry the group forward. It stops counting above
+// limit.
 func (g *Group) liveBytes(limit int64) int64 {
 	n := int64(g.w.cpBytes) + 3*recordSize
 	for _, c := range g.locs[g.firstLive():] {
@@ -107,7 +109,8 @@ func (g *Group) liveBytes(limit int64) int64 {
 	return n
 }
 
-// lastIn returns the index of the group's last live entry up to file seq. A checkpoint at that index makes the file unneeded.
+// lastIn returns the index of the group's last live entry up to file seq. A checkpoint at that
+// index makes the file unneeded.
 func (g *Group) lastIn(seq uint32) uint64 {
 	index := g.w.cpIndex
 	for i := g.firstLive(); i < len(g.locs) && g.locs[i].seq <= seq; i++ {

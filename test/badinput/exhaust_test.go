@@ -19,7 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// TestLimitsThatDoNotFitAreRefused checks that memory limits which exceed the machine's memory are refused, in one line with the numbers.
+// TestLimitsThatDoNotFitAreRefused checks that memory limits which exceed the machine's memory are
+// refused, in one line with the numbers.
 func TestLimitsThatDoNotFitAreRefused(t *testing.T) {
 	t.Parallel()
 	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--memory-limit", "100MiB"), "--memory-limit", "100MiB is too little", "256MiB")
@@ -27,8 +28,9 @@ func TestLimitsThatDoNotFitAreRefused(t *testing.T) {
 	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--max-open-files", "1000000000"), "file descriptors are needed", "1250000000 segments", "the process may have", "ulimit -n")
 }
 
-// TestFewDescriptorsAreEnough starts a server with the descriptor limit that many systems have by default. The server must start, say what it has
-// reduced, and survive more connections than it can have.
+// TestFewDescriptorsAreEnough starts a server with the descriptor limit that many systems have by
+// default. The server must start, say what it has reduced, and survive more connections than it can
+// have.
 func TestFewDescriptorsAreEnough(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -97,8 +99,9 @@ func fillTo(t *testing.T, dir string, freeMiB int64) (name string) {
 	return name
 }
 
-// TestRealDiskFull fills the disk of a server, first below its reserve and then completely. The server must refuse writes with KAFKA_STORAGE_ERROR
-// and a line in the log, serve reads, lose nothing that it has acknowledged, and accept writes again when there is space.
+// TestRealDiskFull fills the disk of a server, first below its reserve and then completely. The
+// server must refuse writes with KAFKA_STORAGE_ERROR and a line in the log, serve reads, lose
+// nothing that it has acknowledged, and accept writes again when there is space.
 func TestRealDiskFull(t *testing.T) {
 	t.Parallel()
 	disk := smallDisk(t, 700)

@@ -20,13 +20,15 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// flooded is the least duration of the flood. floodBound is how long it may take on a slow machine until each kind of client has done its work.
+// flooded is the least duration of the flood. floodBound is how long it may take on a slow machine
+// until each kind of client has done its work.
 const (
 	flooded    = 6 * time.Second
 	floodBound = 4 * time.Minute
 )
 
-// flood runs clients that misbehave, many of each kind at a time. Each repeats its work until ctx ends, which also closes its connections.
+// flood runs clients that misbehave, many of each kind at a time. Each repeats its work until ctx
+// ends, which also closes its connections.
 type flood struct {
 	ctx  context.Context
 	addr string
@@ -36,7 +38,8 @@ type flood struct {
 	done map[string]int // how often each kind has done its work
 }
 
-// attack repeats once. A patient client then keeps its connection open as long as the flood lasts, and reads nothing.
+// attack repeats once. A patient client then keeps its connection open as long as the flood lasts,
+// and reads nothing.
 func (f *flood) attack(kind string, attackers int, patient bool, once func(c net.Conn) bool) {
 	f.mu.Lock()
 	f.done[kind] = 0
@@ -76,7 +79,8 @@ func (f *flood) missing() (kinds []string) {
 	return kinds
 }
 
-// bombOf returns a batch with a record that decompresses to so many bytes, for a topic that makes the server decompress it.
+// bombOf returns a batch with a record that decompresses to so many bytes, for a topic that makes
+// the server decompress it.
 func bombOf(t *testing.T, codec record.Codec, size int) []byte {
 	t.Helper()
 	b := record.NewBuilder()
@@ -89,8 +93,9 @@ func bombOf(t *testing.T, codec record.Codec, size int) []byte {
 	return out
 }
 
-// TestMemoryStaysWithinItsLimit gives a server little memory, and uses everything that needs some: connections that stall, large frames, requests
-// that are large when they are decoded, answers that nobody reads, and small batches that decompress to large ones. The memory must stay within the
+// TestMemoryStaysWithinItsLimit gives a server little memory, and uses everything that needs some:
+// connections that stall, large frames, requests that are large when they are decoded, answers that
+// nobody reads, and small batches that decompress to large ones. The memory must stay within the
 // limit. The server must keep running, and serve as before in the end.
 func TestMemoryStaysWithinItsLimit(t *testing.T) {
 	long.Test(t)
@@ -182,7 +187,8 @@ func TestMemoryStaysWithinItsLimit(t *testing.T) {
 		m := s.metrics(t)
 		return time.Now().After(least) && len(f.missing()) == 0 && counted(m, "connections_cut_total", "answer not read")+counted(m, "connections_cut_total", "out of memory") > 0
 	})
-	// These are more connections than the server allows. They come last, because they could keep the others out.
+	// These are more connections than the server allows. They come last, because they could keep
+	// the others out.
 	f.attack("a connection of the rest", 600, true, func(net.Conn) bool { return true })
 	f.until(t, "no connection was refused", func() bool {
 		return len(f.missing()) == 0 && counted(s.metrics(t), "connections_refused_total", "too many connections") > 0

@@ -18,8 +18,9 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// TestGreedyClientsHarmNobody gives a server little memory. One client creates topics without end, until it is told that there is no memory for more.
-// Then a group of consumers subscribes to all of them by a regular expression. Meanwhile another client works as before.
+// TestGreedyClientsHarmNobody gives a server little memory. One client creates topics without end,
+// until it is told that there is no memory for more. Then a group of consumers subscribes to all of
+// them by a regular expression. Meanwhile another client works as before.
 func TestGreedyClientsHarmNobody(t *testing.T) {
 	long.Test(t)
 	t.Parallel()

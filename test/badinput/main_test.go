@@ -1,5 +1,6 @@
-// Package badinput gives wrong input to server processes: command lines, data directories, and bytes on the wire. A server must say in one clear line
-// what is wrong, not change its data, and continue to serve others.
+// Package badinput gives wrong input to server processes: command lines, data directories, and
+// bytes on the wire. A server must say in one clear line what is wrong, not change its data, and
+// continue to serve others.
 package badinput
 
 import (
@@ -160,8 +161,8 @@ func (s *server) await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// refuses starts a server that must not start. It must end by itself with an exit code that is not 0, and say why in one line that contains all the
-// words.
+// refuses starts a server that must not start. It must end by itself with an exit code that is not
+// 0, and say why in one line that contains all the words.
 func refuses(t *testing.T, args []string, words ...string) {
 	t.Helper()
 	s := start(t, args...)
@@ -251,7 +252,8 @@ func roundTrip(t *testing.T, broker, topic, value string) []string {
 	}
 }
 
-// usedDir makes a data directory with a record in it, by a single node that was stopped in an orderly way.
+// usedDir makes a data directory with a record in it, by a single node that was stopped in an
+// orderly way.
 func usedDir(t *testing.T, more ...string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")

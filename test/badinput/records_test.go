@@ -127,8 +127,9 @@ func TestBadRecordsAreRefused(t *testing.T) {
 	s.unharmed(t)
 }
 
-// TestCountBeyondRecordsIsRefused sends a batch whose header says that it has a thousand million records. It has three. If it were accepted it would
-// occupy as many offsets, and Java consumers could not read past it.
+// TestCountBeyondRecordsIsRefused sends a batch whose header says that it has a thousand million
+// records. It has three. If it were accepted it would occupy as many offsets, and Java consumers
+// could not read past it.
 func TestCountBeyondRecordsIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
@@ -156,7 +157,8 @@ func TestProduceToUnknownTopicCreatesNothing(t *testing.T) {
 	s.unharmed(t)
 }
 
-// createRecompressed creates a topic with compression.type snappy, for which the leader decompresses batches with other codecs.
+// createRecompressed creates a topic with compression.type snappy, for which the leader
+// decompresses batches with other codecs.
 func (s *target) createRecompressed(t *testing.T) {
 	t.Helper()
 	create := kmsg.NewPtrCreateTopicsRequest()
@@ -187,7 +189,8 @@ func bomb(t *testing.T, codec record.Codec) []byte {
 	return out
 }
 
-// TestBombIsNotInflated sends a batch that grows a thousandfold to a topic for which the leader decompresses it.
+// TestBombIsNotInflated sends a batch that grows a thousandfold to a topic for which the leader
+// decompresses it.
 func TestBombIsNotInflated(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
@@ -199,8 +202,8 @@ func TestBombIsNotInflated(t *testing.T) {
 	s.unharmed(t)
 }
 
-// TestManyBombsAtOnceStayBounded sends many such batches at once. The memory for decompressing them must be limited for the node, and not for each
-// batch.
+// TestManyBombsAtOnceStayBounded sends many such batches at once. The memory for decompressing them
+// must be limited for the node, and not for each batch.
 func TestManyBombsAtOnceStayBounded(t *testing.T) {
 	long.Test(t)
 	t.Parallel()

@@ -41,7 +41,8 @@ func TestBadCommandLineIsRefused(t *testing.T) {
 	}
 }
 
-// TestEveryProblemIsListed checks that all errors of a command line are reported at once, one line for each flag.
+// TestEveryProblemIsListed checks that all errors of a command line are reported at once, one line
+// for each flag.
 func TestEveryProblemIsListed(t *testing.T) {
 	t.Parallel()
 	s := start(t, "--node-id", "1", "--peers", "1@127.0.0.1:5001,2@127.0.0.1:5002", "--log-level", "loud", "--num-partitions", "0")
@@ -61,7 +62,8 @@ func TestEveryProblemIsListed(t *testing.T) {
 	}
 }
 
-// TestPortInUseIsRefused: the node has opened its log by then. So the bytes of the log may change, but not its contents.
+// TestPortInUseIsRefused: the node has opened its log by then. So the bytes of the log may change,
+// but not its contents.
 func TestPortInUseIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, flag := range []string{"--kafka-addr", "--admin-addr", "--raft-addr"} {
@@ -203,7 +205,8 @@ func TestNewerFormatIsRefused(t *testing.T) {
 		for _, name := range files[len(files)-1:] {
 			change(t, name, func(b []byte) []byte {
 				restore[name] = slices.Clone(b)
-				// Magic, version, and the checksum of the page without the checksum itself; see docs/wal-format.md.
+				// Magic, version, and the checksum of the page without the checksum itself; see
+				// docs/wal-format.md.
 				const page = 4096
 				binary.LittleEndian.PutUint32(b[8:], binary.LittleEndian.Uint32(b[8:])+1)
 				binary.LittleEndian.PutUint32(b[12:], crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:page]))

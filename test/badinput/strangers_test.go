@@ -23,7 +23,8 @@ func pair(t *testing.T, raft [2]string) (nodes [2]*server, args [2][]string) {
 	return nodes, args
 }
 
-// TestNodeOfAnotherClusterIsRefused: a node of another cluster is started at the address of a node that has ended.
+// TestNodeOfAnotherClusterIsRefused: a node of another cluster is started at the address of a node
+// that has ended.
 func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 3)
@@ -35,7 +36,8 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	roundTrip(t, flagOf(args[0], "--kafka-addr"), "theirs", "unharmed")
 }
 
-// TestPeersOfTwoClustersAreRefused: the --peers of a new node name nodes of two clusters. It must join neither.
+// TestPeersOfTwoClustersAreRefused: the --peers of a new node name nodes of two clusters. It must
+// join neither.
 func TestPeersOfTwoClustersAreRefused(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 5)
@@ -45,7 +47,8 @@ func TestPeersOfTwoClustersAreRefused(t *testing.T) {
 		"--peers", fmt.Sprintf("1@%s,2@%s,3@%s", p[0], p[3], p[4])), "node 1", "node 2", "--peers", "one cluster")
 }
 
-// TestNodeIDOfAMemberIsRefused: a node with an empty disk, or with the command line of another one, must not join under an id that is in use.
+// TestNodeIDOfAMemberIsRefused: a node with an empty disk, or with the command line of another one,
+// must not join under an id that is in use.
 func TestNodeIDOfAMemberIsRefused(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 3)
@@ -57,8 +60,9 @@ func TestNodeIDOfAMemberIsRefused(t *testing.T) {
 	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--node-id", "2", "--raft-addr", p[1], "--peers", peers), "node 2", "--node-id")
 }
 
-// TestTwoNodesOfOneIDDoNotFormACluster: both nodes have --node-id 1, and each has the other in its --peers as node 2. The one that finds out first
-// says so and ends. The other one then waits for node 2, and must not serve without it.
+// TestTwoNodesOfOneIDDoNotFormACluster: both nodes have --node-id 1, and each has the other in its
+// --peers as node 2. The one that finds out first says so and ends. The other one then waits for
+// node 2, and must not serve without it.
 func TestTwoNodesOfOneIDDoNotFormACluster(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 2)
@@ -87,7 +91,8 @@ func TestTwoNodesOfOneIDDoNotFormACluster(t *testing.T) {
 	}
 }
 
-// TestAddressOfAnotherNodeIsRefused: the node has the command line of node 1, and the address of node 2.
+// TestAddressOfAnotherNodeIsRefused: the node has the command line of node 1, and the address of
+// node 2.
 func TestAddressOfAnotherNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 2)

@@ -21,8 +21,9 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// maxRSS is the memory that the server may use at its peak. It is the sum of the limit on requests (48 MiB), the cache of the log (48 MiB) and a
-// frame of the largest size (100 MiB), and what Go's garbage collector needs in addition.
+// maxRSS is the memory that the server may use at its peak. It is the sum of the limit on requests
+// (48 MiB), the cache of the log (48 MiB) and a frame of the largest size (100 MiB), and what Go's
+// garbage collector needs in addition.
 const maxRSS = 400 << 20
 
 // target is a server that gets wrong input.
@@ -163,7 +164,8 @@ func TestGarbageOnTheKafkaPort(t *testing.T) {
 		s.closes(t, b)
 	}
 	s.unharmed(t)
-	// Noise with the length of a frame. The client closes its side, so that an incomplete frame ends, too.
+	// Noise with the length of a frame. The client closes its side, so that an incomplete frame
+	// ends, too.
 	for range 200 {
 		noise := make([]byte, 300)
 		if _, err := rand.Read(noise); err != nil {
@@ -175,7 +177,8 @@ func TestGarbageOnTheKafkaPort(t *testing.T) {
 	s.unharmed(t)
 }
 
-// ends sends bytes and closes the client's side. The server may answer, and must close the connection.
+// ends sends bytes and closes the client's side. The server may answer, and must close the
+// connection.
 func (s *target) ends(t *testing.T, b []byte) {
 	t.Helper()
 	c := s.dial(t)
@@ -188,7 +191,8 @@ func (s *target) ends(t *testing.T, b []byte) {
 	}
 }
 
-// TestOversizedFramesAreNotAllocated: a frame length of the largest size must not allocate memory, and a larger one must close the connection.
+// TestOversizedFramesAreNotAllocated: a frame length of the largest size must not allocate memory,
+// and a larger one must close the connection.
 func TestOversizedFramesAreNotAllocated(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
@@ -217,7 +221,8 @@ func TestOversizedFramesAreNotAllocated(t *testing.T) {
 	}
 }
 
-// TestLargestFramesSentAtOnce: the server reads large frames until they reach the limit of the node. Then it does not read from further sockets.
+// TestLargestFramesSentAtOnce: the server reads large frames until they reach the limit of the
+// node. Then it does not read from further sockets.
 func TestLargestFramesSentAtOnce(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
@@ -243,7 +248,8 @@ func TestLargestFramesSentAtOnce(t *testing.T) {
 	s.unharmed(t)
 }
 
-// TestHostileLengths sends every request type and version with lengths far beyond the frame, wherever the request can have one.
+// TestHostileLengths sends every request type and version with lengths far beyond the frame,
+// wherever the request can have one.
 func TestHostileLengths(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)
@@ -305,7 +311,8 @@ func TestUnknownAPIClosesTheConnection(t *testing.T) {
 	if want := []byte{0, 35, 0, 0, 0, 1, 0, 18, 0, 0, 0, 5}; !bytes.Equal(body, want) {
 		t.Errorf("ApiVersions v99 is answered with % x, want % x", body, want)
 	}
-	// The connection must stay open, since the client continues with a version that the server knows.
+	// The connection must stay open, since the client continues with a version that the server
+	// knows.
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(3)
 	if _, err := exchange(c, req); err != nil {
@@ -313,8 +320,9 @@ func TestUnknownAPIClosesTheConnection(t *testing.T) {
 	}
 }
 
-// TestSlowHalfFramesHoldNobodyUp: clients that stop in the middle of a request must not delay others. They must still be connected when the others
-// have been served, unless the machine was so slow that the server has closed their connections.
+// TestSlowHalfFramesHoldNobodyUp: clients that stop in the middle of a request must not delay
+// others. They must still be connected when the others have been served, unless the machine was so
+// slow that the server has closed their connections.
 func TestSlowHalfFramesHoldNobodyUp(t *testing.T) {
 	t.Parallel()
 	s := newTarget(t)

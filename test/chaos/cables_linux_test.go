@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cables is a network of the kernel. Each node has a network namespace, which a veth pair connects to a bridge in the test's own namespace. Nothing
-// of it is reachable from outside. A cut cable loses packets below TCP, so that there is neither a reset nor an end of file.
+// cables is a network of the kernel. Each node has a network namespace, which a veth pair connects
+// to a bridge in the test's own namespace. Nothing of it is reachable from outside. A cut cable
+// loses packets below TCP, so that there is neither a reset nor an end of file.
 type cables struct {
 	r *run
 	n int
@@ -53,7 +54,8 @@ func (c *cables) attach(m *machine) error {
 
 func (c *cables) close() {
 	for _, m := range c.r.machines {
-		// The kernel removes the veth pair with the namespace, but possibly later, and the next cluster uses the same names.
+		// The kernel removes the veth pair with the namespace, but possibly later, and the next
+		// cluster uses the same names.
 		_ = command("ip", "link", "del", m.name)
 		_ = command("ip", "netns", "del", m.name)
 	}
@@ -90,7 +92,8 @@ func (c *cables) heal() error {
 // nowhere is a link address that no machine has.
 const nowhere = "02:00:00:00:00:77"
 
-// lose sends the packets from one machine to another to an address that nobody has. from is nil for the packets of the clients.
+// lose sends the packets from one machine to another to an address that nobody has. from is nil for
+// the packets of the clients.
 func lose(from, to *machine) error {
 	args := []string{"neigh", "replace", to.ip, "lladdr", nowhere, "nud", "permanent", "dev", "hub"}
 	if from != nil {
@@ -160,7 +163,8 @@ func (c *cables) oneWay(inward bool) func(context.Context, *run, shot) (bool, er
 	}
 }
 
-// reaches tries to connect from one machine to the Raft port of another. from is nil for the clients.
+// reaches tries to connect from one machine to the Raft port of another. from is nil for the
+// clients.
 func reaches(from, to *machine) bool {
 	dial := func() bool {
 		c, err := net.DialTimeout("tcp", to.raft, 500*time.Millisecond)

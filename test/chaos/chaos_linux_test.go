@@ -19,15 +19,18 @@ import (
 
 const (
 	partitions = 6 // of each topic
-	// episode is how long there are faults in a cluster, before everything is checked and the next cluster begins.
+	// episode is how long there are faults in a cluster, before everything is checked and the next
+	// cluster begins.
 	episode = 90 * time.Second
-	// floor is the least average number of records that must be acknowledged in a second. With fewer the run has tested nothing.
+	// floor is the least average number of records that must be acknowledged in a second. With
+	// fewer the run has tested nothing.
 	floor = 50
 	// maxRSS is the memory that the process of a node may use.
 	maxRSS = 512 << 20
 )
 
-// topics are the topics that are written to: the first by idempotent producers, the second by one without idempotence.
+// topics are the topics that are written to: the first by idempotent producers, the second by one
+// without idempotence.
 var topics = []string{"orders", "plain"}
 
 // accounts are the topics between which money is moved in transactions, with their partitions.
@@ -46,7 +49,8 @@ type tally struct {
 	under        time.Duration
 }
 
-// TestChaos causes faults for CHRONIK_CHAOS_MINUTES, from seed CHRONIK_CHAOS_SEED. Without these it kills a node and cuts another one off.
+// TestChaos causes faults for CHRONIK_CHAOS_MINUTES, from seed CHRONIK_CHAOS_SEED. Without these it
+// kills a node and cuts another one off.
 func TestChaos(t *testing.T) {
 	seed := uint64(setting(t, envSeed, 1))
 	minutes := setting(t, envMinutes, 0)
@@ -81,8 +85,9 @@ func (a *tally) mustHaveFired(t *testing.T, minutes float64) {
 	}
 }
 
-// unfired returns the faults that have not happened. Those of the shortest run always happen. In a long run a fault may have no effect: cutting a
-// link does nothing while the node at its end is down. But it must not fail to happen three times in a row, nor may half of all faults.
+// unfired returns the faults that have not happened. Those of the shortest run always happen. In a
+// long run a fault may have no effect: cutting a link does nothing while the node at its end is
+// down. But it must not fail to happen three times in a row, nor may half of all faults.
 func (a *tally) unfired(minutes float64) (why []string) {
 	chances := 1
 	if minutes > 0 {
@@ -133,7 +138,8 @@ func (a *tally) report(t *testing.T) {
 		a.under.Round(time.Second), a.acked, a.unknown, a.gap.Round(time.Millisecond), a.peakRSS>>20, strings.Join(lines, "\n"))
 }
 
-// runEpisode runs a cluster of three to five nodes. Every second one is on cables, if the test may set them up.
+// runEpisode runs a cluster of three to five nodes. Every second one is on cables, if the test may
+// set them up.
 func runEpisode(t *testing.T, seed, number uint64, length time.Duration, total *tally) {
 	t.Helper()
 	machines := 3 + int((seed+number)%3)
@@ -175,7 +181,8 @@ func runEpisode(t *testing.T, seed, number uint64, length time.Duration, total *
 	}
 }
 
-// kinds returns the faults that are possible here. A run of a few seconds has only the most common ones.
+// kinds returns the faults that are possible here. A run of a few seconds has only the most common
+// ones.
 func (r *run) kinds(length time.Duration) (machines, links []kind) {
 	if length < 10*time.Second {
 		return onProcesses[:1], r.network.kinds()[:1]

@@ -15,7 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// diskBytes is the size of a machine's disk. It holds the space that the server keeps free, its reserve, a small log, and the records of a run.
+// diskBytes is the size of a machine's disk. It holds the space that the server keeps free, its
+// reserve, a small log, and the records of a run.
 const diskBytes = 1 << 30
 
 // mountDisk mounts a disk for one machine at dir: ext4 in a file.
@@ -92,8 +93,8 @@ func traces() error {
 	return command("strace", "-f", "-o", "/dev/null", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO:when=1", "true")
 }
 
-// failedSync lets syncs of a node fail, one on each thread. The node must end with an exit code and say why. What it has acknowledged must be on the
-// disk.
+// failedSync lets syncs of a node fail, one on each thread. The node must end with an exit code and
+// say why. What it has acknowledged must be on the disk.
 var failedSync = kind{name: "failed fsync", alone: true, do: func(ctx context.Context, r *run, s shot) (bool, error) {
 	m := r.machines[s.a]
 	seen := filepath.Join(r.dir, fmt.Sprintf("strace-%d", m.node.PID()))

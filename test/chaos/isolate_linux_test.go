@@ -10,14 +10,16 @@ import (
 	"syscall"
 )
 
-// envIsolated tells the process in the namespaces that it is the isolated one, and where the server is.
+// envIsolated tells the process in the namespaces that it is the isolated one, and where the server
+// is.
 const envIsolated = "CHRONIK_CHAOS_SERVER"
 
 // notIsolated is the exit code of a process that can't set up its namespaces.
 const notIsolated = 97
 
-// isolate runs this test binary in mount, network and process namespaces of its own, and returns its exit code. The disks that it mounts, its links
-// and its servers disappear with it, however it ends.
+// isolate runs this test binary in mount, network and process namespaces of its own, and returns
+// its exit code. The disks that it mounts, its links and its servers disappear with it, however it
+// ends.
 func isolate(bin string) (int, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -39,8 +41,8 @@ func isolate(bin string) (int, error) {
 	return 0, err
 }
 
-// enterIsolation sets up the namespaces: mounts are not visible outside, /proc shows the processes of the namespace, and the loopback interface
-// works.
+// enterIsolation sets up the namespaces: mounts are not visible outside, /proc shows the processes
+// of the namespace, and the loopback interface works.
 func enterIsolation() error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("private mounts: %w", err)

@@ -14,7 +14,8 @@ import (
 // clients is the name of all clients in the network of proxies.
 const clients = "clients"
 
-// links is a network of proxies on loopback, with one in front of the Raft port and one in front of the Kafka port of each node.
+// links is a network of proxies on loopback, with one in front of the Raft port and one in front of
+// the Kafka port of each node.
 type links struct {
 	*proxy.Network
 }

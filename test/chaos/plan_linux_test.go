@@ -10,21 +10,24 @@ import (
 // kind is a kind of fault.
 type kind struct {
 	name string
-	// alone is true if nothing else may go wrong at the same time, because the fault needs a sound cluster.
+	// alone is true if nothing else may go wrong at the same time, because the fault needs a sound
+	// cluster.
 	alone bool
-	// do causes the fault, waits as long as the shot says, and ends it. It returns whether the fault has had an effect: cutting a link that nobody
-	// uses has none. An error is a violation.
+	// do causes the fault, waits as long as the shot says, and ends it. It returns whether the
+	// fault has had an effect: cutting a link that nobody uses has none. An error is a violation.
 	do func(ctx context.Context, r *run, s shot) (took bool, err error)
 }
 
-// shot is the random part of a fault: the machines (indexes, a is not b), how long it lasts, and bits for further choices.
+// shot is the random part of a fault: the machines (indexes, a is not b), how long it lasts, and
+// bits for further choices.
 type shot struct {
 	a, b int
 	wait time.Duration
 	bits uint64
 }
 
-// round is the faults that happen at the same time: one of the machines, one of the network, or both. The second begins after offset.
+// round is the faults that happen at the same time: one of the machines, one of the network, or
+// both. The second begins after offset.
 type round struct {
 	machine, network   *kind
 	onMachine, onLinks shot

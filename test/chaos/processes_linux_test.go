@@ -57,7 +57,8 @@ func killStarting(ctx context.Context, r *run, s shot) (bool, error) {
 	return true, nil
 }
 
-// stops is how long an orderly stop may take: what the server promises, and more for a busy machine.
+// stops is how long an orderly stop may take: what the server promises, and more for a busy
+// machine.
 const stops = 3 * time.Minute
 
 func terminate(ctx context.Context, r *run, s shot) (bool, error) {
@@ -85,8 +86,9 @@ func statusOf(pid int) string {
 	return string(b)
 }
 
-// wipe empties the disk of a node. The node has forgotten its votes, so that the cluster must refuse its old id. It joins under a new id and takes
-// over the replicas of the old one. The old node is removed from the cluster, and another node votes on the metadata in its place.
+// wipe empties the disk of a node. The node has forgotten its votes, so that the cluster must
+// refuse its old id. It joins under a new id and takes over the replicas of the old one. The old
+// node is removed from the cluster, and another node votes on the metadata in its place.
 func wipe(ctx context.Context, r *run, s shot) (bool, error) {
 	m := r.machines[s.a]
 	m.node.Kill()
@@ -119,7 +121,8 @@ func wipe(ctx context.Context, r *run, s shot) (bool, error) {
 	return true, r.replace(ctx, int32(old), int32(m.node.ID))
 }
 
-// empty removes the contents of a directory, and not the directory itself, which may be a mount point.
+// empty removes the contents of a directory, and not the directory itself, which may be a mount
+// point.
 func empty(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {

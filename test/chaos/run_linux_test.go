@@ -24,7 +24,8 @@ import (
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
-// machine is where a node runs: its addresses, its disk, its cable. After its disk was emptied it has another node.
+// machine is where a node runs: its addresses, its disk, its cable. After its disk was emptied it
+// has another node.
 type machine struct {
 	name                            string
 	kafka, raft, admin              string // where the server listens
@@ -64,10 +65,12 @@ type run struct {
 	peakRSS int64
 }
 
-// recovers is how long the cluster may take to recover after the end of all faults: for an election, a start, and a write on each partition.
+// recovers is how long the cluster may take to recover after the end of all faults: for an
+// election, a start, and a write on each partition.
 const recovers = 3 * time.Minute
 
-// start starts a cluster. With onCables it uses a network of the kernel instead of proxies, with disks each node has a disk of its own.
+// start starts a cluster. With onCables it uses a network of the kernel instead of proxies, with
+// disks each node has a disk of its own.
 func (r *run) start(ctx context.Context, machines int, onCables, disks bool) error {
 	if onCables {
 		var err error
@@ -203,7 +206,8 @@ func (r *run) leader(ctx context.Context, s shot) *machine {
 	return r.machines[s.a]
 }
 
-// replace moves every replica of a lost node to another one, and removes the lost node from the cluster.
+// replace moves every replica of a lost node to another one, and removes the lost node from the
+// cluster.
 func (r *run) replace(ctx context.Context, old, to int32) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*recovers)
 	defer cancel()
@@ -231,7 +235,8 @@ func (r *run) replace(ctx context.Context, old, to int32) error {
 	return nil
 }
 
-// reassign asks for the moves that have not begun. It returns an error until no partition names the old node or is being moved.
+// reassign asks for the moves that have not begun. It returns an error until no partition names the
+// old node or is being moved.
 func (r *run) reassign(ctx context.Context, old, to int32) error {
 	details, err := r.admin.ListTopicsWithInternal(ctx)
 	if err != nil {
@@ -426,9 +431,10 @@ func (r *run) stop() {
 	}
 }
 
-// side creates and deletes topics during the faults, and keeps every third. It returns the topics that must exist in the end, and those that must
-// not. It sends each request to create a topic once, and ignores the topic if there is no answer, because a second request could arrive after the
-// topic was deleted, and create it again.
+// side creates and deletes topics during the faults, and keeps every third. It returns the topics
+// that must exist in the end, and those that must not. It sends each request to create a topic
+// once, and ignores the topic if there is no answer, because a second request could arrive after
+// the topic was deleted, and create it again.
 func (r *run) side(ctx context.Context) (stays, gone []string) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(r.brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.DialTimeout(2*time.Second), kgo.RequestRetries(0))
 	if err != nil {
@@ -457,7 +463,8 @@ func (r *run) side(ctx context.Context) (stays, gone []string) {
 	return stays, gone
 }
 
-// ask repeats a request if the answer was lost. The error already then means that it has been carried out.
+// ask repeats a request if the answer was lost. The error already then means that it has been
+// carried out.
 func (r *run) ask(ctx context.Context, f func(context.Context) error, already error) bool {
 	for range 3 {
 		one, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -26,7 +26,8 @@ const (
 	killWait  = 2 * time.Minute // how long a kill waits until the last killed node is ready
 )
 
-// cluster is the cluster under test, and an HTTP server through which the clients' programs have leaders killed.
+// cluster is the cluster under test, and an HTTP server through which the clients' programs have
+// leaders killed.
 type cluster struct {
 	ctx     context.Context // ends when the cluster can no longer be used
 	cancel  context.CancelCauseFunc
@@ -49,7 +50,8 @@ type cluster struct {
 	longest       time.Duration // the longest time from a start until the node was ready
 }
 
-// startNodes starts the nodes. foreign is a file with the certificate of an authority that has issued nothing.
+// startNodes starts the nodes. foreign is a file with the certificate of an authority that has
+// issued nothing.
 func startNodes(ctx context.Context, bin, dir string) (nodes *harness.Cluster, foreign string, err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, "", err
@@ -180,7 +182,8 @@ func (c *cluster) victim(topic, partition, group, transactional string) (func(co
 	}, nil
 }
 
-// kill kills the node that find returns, and has it started again. It first waits until the last killed node is ready, so that at most one is down.
+// kill kills the node that find returns, and has it started again. It first waits until the last
+// killed node is ready, so that at most one is down.
 func (c *cluster) kill(ctx context.Context, find func(context.Context) (int32, error)) (int, error) {
 	select {
 	case <-c.turn:

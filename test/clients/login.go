@@ -24,12 +24,14 @@ import (
 var loginCases = []string{"create-topic", "group", "wrong-password", "foreign-authority", "session"}
 
 const (
-	// sessionTime is how long a client may use a connection before it has to log in again: the shortest that a server takes.
+	// sessionTime is how long a client may use a connection before it has to log in again: the
+	// shortest that a server takes.
 	sessionTime = 30 * time.Second
 	password    = "a password, with a comma"
 )
 
-// secure gives the nodes certificates and SASL_SSL listeners. foreign is a file with the certificate of an authority that has issued none of them.
+// secure gives the nodes certificates and SASL_SSL listeners. foreign is a file with the
+// certificate of an authority that has issued none of them.
 func secure(nodes *harness.Cluster, dir string) (foreign string, err error) {
 	t, err := harness.NewTLS(dir, len(nodes.Nodes))
 	if err != nil {
@@ -44,7 +46,8 @@ func secure(nodes *harness.Cluster, dir string) (foreign string, err error) {
 		nodes.Secure(t, "--kafka-config", fmt.Sprintf("connections.max.reauth.ms=%d", sessionTime.Milliseconds())))
 }
 
-// replaceCertificates replaces the certificates of all nodes, and waits until clients are shown the new ones.
+// replaceCertificates replaces the certificates of all nodes, and waits until clients are shown the
+// new ones.
 func (c *cluster) replaceCertificates(ctx context.Context) error {
 	if err := c.nodes.TLS.Issue(); err != nil {
 		return err

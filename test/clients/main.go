@@ -1,5 +1,6 @@
-// Command clients runs the client matrix: unmodified Kafka clients in many languages use a cluster of three nodes, whose leaders are killed meanwhile.
-// README.md describes the programs, their environment and their output.
+// Command clients runs the client matrix: unmodified Kafka clients in many languages use a cluster
+// of three nodes, whose leaders are killed meanwhile. README.md describes the programs, their
+// environment and their output.
 package main
 
 import (
@@ -110,7 +111,8 @@ func run(ctx context.Context, o options) (err error) {
 	return nil
 }
 
-// matrix installs all programs, and then runs them with one cluster: first without TLS, then over TLS with a login.
+// matrix installs all programs, and then runs them with one cluster: first without TLS, then over
+// TLS with a login.
 func matrix(ctx context.Context, o options, bin string, programs []*program) ([]row, error) {
 	installAll(ctx, o, programs)
 	c, err := startCluster(ctx, bin, filepath.Join(o.dir, "cluster"), o.peer)
@@ -152,7 +154,8 @@ func matrix(ctx context.Context, o options, bin string, programs []*program) ([]
 	return withLogins(rows, logins), ctx.Err()
 }
 
-// judgeAll runs programs, those that fail once more by themselves, and returns a row for each client.
+// judgeAll runs programs, those that fail once more by themselves, and returns a row for each
+// client.
 func (c *cluster) judgeAll(ctx context.Context, o options, slots int, programs []*program) ([]row, error) {
 	began, kills := time.Now(), c.kills
 	c.runAll(o, slots, programs)
@@ -200,9 +203,10 @@ func installAll(ctx context.Context, o options, programs []*program) {
 	fmt.Printf("installed in %v\n", time.Since(began).Round(time.Second))
 }
 
-// secondRun runs a program that failed once more by itself. In the first run, the kills of all programs affect each of them, and many clients give up, or
-// reorder records that they send again, when the third node dies within ten seconds. The first failures are printed, and the table notes the second run. A
-// server error that shows in both runs fails the matrix.
+// secondRun runs a program that failed once more by itself. In the first run, the kills of all
+// programs affect each of them, and many clients give up, or reorder records that they send again,
+// when the third node dies within ten seconds. The first failures are printed, and the table notes
+// the second run. A server error that shows in both runs fails the matrix.
 func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	for _, r := range first {
 		for _, f := range r.failures {
@@ -220,7 +224,8 @@ func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	return second
 }
 
-// inSlots calls do for every program, with as many at a time as their weights allow. Those with the longest time limits start first.
+// inSlots calls do for every program, with as many at a time as their weights allow. Those with the
+// longest time limits start first.
 func inSlots(slots int, programs []*program, do func(*program)) {
 	var mu sync.Mutex
 	free := sync.NewCond(&mu)

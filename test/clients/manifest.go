@@ -152,7 +152,8 @@ func shorten(programs []*program) []*program {
 	return out
 }
 
-// missing returns nil if every command is on the PATH. Otherwise the program is skipped, or fails if the command is required.
+// missing returns nil if every command is on the PATH. Otherwise the program is skipped, or fails
+// if the command is required.
 func missing(toolchain, required []string) *outcome {
 	for _, t := range toolchain {
 		names := strings.Split(t, "|")

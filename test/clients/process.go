@@ -25,8 +25,9 @@ const (
 	cannot   = 77       // the exit code of a program that cannot run on this machine
 )
 
-// linger is how long to wait for the rest of a program's output after it has ended. If the output is still open then, the program has left another process
-// running. The time is long enough for a busy machine.
+// linger is how long to wait for the rest of a program's output after it has ended. If the output
+// is still open then, the program has left another process running. The time is long enough for a
+// busy machine.
 var linger = 20 * time.Second
 
 // line is the line that a program prints for a case.

@@ -17,7 +17,8 @@ import (
 // codecRecords is how many records a client sends with each codec.
 const codecRecords = 1000
 
-// checkStored checks on every node's disk that the topic of a codec has all records, in order of offset, valid, and compressed as the client sent them.
+// checkStored checks on every node's disk that the topic of a codec has all records, in order of
+// offset, valid, and compressed as the client sent them.
 func checkStored(ctx context.Context, c *cluster, topic, codec string) error {
 	want, err := record.ParseCodec(codec)
 	if err != nil || c.peer {
@@ -31,7 +32,8 @@ func checkStored(ctx context.Context, c *cluster, topic, codec string) error {
 	return nil
 }
 
-// awaitStored reads the segments until all records are there, because followers apply them slightly later than the leader.
+// awaitStored reads the segments until all records are there, because followers apply them slightly
+// later than the leader.
 func awaitStored(ctx context.Context, data, topic string, want record.Codec) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -78,7 +80,8 @@ func readStored(data, topic string, want record.Codec) error {
 			return fmt.Errorf("%s: %w", filepath.Base(path), err)
 		}
 	}
-	// Clients send a batch uncompressed if compression would make it longer, which happens with one or two records.
+	// Clients send a batch uncompressed if compression would make it longer, which happens with one
+	// or two records.
 	if next < codecRecords || inCodec*100 < int(next)*99 {
 		return fmt.Errorf("%d of %d records are stored as %s, there should be %d", inCodec, next, want, codecRecords)
 	}

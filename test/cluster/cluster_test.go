@@ -1,4 +1,5 @@
-// Package cluster tests servers as real processes: when leaders die, nothing acknowledged may be lost.
+// Package cluster tests servers as real processes: when leaders die, nothing acknowledged may be
+// lost.
 package cluster
 
 import (
@@ -155,7 +156,8 @@ func (l *load) progress(t *testing.T, n int) {
 	within(t, func(ctx context.Context) error { return l.ledger.Await(ctx, n) })
 }
 
-// finish stops the load and checks every acknowledged record: it is there once, at its offset, in order, and with the same bytes on all nodes.
+// finish stops the load and checks every acknowledged record: it is there once, at its offset, in
+// order, and with the same bytes on all nodes.
 func (l *load) finish(t *testing.T) {
 	t.Helper()
 	within(t, l.ledger.AwaitEach)
@@ -177,7 +179,8 @@ func (l *load) finish(t *testing.T) {
 	within(t, func(ctx context.Context) error { return oracle.SameSegments(ctx, replicas) })
 }
 
-// TestLeaderKilledDuringProduceLosesNoAckedRecord kills the leader of a partition again and again under load, and restarts it.
+// TestLeaderKilledDuringProduceLosesNoAckedRecord kills the leader of a partition again and again
+// under load, and restarts it.
 func TestLeaderKilledDuringProduceLosesNoAckedRecord(t *testing.T) {
 	t.Parallel()
 	l := startLoad(t)
@@ -192,7 +195,8 @@ func TestLeaderKilledDuringProduceLosesNoAckedRecord(t *testing.T) {
 	l.finish(t)
 }
 
-// TestWholeClusterKilled kills all three servers at once. What was acknowledged must be there when they are back.
+// TestWholeClusterKilled kills all three servers at once. What was acknowledged must be there when
+// they are back.
 func TestWholeClusterKilled(t *testing.T) {
 	t.Parallel()
 	l := startLoad(t)

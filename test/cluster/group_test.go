@@ -26,8 +26,8 @@ type consuming struct {
 	rate           int // records a second for each member
 }
 
-// consumed returns the number of records of CHRONIK_GROUP_RECORDS, or a small one, and a rate for the members that is so low that there is something
-// left to consume when a coordinator dies.
+// consumed returns the number of records of CHRONIK_GROUP_RECORDS, or a small one, and a rate for
+// the members that is so low that there is something left to consume when a coordinator dies.
 func consumed(t *testing.T) consuming {
 	s := os.Getenv("CHRONIK_GROUP_RECORDS")
 	if s == "" {
@@ -40,9 +40,11 @@ func consumed(t *testing.T) consuming {
 	return consuming{records: n, kills: 20, members: 6, partitions: 24, rate: 1400}
 }
 
-// TestGroupMissesNothingWhileItsCoordinatorsAreKilled kills the coordinator of a group again and again while the group consumes. The coordinator also
-// leads some of the partitions that are consumed. The group must consume every record, and committed offsets must not go back. At each kill more
-// records are written, half of them after it, so that the group never has all records before, however slow the test is.
+// TestGroupMissesNothingWhileItsCoordinatorsAreKilled kills the coordinator of a group again and
+// again while the group consumes. The coordinator also leads some of the partitions that are
+// consumed. The group must consume every record, and committed offsets must not go back. At each
+// kill more records are written, half of them after it, so that the group never has all records
+// before, however slow the test is.
 func TestGroupMissesNothingWhileItsCoordinatorsAreKilled(t *testing.T) {
 	t.Parallel()
 	const name = "app"

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// idleFor returns how long the cluster idles, and with how many partitions: CHRONIK_IDLE_MINUTES and 1,000, or a few seconds and fewer.
+// idleFor returns how long the cluster idles, and with how many partitions: CHRONIK_IDLE_MINUTES
+// and 1,000, or a few seconds and fewer.
 func idleFor(t *testing.T) (time.Duration, int32) {
 	s := os.Getenv("CHRONIK_IDLE_MINUTES")
 	if s == "" {
@@ -26,8 +27,9 @@ func idleFor(t *testing.T) (time.Duration, int32) {
 	return time.Duration(n) * time.Minute, 1000
 }
 
-// TestIdleClusterElectsNobody lets three servers with many partitions idle, and checks by their metrics that there is no election and no new term.
-// Every minute it logs what idling costs. A cluster that elects leaders while it idles would do so under load as well.
+// TestIdleClusterElectsNobody lets three servers with many partitions idle, and checks by their
+// metrics that there is no election and no new term. Every minute it logs what idling costs. A
+// cluster that elects leaders while it idles would do so under load as well.
 func TestIdleClusterElectsNobody(t *testing.T) {
 	long.Test(t)
 	length, count := idleFor(t)
@@ -59,8 +61,9 @@ func TestIdleClusterElectsNobody(t *testing.T) {
 	}
 }
 
-// idlesOnce requires one period without an election. On a busy machine the nodes may get no CPU time for as long as an election takes, and they log
-// that. Elections after that do not count. A cluster that elects leaders without a reason has no such period.
+// idlesOnce requires one period without an election. On a busy machine the nodes may get no CPU
+// time for as long as an election takes, and they log that. Elections after that do not count. A
+// cluster that elects leaders without a reason has no such period.
 func idlesOnce(t *testing.T, c *cluster, length time.Duration) {
 	t.Helper()
 	const tries, most = 12, 60
@@ -98,7 +101,8 @@ type counts struct{ taken, terms float64 }
 
 func (n counts) String() string { return fmt.Sprintf("%.0f (terms %.0f)", n.taken, n.terms) }
 
-// settled waits until the elections of the start are over, which is when the counts are the same for two seconds.
+// settled waits until the elections of the start are over, which is when the counts are the same
+// for two seconds.
 func settled(t *testing.T, c *cluster) counts {
 	t.Helper()
 	last, since := elections(t, c), time.Now()

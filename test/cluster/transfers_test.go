@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
-// TestTransfersAreWholeWhateverDies moves money between accounts of two topics while the leader of a partition and the coordinator of a transaction are
-// killed by turns. Readers of committed records must never see half a transfer.
+// TestTransfersAreWholeWhateverDies moves money between accounts of two topics while the leader of
+// a partition and the coordinator of a transaction are killed by turns. Readers of committed
+// records must never see half a transfer.
 func TestTransfersAreWholeWhateverDies(t *testing.T) {
 	t.Parallel()
 	const tellers = 3

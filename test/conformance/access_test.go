@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// What a user may do, and what it learns of the rest, must be what Kafka's StandardAuthorizer allows, except for the differences in allowed_access.go.
+// What a user may do, and what it learns of the rest, must be what Kafka's StandardAuthorizer
+// allows, except for the differences in allowed_access.go.
 func TestPermissionsAreKafkas(t *testing.T) {
 	t.Parallel()
 	admins := filepath.Join(t.TempDir(), "admins")

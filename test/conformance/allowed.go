@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// allowance is an intended difference. If it no longer occurs, the test fails, so that the list has no outdated entries.
+// allowance is an intended difference. If it no longer occurs, the test fails, so that the list has
+// no outdated entries.
 type allowance struct {
 	keys   []int16  // of APIs; none for every API
 	paths  []string // of fields

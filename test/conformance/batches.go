@@ -21,8 +21,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// This file tests how a broker handles record batches of every shape (internal/batchgen): whether it accepts them into topics with several configurations, and
-// what consumers read.
+// This file tests how a broker handles record batches of every shape (internal/batchgen): whether
+// it accepts them into topics with several configurations, and what consumers read.
 
 // batchTopics are the topics, named after their special configuration.
 var batchTopics = []struct {
@@ -37,8 +37,8 @@ var batchTopics = []struct {
 	{"within an hour", []string{"message.timestamp.before.max.ms", "3600000"}},
 }
 
-// RecordBatches sends batches of every shape to the cluster of the broker at addr, and writes the results to a file. The names of the topics that it creates
-// begin with prefix.
+// RecordBatches sends batches of every shape to the cluster of the broker at addr, and writes the
+// results to a file. The names of the topics that it creates begin with prefix.
 func RecordBatches(addr, prefix, to string) error {
 	answers, err := playBatches(addr, prefix)
 	if err != nil {
@@ -220,7 +220,8 @@ func readBack(c *conn, topic string, from, now int64) (string, error) {
 	return strings.Join(said, " and "), nil
 }
 
-// describe returns the fields of batches that may differ, with times and offsets relative to the given ones.
+// describe returns the fields of batches that may differ, with times and offsets relative to the
+// given ones.
 func describe(b []byte, h record.Header, from, now int64) string {
 	at := func(ms int64) string {
 		switch d := ms - now; {

@@ -13,31 +13,36 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// cluster is the cluster that the script talks to: three brokers with ids 1 to 3. Sequences are played on a single one.
+// cluster is the cluster that the script talks to: three brokers with ids 1 to 3. Sequences are
+// played on a single one.
 type cluster struct {
 	addrs map[int32]string
 	conns map[int32]*conn
 	// Ids and other values of this cluster, which the normalized answers replace by names.
 	ids    map[[16]byte]string // topics
 	topics map[string][16]byte
-	// limited is the same cluster as a user sees it who may do little, on another listener. It is set for the script of permissions only.
+	// limited is the same cluster as a user sees it who may do little, on another listener. It is
+	// set for the script of permissions only.
 	limited *cluster
 	// token logs in on that listener by the mechanism PLAIN. Empty: the listener asks for no login.
 	token string
 	// brief shortens the wait for an answer.
 	brief bool
-	// For an outage: brokers a and b keep running, down is or will be stopped, and group is a consumer group that down coordinated.
+	// For an outage: brokers a and b keep running, down is or will be stopped, and group is a
+	// consumer group that down coordinated.
 	a, b, down int32
 	stopped    bool
 	group      string
-	// afterthought is how long Kafka needs after its answer to find the topics that match a regular expression.
+	// afterthought is how long Kafka needs after its answer to find the topics that match a regular
+	// expression.
 	afterthought time.Duration
 }
 
 // connect finds all brokers through one of them.
 func connect(bootstrap string) (*cluster, error) { return connectAs(bootstrap, "", 3) }
 
-// connectLimited is connect, and also connects to a SASL listener as the limited user. With a token it logs in as an administrator first, and creates that user.
+// connectLimited is connect, and also connects to a SASL listener as the limited user. With a token
+// it logs in as an administrator first, and creates that user.
 func connectLimited(bootstrap, token, sasl string) (*cluster, error) {
 	c, err := connectAs(bootstrap, token, 3)
 	if err != nil {
@@ -148,7 +153,8 @@ func (c *cluster) must(node int32, req kmsg.Request) kmsg.Response {
 	return resp
 }
 
-// topic creates a topic with a replica on every broker, and returns when every broker knows its leaders.
+// topic creates a topic with a replica on every broker, and returns when every broker knows its
+// leaders.
 func (c *cluster) topic(name string, partitions int32, configs ...string) {
 	req := creates(name, partitions, int16(len(c.addrs)))
 	for i := 0; i < len(configs); i += 2 {
@@ -157,7 +163,8 @@ func (c *cluster) topic(name string, partitions int32, configs ...string) {
 	c.create(req)
 }
 
-// placed creates a topic with replicas on the given brokers, and returns when every running broker knows its leaders.
+// placed creates a topic with replicas on the given brokers, and returns when every running broker
+// knows its leaders.
 func (c *cluster) placed(name string, partitions ...[]int32) {
 	req := creates(name, -1, -1)
 	for i, nodes := range partitions {
@@ -176,14 +183,15 @@ func (c *cluster) create(req *kmsg.CreateTopicsRequest) {
 	c.await(t.Topic, int(t.NumPartitions))
 }
 
-// until waits for a condition, up to a time limit. If it is not met, the comparison of the next answers fails.
+// until waits for a condition, up to a time limit. If it is not met, the comparison of the next
+// answers fails.
 func until(cond func() bool) {
 	for end := time.Now().Add(patience); !cond() && time.Now().Before(end); pause() {
 	}
 }
 
-// await waits until every running broker knows a leader for every partition of a topic, and all running replicas are in sync and know their leaders. It also
-// stores the topic's id.
+// await waits until every running broker knows a leader for every partition of a topic, and all
+// running replicas are in sync and know their leaders. It also stores the topic's id.
 func (c *cluster) await(name string, partitions int) {
 	end := time.Now().Add(patience)
 	for _, node := range c.living() {
@@ -208,7 +216,8 @@ func (c *cluster) await(name string, partitions int) {
 	}
 }
 
-// heard reports whether a broker's replicas of a topic know the current leader epochs. Only then do they recognize a later epoch as unknown.
+// heard reports whether a broker's replicas of a topic know the current leader epochs. Only then do
+// they recognize a later epoch as unknown.
 func (c *cluster) heard(node int32, t *kmsg.MetadataResponseTopic) bool {
 	req := epochEnds(*t.Topic, 0, math.MaxInt32, 0)
 	req.Topics[0].Partitions = nil
@@ -267,7 +276,8 @@ func (c *cluster) controller() int32 {
 	return first
 }
 
-// coordinator returns a group's coordinator. It waits until there is one that has loaded its groups.
+// coordinator returns a group's coordinator. It waits until there is one that has loaded its
+// groups.
 func (c *cluster) coordinator(group string) int32 {
 	end := time.Now().Add(patience)
 	for {

@@ -43,8 +43,8 @@ func chroniks(t *testing.T, count int, election time.Duration, edit ...func(*con
 		cfg.NodeID, cfg.Peers, cfg.RaftAddr = p.ID, peers, p.Addr
 		cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "127.0.0.1:0", "/data"
 		cfg.NumPartitions, cfg.AutoCreateTopics = 6, false
-		// The answers depend on who leads, so a busy machine must not cause elections. The tick stays short, because the leaders of a new
-		// topic are elected on a tick.
+		// The answers depend on who leads, so a busy machine must not cause elections. The tick
+		// stays short, because the leaders of a new topic are elected on a tick.
 		cfg.Limits.ElectionTimeout, cfg.Limits.HeartbeatInterval = election, config.DefaultElectionTimeout/10
 		cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
 			"log.segment.delete.delay.ms": "500", "min.insync.replicas": "2"}
@@ -85,8 +85,8 @@ func closeNode(n *node.Node) error {
 // Chronik must answer as Kafka does, field by field, except for the differences in allowed.go.
 func TestAnswersAreKafkas(t *testing.T) {
 	t.Parallel()
-	// No node fails, so the election timeout may be long. But if a message is lost while a leadership is handed over, raft waits for this time before it tries
-	// again.
+	// No node fails, so the election timeout may be long. But if a message is lost while a
+	// leadership is handed over, raft waits for this time before it tries again.
 	c, err := connect(chronik(t, patience/4)[0].KafkaAddr())
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,8 @@ func TestAnswersAreKafkas(t *testing.T) {
 	answersAre(t, c, apis(), "testdata", allowed)
 }
 
-// While one of three brokers is stopped, the others must answer as Kafka's do, except for the differences in allowed_outage.go.
+// While one of three brokers is stopped, the others must answer as Kafka's do, except for the
+// differences in allowed_outage.go.
 func TestAnswersAreKafkasInAnOutage(t *testing.T) {
 	long.Test(t)
 	t.Parallel()

@@ -1,7 +1,9 @@
-// Package conformance sends the same requests to Apache Kafka and to Chronik, and compares the answers field by field.
+// Package conformance sends the same requests to Apache Kafka and to Chronik, and compares the
+// answers field by field.
 //
-// Kafka's answers are recorded in testdata, so that go test needs only Chronik. "make conformance" records them again from three KRaft brokers, and needs
-// Java and Maven. allowed.go lists the differences that are intended, with their reasons. Everything else must be equal.
+// Kafka's answers are recorded in testdata, so that go test needs only Chronik. "make conformance"
+// records them again from three KRaft brokers, and needs Java and Maven. allowed.go lists the
+// differences that are intended, with their reasons. Everything else must be equal.
 //
 //	script*.go   the requests: every API that Chronik advertises, in every version that both have, with valid and invalid input
 //	wire.go      a connection that sends one request at a time and reads the answer

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Record runs the script against the cluster at bootstrap, which has three brokers with ids 1 to 3, and writes the answers below dir. It covers the APIs with
-// the given keys, or all.
+// Record runs the script against the cluster at bootstrap, which has three brokers with ids 1 to 3,
+// and writes the answers below dir. It covers the APIs with the given keys, or all.
 func Record(bootstrap, dir string, only []int16, say func(format string, args ...any)) error {
 	c, err := connect(bootstrap)
 	if err != nil {
@@ -27,8 +27,8 @@ func Record(bootstrap, dir string, only []int16, say func(format string, args ..
 	return c.record(apis(), dir, only, say)
 }
 
-// RecordAccess is Record for the script of permissions. The cluster has the users and the authorizer that script_access.go describes; sasl is its other
-// listener.
+// RecordAccess is Record for the script of permissions. The cluster has the users and the
+// authorizer that script_access.go describes; sasl is its other listener.
 func RecordAccess(bootstrap, sasl, dir string, only []int16, say func(format string, args ...any)) error {
 	c, err := connectLimited(bootstrap, "", sasl)
 	if err != nil {

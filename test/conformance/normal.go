@@ -17,7 +17,8 @@ import (
 // tree is an answer in the types of JSON: maps, lists, strings, numbers, bools and nil.
 type tree = any
 
-// normalize turns an answer into a tree, and replaces values that differ between clusters by names, which come from c.
+// normalize turns an answer into a tree, and replaces values that differ between clusters by names,
+// which come from c.
 func (c *cluster) normalize(resp kmsg.Response) tree {
 	n := &normalizer{c: c, key: resp.Key()}
 	return n.value("", reflect.ValueOf(resp).Elem())
@@ -161,7 +162,8 @@ func (n *normalizer) text(name, s string) tree {
 
 var address = regexp.MustCompile(`127\.0\.0\.1:[0-9]+`)
 
-// place returns a config's value with names for addresses and directories, except for Kafka's default.
+// place returns a config's value with names for addresses and directories, except for Kafka's
+// default.
 func place(value string) tree {
 	if strings.HasPrefix(value, "/") && value != "/tmp/kafka-logs" {
 		return "a directory"

@@ -10,15 +10,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In an outage, one of three brokers is stopped. These topics are created before, with one partition each.
+// In an outage, one of three brokers is stopped. These topics are created before, with one
+// partition each.
 const (
-	// These have a replica on every broker. The stopped broker led outLost; a running one leads the others.
+	// These have a replica on every broker. The stopped broker led outLost; a running one leads the
+	// others.
 	outKept, outLost, outStray = "outage-kept", "outage-lost", "outage-stray"
-	// outAlone has its only replica on the stopped broker, outPair one of two, and outSingle has its only one on a running broker.
+	// outAlone has its only replica on the stopped broker, outPair one of two, and outSingle has
+	// its only one on a running broker.
 	outAlone, outPair, outSingle = "outage-alone", "outage-pair", "outage-single"
 )
 
-// outage creates the topics and stops a broker that does not lead the metadata. It returns when all running brokers have noticed.
+// outage creates the topics and stops a broker that does not lead the metadata. It returns when all
+// running brokers have noticed.
 func (c *cluster) outage(stop func(node int32) error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -39,7 +43,8 @@ func (c *cluster) outage(stop func(node int32) error) (err error) {
 	for _, topic := range []string{outKept, outLost, outAlone, outPair, outSingle} {
 		s.fill(topic, batch(nil, "a", "b"), batch(nil, "c"))
 	}
-	// For a while, Chronik forwards requests to the new leader when a client sends them to the previous one. That time starts here.
+	// For a while, Chronik forwards requests to the new leader when a client sends them to the
+	// previous one. That time starts here.
 	s.must(c.b, at(s.produceTo(outStray, 0, -1, batch(nil, "a")), 9))
 	for i := 0; c.group == ""; i++ {
 		if g := fmt.Sprint("outage-group-", i); c.coordinator(g) == c.down {
@@ -67,7 +72,8 @@ func (c *cluster) outage(stop func(node int32) error) (err error) {
 	return nil
 }
 
-// cast chooses the broker to stop, which must not lead the metadata, once the leader has heard from every voter.
+// cast chooses the broker to stop, which must not lead the metadata, once the leader has heard from
+// every voter.
 func (c *cluster) cast() {
 	until(func() bool {
 		req := kmsg.NewPtrDescribeQuorumRequest()
@@ -86,7 +92,8 @@ func (c *cluster) cast() {
 	c.b, c.down = c.a%3+1, (c.a+1)%3+1
 }
 
-// led waits until every broker names the given leader of a topic. It has it elected if another broker leads.
+// led waits until every broker names the given leader of a topic. It has it elected if another
+// broker leads.
 func (c *cluster) led(topic string, leader int32) {
 	s := &scene{cluster: c}
 	until(func() bool {
@@ -127,8 +134,9 @@ func (c *cluster) unnoticed() string {
 	return ""
 }
 
-// RecordOutage runs the script of an outage against a new cluster, and writes the answers below dir. stop kills a broker. With check it compares the answers
-// with the recorded ones instead, and returns the differences as an error.
+// RecordOutage runs the script of an outage against a new cluster, and writes the answers below
+// dir. stop kills a broker. With check it compares the answers with the recorded ones instead, and
+// returns the differences as an error.
 func RecordOutage(bootstrap, dir string, check bool, stop func(node int32) error, say func(format string, args ...any)) error {
 	c, err := connect(bootstrap)
 	if err != nil {

@@ -12,14 +12,16 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// api has the requests of one API, and the range of versions that both Kafka 4.4.0 and Chronik have.
+// api has the requests of one API, and the range of versions that both Kafka 4.4.0 and Chronik
+// have.
 type api struct {
 	key      int16
 	min, max int16
 	cases    []testCase
 }
 
-// testCase is a few requests that belong together. It runs once for each version, each time with its own topics and groups.
+// testCase is a few requests that belong together. It runs once for each version, each time with
+// its own topics and groups.
 type testCase struct {
 	name string
 	// from is the first version that has the tested fields.
@@ -68,8 +70,8 @@ func apis() []api {
 	return all
 }
 
-// play runs the script of one API against a cluster, and returns the answers by case, version and step. With some it runs the first and the last version and a
-// third of the others.
+// play runs the script of one API against a cluster, and returns the answers by case, version and
+// step. With some it runs the first and the last version and a third of the others.
 func (a *api) play(c *cluster, some bool) (out map[string]tree, err error) {
 	out = map[string]tree{}
 	at := ""
@@ -119,7 +121,8 @@ func (s *scene) produceTo(topic string, partition int32, acks int16, records []b
 	return req
 }
 
-// fill writes batches to partition 0 of a topic. As clients do, it sends a batch again that was refused for the moment.
+// fill writes batches to partition 0 of a topic. As clients do, it sends a batch again that was
+// refused for the moment.
 func (s *scene) fill(topic string, batches ...[]byte) {
 	leader, _ := s.leader(topic, 0)
 	for _, b := range batches {

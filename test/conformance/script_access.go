@@ -12,8 +12,10 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// This file has the script of what clients may do: each API is asked by a user who may do nothing at first, and is then given one permission after another.
-// The cluster has Kafka's StandardAuthorizer, the super user User:ANONYMOUS, who makes the preparations, and the user "limited" on another listener.
+// This file has the script of what clients may do: each API is asked by a user who may do nothing
+// at first, and is then given one permission after another. The cluster has Kafka's
+// StandardAuthorizer, the super user User:ANONYMOUS, who makes the preparations, and the user
+// "limited" on another listener.
 
 // The user of the script.
 const (
@@ -146,7 +148,8 @@ func (s *scene) forbidAll() {
 	s.awaitACLs(func(n int) bool { return n == 0 }, nil, "")
 }
 
-// awaitACLs waits until every broker has as many ACLs of the limited user as wanted: for one grant, or in all.
+// awaitACLs waits until every broker has as many ACLs of the limited user as wanted: for one grant,
+// or in all.
 func (s *scene) awaitACLs(wanted func(n int) bool, g *grant, name string) {
 	for _, node := range s.living() {
 		until(func() bool {
@@ -448,7 +451,8 @@ func logDirsOf(topic string) *kmsg.DescribeLogDirsRequest {
 	return req
 }
 
-// stored waits until every broker with a replica of a topic's first partition has records of it, because followers get them later.
+// stored waits until every broker with a replica of a topic's first partition has records of it,
+// because followers get them later.
 func (s *scene) stored(topic string) {
 	until(func() bool {
 		for _, b := range s.living() {

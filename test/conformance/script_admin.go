@@ -149,7 +149,8 @@ func alterConfigsCases() []testCase {
 	}}}
 }
 
-// brokerNames are the broker configs that have an effect in Chronik. A test of package config compares the others with Kafka's.
+// brokerNames are the broker configs that have an effect in Chronik. A test of package config
+// compares the others with Kafka's.
 func brokerNames() []string {
 	var out []string
 	for _, d := range config.Brokers.Defs() {
@@ -160,7 +161,8 @@ func brokerNames() []string {
 	return out
 }
 
-// setBroker sets or removes a config of a broker, or of all brokers if its name is "", and waits until every broker shows the change.
+// setBroker sets or removes a config of a broker, or of all brokers if its name is "", and waits
+// until every broker shows the change.
 func (s *scene) setBroker(broker, name string, value *string) {
 	e := edit{0, name, value}
 	if value == nil {
@@ -196,7 +198,8 @@ func (s *scene) setBroker(broker, name string, value *string) {
 	}
 }
 
-// remain waits until every broker shows the same configs of a topic, and records those that are set.
+// remain waits until every broker shows the same configs of a topic, and records those that are
+// set.
 func (s *scene) remain(step, topic string) {
 	var all [3]string
 	for end := time.Now().Add(patience); ; pause() {

@@ -101,7 +101,8 @@ func epochCases() []testCase {
 	}
 }
 
-// succeeded makes another broker the leader of partition 0 of a topic. It returns the leader and its epoch when every broker knows them.
+// succeeded makes another broker the leader of partition 0 of a topic. It returns the leader and
+// its epoch when every broker knows them.
 func (s *scene) succeeded(topic string) (node, epoch int32) {
 	was, _ := s.leader(topic, 0)
 	next := was%3 + 1

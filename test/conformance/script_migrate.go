@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file tests groups with members of both protocols: classic members in a consumer group, and a consumer that joins a classic group.
+// This file tests groups with members of both protocols: classic members in a consumer group, and a
+// consumer that joins a classic group.
 
 // subscribing returns the join request of a classic consumer that subscribes to a topic.
 func subscribing(group, member, topic string) *kmsg.JoinGroupRequest {
@@ -16,7 +17,8 @@ func subscribing(group, member, topic string) *kmsg.JoinGroupRequest {
 	return req
 }
 
-// spaced waits until Kafka may compute the next target assignment (group.consumer.assignment.interval.ms).
+// spaced waits until Kafka may compute the next target assignment
+// (group.consumer.assignment.interval.ms).
 func (s *scene) spaced() { time.Sleep(s.afterthought / 2) }
 
 // joinConsumers creates a consumer group with one member of each protocol.

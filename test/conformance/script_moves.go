@@ -111,7 +111,8 @@ func reassignment(topic string, partition int32, replicas ...int32) *kmsg.AlterP
 	return req
 }
 
-// moveTo moves a partition's replicas to the given brokers, in that order, and waits until every broker shows the result.
+// moveTo moves a partition's replicas to the given brokers, in that order, and waits until every
+// broker shows the result.
 func (s *scene) moveTo(topic string, partition int32, replicas ...int32) {
 	req := reassignment(topic, partition, replicas...)
 	req.Version = 1
@@ -121,7 +122,8 @@ func (s *scene) moveTo(topic string, partition int32, replicas ...int32) {
 	s.moved(topic, partition, replicas)
 }
 
-// moved waits until a partition has the given replicas, in that order and in sync, and its move has ended.
+// moved waits until a partition has the given replicas, in that order and in sync, and its move has
+// ended.
 func (s *scene) moved(topic string, partition int32, replicas []int32) {
 	end := time.Now().Add(patience)
 	for node := int32(1); node <= 3; node++ {
@@ -285,7 +287,8 @@ func (s *scene) listed(topic string, to int32) {
 	}
 }
 
-// unlisted waits until no broker shows a move of a topic, and every broker shows two replicas of its partition 0 in sync.
+// unlisted waits until no broker shows a move of a topic, and every broker shows two replicas of
+// its partition 0 in sync.
 func (s *scene) unlisted(topic string) {
 	end := time.Now().Add(patience)
 	for node := int32(1); node <= 3; node++ {

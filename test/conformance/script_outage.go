@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// outageAPIs returns the requests that are sent while a broker is stopped, in this order. Those that change shared topics come last.
+// outageAPIs returns the requests that are sent while a broker is stopped, in this order. Those
+// that change shared topics come last.
 func outageAPIs() []api {
 	return []api{
 		{key: 3, min: 0, max: 13, cases: outageMetadata()},
@@ -281,7 +282,8 @@ func outageCreateTopics() []testCase {
 	}), last)
 }
 
-// placing records the state of a topic that was created in an outage: how many of its partitions have a leader, and how many a replica on the stopped broker.
+// placing records the state of a topic that was created in an outage: how many of its partitions
+// have a leader, and how many a replica on the stopped broker.
 func (s *scene) placing(step, topic string, partitions int) {
 	var says string
 	until(func() bool {

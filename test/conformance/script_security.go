@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// securityAPIs tests requests about what neither side has: an authorizer, quotas, credentials of users, and transactions.
+// securityAPIs tests requests about what neither side has: an authorizer, quotas, credentials of
+// users, and transactions.
 func securityAPIs() []api {
 	return []api{
 		{key: 29, min: 1, max: 3, cases: describeACLsCases()},
@@ -41,7 +42,8 @@ func securityAPIs() []api {
 	}
 }
 
-// aclElements are combinations of resource type, pattern type, operation and permission, valid and invalid.
+// aclElements are combinations of resource type, pattern type, operation and permission, valid and
+// invalid.
 var aclElements = map[string][4]int8{
 	"anything": {1, 1, 1, 1}, "a topic": {2, 3, 3, 3}, "the last of each": {6, 4, 12, 3}, "type 0": {0, 1, 1, 1}, "pattern 0": {1, 0, 1, 1},
 	"operation 0": {1, 1, 0, 1}, "permission 0": {1, 1, 1, 0}, "type 99": {99, 1, 1, 1}, "pattern 9": {1, 9, 1, 1}, "operation 99": {1, 1, 99, 1}, "permission -1": {1, 1, 1, -1},

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These cases play what clients do after a lost answer, a time-out or a broken connection: they send a request again, or go on with an
-// epoch that the coordinator has raised meanwhile.
+// These cases play what clients do after a lost answer, a time-out or a broken connection: they
+// send a request again, or go on with an epoch that the coordinator has raised meanwhile.
 
 // timedOut returns a producer whose transaction was aborted by its timeout.
 func (s *scene) timedOut(name, topic string) *transactor {
@@ -22,7 +22,8 @@ func (s *scene) timedOut(name, topic string) *transactor {
 	return t
 }
 
-// timedOutCases are cases of InitProducerId, AddPartitionsToTxn, EndTxn and Produce after the timeout of a transaction.
+// timedOutCases are cases of InitProducerId, AddPartitionsToTxn, EndTxn and Produce after the
+// timeout of a transaction.
 func timedOutCases(ask func(s *scene, t *transactor, topic string)) []testCase {
 	return []testCase{{name: "after a timeout", play: func(s *scene) {
 		topic := s.name("t")
@@ -95,7 +96,8 @@ func markersOfNothingCases() []testCase {
 	}}}
 }
 
-// completed waits until the coordinator has noted that the transaction is committed. It returns the request that shows it.
+// completed waits until the coordinator has noted that the transaction is committed. It returns the
+// request that shows it.
 func (t *transactor) completed() *kmsg.DescribeTransactionsRequest {
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	req.TransactionalIDs = []string{t.id}
@@ -148,7 +150,8 @@ func durationCases() []testCase {
 	}}}
 }
 
-// returningMemberCases are cases of ConsumerGroupHeartbeat: members that join again without having left.
+// returningMemberCases are cases of ConsumerGroupHeartbeat: members that join again without having
+// left.
 func returningMemberCases() []testCase {
 	return []testCase{
 		{name: "joins again", play: func(s *scene) {
@@ -183,8 +186,8 @@ func returningMemberCases() []testCase {
 	}
 }
 
-// accompany adds another member to the group of c. It returns the member once each of the two has one partition of a topic with two. By then c
-// has at least its third epoch.
+// accompany adds another member to the group of c. It returns the member once each of the two has
+// one partition of a topic with two. By then c has at least its third epoch.
 func (s *scene) accompany(c *consumer, id, topic string) consumer {
 	d := consumer{group: c.group, node: c.node, id: id}
 	s.beat(&d, enterOf(d, topic))
@@ -200,7 +203,8 @@ func (s *scene) accompany(c *consumer, id, topic string) consumer {
 	return d
 }
 
-// leftAloneCases are cases of Heartbeat: the last consumer leaves a group that has a classic member too.
+// leftAloneCases are cases of Heartbeat: the last consumer leaves a group that has a classic member
+// too.
 func leftAloneCases() []testCase {
 	return []testCase{{name: "the last consumer leaves", from: 3, play: func(s *scene) {
 		topic := s.name("t")

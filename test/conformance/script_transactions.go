@@ -65,7 +65,8 @@ func passing(resp kmsg.Response) bool {
 	return false
 }
 
-// settle sends a request until the answer is not a passing one, and records that. An empty step records nothing.
+// settle sends a request until the answer is not a passing one, and records that. An empty step
+// records nothing.
 func (s *scene) settle(step string, node int32, version int16, req kmsg.Request) kmsg.Response {
 	req.SetVersion(version)
 	for end := time.Now().Add(patience); ; pause() {
@@ -423,7 +424,8 @@ func openProducerCases() []testCase {
 	}}}
 }
 
-// knownTransactionCases are cases of DescribeTransactions, listedTransactionCases of ListTransactions.
+// knownTransactionCases are cases of DescribeTransactions, listedTransactionCases of
+// ListTransactions.
 func knownTransactionCases() []testCase {
 	return []testCase{{name: "states", play: func(s *scene) {
 		topic := s.name("t")

@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerPlay has members of a group by the consumer protocol (KIP-848). Those that are called static share an instance id.
+// consumerPlay has members of a group by the consumer protocol (KIP-848). Those that are called
+// static share an instance id.
 type consumerPlay struct {
 	t       *troupe
 	topic   string
@@ -130,7 +131,8 @@ func (p *consumerPlay) do(client, verb string, args []string) string {
 	panic("no such step")
 }
 
-// session sets the session timeout of the group. The coordinator uses it from each member's next heartbeat on.
+// session sets the session timeout of the group. The coordinator uses it from each member's next
+// heartbeat on.
 func (p *consumerPlay) session(ms int32) {
 	value, name := fmt.Sprint(ms), "consumer.session.timeout.ms"
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -188,7 +190,8 @@ func (p *consumerPlay) describe() string {
 	return fmt.Sprintf("%s, epoch %d, %d members", state, p.t.epoch(g.Epoch), len(g.Members))
 }
 
-// mixedPlay has members of both protocols in one group. Those of the classic protocol have names that begin with "old".
+// mixedPlay has members of both protocols in one group. Those of the classic protocol have names
+// that begin with "old".
 type mixedPlay struct {
 	old      *classicPlay
 	consumer *consumerPlay

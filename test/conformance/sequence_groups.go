@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// classicPlay has members of a group by the classic protocol. Those that are called static share an instance id.
+// classicPlay has members of a group by the classic protocol. Those that are called static share an
+// instance id.
 type classicPlay struct {
 	t       *troupe
 	topic   string
@@ -25,7 +26,8 @@ type classicMember struct {
 	all []string // the members' ids, if it leads
 }
 
-// groupPartitions is what one, two and three members can share evenly. Which member would have one more is a matter of taste.
+// groupPartitions is what one, two and three members can share evenly. Which member would have one
+// more is a matter of taste.
 const groupPartitions = 6
 
 func newClassicPlay(t *troupe) play {

@@ -12,8 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// transactionPlay has producers with one transactional id, as if a process was started again while others still run. Those whose name begins with "new" use
-// the second version of transactions (KIP-890), the others the first.
+// transactionPlay has producers with one transactional id, as if a process was started again while
+// others still run. Those whose name begins with "new" use the second version of transactions
+// (KIP-890), the others the first.
 type transactionPlay struct {
 	t         *troupe
 	topic     string
@@ -177,7 +178,8 @@ func (p *transactionPlay) learn(t *producer, code int16, id int64, epoch int16) 
 	return fmt.Sprintf("id %d, epoch %d", slices.Index(p.ids, id), epoch)
 }
 
-// write sends a batch with one record. A producer that hears that the batch was refused gives its sequence number to the next one.
+// write sends a batch with one record. A producer that hears that the batch was refused gives its
+// sequence number to the next one.
 func (p *transactionPlay) write(client string, t *producer, partition int32, version int16) string {
 	p.written++
 	seq := t.next[partition]

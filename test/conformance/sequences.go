@@ -13,11 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A sequence is what a few clients do, one step after the other: "a joins", "b leaves". The steps are drawn at random, with lost answers, repeated
-// requests, broken connections and timeouts among them. Beside each step stands what its client was answered.
+// A sequence is what a few clients do, one step after the other: "a joins", "b leaves". The steps
+// are drawn at random, with lost answers, repeated requests, broken connections and timeouts among
+// them. Beside each step stands what its client was answered.
 //
-// A step names what the client does, and not the fields of its request: these follow from the answers that the client has heard. So a file of sequences
-// can be read, and steps can be added by hand.
+// A step names what the client does, and not the fields of its request: these follow from the
+// answers that the client has heard. So a file of sequences can be read, and steps can be added by
+// hand.
 type sequence struct {
 	name  string
 	steps []step
@@ -27,7 +29,8 @@ type step struct{ does, answer string }
 
 // A play knows the clients of one kind of sequences.
 type play interface {
-	// do has a client take a step. It returns what the client is answered, or "" if the answer comes through troupe.begin.
+	// do has a client take a step. It returns what the client is answered, or "" if the answer
+	// comes through troupe.begin.
 	do(client, verb string, args []string) string
 }
 
@@ -46,7 +49,8 @@ var kinds = []struct {
 // troupe are the clients of a sequence.
 type troupe struct {
 	*scene
-	// moment is long for a request and short for a timeout. Timeouts that pass in a sequence take four moments, the others minutes.
+	// moment is long for a request and short for a timeout. Timeouts that pass in a sequence take
+	// four moments, the others minutes.
 	moment time.Duration
 	// over ends the sequence after this step, because what follows depends on chance.
 	over bool
@@ -74,7 +78,8 @@ func (t *troupe) timeoutMillis() int32 { return int32(t.timeout() / time.Millise
 // elapse waits until the timeouts that run now have passed, and those that begin then have not.
 func (t *troupe) elapse() { time.Sleep(6 * t.moment) }
 
-// begin sends a request that the server may hold back. hear is called with the answer when the client has it.
+// begin sends a request that the server may hold back. hear is called with the answer when the
+// client has it.
 func (t *troupe) begin(client string, node int32, req kmsg.Request, hear func(kmsg.Response) string) {
 	t.repeat[client] = func() string { t.begin(client, node, req, hear); return "" }
 	t.breakOff(client)
@@ -121,8 +126,9 @@ func (t *troupe) arrived() map[string]string {
 	return out
 }
 
-// collect returns the answers that come after a step of a client. If known is set, it waits for these, and otherwise until no more come. That takes a fraction of
-// a timeout, so that none passes in steps where no time should.
+// collect returns the answers that come after a step of a client. If known is set, it waits for
+// these, and otherwise until no more come. That takes a fraction of a timeout, so that none passes
+// in steps where no time should.
 func (t *troupe) collect(client string, known *string) string {
 	got := map[string]string{}
 	text := func() string {
@@ -157,7 +163,8 @@ func (t *troupe) collect(client string, known *string) string {
 	return text()
 }
 
-// run plays a sequence and returns it with the answers. Those that it has already are what is expected.
+// run plays a sequence and returns it with the answers. Those that it has already are what is
+// expected.
 func (s *sequence) run(kind int, c *cluster, prefix string, moment time.Duration) (out sequence, err error) {
 	t := &troupe{scene: &scene{cluster: c, prefix: prefix}, moment: moment, repeat: map[string]func() string{}, held: map[string]*heldRequest{}}
 	out.name = s.name
@@ -214,8 +221,9 @@ func (t *troupe) step(p play, words []string) string {
 	return p.do(client, verb, words[2:])
 }
 
-// call sends a request of a client until the answer is not a passing one. hear returns the text of the answer, and changes what the client knows unless the
-// client is deaf. The client can repeat the request.
+// call sends a request of a client until the answer is not a passing one. hear returns the text of
+// the answer, and changes what the client knows unless the client is deaf. The client can repeat
+// the request.
 func (t *troupe) call(client string, node func() int32, req kmsg.Request, hear func(resp kmsg.Response) string) string {
 	again := func() string {
 		for end := time.Now().Add(patience); ; pause() {
@@ -234,7 +242,8 @@ func (t *troupe) call(client string, node func() int32, req kmsg.Request, hear f
 	return again()
 }
 
-// passingErrors tell a client to try again: the coordinator or the leader moves or loads, or another request is being carried out.
+// passingErrors tell a client to try again: the coordinator or the leader moves or loads, or
+// another request is being carried out.
 var passingErrors = []int16{kerr.NotLeaderForPartition.Code, kerr.CoordinatorLoadInProgress.Code, kerr.CoordinatorNotAvailable.Code, kerr.NotCoordinator.Code,
 	kerr.NotEnoughReplicas.Code, kerr.ConcurrentTransactions.Code}
 
@@ -275,7 +284,8 @@ func firstError(resp kmsg.Response) int16 {
 
 func codeOf(resp kmsg.Response) string { return named(firstError(resp)) }
 
-// epoch returns an epoch or generation, or its place among the epochs of the group if only their order counts.
+// epoch returns an epoch or generation, or its place among the epochs of the group if only their
+// order counts.
 func (t *troupe) epoch(n int32) int32 {
 	if t.epochs == nil || n < 0 {
 		return n

@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// RecordSequences draws sequences of each kind whose name contains only, from the seeds first to first+count-1, plays them on a cluster of one broker, and writes them below dir with its
-// answers. It plays each one twice, and keeps the steps up to the first that was answered in another way.
+// RecordSequences draws sequences of each kind whose name contains only, from the seeds first to
+// first+count-1, plays them on a cluster of one broker, and writes them below dir with its answers.
+// It plays each one twice, and keeps the steps up to the first that was answered in another way.
 func RecordSequences(bootstrap, dir, only string, first, count int, say func(format string, args ...any)) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -93,7 +94,8 @@ func (s *sequence) on(kind int, bootstrap string, moment time.Duration) (sequenc
 	return s.run(kind, c, fmt.Sprintf("%s-%s-%d-", kinds[kind].name, s.name, time.Now().UnixNano()), moment)
 }
 
-// A file of sequences has a line with the name of each, and below it one for each step: what is done, a tab, and the answer.
+// A file of sequences has a line with the name of each, and below it one for each step: what is
+// done, a tab, and the answer.
 
 func saveSequences(name string, all []sequence) error {
 	var b strings.Builder

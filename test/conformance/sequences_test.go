@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// What random clients do one after the other must be answered as Kafka answers it, except for the differences in allowed_sequences.go. CHRONIK_SEQUENCES names
-// a directory with other sequences.
+// What random clients do one after the other must be answered as Kafka answers it, except for the
+// differences in allowed_sequences.go. CHRONIK_SEQUENCES names a directory with other sequences.
 func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 	t.Parallel()
 	dir := os.Getenv("CHRONIK_SEQUENCES")
@@ -57,9 +57,9 @@ func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 	}
 }
 
-// differs plays a sequence, and returns the first step with another answer than the recorded one, or -1. On a busy machine a timeout can pass too early, so
-// what differs is played again with longer ones.
-// used gets the indexes of the differences that are allowed.
+// differs plays a sequence, and returns the first step with another answer than the recorded one,
+// or -1. On a busy machine a timeout can pass too early, so what differs is played again with
+// longer ones. used gets the indexes of the differences that are allowed.
 func (s *sequence) differs(kind int, addr string, used *sync.Map) (at int, ours string, err error) {
 	for _, moment := range []time.Duration{150 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second, 6 * time.Second} {
 		played, err := s.on(kind, addr, moment)

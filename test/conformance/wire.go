@@ -38,7 +38,8 @@ func dial(addr string) (*conn, error) {
 	return &conn{nc: nc, patience: patience}, nil
 }
 
-// request sends req and reads the answer. The error matches errClosed if the server closed the connection.
+// request sends req and reads the answer. The error matches errClosed if the server closed the
+// connection.
 func (c *conn) request(req kmsg.Request) (kmsg.Response, error) {
 	c.seq++
 	f := kmsg.NewRequestFormatter(kmsg.FormatterClientID("conformance"))
@@ -67,7 +68,8 @@ func (c *conn) request(req kmsg.Request) (kmsg.Response, error) {
 	return resp, nil
 }
 
-// raw sends a frame, which includes its length, and returns the frame of the answer without its length.
+// raw sends a frame, which includes its length, and returns the frame of the answer without its
+// length.
 func (c *conn) raw(frame []byte) ([]byte, error) {
 	if err := c.nc.SetDeadline(time.Now().Add(c.patience)); err != nil {
 		return nil, err

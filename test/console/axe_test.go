@@ -26,7 +26,8 @@ func everyPage(name string) []string {
 	return pages
 }
 
-// axe-core finds nothing wrong with any page, in light on a wide screen and in dark on a narrow one.
+// axe-core finds nothing wrong with any page, in light on a wide screen and in dark on a narrow
+// one.
 func TestPagesAreAccessible(t *testing.T) {
 	if !wanted() {
 		return

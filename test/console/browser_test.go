@@ -258,7 +258,8 @@ func (p *tab) try(expression string) (any, error) {
 	return out.Result.Value, err
 }
 
-// until waits for a condition of JavaScript. A page that is being replaced can't answer, and is asked again.
+// until waits for a condition of JavaScript. A page that is being replaced can't answer, and is
+// asked again.
 func (p *tab) until(t *testing.T, condition string) {
 	t.Helper()
 	end := time.Now().Add(bound)
@@ -304,7 +305,8 @@ func (p *tab) picture(t *testing.T, path string, width, height int) {
 	p.must(t, os.WriteFile(path, b, 0o644))
 }
 
-// complaints returns what the browser has logged as an error: scripts that fail, and what the content security policy has forbidden.
+// complaints returns what the browser has logged as an error: scripts that fail, and what the
+// content security policy has forbidden.
 func (p *tab) complaints() (out []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

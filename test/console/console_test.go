@@ -44,7 +44,8 @@ func write(t *testing.T, cl *kgo.Client, records ...*kgo.Record) {
 	}
 }
 
-// quiet fails if the browser has reported a script that failed, or something that the content security policy forbids.
+// quiet fails if the browser has reported a script that failed, or something that the content
+// security policy forbids.
 func quiet(t *testing.T, p *tab) {
 	t.Helper()
 	for _, c := range p.complaints() {
@@ -52,7 +53,8 @@ func quiet(t *testing.T, p *tab) {
 	}
 }
 
-// In the first minute somebody names a topic, writes to it, and sees the first record without touching the page, all by keyboard.
+// In the first minute somebody names a topic, writes to it, and sees the first record without
+// touching the page, all by keyboard.
 func TestTheFirstMinute(t *testing.T) {
 	if !wanted() {
 		return

@@ -98,7 +98,8 @@ func TestARecordOf16MB(t *testing.T) {
 	quiet(t, p.tab)
 }
 
-// While a node hangs, an open page says so by itself, every other page answers, and all nodes are up once it goes on.
+// While a node hangs, an open page says so by itself, every other page answers, and all nodes are
+// up once it goes on.
 func TestPagesWhileANodeHangs(t *testing.T) {
 	if !wanted() {
 		return
@@ -153,7 +154,8 @@ func TestPagesWhileANodeHangs(t *testing.T) {
 	quiet(t, p)
 }
 
-// Names lead to their own pages, whatever they contain, and no name changes how the text around it reads.
+// Names lead to their own pages, whatever they contain, and no name changes how the text around it
+// reads.
 func TestNamesOfAllKindsLeadToTheirPages(t *testing.T) {
 	if !wanted() {
 		return
@@ -184,7 +186,8 @@ func TestNamesOfAllKindsLeadToTheirPages(t *testing.T) {
 	quiet(t, p.tab)
 }
 
-// Of two operators who make the same change at once, the second one is told that the cluster has changed.
+// Of two operators who make the same change at once, the second one is told that the cluster has
+// changed.
 func TestTwoOperatorsDoTheSameThing(t *testing.T) {
 	if !wanted() {
 		return
@@ -236,7 +239,8 @@ func TestFollowingATopicThatIsMadeAgain(t *testing.T) {
 	quiet(t, p.tab)
 }
 
-// A page that follows a topic goes on when the leader of a partition dies, and shows each record once.
+// A page that follows a topic goes on when the leader of a partition dies, and shows each record
+// once.
 func TestFollowingWhileANodeDies(t *testing.T) {
 	if !wanted() {
 		return

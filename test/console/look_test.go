@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestLook takes pictures of pages of a running console, for a person to look at: CHRONIK_LOOK is "http://localhost:9644 /tmp/pictures / /topics ...".
+// TestLook takes pictures of pages of a running console, for a person to look at: CHRONIK_LOOK is
+// "http://localhost:9644 /tmp/pictures / /topics ...".
 func TestLook(t *testing.T) {
 	args := strings.Fields(os.Getenv("CHRONIK_LOOK"))
 	if len(args) < 3 {

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Programs that import Chronik's packages need none of the modules that only its own tests use, and have no package testing unless they are tests themselves.
+// Programs that import Chronik's packages need none of the modules that only its own tests use, and
+// have no package testing unless they are tests themselves.
 func TestProgramsNeedNothingOfTheTests(t *testing.T) {
 	for _, c := range []struct {
 		pkg string

@@ -1,4 +1,5 @@
-// Package embed tests what programs with a broker of their own rely on, and package chronik can't test itself: it imports too little of the rest.
+// Package embed tests what programs with a broker of their own rely on, and package chronik can't
+// test itself: it imports too little of the rest.
 package embed
 
 import (
@@ -13,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 )
 
-// With certificates a program's broker takes connections over TLS only, although the program has named no address.
+// With certificates a program's broker takes connections over TLS only, although the program has
+// named no address.
 func TestCertificates(t *testing.T) {
 	dir := certstest.New(t, "ca").Dir(1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

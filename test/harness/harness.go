@@ -1,4 +1,5 @@
-// Package harness runs Chronik servers as processes, for tests and benchmarks. It builds, starts, pauses, kills and inspects them.
+// Package harness runs Chronik servers as processes, for tests and benchmarks. It builds, starts,
+// pauses, kills and inspects them.
 package harness
 
 import (
@@ -21,7 +22,8 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// Build compiles chronik-server into dir and returns its path. Tests build what they run, so that they can't pass with an old server.
+// Build compiles chronik-server into dir and returns its path. Tests build what they run, so that
+// they can't pass with an old server.
 func Build(ctx context.Context, dir string) (string, error) {
 	return BuildProgram(ctx, dir, "chronik-server")
 }
@@ -38,7 +40,8 @@ func BuildProgram(ctx context.Context, dir, name string) (string, error) {
 	return bin, nil
 }
 
-// RunTests builds the server, passes its path to use, runs the tests of a package (a *testing.M), and returns their exit code.
+// RunTests builds the server, passes its path to use, runs the tests of a package (a *testing.M),
+// and returns their exit code.
 func RunTests(m interface{ Run() int }, use func(bin string)) int {
 	dir, err := os.MkdirTemp("", "chronik-test")
 	if err != nil {
@@ -93,15 +96,19 @@ type Config struct {
 	Dir, LogFile       string
 	// Flags are further flags of the server.
 	Flags []string
-	// Prefix is a command that runs the server, such as ip netns exec name. Its process must become the server's, by exec.
+	// Prefix is a command that runs the server, such as ip netns exec name. Its process must become
+	// the server's, by exec.
 	Prefix []string
-	// Command, if it is not nil, is run as it is, for servers other than Chronik's. Bin, Flags and Prefix have no effect then.
+	// Command, if it is not nil, is run as it is, for servers other than Chronik's. Bin, Flags and
+	// Prefix have no effect then.
 	Command []string
-	// OnExit, if it is not nil, is called when the process ends and neither Kill, Terminate nor Expect was called.
+	// OnExit, if it is not nil, is called when the process ends and neither Kill, Terminate nor
+	// Expect was called.
 	OnExit func(error)
 }
 
-// envServers names server binaries, separated by commas, for clusters of several releases. The nodes run them in turn, instead of Config.Bin.
+// envServers names server binaries, separated by commas, for clusters of several releases. The
+// nodes run them in turn, instead of Config.Bin.
 const envServers = "CHRONIK_SERVERS"
 
 // NewNode returns a node, which is not started yet.
@@ -123,7 +130,8 @@ func NewNode(c Config) *Node {
 	return n
 }
 
-// New returns a cluster of n nodes with free ports and directories below dir, which is not started yet. All servers get the flags.
+// New returns a cluster of n nodes with free ports and directories below dir, which is not started
+// yet. All servers get the flags.
 func New(bin, dir string, n int, flags ...string) (*Cluster, error) {
 	ports, err := freeport.Ports(3 * n)
 	if err != nil {
@@ -147,7 +155,8 @@ func New(bin, dir string, n int, flags ...string) (*Cluster, error) {
 	return c, nil
 }
 
-// Add returns one more node, which is not started yet and joins the others. New has made the cluster, with two nodes or more.
+// Add returns one more node, which is not started yet and joins the others. New has made the
+// cluster, with two nodes or more.
 func (c *Cluster) Add() (*Node, error) {
 	ports, err := freeport.Ports(3)
 	if err != nil {
@@ -205,7 +214,8 @@ func (n *Node) Start() error {
 		if addr == "" {
 			continue
 		}
-		// A process that already listens there would pass for this node, until the node fails because its port is taken.
+		// A process that already listens there would pass for this node, until the node fails
+		// because its port is taken.
 		if conn, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
 			conn.Close()
 			return fmt.Errorf("node %d: another process serves %s already", n.ID, addr)
@@ -238,7 +248,8 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Use makes the next Start run another server binary, with the present flags and additional ones. If bin is empty, the binary stays.
+// Use makes the next Start run another server binary, with the present flags and additional ones.
+// If bin is empty, the binary stays.
 func (n *Node) Use(bin string, flags ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -319,7 +330,8 @@ func (n *Node) PID() int {
 	return n.cmd.Process.Pid
 }
 
-// ExitCode returns the exit code of the process. It is -1 if the process runs, or if a signal has ended it.
+// ExitCode returns the exit code of the process. It is -1 if the process runs, or if a signal has
+// ended it.
 func (n *Node) ExitCode() int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,8 +8,9 @@ import (
 	"github.com/chronik-go/chronik/test/proxy"
 )
 
-// Links puts a proxy in front of each node's port for other nodes, so that a test can break the links between them one by one. The
-// proxy network names the nodes by their ids. Call it after Use and before Start, and close it after Stop. It needs Linux.
+// Links puts a proxy in front of each node's port for other nodes, so that a test can break the
+// links between them one by one. The proxy network names the nodes by their ids. Call it after Use
+// and before Start, and close it after Stop. It needs Linux.
 func (c *Cluster) Links() (*proxy.Network, error) {
 	ports, err := freeport.Ports(len(c.Nodes))
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// withoutKeepAlive makes a connection for each request, because a kept one ends with the node's process.
+// withoutKeepAlive makes a connection for each request, because a kept one ends with the node's
+// process.
 var withoutKeepAlive = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 // Metrics returns the node's metrics by name, which includes the labels.

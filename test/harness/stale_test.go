@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A server that already listens at the addresses of a node must not pass for that node, even if it says that it is ready.
+// A server that already listens at the addresses of a node must not pass for that node, even if it
+// says that it is ready.
 func TestAStaleServerIsNotTakenForOurs(t *testing.T) {
 	bin, err := os.Executable() // it is never started
 	if err != nil {

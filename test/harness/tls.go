@@ -74,7 +74,8 @@ func (t *TLS) Issue() error {
 	return nil
 }
 
-// Secure makes the nodes, which are not started yet, encrypt the connections between them, and gives each a SASL_SSL listener beside the one that it has.
+// Secure makes the nodes, which are not started yet, encrypt the connections between them, and
+// gives each a SASL_SSL listener beside the one that it has.
 func (c *Cluster) Secure(t *TLS, flags ...string) error {
 	ports, err := freeport.Ports(len(c.Nodes))
 	if err != nil {

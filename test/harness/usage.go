@@ -24,7 +24,8 @@ func UsageOf(pids ...int) (Usage, error) {
 		if err != nil {
 			return u, err
 		}
-		// The name of the command may contain spaces, so that fields are counted after its closing parenthesis.
+		// The name of the command may contain spaces, so that fields are counted after its closing
+		// parenthesis.
 		f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
 		for _, i := range []int{11, 12} { // utime, stime
 			ticks, err := strconv.ParseInt(f[i], 10, 64)

@@ -47,7 +47,8 @@ func alerts(t *testing.T) (names []string) {
 	return names
 }
 
-// Rules and dashboard use only metrics that docs/metrics.md has, which a test of internal/node compares with the code.
+// Rules and dashboard use only metrics that docs/metrics.md has, which a test of internal/node
+// compares with the code.
 func TestNamedMetricsExist(t *testing.T) {
 	known := map[string]bool{}
 	for _, m := range regexp.MustCompile("(?m)^\\| `(chronik_\\w+)[`{]").FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
@@ -71,7 +72,8 @@ func TestNamedMetricsExist(t *testing.T) {
 	}
 }
 
-// Each alert links to a heading of docs/troubleshooting.md with its name, and has a fault: a real one, or one in alerts_test.yml.
+// Each alert links to a heading of docs/troubleshooting.md with its name, and has a fault: a real
+// one, or one in alerts_test.yml.
 func TestEachAlertHasHelpAndAFault(t *testing.T) {
 	rules, page, told := read(t, folder+"alerts.yml"), read(t, "../../docs/troubleshooting.md"), read(t, folder+"alerts_test.yml")
 	for _, name := range alerts(t) {

@@ -40,7 +40,8 @@ type run struct {
 	authority *certs.Authority
 }
 
-// TestAlertsFireForTheirFaults makes one fault after the other. The alerts of the fault must fire and no others, and end with it.
+// TestAlertsFireForTheirFaults makes one fault after the other. The alerts of the fault must fire
+// and no others, and end with it.
 func TestAlertsFireForTheirFaults(t *testing.T) {
 	if os.Getenv("CHRONIK_MONITORING") == "" {
 		t.Skip("make monitoring runs this: it needs prometheus and promtool")
@@ -73,7 +74,8 @@ func TestAlertsFireForTheirFaults(t *testing.T) {
 	}
 }
 
-// overload says whether an alert may be right at any time, because the machine that runs the test has too much to do.
+// overload says whether an alert may be right at any time, because the machine that runs the test
+// has too much to do.
 func overload(alert string) bool {
 	return alert == "ChronikNodeStoodStill" || alert == "ChronikLogStalls"
 }
@@ -261,7 +263,8 @@ func mount(t *testing.T, dir string) string {
 	return dir
 }
 
-// checkMetrics has promtool check the names and texts of the metrics, and waits until Prometheus has read those of all servers.
+// checkMetrics has promtool check the names and texts of the metrics, and waits until Prometheus
+// has read those of all servers.
 func (r *run) checkMetrics(ctx context.Context, t *testing.T) {
 	t.Helper()
 	res, err := http.Get("http://" + r.Nodes[0].Admin + "/metrics")

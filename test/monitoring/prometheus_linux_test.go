@@ -24,7 +24,8 @@ import (
 // prometheus is a running Prometheus that reads the metrics of all servers every second.
 type prometheus struct{ url string }
 
-// startPrometheus starts it with the alert rules, and with jobs: the addresses of each job's servers.
+// startPrometheus starts it with the alert rules, and with jobs: the addresses of each job's
+// servers.
 func startPrometheus(t *testing.T, dir, rules string, jobs map[string][]string) *prometheus {
 	t.Helper()
 	ports, err := freeport.Ports(1)
@@ -124,8 +125,8 @@ func (p *prometheus) alerts(ctx context.Context) (firing, pending []string, err 
 	return slices.Compact(firing), slices.Compact(pending), nil
 }
 
-// quickRules returns the alert rules with times that a test can wait for. A rule that waits at all waits for five evaluations, so that an
-// answer that is late once does no harm.
+// quickRules returns the alert rules with times that a test can wait for. A rule that waits at all
+// waits for five evaluations, so that an answer that is late once does no harm.
 func quickRules(t *testing.T) string {
 	t.Helper()
 	rules := regexp.MustCompile(`(?m)^( +for:) [0-9]+[mh]$`).ReplaceAllString(read(t, folder+"alerts.yml"), "$1 5s")

@@ -1,6 +1,8 @@
-// Package mutants reads the planted bugs (mutants) in the folder patches and applies them to a copy of the module.
+// Package mutants reads the planted bugs (mutants) in the folder patches and applies them to a copy
+// of the module.
 //
-// A mutant is a text file, <id>.mutant. It describes the bug, and has the tests that must find it and the lines that it changes:
+// A mutant is a text file, <id>.mutant. It describes the bug, and has the tests that must find it
+// and the lines that it changes:
 //
 //	# a comment
 //	title: a write is reported as durable before the fsync
@@ -23,9 +25,11 @@
 //	catch     a package, the tests in it that must fail, and the environment that they need
 //	file, in  where the lines that follow are
 //
-// The lines of a change begin with ' ' (unchanged), '-' (removed) or '+' (added). The unchanged and removed lines must occur exactly once, in this order and
-// without others between them: in the whole file, or, with "in", below the line that begins with its text and above the next line that is "}". Indentation
-// and alignment do not matter. So edits beside these lines do not affect a mutant, but an edit of one of them does.
+// The lines of a change begin with ' ' (unchanged), '-' (removed) or '+' (added). The unchanged and
+// removed lines must occur exactly once, in this order and without others between them: in the
+// whole file, or, with "in", below the line that begins with its text and above the next line that
+// is "}". Indentation and alignment do not matter. So edits beside these lines do not affect a
+// mutant, but an edit of one of them does.
 package mutants
 
 import (
@@ -201,7 +205,8 @@ func (m *Mutant) check() error {
 	return nil
 }
 
-// Apply returns the files that the mutant changes, with its changes, by their path in the module at root. It writes nothing.
+// Apply returns the files that the mutant changes, with its changes, by their path in the module at
+// root. It writes nothing.
 func (m *Mutant) Apply(root string) (map[string][]byte, error) {
 	out := map[string][]byte{}
 	for i := range m.Hunks {

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// Every mutant must fit the code, leave Go that parses, and name tests that exist. "make mutants" checks that it compiles and is caught.
+// Every mutant must fit the code, leave Go that parses, and name tests that exist. "make mutants"
+// checks that it compiles and is caught.
 func TestEveryMutantApplies(t *testing.T) {
 	root, err := Root()
 	if err != nil {

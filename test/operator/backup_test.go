@@ -43,7 +43,8 @@ func (c *cluster) run(nodes ...*harness.Node) {
 	c.ready(nodes...)
 }
 
-// The page about backups, from the copy to the restored cluster: from all copies, and from two of three.
+// The page about backups, from the copy to the restored cluster: from all copies, and from two of
+// three.
 func TestBackupIsRestored(t *testing.T) {
 	t.Parallel()
 	c := start(t)
@@ -93,8 +94,8 @@ func (c *cluster) inspect(n *harness.Node) {
 	}
 }
 
-// One node is restored from an old copy while the others have gone on. It must stop, and no acknowledged record may be lost. Then the machine gets a new id,
-// as for a lost disk.
+// One node is restored from an old copy while the others have gone on. It must stop, and no
+// acknowledged record may be lost. Then the machine gets a new id, as for a lost disk.
 func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -144,7 +145,8 @@ func (c *cluster) refused(n *harness.Node) {
 	}
 }
 
-// Each node was copied while the others ran. The restored nodes say so, and the page says how to go on with such copies.
+// Each node was copied while the others ran. The restored nodes say so, and the page says how to go
+// on with such copies.
 func TestCopiesOfDifferentMoments(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -188,7 +190,8 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 	}
 }
 
-// The rehearsal on one machine, as it stands in the manual: what was written before is there after it.
+// The rehearsal on one machine, as it stands in the manual: what was written before is there after
+// it.
 func TestRehearsal(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Run(9)

@@ -1,4 +1,5 @@
-// Package operator runs the commands that the manual gives to operators, on servers that run as processes.
+// Package operator runs the commands that the manual gives to operators, on servers that run as
+// processes.
 package operator
 
 import (
@@ -130,7 +131,8 @@ func inline(t *testing.T, page, heading string) (commands []string) {
 	return commands
 }
 
-// shell runs commands as they stand in the manual, with the node's paths in place of a package's, and returns what they print.
+// shell runs commands as they stand in the manual, with the node's paths in place of a package's,
+// and returns what they print.
 func (c *cluster) shell(commands string, replace ...string) (out string, err error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), bound)
 	defer cancel()
@@ -155,7 +157,8 @@ func (c *cluster) must(commands string, replace ...string) string {
 	return out
 }
 
-// on runs the manual's commands for one machine on a node. The harness carries out the systemctl commands.
+// on runs the manual's commands for one machine on a node. The harness carries out the systemctl
+// commands.
 func (c *cluster) on(n *harness.Node, commands string) {
 	c.t.Helper()
 	for line := range strings.Lines(commands) {
@@ -246,8 +249,9 @@ func (d data) compare(t *testing.T, what string, want data) {
 
 var topics = []string{"orders", "prices", "transfers", "again", "busy"}
 
-// fill writes data of several kinds: plain and compacted records, transactions, offsets of a group, a topic that was deleted and made again, and a partition
-// that is so busy that the write-ahead log and the segments share its files.
+// fill writes data of several kinds: plain and compacted records, transactions, offsets of a group,
+// a topic that was deleted and made again, and a partition that is so busy that the write-ahead log
+// and the segments share its files.
 func (c *cluster) fill() {
 	c.t.Helper()
 	c.must(`for t in orders transfers again busy; do chronik topic create $t -r 3 -p 2; done

@@ -23,7 +23,8 @@ func (c *cluster) hang(n *harness.Node) {
 	c.t.Cleanup(func() { _ = n.Signal(syscall.SIGCONT) })
 }
 
-// Every command works while a node hangs, even if it is the first node in --brokers. A consumer goes on, although this node was its coordinator.
+// Every command works while a node hangs, even if it is the first node in --brokers. A consumer
+// goes on, although this node was its coordinator.
 func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 	t.Parallel()
 	c := start(t)
@@ -97,7 +98,8 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 	}
 }
 
-// A lost disk had the only replica of one topic, and one of two replicas of another. drain --wait names the topics and says how to go on, and that works.
+// A lost disk had the only replica of one topic, and one of two replicas of another. drain --wait
+// names the topics and says how to go on, and that works.
 func TestDrainNamesWhatIsLost(t *testing.T) {
 	t.Parallel()
 	c := start(t)
@@ -120,7 +122,8 @@ func TestDrainNamesWhatIsLost(t *testing.T) {
 	c.must(way + " && chronik cluster drain 3 --wait && chronik cluster remove 3")
 }
 
-// The node that leads the cluster's metadata hangs. Others take over, and decide what was asked for meanwhile.
+// The node that leads the cluster's metadata hangs. Others take over, and decide what was asked for
+// meanwhile.
 func TestTopicsAreCreatedWhileTheMetadatasLeaderHangs(t *testing.T) {
 	t.Parallel()
 	c := start(t)

@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Bank moves money between accounts in transactions. A transfer is two records, in different topics: one takes an amount off an account, the other
-// puts it on another. So the sum of all records that a reader of committed records sees is 0, unless it sees half a transfer.
+// Bank moves money between accounts in transactions. A transfer is two records, in different
+// topics: one takes an amount off an account, the other puts it on another. So the sum of all
+// records that a reader of committed records sees is 0, unless it sees half a transfer.
 type Bank struct {
 	brokers []string
 	topics  map[string]int32 // partitions by name
@@ -40,10 +41,12 @@ const (
 	transferCommitted
 )
 
-// transferTime bounds one transfer. After it the teller starts again with a new client, which ends what the old one has left.
+// transferTime bounds one transfer. After it the teller starts again with a new client, which ends
+// what the old one has left.
 const transferTime = 30 * time.Second
 
-// StartBank starts tellers, each with a transactional id. There must be two topics at least. The caller must close the bank.
+// StartBank starts tellers, each with a transactional id. There must be two topics at least. The
+// caller must close the bank.
 func StartBank(brokers []string, topics map[string]int32, tellers int) *Bank {
 	ctx, cancel := context.WithCancel(context.Background())
 	b := &Bank{brokers: brokers, topics: topics, names: slices.Sorted(maps.Keys(topics)), closing: make(chan struct{}), cancel: cancel,
@@ -57,7 +60,8 @@ func StartBank(brokers []string, topics map[string]int32, tellers int) *Bank {
 // TellerID returns the transactional id of a teller.
 func TellerID(teller int) string { return fmt.Sprintf("teller-%d", teller) }
 
-// teller carries out transfers until the bank closes. It ends after a committed one, which leaves no transaction of its own open.
+// teller carries out transfers until the bank closes. It ends after a committed one, which leaves
+// no transaction of its own open.
 func (b *Bank) teller(ctx context.Context, id int) {
 	var cl *kgo.Client
 	defer func() {
@@ -117,7 +121,8 @@ func (b *Bank) book(transfer string, f fate) fate {
 	return f
 }
 
-// transfer carries out the n-th transfer of a teller. With an error the client can't be used any more. Every fifth transfer is aborted.
+// transfer carries out the n-th transfer of a teller. With an error the client can't be used any
+// more. Every fifth transfer is aborted.
 func (b *Bank) transfer(ctx context.Context, cl *kgo.Client, teller, n int) (fate, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferTime)
 	defer cancel()
@@ -191,7 +196,8 @@ func (b *Bank) Close(ctx context.Context) error {
 	}
 }
 
-// Audit reads all committed records of a closed bank, and returns how many transfers were committed and how many ended uncertainly.
+// Audit reads all committed records of a closed bank, and returns how many transfers were committed
+// and how many ended uncertainly.
 func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) {
 	ends, err := EndOffsets(ctx, b.brokers, b.topics)
 	if err != nil {
@@ -237,7 +243,8 @@ func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) 
 	return committed, uncertain, checkTransfers(b.fates, seen).Err()
 }
 
-// checkTransfers compares the amounts that a reader of committed records has seen, by transfer, with what the tellers were told.
+// checkTransfers compares the amounts that a reader of committed records has seen, by transfer,
+// with what the tellers were told.
 func checkTransfers(fates map[string]fate, seen map[string][]int) Violations {
 	var bad Violations
 	report := func(format string, args ...any) {

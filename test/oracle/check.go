@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// maxReported bounds the violations that are reported for one partition, since there may be thousands.
+// maxReported bounds the violations that are reported for one partition, since there may be
+// thousands.
 const maxReported = 10
 
 // Violations describe what is wrong.
@@ -20,8 +21,9 @@ func (v Violations) Err() error {
 	return fmt.Errorf("%d violations:\n  %s", len(v), strings.Join(v, "\n  "))
 }
 
-// Check compares the logs of all partitions, as read from offset 0 on, with the ledger. Every acknowledged record must be there once, at its offset.
-// No record may be there twice. The records of a writer must be in the order in which they were sent.
+// Check compares the logs of all partitions, as read from offset 0 on, with the ledger. Every
+// acknowledged record must be there once, at its offset. No record may be there twice. The records
+// of a writer must be in the order in which they were sent.
 func (l *Ledger) Check(logs map[TP][]ID) Violations {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -59,7 +61,8 @@ func (l *Ledger) checkPartition(a *account, log []ID) []string {
 			continue
 		}
 		at[id] = offset
-		// Acknowledged records must be in order. If the outcome is unknown, only an idempotent producer promises an order.
+		// Acknowledged records must be in order. If the outcome is unknown, only an idempotent
+		// producer promises an order.
 		if l.ordered[id.Writer] || a.outcomes[id.Writer][id.Seq] >= 0 {
 			if id.Seq < last[id.Writer] {
 				v = append(v, fmt.Sprintf("%v at %d follows its record %d", id, offset, last[id.Writer]-1))
@@ -87,7 +90,8 @@ func (l *Ledger) checkPartition(a *account, log []ID) []string {
 	return append(lost, v...)
 }
 
-// Same compares what a reader has read during a test with the logs at its end. A record that was read must not disappear or change.
+// Same compares what a reader has read during a test with the logs at its end. A record that was
+// read must not disappear or change.
 func Same(reader string, seen, logs map[TP][]ID) Violations {
 	var all Violations
 	for tp, ids := range seen {

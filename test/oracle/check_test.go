@@ -11,7 +11,8 @@ import (
 
 var orders = TP{"orders", 0}
 
-// book returns a ledger with two writers, of which the second is not idempotent, and the log that it describes.
+// book returns a ledger with two writers, of which the second is not idempotent, and the log that
+// it describes.
 func book() (*Ledger, []ID) {
 	l := NewLedger()
 	one := Load{Topic: orders.Topic, Partitions: 1}
@@ -65,7 +66,8 @@ func TestWhatIsWrongIsFound(t *testing.T) {
 	}
 }
 
-// An idempotent producer promises the order of records even if it gets no answer. Without idempotence a record may be written late.
+// An idempotent producer promises the order of records even if it gets no answer. Without
+// idempotence a record may be written late.
 func TestOrderOfRecordsOfUnknownOutcome(t *testing.T) {
 	for w, bad := range map[int32]bool{0: true, 1: false} {
 		l, log := book()

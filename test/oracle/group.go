@@ -27,11 +27,13 @@ type GroupLoad struct {
 	Identify bool
 }
 
-// Group is a consumer group whose members commit what they have consumed, and a client that fetches the committed offsets. It checks that committed
-// offsets never go back, and that a member begins at the committed offset when it is assigned a partition.
+// Group is a consumer group whose members commit what they have consumed, and a client that fetches
+// the committed offsets. It checks that committed offsets never go back, and that a member begins
+// at the committed offset when it is assigned a partition.
 //
-// A commit without an answer may be carried out late, and may then replace a later one of the same member, which is correct. To exclude that, the
-// member leaves after such a commit, and joins again as a new one. The coordinator refuses commits of earlier generations.
+// A commit without an answer may be carried out late, and may then replace a later one of the same
+// member, which is correct. To exclude that, the member leaves after such a commit, and joins again
+// as a new one. The coordinator refuses commits of earlier generations.
 type Group struct {
 	load    GroupLoad
 	ledger  *Ledger
@@ -97,7 +99,8 @@ func (g *Group) member(ctx context.Context, again <-chan struct{}) error {
 		kgo.SessionTimeout(6*time.Second), kgo.RebalanceTimeout(10*time.Second), kgo.HeartbeatInterval(300*time.Millisecond),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.FetchMaxWait(500*time.Millisecond), kgo.FetchMaxPartitionBytes(64<<10), kgo.DialTimeout(2*time.Second),
 		kgo.ConnIdleTimeout(time.Minute), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
-		// This is never called while records are processed or committed (BlockRebalanceOnPoll), so that next and begun need no lock.
+		// This is never called while records are processed or committed (BlockRebalanceOnPoll), so
+		// that next and begun need no lock.
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, tps map[string][]int32) {
 			floors := g.records.floors() // before the client fetches the committed offset
 			for topic, parts := range tps {
@@ -180,7 +183,8 @@ func (g *Group) took(tp TP, r *kgo.Record, due int64, begun bool) {
 	g.records.took(tp, r.Offset, id, due, begun)
 }
 
-// commit sends a commit once, for the member of the client. It returns an error if there was no answer.
+// commit sends a commit once, for the member of the client. It returns an error if there was no
+// answer.
 func (g *Group) commit(ctx context.Context, cl *kgo.Client, coordinator int32, offsets map[TP]int64) (int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*time.Second)
 	defer cancel()
@@ -349,7 +353,8 @@ func (g *Group) await(ctx context.Context, missing func() []string) error {
 	}
 }
 
-// Stop stops the group, fetches the committed offsets once more, and returns what was consumed, and all violations.
+// Stop stops the group, fetches the committed offsets once more, and returns what was consumed, and
+// all violations.
 func (g *Group) Stop(ctx context.Context) (map[TP][]ID, Violations, error) {
 	g.cancel()
 	g.done.Wait()

@@ -38,8 +38,9 @@ func (b *groupLedger) violate(tp TP, format string, args ...any) {
 	}
 }
 
-// took checks a record that a member consumes. If the member has consumed records of the partition before, due is the next offset. Otherwise it is
-// the offset that was committed when the partition was assigned to the member, and the lowest at which it may begin.
+// took checks a record that a member consumes. If the member has consumed records of the partition
+// before, due is the next offset. Otherwise it is the offset that was committed when the partition
+// was assigned to the member, and the lowest at which it may begin.
 func (b *groupLedger) took(tp TP, offset int64, id ID, due int64, begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -116,7 +117,8 @@ func (b *groupLedger) totals() GroupTotals {
 	return t
 }
 
-// missing lists the partitions with offsets that the group has not consumed, with their number and the first of them.
+// missing lists the partitions with offsets that the group has not consumed, with their number and
+// the first of them.
 func (b *groupLedger) missing(ends map[TP]int64) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -1,8 +1,8 @@
-// Package oracle records what a cluster has acknowledged, and checks that the cluster keeps it. It shares no code with the server: it writes and
-// reads through franz-go.
+// Package oracle records what a cluster has acknowledged, and checks that the cluster keeps it. It
+// shares no code with the server: it writes and reads through franz-go.
 //
-// Writers enter every record into a Ledger before they send it, and its offset when it is acknowledged. Readers identify the records that the cluster
-// returns. Check compares both.
+// Writers enter every record into a Ledger before they send it, and its offset when it is
+// acknowledged. Readers identify the records that the cluster returns. Check compares both.
 package oracle
 
 import (
@@ -26,8 +26,8 @@ type TP struct {
 
 func (tp TP) String() string { return fmt.Sprintf("%s-%d", tp.Topic, tp.Partition) }
 
-// ID identifies a record of a partition: the Seq-th, from 0, that Writer has sent there. If an application sends a record again, the copy has an ID
-// of its own.
+// ID identifies a record of a partition: the Seq-th, from 0, that Writer has sent there. If an
+// application sends a record again, the copy has an ID of its own.
 type ID struct {
 	Writer, Seq int32
 }
@@ -43,7 +43,8 @@ const (
 	unknown = -2 // an error that doesn't say whether it was written
 )
 
-// Ledger is the record of what was sent and acknowledged. Make it with NewLedger. It is safe for concurrent use.
+// Ledger is the record of what was sent and acknowledged. Make it with NewLedger. It is safe for
+// concurrent use.
 type Ledger struct {
 	mu      sync.Mutex
 	writers int32
@@ -220,7 +221,8 @@ func value(tp TP, id ID) []byte {
 	return b
 }
 
-// identify returns the ID of a record by its value. It fails if nobody has sent this value to the partition.
+// identify returns the ID of a record by its value. It fails if nobody has sent this value to the
+// partition.
 func (l *Ledger) identify(tp TP, v []byte) (ID, error) {
 	f := strings.SplitN(string(v[:min(len(v), 300)]), ":", 5)
 	if len(f) < 5 || f[0] != tp.Topic || f[1] != strconv.Itoa(int(tp.Partition)) {

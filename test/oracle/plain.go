@@ -14,8 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// Plain is a producer without idempotence. It has one batch at a time under way on each partition, and sends each batch once. The outcome of a batch
-// that fails is unknown, and the next batch has new records. So even here no record may be there twice, because the server must not write a batch
+// Plain is a producer without idempotence. It has one batch at a time under way on each partition,
+// and sends each batch once. The outcome of a batch that fails is unknown, and the next batch has
+// new records. So even here no record may be there twice, because the server must not write a batch
 // twice by itself.
 type Plain struct {
 	ledger *Ledger

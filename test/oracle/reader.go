@@ -29,7 +29,8 @@ type Reader struct {
 	changed chan struct{}
 }
 
-// StartReader starts a consumer of all partitions of topics, which has the number of partitions by name. The caller must stop it.
+// StartReader starts a consumer of all partitions of topics, which has the number of partitions by
+// name. The caller must stop it.
 func (l *Ledger) StartReader(name string, brokers []string, topics map[string]int32, opts ...kgo.Opt) (*Reader, error) {
 	from := map[string]map[int32]kgo.Offset{}
 	r := &Reader{ledger: l, name: name, logs: map[TP][]ID{}, changed: make(chan struct{})}
@@ -40,7 +41,8 @@ func (l *Ledger) StartReader(name string, brokers []string, topics map[string]in
 			r.logs[TP{topic, part}] = nil
 		}
 	}
-	// NoResetOffset: if a log ends below what was read, that is an error, and no reason to begin elsewhere.
+	// NoResetOffset: if a log ends below what was read, that is an error, and no reason to begin
+	// elsewhere.
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.ConsumePartitions(from), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.MetadataMinAge(50 * time.Millisecond), kgo.FetchMaxWait(500 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
 		kgo.ConnIdleTimeout(time.Minute), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond })}, opts...)...)
@@ -168,7 +170,8 @@ func EndOffsets(ctx context.Context, brokers []string, topics map[string]int32) 
 	}
 }
 
-// Verify reads the topics completely and checks them. The writers must have stopped. It returns the logs.
+// Verify reads the topics completely and checks them. The writers must have stopped. It returns the
+// logs.
 func (l *Ledger) Verify(ctx context.Context, brokers []string, topics map[string]int32) (map[TP][]ID, error) {
 	ends, err := EndOffsets(ctx, brokers, topics)
 	if err != nil {

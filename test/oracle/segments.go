@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// SameSegments compares the log files of each partition on the disks of all its replicas, byte by byte. replicas has the data directories of the
-// nodes. It returns nil as soon as all are equal, and waits for that until ctx ends, since followers may have to catch up.
+// SameSegments compares the log files of each partition on the disks of all its replicas, byte by
+// byte. replicas has the data directories of the nodes. It returns nil as soon as all are equal,
+// and waits for that until ctx ends, since followers may have to catch up.
 func SameSegments(ctx context.Context, replicas map[TP][]string) error {
 	for {
 		err := sameSegments(replicas)
@@ -48,8 +49,9 @@ func sameSegments(replicas map[TP][]string) error {
 	return nil
 }
 
-// logSum hashes the .log files of a partition, in the order of their offsets. A replica that has fetched a full copy has it in the directory of a
-// later generation, and must delete the earlier one.
+// logSum hashes the .log files of a partition, in the order of their offsets. A replica that has
+// fetched a full copy has it in the directory of a later generation, and must delete the earlier
+// one.
 func logSum(dir string, tp TP) (string, error) {
 	var paths []string
 	under := fmt.Sprintf("%s%c%d.", filepath.Join(dir, "topics", tp.Topic), filepath.Separator, tp.Partition)

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxOpen bounds the records without an answer that a writer has on one partition. Otherwise a partition without a leader would fill the buffer of
-// the client, which all partitions share.
+// maxOpen bounds the records without an answer that a writer has on one partition. Otherwise a
+// partition without a leader would fill the buffer of the client, which all partitions share.
 const maxOpen = 200
 
 // Load describes what a writer writes.

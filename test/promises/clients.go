@@ -1,6 +1,7 @@
-// Package promises checks Kafka's guarantees from the clients' side. Clients write and read numbered records while leaders and replicas
-// move, topics are deleted and created again, and links fail. Package numbered has the rules for the records that each reader must get.
-// Everything but the failing links uses Kafka's protocol only. So the same check runs against Apache Kafka.
+// Package promises checks Kafka's guarantees from the clients' side. Clients write and read
+// numbered records while leaders and replicas move, topics are deleted and created again, and links
+// fail. Package numbered has the rules for the records that each reader must get. Everything but
+// the failing links uses Kafka's protocol only. So the same check runs against Apache Kafka.
 package promises
 
 import (
@@ -16,7 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/numbered"
 )
 
-// door has the addresses by which clients reach the cluster: those of the brokers, or the address of a load balancer.
+// door has the addresses by which clients reach the cluster: those of the brokers, or the address
+// of a load balancer.
 type door struct {
 	name  string
 	addrs []string
@@ -35,7 +37,8 @@ type writer struct {
 	opts          []kgo.Opt
 }
 
-// perRound is how many records a writer sends to each partition before it waits for their outcomes, or ends its transaction.
+// perRound is how many records a writer sends to each partition before it waits for their outcomes,
+// or ends its transaction.
 const perRound = 20
 
 // write writes until stop is closed or the topic is deleted.
@@ -77,7 +80,8 @@ type sent struct {
 	err    error
 }
 
-// round sends perRound records to each partition, one after the other without a wait, and notes their fates.
+// round sends perRound records to each partition, one after the other without a wait, and notes
+// their fates.
 func (c *check) round(ctx context.Context, cl *kgo.Client, w writer, name string, abort bool) error {
 	if w.transactional {
 		if err := cl.BeginTransaction(); err != nil {
@@ -132,8 +136,8 @@ type reader struct {
 // sessions is how many records a client reads before a new client replaces it.
 const sessions = 3000
 
-// read reads until written is closed and all acknowledged records are read, or until the topic is deleted. It returns an error if the
-// cluster answers that an offset is out of range.
+// read reads until written is closed and all acknowledged records are read, or until the topic is
+// deleted. It returns an error if the cluster answers that an offset is out of range.
 func (c *check) read(ctx context.Context, rd reader, written <-chan struct{}) (*numbered.Reading, error) {
 	name := fmt.Sprintf("%s at %s, %s", rd.name, rd.door.name, c.life)
 	got := numbered.NewReading(name, rd.committed)
@@ -158,7 +162,8 @@ func (c *check) session(ctx context.Context, rd reader, got *numbered.Reading, w
 	}
 	var told resumptions
 	if rd.group != "" {
-		// If the coordinator changes just after a member has left, the next one waits until that member's session ends, in Kafka too.
+		// If the coordinator changes just after a member has left, the next one waits until that
+		// member's session ends, in Kafka too.
 		opts = append(opts, kgo.SessionTimeout(15*time.Second), kgo.ConsumerGroup(rd.group), kgo.ConsumeTopics(c.topic), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.AdjustFetchOffsetsFn(told.note))
 	} else {
 		from := map[int32]kgo.Offset{}

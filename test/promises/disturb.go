@@ -38,7 +38,8 @@ func move(ctx context.Context, cl *kgo.Client, rnd *rand.Rand, stop <-chan struc
 	}
 }
 
-// cut breaks one link between two nodes after the other, often in one direction only, until stop is closed. It returns how many of them were in use.
+// cut breaks one link between two nodes after the other, often in one direction only, until stop is
+// closed. It returns how many of them were in use.
 func cut(links *proxy.Network, nodes int, rnd *rand.Rand, stop <-chan struct{}) (cuts int) {
 	name := func(i int) string { return fmt.Sprint(i%nodes + 1) }
 	for {

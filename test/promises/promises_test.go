@@ -26,10 +26,12 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.RunTests(m, func(bin string) { serverBinary = bin }))
 }
 
-// foreign has the addresses of a cluster that runs already, such as one of Apache Kafka. Its links can't be cut.
+// foreign has the addresses of a cluster that runs already, such as one of Apache Kafka. Its links
+// can't be cut.
 var foreign = os.Getenv("CHRONIK_PROMISES_BROKERS")
 
-// cluster starts three nodes, each in a rack of its own, which serve clients directly and behind a load balancer.
+// cluster starts three nodes, each in a rack of its own, which serve clients directly and behind a
+// load balancer.
 func cluster(t *testing.T) ([]door, *proxy.Network) {
 	if foreign != "" {
 		return []door{{"many addresses", strings.Split(foreign, ",")}}, nil
@@ -66,8 +68,9 @@ func cluster(t *testing.T) ([]door, *proxy.Network) {
 	return []door{{"many addresses", c.Brokers()}, {"one address", []string{front.Addr()}}}, links
 }
 
-// Clients of all kinds write and read while partitions move and change their leaders, and while another topic is deleted and created
-// again. Each of them gets the records that Kafka promises. They write for some seconds, or for CHRONIK_PROMISES_SECONDS.
+// Clients of all kinds write and read while partitions move and change their leaders, and while
+// another topic is deleted and created again. Each of them gets the records that Kafka promises.
+// They write for some seconds, or for CHRONIK_PROMISES_SECONDS.
 func TestEveryClientGetsWhatKafkaPromises(t *testing.T) {
 	t.Parallel()
 	doors, _ := cluster(t)
@@ -144,8 +147,9 @@ func play(t *testing.T, doors []door, links *proxy.Network) {
 	}
 }
 
-// writers returns a writer of each kind for each door. While links fail, a plain writer may get no answer, and can't know whether its record
-// was written. With Kafka's brokers the same happens when a leader changes. In these cases plain writers repeat no record.
+// writers returns a writer of each kind for each door. While links fail, a plain writer may get no
+// answer, and can't know whether its record was written. With Kafka's brokers the same happens when
+// a leader changes. In these cases plain writers repeat no record.
 func writers(doors []door, name string, linksFail bool) (out []writer) {
 	plain := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(5)}
 	gives := linksFail || foreign != ""

@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/numbered"
 )
 
-// check is a topic with its clients, from its creation to its deletion. Another topic may have had the name before.
+// check is a topic with its clients, from its creation to its deletion. Another topic may have had
+// the name before.
 type check struct {
 	t          *testing.T
 	topic      string
@@ -30,19 +31,21 @@ type check struct {
 	stop, written, deleted chan struct{} // closed when writers are to stop, when they have, and when the topic is about to be deleted
 	cancel                 context.CancelFunc
 	writers, readers       sync.WaitGroup
-	// unsettled is the number of writers that have not ended a round yet. A client that has never written to the topic may not know its id,
-	// and then writes to the next topic of the same name.
+	// unsettled is the number of writers that have not ended a round yet. A client that has never
+	// written to the topic may not know its id, and then writes to the next topic of the same name.
 	unsettled atomic.Int32
 }
 
-// create creates a topic, and waits until all brokers know it. deleted are the topics that had the name before.
+// create creates a topic, and waits until all brokers know it. deleted are the topics that had the
+// name before.
 func create(ctx context.Context, t *testing.T, cl *kgo.Client, topic, life string, deleted ...kadm.TopicID) (*check, error) {
 	c := &check{t: t, topic: topic, life: life, partitions: 4, stop: make(chan struct{}), written: make(chan struct{}), deleted: make(chan struct{})}
 	for {
 		made, err := kadm.NewClient(cl).CreateTopic(ctx, c.partitions, 3, nil, topic)
 		c.id = made.ID
 		if errors.Is(err, kerr.TopicAlreadyExists) {
-			// Kafka answers so too if an earlier attempt has created the topic and its answer was lost. The topic then has a new id.
+			// Kafka answers so too if an earlier attempt has created the topic and its answer was
+			// lost. The topic then has a new id.
 			if c.id, err = newID(ctx, cl, topic, deleted); err != nil {
 				return nil, fmt.Errorf("creating %s, which exists: %w", topic, err)
 			}
@@ -56,7 +59,8 @@ func create(ctx context.Context, t *testing.T, cl *kgo.Client, topic, life strin
 	}
 }
 
-// newID waits until a broker knows a topic that is none of the deleted ones, and returns the topic's id.
+// newID waits until a broker knows a topic that is none of the deleted ones, and returns the
+// topic's id.
 func newID(ctx context.Context, cl *kgo.Client, topic string, deleted []kadm.TopicID) (kadm.TopicID, error) {
 	for {
 		known, err := kadm.NewClient(cl).ListTopics(ctx, topic)
@@ -160,8 +164,8 @@ func (c *check) abandon() {
 	c.readers.Wait()
 }
 
-// delete deletes the topic. Its clients go on, and may end from now on. The request names the topic's id, so that a delayed one does not
-// delete the next topic.
+// delete deletes the topic. Its clients go on, and may end from now on. The request names the
+// topic's id, so that a delayed one does not delete the next topic.
 func (c *check) delete(ctx context.Context, cl *kgo.Client) error {
 	close(c.deleted)
 	req := kmsg.NewPtrDeleteTopicsRequest()
@@ -184,8 +188,9 @@ func (c *check) delete(ctx context.Context, cl *kgo.Client) error {
 // perLife is how many records must be acknowledged before a topic is deleted.
 const perLife = 2000
 
-// recreate creates and deletes topics of the same name until stop is closed. A topic's clients go on while clients of the
-// next topic start. The clients of the last topic read everything. recreate returns the number of topics.
+// recreate creates and deletes topics of the same name until stop is closed. A topic's clients go
+// on while clients of the next topic start. The clients of the last topic read everything. recreate
+// returns the number of topics.
 func recreate(ctx context.Context, t *testing.T, cl *kgo.Client, topic string, clients func() ([]writer, []reader), stop <-chan struct{}) (lives int, err error) {
 	var before *check
 	var deleted []kadm.TopicID

@@ -39,7 +39,8 @@ type piece struct {
 	b   []byte // nil: the sender has closed its side
 }
 
-// pump copies bytes from src to dst, subject to the rule of the direction, until one of them ends or the connection is reset.
+// pump copies bytes from src to dst, subject to the rule of the direction, until one of them ends
+// or the connection is reset.
 func (c *conn) pump(dst, src *net.TCPConn, d direction) {
 	pieces := make(chan piece, inFlight)
 	var out sync.WaitGroup

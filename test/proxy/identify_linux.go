@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// ByProcess returns a function that names the party that has connected from client to server, both on 127.0.0.1. It is the name of the process that
-// owns the socket, or other. processes returns the names of the parties by process id.
+// ByProcess returns a function that names the party that has connected from client to server, both
+// on 127.0.0.1. It is the name of the process that owns the socket, or other. processes returns the
+// names of the parties by process id.
 func ByProcess(processes func() map[int]string, other string) func(client, server netip.AddrPort) string {
 	return func(client, server netip.AddrPort) string {
 		inode, err := socketInode(client, server)
@@ -31,9 +32,11 @@ func ByProcess(processes func() map[int]string, other string) func(client, serve
 	}
 }
 
-// socketInode finds a connection in /proc/net/tcp by both of its ends. The local end may also be that of connections to other servers, or of one that
-// was closed a minute ago. The addresses in that file have the byte order of the machine, which is little endian wherever this runs. It reads the
-// file of the thread, since that of the process shows the network namespace of its first thread, which may have changed.
+// socketInode finds a connection in /proc/net/tcp by both of its ends. The local end may also be
+// that of connections to other servers, or of one that was closed a minute ago. The addresses in
+// that file have the byte order of the machine, which is little endian wherever this runs. It reads
+// the file of the thread, since that of the process shows the network namespace of its first
+// thread, which may have changed.
 func socketInode(local, remote netip.AddrPort) (string, error) {
 	f, err := os.Open("/proc/thread-self/net/tcp")
 	if err != nil {

@@ -28,8 +28,8 @@ func TestByProcess(t *testing.T) {
 	}
 }
 
-// The right process is found even if its port also belongs to a connection to another server, or did so a minute ago. Ports are used again where many
-// connections come and go.
+// The right process is found even if its port also belongs to a connection to another server, or
+// did so a minute ago. Ports are used again where many connections come and go.
 func TestByProcessWhenThePortIsUsedTwice(t *testing.T) {
 	_, first := line(t)
 	_, second := line(t)

@@ -1,5 +1,5 @@
-// Package proxy is a network between processes, with faults. It passes TCP connections on, and has rules for what happens to the bytes between any
-// two parties, for each direction.
+// Package proxy is a network between processes, with faults. It passes TCP connections on, and has
+// rules for what happens to the bytes between any two parties, for each direction.
 package proxy
 
 import (
@@ -13,16 +13,20 @@ import (
 	"time"
 )
 
-// Rule says what happens to the bytes that one party sends to another. The zero Rule passes them on.
+// Rule says what happens to the bytes that one party sends to another. The zero Rule passes them
+// on.
 type Rule struct {
-	// Stall holds everything back, as TCP does when the network loses all packets. When the rule ends, what was held back is passed on. New
-	// connections are accepted, and their data is held back, too.
+	// Stall holds everything back, as TCP does when the network loses all packets. When the rule
+	// ends, what was held back is passed on. New connections are accepted, and their data is held
+	// back, too.
 	Stall bool
-	// Swallow drops everything, as if the other end had forgotten the connection. When the rule ends, connections that have lost bytes are reset.
+	// Swallow drops everything, as if the other end had forgotten the connection. When the rule
+	// ends, connections that have lost bytes are reset.
 	Swallow bool
 	// Refuse resets new connections.
 	Refuse bool
-	// Delay is the time after which each piece is passed on. Pieces keep their order, and each waits on its own.
+	// Delay is the time after which each piece is passed on. Pieces keep their order, and each
+	// waits on its own.
 	Delay time.Duration
 	// BytesPerSecond limits the rate; 0: no limit.
 	BytesPerSecond int
@@ -56,7 +60,8 @@ type Network struct {
 	counts    map[direction]Counts
 }
 
-// New returns a network without listeners. identify names the party that has made a connection, by the addresses of both ends.
+// New returns a network without listeners. identify names the party that has made a connection, by
+// the addresses of both ends.
 func New(identify func(client, server netip.AddrPort) string) *Network {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Network{identify: identify, ctx: ctx, cancel: cancel, rules: map[direction]Rule{}, changed: make(chan struct{}),
@@ -88,7 +93,8 @@ func (n *Network) Listen(name, addr, target string) error {
 	return nil
 }
 
-// Set sets the rule for the bytes that one party sends to another, on new connections and existing ones.
+// Set sets the rule for the bytes that one party sends to another, on new connections and existing
+// ones.
 func (n *Network) Set(from, to string, r Rule) {
 	n.change(func() {
 		d := direction{from, to}
@@ -107,7 +113,8 @@ func (n *Network) Heal() {
 	})
 }
 
-// Reset resets the connections between two parties, in both directions, and returns how many there were.
+// Reset resets the connections between two parties, in both directions, and returns how many there
+// were.
 func (n *Network) Reset(a, b string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()

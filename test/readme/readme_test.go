@@ -49,7 +49,8 @@ func blocks(t *testing.T, page string) (out []block) {
 	}
 }
 
-// Each complete Go program of the pages runs as it is printed, and prints what the text after it says. Each test passes.
+// Each complete Go program of the pages runs as it is printed, and prints what the text after it
+// says. Each test passes.
 func TestPrograms(t *testing.T) {
 	t.Parallel()
 	prints := regexp.MustCompile("prints `([^`]*)`")
@@ -93,7 +94,8 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// shim takes the place of the go command. It does what that would do, with binaries that are built already, and gives the cluster free ports.
+// shim takes the place of the go command. It does what that would do, with binaries that are built
+// already, and gives the cluster free ports.
 const shim = `#!/bin/sh
 case "$*" in
 "run ./cmd/chronik-server") exec "$BUILT/chronik-server" ;;
@@ -104,7 +106,8 @@ case "$*" in
 esac
 `
 
-// terminal is a shell session of README's reader: a directory, and an environment in which localhost:9092 is another port, which is free.
+// terminal is a shell session of README's reader: a directory, and an environment in which
+// localhost:9092 is another port, which is free.
 type terminal struct {
 	dir   string
 	env   []string
@@ -154,7 +157,8 @@ type server struct {
 	err  error
 }
 
-// serve types a line that starts a server, and waits until that says that it is ready. Ctrl-C would end a shell too that is not a person's, hence exec.
+// serve types a line that starts a server, and waits until that says that it is ready. Ctrl-C would
+// end a shell too that is not a person's, hence exec.
 func (s *terminal) serve(t *testing.T, line string) *server {
 	t.Helper()
 	v := &server{cmd: s.command(context.WithoutCancel(t.Context()), "exec "+line), gone: make(chan struct{})}
@@ -212,7 +216,8 @@ func (v *server) interrupt(t *testing.T, line string) {
 	}
 }
 
-// The commands of README.md work one after the other. A comment that is a number is what the command prints.
+// The commands of README.md work one after the other. A comment that is a number is what the
+// command prints.
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	s := open(t)

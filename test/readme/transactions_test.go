@@ -16,7 +16,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// The program in docs/transactions.md writes one invoice for each order, while its topic is missing, nodes die, and processes join and are killed.
+// The program in docs/transactions.md writes one invoice for each order, while its topic is
+// missing, nodes die, and processes join and are killed.
 func TestTheProgramWithTransactionsWritesEachInvoiceOnce(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), bound)

@@ -6,7 +6,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim"
 )
 
-// BenchmarkThreeNodesEightPartitions measures how many times faster than real time a cluster runs in the simulator.
+// BenchmarkThreeNodesEightPartitions measures how many times faster than real time a cluster runs
+// in the simulator.
 func BenchmarkThreeNodesEightPartitions(b *testing.B) {
 	var simulated float64
 	ops := 0

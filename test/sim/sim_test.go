@@ -1,4 +1,5 @@
-// Package sim runs the first seeds of the simulator in internal/sim. The commands chronik sim, make sim and make soak run many more.
+// Package sim runs the first seeds of the simulator in internal/sim. The commands chronik sim, make
+// sim and make soak run many more.
 package sim
 
 import (
@@ -22,7 +23,8 @@ const hashesOf = "CHRONIK_SIM_HASHES_OF"
 // brief is Options.Brief for the tests of the simulator itself.
 var brief = long.Or(true, false)
 
-// asWorker makes a child process a worker of a campaign. The worker "dead" ends when it gets its first order.
+// asWorker makes a child process a worker of a campaign. The worker "dead" ends when it gets its
+// first order.
 const asWorker = "CHRONIK_SIM_WORKER"
 
 func TestMain(m *testing.M) {
@@ -53,7 +55,8 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
-// seeds returns the seeds to run, and whether their clusters run briefly. CHRONIK_SIM_SEEDS is a number, or a range such as 100-400.
+// seeds returns the seeds to run, and whether their clusters run briefly. CHRONIK_SIM_SEEDS is a
+// number, or a range such as 100-400.
 func seeds(t *testing.T) (from, count uint64, short bool) {
 	number := func(s string) uint64 {
 		n, err := strconv.ParseUint(s, 10, 64)
@@ -72,8 +75,9 @@ func seeds(t *testing.T) (from, count uint64, short bool) {
 	return 1, number(s), false
 }
 
-// TestSimulation runs clusters under faults, and compares what clients were told with what the replicas hold. A plain go test on a very busy
-// machine runs fewer of them, so that it ends in time.
+// TestSimulation runs clusters under faults, and compares what clients were told with what the
+// replicas hold. A plain go test on a very busy machine runs fewer of them, so that it ends in
+// time.
 func TestSimulation(t *testing.T) {
 	from, count, short := seeds(t)
 	var out strings.Builder
@@ -88,8 +92,9 @@ func TestSimulation(t *testing.T) {
 	t.Logf("%s", total)
 }
 
-// TestSameSeedSameRun repeats runs: in this process, with and without a trace, and in another process that has one thread, uses no optional features
-// of the processor, and hashes its maps with other seeds. The traces must be the same. Those of different seeds must differ.
+// TestSameSeedSameRun repeats runs: in this process, with and without a trace, and in another
+// process that has one thread, uses no optional features of the processor, and hashes its maps with
+// other seeds. The traces must be the same. Those of different seeds must differ.
 func TestSameSeedSameRun(t *testing.T) {
 	list := []uint64{3, 11, 14, 1_000_003}
 	var names []string
@@ -138,8 +143,8 @@ func worker(t *testing.T, kind string) func() *exec.Cmd {
 	}
 }
 
-// TestWorkersReportWhatOneProcessDoes runs seeds in several processes. The report must be that of one process, whatever the order in which they
-// finish.
+// TestWorkersReportWhatOneProcessDoes runs seeds in several processes. The report must be that of
+// one process, whatever the order in which they finish.
 func TestWorkersReportWhatOneProcessDoes(t *testing.T) {
 	var out [2]strings.Builder
 	c := sim.Campaign{From: 21, Seeds: 5, Brief: brief, Out: &out[0]}
@@ -159,7 +164,8 @@ func TestWorkersReportWhatOneProcessDoes(t *testing.T) {
 	}
 }
 
-// TestWorkerThatDiesIsAViolation checks that a run which ends its process is reported as a violation.
+// TestWorkerThatDiesIsAViolation checks that a run which ends its process is reported as a
+// violation.
 func TestWorkerThatDiesIsAViolation(t *testing.T) {
 	var out strings.Builder
 	total := sim.Campaign{From: 7, Seeds: 3, Whole: true, Brief: brief, Jobs: 2, Worker: worker(t, "dead"), Out: &out}.Run()
@@ -173,7 +179,8 @@ func TestWorkerThatDiesIsAViolation(t *testing.T) {
 	}
 }
 
-// TestPowerCuts lets the power of whole clusters fail a hundred times for each seed. make powercuts does so as often as it is told.
+// TestPowerCuts lets the power of whole clusters fail a hundred times for each seed. make powercuts
+// does so as often as it is told.
 func TestPowerCuts(t *testing.T) {
 	storms := long.Or[uint64](1, 5)
 	var out strings.Builder

@@ -9,9 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// aged are two topics whose first records are days old and whose others are new. The headers of the new batches do not show that, because some clients (sarama
-// up to 1.45.0) leave the largest timestamp at -1. The previous release keeps all of these records. Once all servers are upgraded, retention and compaction
-// must distinguish the old records from the new ones.
+// aged are two topics whose first records are days old and whose others are new. The headers of the
+// new batches do not show that, because some clients (sarama up to 1.45.0) leave the largest
+// timestamp at -1. The previous release keeps all of these records. Once all servers are upgraded,
+// retention and compaction must distinguish the old records from the new ones.
 type aged struct {
 	c     *cluster
 	now   int64

@@ -13,7 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The ends of the parts of a record batch, in bytes. A server may rewrite the base offset, before the length, and the leader epoch, behind it.
+// The ends of the parts of a record batch, in bytes. A server may rewrite the base offset, before
+// the length, and the leader epoch, behind it.
 const (
 	endOfLength = 12
 	endOfEpoch  = 16
@@ -57,8 +58,9 @@ func records(name string, n int) (out []byte) {
 	return out
 }
 
-// produce sends a raw batch to the leader and returns its offset. It repeats requests after errors that clients retry. A batch without a producer id could be
-// stored twice then, so send one only while no server is being replaced.
+// produce sends a raw batch to the leader and returns its offset. It repeats requests after errors
+// that clients retry. A batch without a producer id could be stored twice then, so send one only
+// while no server is being replaced.
 func (c *cluster) produce(ctx context.Context, topic string, part int32, raw []byte) (int64, error) {
 	for {
 		offset, err := c.produceOnce(ctx, topic, part, raw)
@@ -154,7 +156,8 @@ func startProducers(c *cluster, n int) *producers {
 	return c.startProducers(n, producersPartitions, 3)
 }
 
-// startProducers starts n producers, spread over the partitions, which each send the given number of batches.
+// startProducers starts n producers, spread over the partitions, which each send the given number
+// of batches.
 func (c *cluster) startProducers(n int, partitions int32, batches int) *producers {
 	c.t.Helper()
 	p := &producers{c: c}
@@ -219,8 +222,8 @@ func (p *producers) each(what string, f func(context.Context, *producer) error) 
 	})
 }
 
-// retry lets every producer send its last batch again, as a client does when the answer was lost. The answer must have the offset of the first time, and
-// nothing may be stored twice.
+// retry lets every producer send its last batch again, as a client does when the answer was lost.
+// The answer must have the offset of the first time, and nothing may be stored twice.
 func (p *producers) retry() {
 	p.c.t.Helper()
 	var before, after map[int32]int64

@@ -21,7 +21,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// bound limits every wait. It is long enough for a busy machine, and ends a test whose cluster is stuck.
+// bound limits every wait. It is long enough for a busy machine, and ends a test whose cluster is
+// stuck.
 const bound = 2 * time.Minute
 
 // cluster is a cluster of three servers, of one release or of both.
@@ -35,8 +36,8 @@ type cluster struct {
 	own func(*harness.Node) []string
 }
 
-// startCluster starts three servers. Their log files are as small as possible, so that a node that was away soon needs records that the write-ahead logs of
-// the others no longer hold.
+// startCluster starts three servers. Their log files are as small as possible, so that a node that
+// was away soon needs records that the write-ahead logs of the others no longer hold.
 func startCluster(t *testing.T, b *build, flags ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, b, flags...)
@@ -156,7 +157,8 @@ func (c *cluster) versions() string {
 	return strings.Join(out, " ")
 }
 
-// elect has the first replica of every partition elected, and waits until it leads. Then each node leads a third of the partitions.
+// elect has the first replica of every partition elected, and waits until it leads. Then each node
+// leads a third of the partitions.
 func (c *cluster) elect() {
 	c.t.Helper()
 	c.eventually("the preferred leaders lead", func(ctx context.Context) error {
@@ -220,8 +222,9 @@ func (c *cluster) metadataQuorum(ctx context.Context, client *kgo.Client) (*harn
 	return nil, nil, fmt.Errorf("node %d leads the metadata", p.LeaderID)
 }
 
-// leadMetadata makes a server of a release the leader of the metadata group. A leader that stops hands over to the voter with the longest log. To make that
-// a server of this release, the other servers are paused while the metadata changes.
+// leadMetadata makes a server of a release the leader of the metadata group. A leader that stops
+// hands over to the voter with the longest log. To make that a server of this release, the other
+// servers are paused while the metadata changes.
 func (c *cluster) leadMetadata(b *build) {
 	c.t.Helper()
 	for range 5 {
@@ -314,7 +317,8 @@ func (c *cluster) ask(n *harness.Node) *kgo.Client {
 	return cl
 }
 
-// command runs the chronik command of a release against the cluster, and returns its standard output.
+// command runs the chronik command of a release against the cluster, and returns its standard
+// output.
 func (c *cluster) command(b *build, input string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), bound)
 	defer cancel()
@@ -366,7 +370,8 @@ func logged(n *harness.Node, from int64, text string) int {
 	return bytes.Count(b[from:], []byte(text))
 }
 
-// troubles returns the last warnings and errors of a node's log, and the last lines about consumer groups.
+// troubles returns the last warnings and errors of a node's log, and the last lines about consumer
+// groups.
 func troubles(n *harness.Node) string {
 	b, err := os.ReadFile(n.LogFile)
 	if err != nil {

@@ -27,8 +27,9 @@ type step struct {
 	grows bool // a later release may print more lines, for example for new configs
 }
 
-// script uses every command that talks to a cluster and that the previous release has, as people and their scripts do. PLAN and LINES stand for files, DIR for a
-// folder, and ADMIN for the admin address of a node.
+// script uses every command that talks to a cluster and that the previous release has, as people
+// and their scripts do. PLAN and LINES stand for files, DIR for a folder, and ADMIN for the admin
+// address of a node.
 func script(t *testing.T) []step {
 	known := commands(t, older, nil)
 	return slices.DeleteFunc([]step{
@@ -117,10 +118,12 @@ func script(t *testing.T) []step {
 	})
 }
 
-// alone are the commands that the script leaves out, because they need no cluster or start their own, or because their output depends on the moment or the build.
+// alone are the commands that the script leaves out, because they need no cluster or start their
+// own, or because their output depends on the moment or the build.
 var alone = []string{"cluster up", "completion bash", "completion fish", "completion powershell", "completion zsh", "cluster status", "help", "log dump", "log verify", "server", "sim", "version"}
 
-// play runs the script with the chronik command of a release, and returns the output of each step without what differs from run to run.
+// play runs the script with the chronik command of a release, and returns the output of each step
+// without what differs from run to run.
 func (c *cluster) play(b *build, steps []step) []string {
 	c.t.Helper()
 	dir := c.t.TempDir()
@@ -151,7 +154,8 @@ var (
 	blanks = regexp.MustCompile(` +`)
 )
 
-// shape removes from a text what differs from run to run: random ids, numbers, the column widths that depend on them, and the order of lines.
+// shape removes from a text what differs from run to run: random ids, numbers, the column widths
+// that depend on them, and the order of lines.
 func shape(text string) string {
 	text = blanks.ReplaceAllString(digits.ReplaceAllString(drawn.ReplaceAllString(text, "ID"), "N"), " ")
 	lines := strings.Split(text, "\n")
@@ -159,8 +163,8 @@ func shape(text string) string {
 	return strings.Join(slices.Compact(lines), "\n")
 }
 
-// TestCommandsAndScriptsGoOn runs the script with the previous release's command against the servers of both releases, and with this build's command. Each
-// step must do and print the same.
+// TestCommandsAndScriptsGoOn runs the script with the previous release's command against the
+// servers of both releases, and with this build's command. Each step must do and print the same.
 func TestCommandsAndScriptsGoOn(t *testing.T) {
 	needsBuilds(t)
 	steps := script(t)
@@ -193,7 +197,8 @@ func contains(text, lines string) bool {
 	return true
 }
 
-// TestCommandsKeepTheirFlags compares the help of both releases: no command and no flag may be missing.
+// TestCommandsKeepTheirFlags compares the help of both releases: no command and no flag may be
+// missing.
 func TestCommandsKeepTheirFlags(t *testing.T) {
 	needsBuilds(t)
 	before, now := commands(t, older, nil), commands(t, newer, nil)
@@ -245,7 +250,8 @@ func commands(t *testing.T, b *build, path []string) map[string][]string {
 	return all
 }
 
-// TestLocalClusterGoesOn starts a cluster with "chronik cluster up" of the previous release, and continues it with that of this build.
+// TestLocalClusterGoesOn starts a cluster with "chronik cluster up" of the previous release, and
+// continues it with that of this build.
 func TestLocalClusterGoesOn(t *testing.T) {
 	needsBuilds(t)
 	ports, err := freeport.Run(9)

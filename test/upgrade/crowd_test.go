@@ -9,9 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestOldServersTakeWhatTheyCanKnowOfManyProducers lets more idempotent producers write to a partition than the previous release can remember, while a server
-// of that release is away. It returns, takes over the state of a newer leader, and leads. It must then recognize the retries of as many producers as it can
-// remember.
+// TestOldServersTakeWhatTheyCanKnowOfManyProducers lets more idempotent producers write to a
+// partition than the previous release can remember, while a server of that release is away. It
+// returns, takes over the state of a newer leader, and leads. It must then recognize the retries of
+// as many producers as it can remember.
 func TestOldServersTakeWhatTheyCanKnowOfManyProducers(t *testing.T) {
 	needsBuilds(t)
 	const most, crowd = 10_000, 10_300

@@ -265,8 +265,9 @@ func startHere(t *testing.T, disk *vfs.Mem) *node.Node {
 	return n
 }
 
-// interrupt starts a node on a copy of a disk. It returns the disk as a power cut before the operation with the number at would have left it, and how many
-// operations the start needs. Only those that change the disk count.
+// interrupt starts a node on a copy of a disk. It returns the disk as a power cut before the
+// operation with the number at would have left it, and how many operations the start needs. Only
+// those that change the disk count.
 func interrupt(t *testing.T, disk *vfs.Mem, at int, seed uint64) (left *vfs.Mem, operations int) {
 	t.Helper()
 	begun := disk.CrashCloneWith(vfs.KeepUnsynced())
@@ -289,9 +290,11 @@ func interrupt(t *testing.T, disk *vfs.Mem, at int, seed uint64) (left *vfs.Mem,
 	return left, operations
 }
 
-// TestAnInterruptedFirstStartLosesNothing kills a server of the previous release while it writes, and starts this build on its data directory. The power fails
-// at some moment of this start, and the next one must serve everything that was acknowledged: compacted topics, transactions, offsets of groups.
-// The short form cuts the power before 12 of the start's operations, and a long run before each one.
+// TestAnInterruptedFirstStartLosesNothing kills a server of the previous release while it writes,
+// and starts this build on its data directory. The power fails at some moment of this start, and
+// the next one must serve everything that was acknowledged: compacted topics, transactions, offsets
+// of groups. The short form cuts the power before 12 of the start's operations, and a long run
+// before each one.
 func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 	needsBuilds(t)
 	nodes, err := harness.New(older.server, t.TempDir(), 1, "--wal-file-bytes", "32MiB", "--wal-max-bytes", "128MiB", "--kafka-config", "log.cleaner.backoff.ms=200",

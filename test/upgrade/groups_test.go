@@ -91,7 +91,8 @@ func (l *clientLog) tail() string {
 	return strings.Join(l.lines, "")
 }
 
-// members are the members of a classic and a consumer group, half of them static, that consume the same topic.
+// members are the members of a classic and a consumer group, half of them static, that consume the
+// same topic.
 type members struct {
 	c    *cluster
 	list []*member
@@ -146,8 +147,10 @@ func joinGroups(c *cluster, topic string, partitions int32) *members {
 	return m
 }
 
-// patientDial connects to a server, and for up to two seconds to one that is just being started. franz-go ends the session of a classic member itself when the
-// first server that it asks for the coordinator refuses the connection, and would thus lose partitions that no server has taken from it.
+// patientDial connects to a server, and for up to two seconds to one that is just being started.
+// franz-go ends the session of a classic member itself when the first server that it asks for the
+// coordinator refuses the connection, and would thus lose partitions that no server has taken from
+// it.
 func (c *cluster) patientDial(ctx context.Context, network, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
@@ -225,7 +228,8 @@ func (m *member) run() {
 	}
 }
 
-// check fails the test unless every member continues to consume with the same member id and generation, and has kept its partitions.
+// check fails the test unless every member continues to consume with the same member id and
+// generation, and has kept its partitions.
 func (m *members) check() {
 	m.c.t.Helper()
 	before := map[*member]int{}

@@ -12,8 +12,10 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// TestNodesJoinAcrossReleases lets a server of this build join a cluster of the previous release, and a server of that release join such a cluster after its
-// upgrade. Each takes over a partition with its records. (A cluster that this build has formed may refuse servers of the previous release.)
+// TestNodesJoinAcrossReleases lets a server of this build join a cluster of the previous release,
+// and a server of that release join such a cluster after its upgrade. Each takes over a partition
+// with its records. (A cluster that this build has formed may refuse servers of the previous
+// release.)
 func TestNodesJoinAcrossReleases(t *testing.T) {
 	needsBuilds(t)
 	for _, of := range []struct{ cluster, joins *build }{{older, newer}, {newer, older}} {
@@ -45,7 +47,8 @@ func TestNodesJoinAcrossReleases(t *testing.T) {
 	}
 }
 
-// Servers of the previous release can't connect to a node with id 0. It joins once they are upgraded.
+// Servers of the previous release can't connect to a node with id 0. It joins once they are
+// upgraded.
 func TestNodeZeroJoinsOnceTheClusterIsUpgraded(t *testing.T) {
 	needsBuilds(t)
 	c := startCluster(t, older)

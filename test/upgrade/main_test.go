@@ -1,22 +1,25 @@
-// Package upgrade tests what this build promises to users of earlier releases (make upgrade), of one
-// release at a time. It fills a cluster of that release and replaces its servers one by one under load,
-// by SIGTERM in one cluster and by kill -9 in another. What was written for that release (commands,
-// flags, variables, files, programs) must still work.
+// Package upgrade tests what this build promises to users of earlier releases (make upgrade), of
+// one release at a time. It fills a cluster of that release and replaces its servers one by one
+// under load, by SIGTERM in one cluster and by kill -9 in another. What was written for that
+// release (commands, flags, variables, files, programs) must still work.
 //
 // After each server, and once with a metadata leader of each release:
 //
-//   - every record is at its offset with its key, value, headers and time, and lookups by time find it;
-//   - an idempotent producer's last batch, sent again, is answered with its first offset and not stored
-//     twice;
-//   - members of groups have the same generation and partitions, and committed offsets are the same;
+//   - every record is at its offset with its key, value, headers and time, and lookups by time find
+//     it;
+//   - an idempotent producer's last batch, sent again, is answered with its first offset and not
+//     stored twice;
+//   - members of groups have the same generation and partitions, and committed offsets are the
+//     same;
 //   - configs are the same, and no node has found damage or a difference between replicas;
 //   - topics can be created, changed, grown, moved and deleted.
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
-// cluster of the other. A server of the old release refuses the directories that this build has opened.
+// cluster of the other. A server of the old release refuses the directories that this build has
+// opened.
 //
-// These tests run only if CHRONIK_UPGRADE_MINUTES is set, because the previous release has to be built
-// first.
+// These tests run only if CHRONIK_UPGRADE_MINUTES is set, because the previous release has to be
+// built first.
 package upgrade
 
 import (
@@ -34,7 +37,8 @@ import (
 	"testing"
 )
 
-// The commits of the releases. The tests speak of the one that they run with as the previous release.
+// The commits of the releases. The tests speak of the one that they run with as the previous
+// release.
 const (
 	firstRelease  = "d31a3a6a30b9cb93c5215f30b27c4198f5a34e33"
 	releaseBefore = "e197422a4b54"
@@ -111,8 +115,8 @@ func buildBoth(dir string) (before, this *build, err error) {
 	return before, this, err
 }
 
-// buildBefore builds the previous release from the repository's history. Its tree and commands stay in the temporary folder for the next run, because a
-// commit never changes.
+// buildBefore builds the previous release from the repository's history. Its tree and commands stay
+// in the temporary folder for the next run, because a commit never changes.
 func buildBefore(root string) (*build, error) {
 	commit := os.Getenv(envFrom)
 	if commit == "" {

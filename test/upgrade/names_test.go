@@ -48,8 +48,8 @@ func (c *cluster) keepMetrics(before map[string]bool) {
 	}
 }
 
-// TestLogFieldsKeepTheirNames compares the log lines in the source code of both releases. A line that still exists must have the same fields, and no field's
-// name may disappear.
+// TestLogFieldsKeepTheirNames compares the log lines in the source code of both releases. A line
+// that still exists must have the same fields, and no field's name may disappear.
 func TestLogFieldsKeepTheirNames(t *testing.T) {
 	needsBuilds(t)
 	before, now := logFields(t, older.tree), logFields(t, newer.tree)
@@ -71,7 +71,8 @@ func TestLogFieldsKeepTheirNames(t *testing.T) {
 	}
 }
 
-// logFields returns the fields of each log line in the packages of the server, by the line's message.
+// logFields returns the fields of each log line in the packages of the server, by the line's
+// message.
 func logFields(t *testing.T, tree string) map[string]map[string]bool {
 	t.Helper()
 	lines := map[string]map[string]bool{}
@@ -142,7 +143,8 @@ func logFields(t *testing.T, tree string) map[string]map[string]bool {
 	return lines
 }
 
-// changeLogFields are those that the broker's changeLog adds to each line: {"by", who, "host", where}.
+// changeLogFields are those that the broker's changeLog adds to each line: {"by", who, "host",
+// where}.
 var changeLogFields = []ast.Expr{word("by"), word("-"), word("host"), word("-")}
 
 func word(s string) ast.Expr { return &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(s)} }

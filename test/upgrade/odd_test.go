@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/batchgen"
 )
 
-// oddTopics hold the acknowledged ones of batches in all shapes, valid and invalid, that clients send: one topic those that consumers can read, another one the
-// rest. Each node leads a partition, so that leaders of both releases receive some while the cluster is upgraded.
+// oddTopics hold the acknowledged ones of batches in all shapes, valid and invalid, that clients
+// send: one topic those that consumers can read, another one the rest. Each node leads a partition,
+// so that leaders of both releases receive some while the cluster is upgraded.
 type oddTopics struct {
 	c       *cluster
 	began   int64 // ms since 1970
@@ -83,7 +84,8 @@ func (o *oddTopics) more() {
 	}
 }
 
-// check reads all batches back. Each must be served as it was sent, and must not keep those behind it from being served.
+// check reads all batches back. Each must be served as it was sent, and must not keep those behind
+// it from being served.
 func (o *oddTopics) check() {
 	o.c.t.Helper()
 	for topic, partitions := range o.taken {
@@ -121,7 +123,8 @@ func (o *oddTopics) check() {
 	}
 }
 
-// checkTimes looks up every valid batch by its time. Servers of this release find it even if its header is wrong.
+// checkTimes looks up every valid batch by its time. Servers of this release find it even if its
+// header is wrong.
 func (o *oddTopics) checkTimes() {
 	o.c.t.Helper()
 	for part, batches := range o.taken[soundTopic] {
@@ -130,7 +133,8 @@ func (o *oddTopics) checkTimes() {
 			o.c.lookup(soundTopic, int32(part), b.at+1, b.offset+1)
 		}
 	}
-	// Some of the other batches are unreadable. The server must not treat them as damage, or refuse the lookup.
+	// Some of the other batches are unreadable. The server must not treat them as damage, or refuse
+	// the lookup.
 	o.c.eventually("a lookup by time among wrong batches", func(ctx context.Context) error {
 		listed, err := o.c.admin.ListOffsetsAfterMilli(ctx, o.began, oddTopic)
 		if err == nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// guarded is a cluster in one-address mode that enforces ACLs. Its user ann may use the topic "open"
-// and the groups "ann-*", and nothing else.
+// guarded is a cluster in one-address mode that enforces ACLs. Its user ann may use the topic
+// "open" and the groups "ann-*", and nothing else.
 type guarded struct {
 	*cluster
 	ports    []int // of each node's listener for users

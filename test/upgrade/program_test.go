@@ -17,11 +17,12 @@ import (
 	"github.com/chronik-go/chronik/internal/freeport"
 )
 
-// programSource is a program for all releases, and settingsSource a part of it for those after the first.
+// programSource is a program for all releases, and settingsSource a part of it for those after the
+// first.
 const programSource, settingsSource = "testdata/program/main.go", "testdata/program/settings.go"
 
-// TestProgramsGoOn compiles a program that was written for the package chronik of the previous release with the package of both releases, and runs both
-// binaries on the same data.
+// TestProgramsGoOn compiles a program that was written for the package chronik of the previous
+// release with the package of both releases, and runs both binaries on the same data.
 func TestProgramsGoOn(t *testing.T) {
 	needsBuilds(t)
 	var source []byte

@@ -38,8 +38,8 @@ func (p plan) String() string {
 	return fmt.Sprintf("nodes %d, %d, %d %s", p.order[0]+1, p.order[1]+1, p.order[2]+1, how)
 }
 
-// TestServersAreReplacedOneByOne upgrades clusters of the previous release under load, once with SIGTERM and once with kill -9, and checks all of their data
-// after each step.
+// TestServersAreReplacedOneByOne upgrades clusters of the previous release under load, once with
+// SIGTERM and once with kill -9, and checks all of their data after each step.
 func TestServersAreReplacedOneByOne(t *testing.T) {
 	needsBuilds(t)
 	plans := []plan{{order: []int{0, 1, 2}, away: true, producers: 150}, {order: []int{2, 0, 1}, kill: true, producers: 150}}
@@ -112,7 +112,8 @@ func upgrade(t *testing.T, p plan) {
 	}
 }
 
-// refuse starts a stopped node with the server of the previous release, which can't read its data directory any more. It must say so and end.
+// refuse starts a stopped node with the server of the previous release, which can't read its data
+// directory any more. It must say so and end.
 func (c *cluster) refuse(n *harness.Node) {
 	c.t.Helper()
 	mark := logSize(n)
@@ -137,7 +138,8 @@ func (c *cluster) verify(n *harness.Node) {
 	}
 }
 
-// check checks all data of the cluster, first while a server of the previous release leads the metadata group, then while one of this build does.
+// check checks all data of the cluster, first while a server of the previous release leads the
+// metadata group, then while one of this build does.
 func (r *round) check() {
 	r.t.Helper()
 	began := time.Now()
@@ -163,8 +165,8 @@ func (r *round) check() {
 	r.t.Logf("%s: all is as it was (looked for %v)", r.versions(), time.Since(began).Round(time.Millisecond))
 }
 
-// change creates a topic, writes to it, changes its configs, adds partitions, moves one, and deletes the topic, with the commands of both releases. Every
-// node must understand each step.
+// change creates a topic, writes to it, changes its configs, adds partitions, moves one, and
+// deletes the topic, with the commands of both releases. Every node must understand each step.
 func (r *round) change() {
 	r.t.Helper()
 	r.stage++
@@ -242,8 +244,9 @@ const (
 	bulkBytes = 160 << 20
 )
 
-// absence stops a node, writes more to the others than their logs hold, and starts the node with the server of a release. The node must then fetch records
-// from the segments of the others, and the metadata and the state of idempotent producers from their snapshots.
+// absence stops a node, writes more to the others than their logs hold, and starts the node with
+// the server of a release. The node must then fetch records from the segments of the others, and
+// the metadata and the state of idempotent producers from their snapshots.
 func (r *round) absence(n *harness.Node, kill bool, b *build) {
 	r.t.Helper()
 	r.stop(n, kill)
@@ -340,8 +343,8 @@ func (l *load) progress() {
 	l.c.within("every partition acknowledges records ("+l.c.versions()+")", l.ledger.AwaitEach)
 }
 
-// finish stops the load and checks that every acknowledged record is stored once, at its offset and in order, that every consumer has read it, and that all
-// replicas have the same bytes on disk.
+// finish stops the load and checks that every acknowledged record is stored once, at its offset and
+// in order, that every consumer has read it, and that all replicas have the same bytes on disk.
 func (l *load) finish() {
 	t := l.c.t
 	t.Helper()
@@ -410,7 +413,8 @@ func startMove(c *cluster) *move {
 	return m
 }
 
-// goOn starts another move if the last one is complete: a node that has just started may not know the throttle yet, and finish it.
+// goOn starts another move if the last one is complete: a node that has just started may not know
+// the throttle yet, and finish it.
 func (m *move) goOn() {
 	m.c.t.Helper()
 	at := m.replicas()

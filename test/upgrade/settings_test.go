@@ -28,7 +28,8 @@ type server struct {
 
 var settingLine = regexp.MustCompile(`(?m)^ +--([a-z-]+)( [a-z@:=,.]+)? .*\((CHRONIK_[A-Z_]+)\)( \(default (.*)\))?$`)
 
-// newServer returns a server with a value for every flag in the --help of the previous release: the default if there is one.
+// newServer returns a server with a value for every flag in the --help of the previous release: the
+// default if there is one.
 func newServer(t *testing.T) *server {
 	t.Helper()
 	ports, err := freeport.Ports(3)
@@ -120,8 +121,9 @@ func (s *server) run(b *build, flags, variables []string) (map[string]string, er
 // notForFlag finds the broker configs that a server returns, and refuses in --kafka-config.
 var notForFlag = regexp.MustCompile(`--kafka-config: "?([\w.]+)"? (?:is set by|has no effect here, so that)`)
 
-// TestSettingsGoOn starts servers with all settings of the previous release and all broker configs that its server returns: as flags, as variables and in a
-// file. First a server of that release shows that the settings are valid, then one of this build runs on the same data.
+// TestSettingsGoOn starts servers with all settings of the previous release and all broker configs
+// that its server returns: as flags, as variables and in a file. First a server of that release
+// shows that the settings are valid, then one of this build runs on the same data.
 func TestSettingsGoOn(t *testing.T) {
 	needsBuilds(t)
 	forms := map[string]func(s *server, kafka map[string]string) (flags, variables []string){

@@ -206,8 +206,8 @@ func (s *store) check() {
 	}
 }
 
-// compare compares the records that were read with those that were sent. In a compacted topic, a record may be missing if a later one has its key, or if it
-// is a tombstone.
+// compare compares the records that were read with those that were sent. In a compacted topic, a
+// record may be missing if a later one has its key, or if it is a tombstone.
 func (k kind) compare(sent []written, got map[int64]*kgo.Record) error {
 	last := map[string]int{}
 	for i, w := range sent {
@@ -272,7 +272,8 @@ func (c *cluster) read(topic string, starts, ends map[int32]int64) (map[int32]ma
 	return got, nil
 }
 
-// checkTimes looks up records by time. As in Kafka, the answer is the first record with that time or a later one.
+// checkTimes looks up records by time. As in Kafka, the answer is the first record with that time
+// or a later one.
 func (s *store) checkTimes() {
 	s.c.t.Helper()
 	for _, k := range s.kinds {

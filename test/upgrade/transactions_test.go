@@ -31,16 +31,17 @@ type ledger struct {
 	stage     int
 }
 
-// writer is a transactional producer. It commits an offset of the group with its name in each transaction.
+// writer is a transactional producer. It commits an offset of the group with its name in each
+// transaction.
 type writer struct {
 	*kgo.Client
 	id     string
 	offset int64 // committed
 }
 
-// TestTransactionsGoOnBehindOneAddress upgrades a cluster in one-address mode whose nodes encrypt their
-// connections. Transactions are open while a node is replaced. Clients of each node write and read
-// all partitions, so that nodes of each release forward requests to the other.
+// TestTransactionsGoOnBehindOneAddress upgrades a cluster in one-address mode whose nodes encrypt
+// their connections. Transactions are open while a node is replaced. Clients of each node write and
+// read all partitions, so that nodes of each release forward requests to the other.
 func TestTransactionsGoOnBehindOneAddress(t *testing.T) {
 	needsBuilds(t)
 	if older.first {
@@ -56,7 +57,8 @@ func TestTransactionsGoOnBehindOneAddress(t *testing.T) {
 	l := &ledger{cluster: c}
 	c.must(older, "", "topic", "create", ledgerTopic, "-p", fmt.Sprint(ledgerPartitions), "-r", "3")
 	for _, n := range c.Nodes {
-		// Producers before Kafka 4.0 add partitions to a transaction themselves, and the leader verifies that.
+		// Producers before Kafka 4.0 add partitions to a transaction themselves, and the leader
+		// verifies that.
 		for _, versions := range []*kversion.Versions{kversion.V3_7_0(), kversion.Stable()} {
 			w := &writer{id: fmt.Sprint("writer-", len(l.writers)), offset: -1}
 			w.Client = l.clientOf(n, kgo.TransactionalID(w.id), kgo.TransactionTimeout(2*bound), kgo.MaxVersions(versions),
@@ -87,7 +89,8 @@ func (l *ledger) clientOf(n *harness.Node, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// transact begins a transaction of each writer, calls meanwhile, and then aborts a third of them and commits the others.
+// transact begins a transaction of each writer, calls meanwhile, and then aborts a third of them
+// and commits the others.
 func (l *ledger) transact(meanwhile func()) {
 	l.t.Helper()
 	l.stage++
@@ -206,8 +209,8 @@ func (l *ledger) check() {
 	}
 }
 
-// A coordinator of the previous release writes no record above message.max.bytes. It must be able to
-// end the largest transaction that a coordinator of this build has let begin.
+// A coordinator of the previous release writes no record above message.max.bytes. It must be able
+// to end the largest transaction that a coordinator of this build has let begin.
 func TestThePreviousReleaseEndsTheLargestTransaction(t *testing.T) {
 	needsBuilds(t)
 	if older.first {

@@ -161,7 +161,8 @@ func TestUnusableFiles(t *testing.T) {
 	}
 }
 
-// likeOpenSSL makes a client that refuses a certificate say so as OpenSSL does: by an alert that is not encrypted.
+// likeOpenSSL makes a client that refuses a certificate say so as OpenSSL does: by an alert that is
+// not encrypted.
 type likeOpenSSL struct {
 	net.Conn
 	writes int

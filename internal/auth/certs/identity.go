@@ -14,7 +14,8 @@ func nodeURI(id int32) *url.URL {
 	return &url.URL{Scheme: "chronik", Host: "node", Path: "/" + strconv.Itoa(int(id))}
 }
 
-// clusterURI is the name in a node's certificate that has the name of its cluster: chronik://cluster/orders.
+// clusterURI is the name in a node's certificate that has the name of its cluster:
+// chronik://cluster/orders.
 func clusterURI(name string) *url.URL {
 	return &url.URL{Scheme: "chronik", Host: "cluster", Path: "/" + name}
 }
@@ -29,11 +30,12 @@ func clusterOf(c *x509.Certificate) string {
 	return ""
 }
 
-// Names says which nodes the names of certificates stand for, for authorities that issue no URI names. A name is a DNS name or the
-// common name.
+// Names says which nodes the names of certificates stand for, for authorities that issue no URI
+// names. A name is a DNS name or the common name.
 type Names map[string]int32
 
-// Node returns the id of the node that a certificate belongs to. The certificate must have been verified.
+// Node returns the id of the node that a certificate belongs to. The certificate must have been
+// verified.
 func (n Names) Node(c *x509.Certificate) (int32, error) {
 	found := int32(-1)
 	add := func(id int32) error {

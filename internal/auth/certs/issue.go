@@ -45,7 +45,8 @@ func NewAuthority(name string, valid time.Duration) (PEM, error) {
 	return sign(t, t, key, key)
 }
 
-// ReadAuthority reads what NewAuthority has made. The first certificate counts if there are several.
+// ReadAuthority reads what NewAuthority has made. The first certificate counts if there are
+// several.
 func ReadAuthority(p PEM) (*Authority, error) {
 	cs, err := parseCertificates(p.Certificate)
 	if err != nil {
@@ -93,8 +94,8 @@ func encode(certificate []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 }
 
-// Node issues a certificate for a node, which serves and connects to others. hosts are the names and IP addresses at which clients
-// reach the node.
+// Node issues a certificate for a node, which serves and connects to others. hosts are the names
+// and IP addresses at which clients reach the node.
 func (a *Authority) Node(id int32, hosts []string, valid time.Duration) (PEM, error) {
 	t, key, err := a.template(fmt.Sprintf("node-%d", id), valid)
 	if err != nil {
@@ -115,7 +116,8 @@ func (a *Authority) Node(id int32, hosts []string, valid time.Duration) (PEM, er
 	return sign(t, a.cert, key, a.key)
 }
 
-// Client issues a certificate for a client. name is the common name, and CN=name the subject that access rules refer to.
+// Client issues a certificate for a client. name is the common name, and CN=name the subject that
+// access rules refer to.
 func (a *Authority) Client(name string, valid time.Duration) (PEM, error) {
 	t, key, err := a.template(name, valid)
 	if err != nil {
@@ -165,7 +167,8 @@ func sign(t, parent *x509.Certificate, key *ecdsa.PrivateKey, by crypto.Signer) 
 	}, nil
 }
 
-// Save writes a certificate and its key to base.crt and base.key in dir. Only the owner can read the key. It replaces no files.
+// Save writes a certificate and its key to base.crt and base.key in dir. Only the owner can read
+// the key. It replaces no files.
 func Save(dir, base string, p PEM) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -176,8 +179,8 @@ func Save(dir, base string, p PEM) error {
 	return create(filepath.Join(dir, base+".crt"), p.Certificate, 0o644)
 }
 
-// Replace is Save that replaces the files, each in one step. If authorities is not nil, it is written to ca.crt, before the
-// certificate that needs it.
+// Replace is Save that replaces the files, each in one step. If authorities is not nil, it is
+// written to ca.crt, before the certificate that needs it.
 func Replace(dir, base string, p PEM, authorities []byte) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -43,7 +43,8 @@ type peerNode struct {
 	refused []string
 }
 
-// startPeer starts the transport of a node with the certificates in dir, without TLS if dir is empty.
+// startPeer starts the transport of a node with the certificates in dir, without TLS if dir is
+// empty.
 func startPeer(t *testing.T, id int32, dir string, optional bool) *peerNode {
 	t.Helper()
 	n := &peerNode{t: t, id: id}
@@ -158,7 +159,8 @@ func TestOnlyNodesReachThePeerPort(t *testing.T) {
 	}
 }
 
-// While a cluster changes to TLS, every pair of nodes can talk, and the connections without certificates are counted.
+// While a cluster changes to TLS, every pair of nodes can talk, and the connections without
+// certificates are counted.
 func TestOptionalTLSConnectsEverybody(t *testing.T) {
 	ca, foreign := certstest.New(t, "ca"), certstest.New(t, "foreign")
 	plain := func(id int32) *peerNode { return startPeer(t, id, "", false) }

@@ -66,8 +66,9 @@ func (n *peerNode) revoke(dir, name string) {
 	n.secure.Renew(n.t.Context())
 }
 
-// A node that was removed comes back neither with the connections that it has nor with its certificate, also with an empty directory and
-// another process. It gets in with a certificate that was issued later.
+// A node that was removed comes back neither with the connections that it has nor with its
+// certificate, also with an empty directory and another process. It gets in with a certificate that
+// was issued later.
 func TestATakenBackCertificateOpensNoPeerPort(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	dirs := []string{ca.Dir(1), ca.Dir(2)}

@@ -18,8 +18,9 @@ func firstError(errs ...error) error {
 	return nil
 }
 
-// Rules turn the subject of a certificate into the name of a client, as Kafka's ssl.principal.mapping.rules do (KIP-371). The first
-// rule whose pattern matches the whole subject counts.
+// Rules turn the subject of a certificate into the name of a client, as Kafka's
+// ssl.principal.mapping.rules do (KIP-371). The first rule whose pattern matches the whole subject
+// counts.
 type Rules []rule
 
 type rule struct {
@@ -34,8 +35,9 @@ var ErrNoRule = errors.New("no rule matches the certificate's subject")
 // group is a reference to a part of the match in Java's form: $1.
 var group = regexp.MustCompile(`\$(\d)`)
 
-// ParseRules reads rules as Kafka has them, separated by commas: DEFAULT, which is the whole subject, and
-// RULE:pattern/replacement/ with L or U at its end for lower or upper case. An empty text stands for DEFAULT.
+// ParseRules reads rules as Kafka has them, separated by commas: DEFAULT, which is the whole
+// subject, and RULE:pattern/replacement/ with L or U at its end for lower or upper case. An empty
+// text stands for DEFAULT.
 func ParseRules(text string) (Rules, error) {
 	var out Rules
 	rest := strings.TrimSpace(text)

@@ -23,11 +23,13 @@ const (
 	KeyFile  = "node.key"
 )
 
-// checkInterval is how often a Store looks for changed files. It reads them: notifications get lost where files are mounted.
+// checkInterval is how often a Store looks for changed files. It reads them: notifications get lost
+// where files are mounted.
 const checkInterval = time.Minute
 
 const (
-	// renewBefore is how long before its end a certificate is warned about, and warnAgain the time between two warnings.
+	// renewBefore is how long before its end a certificate is warned about, and warnAgain the time
+	// between two warnings.
 	renewBefore = 14 * 24 * time.Hour
 	warnAgain   = 24 * time.Hour
 )
@@ -39,7 +41,8 @@ type Pair struct {
 	// Expires is when the node's certificate becomes invalid.
 	Expires time.Time
 	revoked Revocations
-	// server is the configuration for clients. It is shared by all handshakes, so that clients can resume their sessions.
+	// server is the configuration for clients. It is shared by all handshakes, so that clients can
+	// resume their sessions.
 	server [3]*tls.Config
 }
 
@@ -78,7 +81,8 @@ func Open(dir string, log *slog.Logger) (*Store, error) {
 // Current returns what is in use.
 func (s *Store) Current() *Pair { return s.current.Load() }
 
-// OnChange has fn called after the certificates have changed. It must be called before Watch and Reload.
+// OnChange has fn called after the certificates have changed. It must be called before Watch and
+// Reload.
 func (s *Store) OnChange(fn func()) { s.changes = append(s.changes, fn) }
 
 func (s *Store) files() (files [4][]byte, err error) {
@@ -158,7 +162,8 @@ func parseCertificates(text []byte) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// Reload reads the files again if they have changed. If they can't be used, what was in use stays, and the error says why.
+// Reload reads the files again if they have changed. If they can't be used, what was in use stays,
+// and the error says why.
 func (s *Store) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// attributes are the names that Java gives to types of attributes in the format of RFC 2253. It writes all others as numbers.
+// attributes are the names that Java gives to types of attributes in the format of RFC 2253. It
+// writes all others as numbers.
 var attributes = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O", "2.5.4.11": "OU",
 	"0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
@@ -19,9 +20,10 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-// Subject formats a distinguished name (x509.Certificate.RawSubject) in the way of Java's X500Principal.getName, whose result
-// Kafka uses as the name of a client: the last part first, as RFC 2253 says. Access rules that were written for Kafka fit then.
-// pkix.Name.String orders and merges the attributes in another way.
+// Subject formats a distinguished name (x509.Certificate.RawSubject) in the way of Java's
+// X500Principal.getName, whose result Kafka uses as the name of a client: the last part first, as
+// RFC 2253 says. Access rules that were written for Kafka fit then. pkix.Name.String orders and
+// merges the attributes in another way.
 func Subject(raw []byte) (string, error) {
 	var parts []asn1.RawValue
 	if rest, err := asn1.Unmarshal(raw, &parts); err != nil || len(rest) > 0 {

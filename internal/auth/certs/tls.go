@@ -30,7 +30,8 @@ func (p *Pair) serverConfig(auth ClientAuth) *tls.Config {
 	}
 }
 
-// Server returns a configuration for listeners. Each handshake uses the certificates that the store has at that moment.
+// Server returns a configuration for listeners. Each handshake uses the certificates that the store
+// has at that moment.
 func (s *Store) Server(auth ClientAuth) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
@@ -38,8 +39,9 @@ func (s *Store) Server(auth ClientAuth) *tls.Config {
 	}
 }
 
-// PeerServer returns the configuration of a node for connections from its peers, and PeerClient that for connections to them. Both
-// sides must have certificates that Peer accepts, unless anyone is set.
+// PeerServer returns the configuration of a node for connections from its peers, and PeerClient
+// that for connections to them. Both sides must have certificates that Peer accepts, unless anyone
+// is set.
 func (s *Store) PeerServer(names Names, anyone bool) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -58,8 +60,8 @@ func (s *Store) PeerClient(names Names, anyone bool) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &s.Current().Certificate, nil },
-		// Peers are known by the node's id in their certificates, and may change their addresses. VerifyConnection verifies
-		// everything else, with the authorities of the moment.
+		// Peers are known by the node's id in their certificates, and may change their addresses.
+		// VerifyConnection verifies everything else, with the authorities of the moment.
 		InsecureSkipVerify: true, VerifyConnection: s.verifyPeer(names, anyone),
 	}
 }
@@ -74,7 +76,8 @@ func (s *Store) verifyPeer(names Names, anyone bool) func(tls.ConnectionState) e
 	}
 }
 
-// Peer verifies the certificate that a peer has shown, and returns the id of the node that it belongs to.
+// Peer verifies the certificate that a peer has shown, and returns the id of the node that it
+// belongs to.
 func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return 0, errors.New("the peer has shown no certificate")
@@ -86,15 +89,16 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if err := now.revoked.check(shown); err != nil {
 		return 0, err
 	}
-	// Two clusters with one authority must not get each other's nodes. A certificate without a cluster fits each, so that a running cluster can
-	// get such certificates node by node.
+	// Two clusters with one authority must not get each other's nodes. A certificate without a
+	// cluster fits each, so that a running cluster can get such certificates node by node.
 	if own, other := clusterOf(now.Leaf()), clusterOf(shown); own != "" && other != "" && own != other {
 		return 0, fmt.Errorf("the certificate of %q is for the cluster %s, and this node belongs to the cluster %s", shown.Subject.CommonName, other, own)
 	}
 	return names.Node(shown)
 }
 
-// verify checks that one of the roots has issued a certificate, directly or through the certificates of chain.
+// verify checks that one of the roots has issued a certificate, directly or through the
+// certificates of chain.
 func verify(roots *x509.CertPool, c *x509.Certificate, chain []*x509.Certificate, now time.Time) error {
 	between := x509.NewCertPool()
 	for _, i := range chain {
@@ -104,7 +108,8 @@ func verify(roots *x509.CertPool, c *x509.Certificate, chain []*x509.Certificate
 	return err
 }
 
-// badRecord is how Go reads a refusal by OpenSSL, which does not encrypt the alert although TLS 1.3 asks for that.
+// badRecord is how Go reads a refusal by OpenSSL, which does not encrypt the alert although TLS 1.3
+// asks for that.
 const badRecord = "tls: bad record MAC"
 
 // Explain adds to an error of a TLS handshake what a person can do about it.
@@ -134,8 +139,8 @@ func Explain(err error) error {
 
 func day(t time.Time) string { return t.UTC().Format(time.DateTime) }
 
-// Client returns the configuration of a client that trusts ca.crt in dir. The client shows client.crt if that is there, otherwise
-// node.crt, otherwise no certificate.
+// Client returns the configuration of a client that trusts ca.crt in dir. The client shows
+// client.crt if that is there, otherwise node.crt, otherwise no certificate.
 func Client(dir string) (*tls.Config, error) {
 	ca, err := os.ReadFile(filepath.Join(dir, CAFile))
 	if err != nil {

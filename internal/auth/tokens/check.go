@@ -1,5 +1,6 @@
-// Package tokens checks the tokens by which clients log in with SASL's mechanism OAUTHBEARER. They are JSON Web Tokens (RFC 7519) that an
-// identity provider has signed. The node loads the provider's public keys (RFC 7517) from a file or over HTTPS.
+// Package tokens checks the tokens by which clients log in with SASL's mechanism OAUTHBEARER. They
+// are JSON Web Tokens (RFC 7519) that an identity provider has signed. The node loads the
+// provider's public keys (RFC 7517) from a file or over HTTPS.
 //
 // Errors say what an operator can mend. Clients must not be told them.
 package tokens
@@ -119,7 +120,8 @@ type claims struct {
 	IssuedAt  *jwt.NumericDate `json:"iat"`
 	Expiry    *jwt.NumericDate `json:"exp"`
 	NotBefore *jwt.NumericDate `json:"nbf"`
-	// Amazon Cognito's access tokens have no audience. They name the client that they were issued to.
+	// Amazon Cognito's access tokens have no audience. They name the client that they were issued
+	// to.
 	TokenUse string `json:"token_use"`
 	ClientID string `json:"client_id"`
 }

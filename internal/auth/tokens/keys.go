@@ -30,7 +30,8 @@ type Config struct {
 	UserClaim string
 	// Skew is how far the clocks of the node and the provider may differ.
 	Skew time.Duration
-	// Refresh is the time between two loadings of the keys. After a failure it is Backoff, and grows up to MaxBackoff.
+	// Refresh is the time between two loadings of the keys. After a failure it is Backoff, and
+	// grows up to MaxBackoff.
 	Refresh, Backoff, MaxBackoff time.Duration
 	// Roots are the authorities that are trusted for URL. Nil stands for those of the machine.
 	Roots  *x509.CertPool
@@ -40,12 +41,14 @@ type Config struct {
 const (
 	// loadTimeout bounds one loading.
 	loadTimeout = 10 * time.Second
-	// maxDocument bounds the document with the keys, in bytes, and maxKeys the keys that are taken from it.
+	// maxDocument bounds the document with the keys, in bytes, and maxKeys the keys that are taken
+	// from it.
 	maxDocument = 1 << 20
 	maxKeys     = 64
 	// minRSA is the shortest RSA key that is accepted, in bits.
 	minRSA = 2048
-	// unknownPause is the shortest time between two loadings because of unknown keys, which strangers can name too.
+	// unknownPause is the shortest time between two loadings because of unknown keys, which
+	// strangers can name too.
 	unknownPause = 10 * time.Second
 	// fileInterval is how often a file is read again at least.
 	fileInterval = time.Minute
@@ -66,7 +69,8 @@ type Verifier struct {
 	logged  string    // the failure that the log has
 }
 
-// Open returns a verifier. A file must have keys already. Those of a provider are loaded by Run, so that a node can start without it.
+// Open returns a verifier. A file must have keys already. Those of a provider are loaded by Run, so
+// that a node can start without it.
 func Open(cfg Config) (*Verifier, error) {
 	at, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -108,8 +112,8 @@ func (v *Verifier) Run(ctx context.Context) {
 	}
 }
 
-// reload loads the keys, unless that was done or tried less than pause ago. Others who call it meanwhile wait for the same keys. If there is
-// an error, the keys that the node has remain in use.
+// reload loads the keys, unless that was done or tried less than pause ago. Others who call it
+// meanwhile wait for the same keys. If there is an error, the keys that the node has remain in use.
 func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	select {
 	case v.loading <- struct{}{}:
@@ -185,7 +189,8 @@ func (v *Verifier) open(ctx context.Context) (io.ReadCloser, error) {
 // keySet is the keys of the provider. It never changes.
 type keySet struct{ all []*jose.JSONWebKey }
 
-// find returns the keys that can have made a signature. A provider may leave out the id if it has one key.
+// find returns the keys that can have made a signature. A provider may leave out the id if it has
+// one key.
 func (s *keySet) find(id string, alg jose.SignatureAlgorithm) (out []*jose.JSONWebKey) {
 	for _, k := range s.all {
 		if (id == "" || k.KeyID == id) && fits(k, alg) {
@@ -195,7 +200,8 @@ func (s *keySet) find(id string, alg jose.SignatureAlgorithm) (out []*jose.JSONW
 	return out
 }
 
-// parseKey reads a key. It leaves out the key's certificate, which is not needed to check signatures: some providers publish certificates that Go refuses.
+// parseKey reads a key. It leaves out the key's certificate, which is not needed to check
+// signatures: some providers publish certificates that Go refuses.
 func parseKey(raw []byte) (*jose.JSONWebKey, error) {
 	var fields map[string]*json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
@@ -212,7 +218,8 @@ func parseKey(raw []byte) (*jose.JSONWebKey, error) {
 	return k, k.UnmarshalJSON(raw)
 }
 
-// parseKeys reads a set of keys (RFC 7517, section 5). It ignores those that no accepted signature is made with.
+// parseKeys reads a set of keys (RFC 7517, section 5). It ignores those that no accepted signature
+// is made with.
 func parseKeys(text []byte) (*keySet, error) {
 	var document struct {
 		Keys []json.RawMessage `json:"keys"`

@@ -21,7 +21,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 )
 
-// Identity providers differ in what they publish with their keys, and in what they write into their tokens.
+// Identity providers differ in what they publish with their keys, and in what they write into their
+// tokens.
 
 func keySet(t *testing.T, keys ...jose.JSONWebKey) []byte {
 	t.Helper()
@@ -40,7 +41,8 @@ func checkToken(t *testing.T, v *tokens.Verifier, alg jose.SignatureAlgorithm, k
 	return err
 }
 
-// A provider that replaces its key under the same id, or that gives its only key no id, is asked for its keys again.
+// A provider that replaces its key under the same id, or that gives its only key no id, is asked
+// for its keys again.
 func TestKeysMayBeReplacedUnderTheirID(t *testing.T) {
 	for _, id := range []string{"", "SIGNING_KEY"} {
 		p := tokenstest.New(t)
@@ -92,7 +94,8 @@ func TestCertificatesOfKeysDoNotMatter(t *testing.T) {
 	}
 }
 
-// RFC 9864 gives EdDSA with an Ed25519 key the name Ed25519. A provider may use either name, for the key and in tokens.
+// RFC 9864 gives EdDSA with an Ed25519 key the name Ed25519. A provider may use either name, for
+// the key and in tokens.
 func TestEd25519HasTwoNames(t *testing.T) {
 	key := newKey(t, jose.EdDSA)
 	for _, ofKey := range []string{"", "EdDSA", "Ed25519"} {

@@ -209,7 +209,8 @@ func until(t *testing.T, what string, cond func() bool) {
 	}
 }
 
-// A node starts without its provider. It goes on with the keys that it has when the provider's answers are of no use.
+// A node starts without its provider. It goes on with the keys that it has when the provider's
+// answers are of no use.
 func TestProviderMayFail(t *testing.T) {
 	p := tokenstest.New(t)
 	token := p.Token(tokenstest.Claims("alice", now, time.Hour))
@@ -248,8 +249,8 @@ func manyKeys(document []byte, n int) []byte {
 	return []byte(`{"keys":[` + strings.Repeat(one+",", n-1) + one + "]}")
 }
 
-// After the provider has changed its key, the first token with the new one makes the node load it. Strangers who name keys that do not
-// exist can't make the node ask the provider again and again.
+// After the provider has changed its key, the first token with the new one makes the node load it.
+// Strangers who name keys that do not exist can't make the node ask the provider again and again.
 func TestNewKeysAreLoadedWhenTheyAreNeeded(t *testing.T) {
 	p := tokenstest.New(t)
 	v := running(t, p.Config())
@@ -317,7 +318,8 @@ func TestAFileMustHaveKeys(t *testing.T) {
 	}
 }
 
-// FuzzCheck sends tokens to a node that knows a provider, whose private key the fuzzer does not have.
+// FuzzCheck sends tokens to a node that knows a provider, whose private key the fuzzer does not
+// have.
 func FuzzCheck(f *testing.F) {
 	p := tokenstest.New(f)
 	good := p.Token(tokenstest.Claims("alice", now, time.Hour))

@@ -8,15 +8,15 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition, or a node that
-// batches are forwarded to. While a batch waits for capacity its connection is not read, so that TCP holds the client
-// back. Refusing the batch would be worse: a client with several requests in flight would send it again behind those
-// that were taken.
+// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a
+// partition, or a node that batches are forwarded to. While a batch waits for capacity its
+// connection is not read, so that TCP holds the client back. Refusing the batch would be worse: a
+// client with several requests in flight would send it again behind those that were taken.
 //
-// A limit follows the time that batches take, because what has been taken must be answered long before its client gives
-// up, on a slow disk as on a fast one. It is halved when a batch takes longer than slowBatch, and grows while batches
-// are written in less than quickBatch and others wait. A batch that fails soon does not make it grow: many fail because
-// the node is overloaded.
+// A limit follows the time that batches take, because what has been taken must be answered long
+// before its client gives up, on a slow disk as on a fast one. It is halved when a batch takes
+// longer than slowBatch, and grows while batches are written in less than quickBatch and others
+// wait. A batch that fails soon does not make it grow: many fail because the node is overloaded.
 type Adaptive struct {
 	clk                clock.Clock
 	start, least, most int64
@@ -81,8 +81,9 @@ func (s Share) unref() {
 	}
 }
 
-// Acquire takes n bytes of a key's limit. It waits in line for them until the timeout or the end of ctx, and returns
-// false if it did not get them. timeout is called only if there is something to wait for.
+// Acquire takes n bytes of a key's limit. It waits in line for them until the timeout or the end of
+// ctx, and returns false if it did not get them. timeout is called only if there is something to
+// wait for.
 func (a *Adaptive) Acquire(ctx context.Context, key uint64, n int64, timeout func() time.Duration) (Share, bool) {
 	s := a.share(key, n)
 	if s.l.TryAcquire(n) || s.l.Acquire(ctx, n, timeout(), nil) {
@@ -99,14 +100,16 @@ func (a *Adaptive) Add(key uint64, n int64) Share {
 	return s
 }
 
-// Release gives the bytes back. took is how long the batch was in flight, and written says whether it succeeded.
+// Release gives the bytes back. took is how long the batch was in flight, and written says whether
+// it succeeded.
 func (s Share) Release(took time.Duration, written bool) {
 	a, l := s.of, s.l
 	l.mu.Lock()
 	l.used -= s.n
 	switch {
 	case took > slowBatch:
-		// Batches that were in flight together are slow for the same reason: they halve the limit once.
+		// Batches that were in flight together are slow for the same reason: they halve the limit
+		// once.
 		if now := a.clk.Now(); now.Sub(l.halved) > took {
 			l.limit, l.halved = max(l.limit/2, a.least), now
 		}

@@ -1,5 +1,5 @@
-// Package capacity bounds the bytes that requests hold. Requests that find no capacity wait for it, in the order of
-// their arrival.
+// Package capacity bounds the bytes that requests hold. Requests that find no capacity wait for it,
+// in the order of their arrival.
 package capacity
 
 import (
@@ -11,8 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Limit bounds the bytes that are held at a time. A request that waits for bytes holds up its own connection and no
-// other. So a flood of requests is served late, or refused, and takes no more memory than the limit.
+// Limit bounds the bytes that are held at a time. A request that waits for bytes holds up its own
+// connection and no other. So a flood of requests is served late, or refused, and takes no more
+// memory than the limit.
 //
 // A claim that is larger than the limit is granted when nothing else is held.
 type Limit struct {
@@ -71,8 +72,8 @@ func (l *Limit) grantLocked() {
 	}
 }
 
-// Acquire takes n bytes. It waits for them until the timeout, the end of ctx or the closing of stop, and returns false
-// if it did not get them.
+// Acquire takes n bytes. It waits for them until the timeout, the end of ctx or the closing of
+// stop, and returns false if it did not get them.
 func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, stop <-chan struct{}) bool {
 	c := &claim{n: n, granted: make(chan struct{})}
 	l.mu.Lock()
@@ -99,7 +100,8 @@ func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, sto
 	return false
 }
 
-// AcquireUpTo takes as many bytes as are free, n at most, and returns their number. It takes none while others wait.
+// AcquireUpTo takes as many bytes as are free, n at most, and returns their number. It takes none
+// while others wait.
 func (l *Limit) AcquireUpTo(n int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

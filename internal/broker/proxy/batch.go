@@ -25,12 +25,12 @@ type Batch struct {
 
 const batchHeader = 1 + 8 + 4 + 8 + 4
 
-// transactional is the format of a batch that belongs to a transaction. It is sent only once there are transactions, and then all
-// nodes know it.
+// transactional is the format of a batch that belongs to a transaction. It is sent only once there
+// are transactions, and then all nodes know it.
 const transactional = 2
 
-// encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the route; for a transaction 1 if the
-// partition joins it, and the transactional id; records.
+// encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the
+// route; for a transaction 1 if the partition joins it, and the transactional id; records.
 func (f *Batch) encode() []byte {
 	size, kind := batchHeader+len(f.Records), byte(format)
 	if f.Transaction != nil {
@@ -74,9 +74,9 @@ func decodeBatch(b []byte) (f Batch, err error) {
 	return f, nil
 }
 
-// Forward sends a batch to the node that leads its partition: one hop, in the order of the calls. It is never repeated
-// from here, because a batch that is sent again would overtake those behind it (docs/raft.md, rule 21). done is called
-// exactly once and must not block.
+// Forward sends a batch to the node that leads its partition: one hop, in the order of the calls.
+// It is never repeated from here, because a batch that is sent again would overtake those behind it
+// (docs/raft.md, rule 21). done is called exactly once and must not block.
 func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	to.Forward(node, MethodProduce, batch.encode(), func(body []byte, err error) {
 		if err != nil {
@@ -91,7 +91,8 @@ func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	})
 }
 
-// notForwarded is the outcome of a batch if the stream to the leader's node failed, and not the leader.
+// notForwarded is the outcome of a batch if the stream to the leader's node failed, and not the
+// leader.
 func notForwarded(node int32, err error) Outcome {
 	var remote *transport.RemoteError
 	k := kerr.RequestTimedOut // the batch may have been written

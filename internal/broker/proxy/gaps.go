@@ -8,19 +8,21 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// A route fails what follows a failed batch until the failure is answered. Batches that the client sent before it read
-// that answer may arrive later still:
+// A route fails what follows a failed batch until the failure is answered. Batches that the client
+// sent before it read that answer may arrive later still:
 //
 //  1. An idempotent producer sends the batches 1 and 2. Batch 1 fails, and its error is answered.
-//  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches the partition.
+//  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches
+//     the partition.
 //  3. A partition that knows the producer refuses batch 2 as out of order. One that does not
 //     refuses it only once. If all this happens again, it writes batch 2 and never takes batch 1.
 //
-// So a connection records the gap that a failed batch leaves in its producer's sequence. Until that batch comes again,
-// or the producer's epoch changes, no later one passes.
+// So a connection records the gap that a failed batch leaves in its producer's sequence. Until that
+// batch comes again, or the producer's epoch changes, no later one passes.
 //
-// The client may send the batch again on another connection, to another node. A gap that is left here must not block
-// the producer if this node leads later. So the gap is closed once the partition has the batch.
+// The client may send the batch again on another connection, to another node. A gap that is left
+// here must not block the producer if this node leads later. So the gap is closed once the
+// partition has the batch.
 //
 // Time alone closes no gap: a quota or a slow partition can keep a batch in the socket for any
 // time. But a gap that is older than gapAge moves to the next batch that it blocks, so that this
@@ -32,14 +34,16 @@ const gapAge = 5 * time.Second
 // maxGaps bounds the gaps of one connection. Beyond it the partition's own checks remain.
 const maxGaps = 4096
 
-// Sequence is the place of a batch among those of its producer. Producer is -1 if the producer is not idempotent.
+// Sequence is the place of a batch among those of its producer. Producer is -1 if the producer is
+// not idempotent.
 type Sequence struct {
 	Producer int64
 	Epoch    int16
 	Base     int32
 }
 
-// SequenceOf reads the sequence of a batch. A batch that can't be read has none; the partition will refuse it.
+// SequenceOf reads the sequence of a batch. A batch that can't be read has none; the partition will
+// refuse it.
 func SequenceOf(records []byte) Sequence {
 	h, err := record.ParseHeader(records)
 	if err != nil || h.ProducerID < 0 {
@@ -66,7 +70,8 @@ type gap struct {
 
 func (g gap) expired(now time.Time) bool { return now.Sub(g.since) >= gapAge }
 
-// RecordGap records that a batch failed through no fault of its own. Of several batches of a producer the first counts.
+// RecordGap records that a batch failed through no fault of its own. Of several batches of a
+// producer the first counts.
 func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
 	if s.Producer < 0 {
 		return
@@ -85,9 +90,9 @@ func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
 	rs.gaps[k] = gap{s, now}
 }
 
-// Blocked returns why a batch must not pass: one before it failed and has not come again. It returns "" if the batch
-// may pass. written says whether the partition is known to have a batch. RecordGap must follow for
-// a batch that is blocked.
+// Blocked returns why a batch must not pass: one before it failed and has not come again. It
+// returns "" if the batch may pass. written says whether the partition is known to have a batch.
+// RecordGap must follow for a batch that is blocked.
 func (rs *Routes) Blocked(raftGroup uint64, s Sequence, written func(Sequence) bool) (reason string) {
 	if s.Producer < 0 {
 		return ""

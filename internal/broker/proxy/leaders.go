@@ -15,8 +15,9 @@ type Leader struct {
 // NoLeader names none.
 var NoLeader = Leader{-1, -1}
 
-// LeaderChanges remembers when this node first got a request for a partition after its leader had changed. Until the
-// change is old, this node forwards requests that belong to the new leader. After that it tells the clients who leads.
+// LeaderChanges remembers when this node first got a request for a partition after its leader had
+// changed. Until the change is old, this node forwards requests that belong to the new leader.
+// After that it tells the clients who leads.
 type LeaderChanges struct {
 	Clock clock.Clock
 	Age   time.Duration // from which a change is old
@@ -30,10 +31,12 @@ type leaderChange struct {
 	since time.Time
 }
 
-// maxLeaderChanges bounds the map. When it is full all changes are forgotten, and count as new again.
+// maxLeaderChanges bounds the map. When it is full all changes are forgotten, and count as new
+// again.
 const maxLeaderChanges = 16384
 
-// Old says whether the change of a Raft group's leadership to epoch is old. The first call for an epoch returns false.
+// Old says whether the change of a Raft group's leadership to epoch is old. The first call for an
+// epoch returns false.
 func (c *LeaderChanges) Old(raftGroup uint64, epoch int32) bool {
 	now := c.Clock.Now()
 	c.mu.Lock()

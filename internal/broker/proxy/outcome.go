@@ -17,11 +17,11 @@ type Outcome struct {
 	BaseOffset, AppendTime, LogStart int64
 	Records                          []partition.RecordError // the records that Err is about
 	Leader                           Leader                  // who leads now, if Err is about that
-	// BreaksRoute says that the batch failed through no fault of its own, and that what follows it on its route must
-	// fail too.
+	// BreaksRoute says that the batch failed through no fault of its own, and that what follows it
+	// on its route must fail too.
 	BreaksRoute bool
-	// Final says that the client must learn of the failure, so that the batch is not sent again from here. It is not
-	// sent to other nodes.
+	// Final says that the client must learn of the failure, so that the batch is not sent again
+	// from here. It is not sent to other nodes.
 	Final bool
 }
 
@@ -30,8 +30,8 @@ func Refused(k *kerr.Error) Outcome {
 	return Outcome{Err: k, Message: k.Description, BaseOffset: -1, AppendTime: -1, LogStart: -1, Leader: NoLeader}
 }
 
-// Resendable says, of an outcome that breaks its route, that the batch is certainly not in the log and may be sent
-// again from here.
+// Resendable says, of an outcome that breaks its route, that the batch is certainly not in the log
+// and may be sent again from here.
 func (o *Outcome) Resendable() bool {
 	return !o.Final && (o.Err == kerr.NotLeaderForPartition || o.Err == kerr.NotEnoughReplicas)
 }
@@ -50,8 +50,9 @@ const (
 	maxText = 1 << 12
 )
 
-// encode writes, big endian: format, error code, whether the route is broken, base offset, append time, log start,
-// leader, its epoch, the message, and the number of record errors with the index and the message of each.
+// encode writes, big endian: format, error code, whether the route is broken, base offset, append
+// time, log start, leader, its epoch, the message, and the number of record errors with the index
+// and the message of each.
 func (o *Outcome) encode() []byte {
 	b := make([]byte, 0, 64+len(o.Message))
 	b = append(b, format)

@@ -15,8 +15,8 @@ type Readable struct {
 	HighWatermark int64
 }
 
-// AskReadable asks a node which of its replicas can serve consumers. It returns the log start of each, -1 for one that
-// can't.
+// AskReadable asks a node which of its replicas can serve consumers. It returns the log start of
+// each, -1 for one that can't.
 func AskReadable(ctx context.Context, to Forwarder, node int32, replicas []Readable) (logStarts []int64, err error) {
 	answer, err := to.Call(ctx, node, MethodReadable, encodeReadable(replicas))
 	if err != nil {
@@ -29,7 +29,8 @@ const readableFormat = 1
 
 var errReadable = errors.New("malformed message about readable replicas")
 
-// encodeReadable writes the format, and as uvarints the count, then the Raft group and the high watermark of each.
+// encodeReadable writes the format, and as uvarints the count, then the Raft group and the high
+// watermark of each.
 func encodeReadable(replicas []Readable) []byte {
 	b := binary.AppendUvarint([]byte{readableFormat}, uint64(len(replicas)))
 	for _, r := range replicas {
@@ -59,7 +60,8 @@ func DecodeReadable(b []byte) ([]Readable, error) {
 	return out, nil
 }
 
-// EncodeLogStarts returns the answer to a call of AskReadable: the format, and each log start plus one as a uvarint.
+// EncodeLogStarts returns the answer to a call of AskReadable: the format, and each log start plus
+// one as a uvarint.
 func EncodeLogStarts(logStarts []int64) []byte {
 	b := []byte{readableFormat}
 	for _, s := range logStarts {

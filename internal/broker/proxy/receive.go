@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// Receiver takes the batches that other nodes forward to partitions which this node leads. It keeps the batches of each
-// route in order.
+// Receiver takes the batches that other nodes forward to partitions which this node leads. It keeps
+// the batches of each route in order.
 type Receiver struct {
 	queues   queues
 	failures failures
@@ -30,12 +30,12 @@ func NewReceiver(clk clock.Clock) *Receiver {
 	return &Receiver{queues: queues{tasks: clock.Group{Clock: clk}}}
 }
 
-// Receive takes one request of the ordered stream of another node. It does not block, and reply is called exactly once.
-// produce is called for the batch, with followsFailure set if a batch before it on its route failed, and calls done
-// exactly once.
+// Receive takes one request of the ordered stream of another node. It does not block, and reply is
+// called exactly once. produce is called for the batch, with followsFailure set if a batch before
+// it on its route failed, and calls done exactly once.
 //
-// The stream carries the batches of many connections. Checking a compressed batch takes time, so each route has a queue
-// of its own, and no route waits for another.
+// The stream carries the batches of many connections. Checking a compressed batch takes time, so
+// each route has a queue of its own, and no route waits for another.
 func (r *Receiver) Receive(from int32, method uint16, body []byte, reply func(body []byte, err error), produce func(b *Batch, followsFailure bool, done func(Outcome))) {
 	if method != MethodProduce {
 		reply(nil, fmt.Errorf("broker: no forward method %#x", method))
@@ -108,8 +108,8 @@ func (f *failures) getLocked(k routeKey) (known failure, ok bool) {
 	return known, ok
 }
 
-// queues runs functions: those of one key one after the other, and those of different keys at the same time. What waits
-// is bounded by the bytes that a peer may have in flight.
+// queues runs functions: those of one key one after the other, and those of different keys at the
+// same time. What waits is bounded by the bytes that a peer may have in flight.
 type queues struct {
 	mu     sync.Mutex
 	busy   map[routeKey][]func() // what waits behind the function that runs
@@ -117,8 +117,8 @@ type queues struct {
 	closed bool
 }
 
-// run calls f after what came before it in its queue: on the caller's goroutine if f is quick and the queue is empty.
-// Calls for one key must not be concurrent.
+// run calls f after what came before it in its queue: on the caller's goroutine if f is quick and
+// the queue is empty. Calls for one key must not be concurrent.
 func (q *queues) run(key routeKey, quick bool, f func()) {
 	q.mu.Lock()
 	waiting, busy := q.busy[key]

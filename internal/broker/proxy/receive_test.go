@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// What is slow in one queue holds up no other, and within a queue everything keeps its order, quick or not.
+// What is slow in one queue holds up no other, and within a queue everything keeps its order, quick
+// or not.
 func TestQueuesKeepTheirOrderAndHoldUpNoOther(t *testing.T) {
 	l := queues{tasks: clock.Group{Clock: clock.System{}}}
 	var mu sync.Mutex

@@ -1,11 +1,12 @@
-// Package proxy carries what clients ask of this node to the nodes that can answer it, and keeps produced batches in
-// order on the way.
+// Package proxy carries what clients ask of this node to the nodes that can answer it, and keeps
+// produced batches in order on the way.
 //
 // There are two ways:
-//   - A produced batch goes to the node that leads its partition, over the ordered stream between nodes (Forward,
-//     Receiver). Routes keeps the batches of a connection in order, and Outcome is what comes back.
-//   - Any other request goes as it is to a node that answers it as if a client had connected there (Ask,
-//     DecodeAsked). It never goes a second hop.
+//   - A produced batch goes to the node that leads its partition, over the ordered stream between
+//     nodes (Forward, Receiver). Routes keeps the batches of a connection in order, and Outcome is
+//     what comes back.
+//   - Any other request goes as it is to a node that answers it as if a client had connected there
+//     (Ask, DecodeAsked). It never goes a second hop.
 package proxy
 
 import (
@@ -24,32 +25,36 @@ const (
 	MethodProduce uint16 = 0x0b00
 	// MethodRequest is a whole Kafka request on behalf of a client.
 	MethodRequest uint16 = 0x0b01
-	// MethodRequestAs is MethodRequest with the client's id and address before it. Consumer groups tell their members
-	// apart by these.
+	// MethodRequestAs is MethodRequest with the client's id and address before it. Consumer groups
+	// tell their members apart by these.
 	MethodRequestAs uint16 = 0x0b02
-	// MethodRequestFor is MethodRequestAs with the client's principal as well. What a consumer group tells a member depends on
-	// what that may know. It is sent only while ACLs are enforced, and then all nodes know it.
+	// MethodRequestFor is MethodRequestAs with the client's principal as well. What a consumer
+	// group tells a member depends on what that may know. It is sent only while ACLs are enforced,
+	// and then all nodes know it.
 	MethodRequestFor uint16 = 0x0b04
 	// MethodReadable asks a node which of its replicas can serve consumers.
 	MethodReadable uint16 = 0x0b03
-	// MethodJoin asks the coordinator of a transactional id about a producer's transaction, and MethodEnd has partitions end
-	// transactions. They are sent only once there are transactions, and then all nodes know them.
+	// MethodJoin asks the coordinator of a transactional id about a producer's transaction, and
+	// MethodEnd has partitions end transactions. They are sent only once there are transactions,
+	// and then all nodes know them.
 	MethodJoin uint16 = 0x0b05
 	MethodEnd  uint16 = 0x0b06
-	// MethodConsole is a whole Kafka request of a person who uses the console, whose permissions the node checks that answers. Nodes since
-	// transport.ConsoleVersion know it.
+	// MethodConsole is a whole Kafka request of a person who uses the console, whose permissions
+	// the node checks that answers. Nodes since transport.ConsoleVersion know it.
 	MethodConsole uint16 = 0x0b07
 )
 
 // Forwarder reaches other nodes; transport.Client is one.
 type Forwarder interface {
-	// PeerVersion returns the version of the protocol to use with a node, 0 while it is not connected.
+	// PeerVersion returns the version of the protocol to use with a node, 0 while it is not
+	// connected.
 	PeerVersion(node int32) uint32
 	// Call asks a node and waits for its answer.
 	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
-	// Forward sends one request of the ordered stream to a node: the node handles them in the order of the calls. It
-	// does not block; done is called exactly once, from anywhere, and must not block. No request is sent between one
-	// that was not and the call of its done. body must not be changed afterwards.
+	// Forward sends one request of the ordered stream to a node: the node handles them in the order
+	// of the calls. It does not block; done is called exactly once, from anywhere, and must not
+	// block. No request is sent between one that was not and the call of its done. body must not be
+	// changed afterwards.
 	Forward(node int32, method uint16, body []byte, done func(body []byte, err error))
 }
 
@@ -59,8 +64,8 @@ type Client struct {
 	Principal string // empty if it does not matter
 }
 
-// Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where it does not matter
-// who asks.
+// Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where
+// it does not matter who asks.
 func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg.Request, shape *wire.Shape) (kmsg.Response, error) {
 	method, body := MethodRequest, []byte(nil)
 	if client != nil {
@@ -83,8 +88,8 @@ func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg
 	return resp, nil
 }
 
-// DecodeAnswer decodes the answer of another node. It is walked first, like a request, so that no node can make this
-// one run out of memory.
+// DecodeAnswer decodes the answer of another node. It is walked first, like a request, so that no
+// node can make this one run out of memory.
 func DecodeAnswer(resp kmsg.Response, shape *wire.Shape, b []byte) error {
 	if _, _, err := shape.Walk(resp.GetVersion(), resp.IsFlexible(), b); err != nil {
 		return err

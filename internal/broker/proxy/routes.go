@@ -9,14 +9,14 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Routes keeps the produced batches of one connection in order, for each partition (docs/raft.md, rule 21): batches go
-// one way, to one leader of one term, and none overtakes another. It is used by both of the connection's goroutines,
-// and by whoever completes a batch.
+// Routes keeps the produced batches of one connection in order, for each partition (docs/raft.md,
+// rule 21): batches go one way, to one leader of one term, and none overtakes another. It is used
+// by both of the connection's goroutines, and by whoever completes a batch.
 //
 // A batch fails in one of two ways:
-//   - It did not get through, because its leader is gone or has no capacity, and is certainly not in the log. It will
-//     be sent again when its request is finished. What the client sends next waits until then: the connection is not
-//     read.
+//   - It did not get through, because its leader is gone or has no capacity, and is certainly not
+//     in the log. It will be sent again when its request is finished. What the client sends next
+//     waits until then: the connection is not read.
 //   - It failed for good. What follows it fails too, until every batch on the route is answered.
 //
 // Clock and Incarnations must be set.
@@ -60,9 +60,10 @@ type Incarnations struct{ n atomic.Uint64 }
 // Next returns a number that no other route has.
 func (i *Incarnations) Next() uint32 { return uint32(i.n.Add(1)) }
 
-// Enter adds a batch to the route of its partition, to the given leader. It has one of three results:
-//   - wait is not nil: the batch was not added, because one before it did not get through, or is in flight to another
-//     leader. The caller calls Enter again when wait is closed.
+// Enter adds a batch to the route of its partition, to the given leader. It has one of three
+// results:
+//   - wait is not nil: the batch was not added, because one before it did not get through, or is in
+//     flight to another leader. The caller calls Enter again when wait is closed.
 //   - ok is false: the batch was added, and must fail because one before it failed for good.
 //   - ok is true: the batch was added, and may be sent.
 //
@@ -140,8 +141,8 @@ func (rs *Routes) Broken(raftGroup uint64, incarnation uint32) bool {
 	return r != nil && r.incarnation == incarnation && r.broken
 }
 
-// Break marks the route of a batch that did not get through. forGood says that the batch will not be sent again from
-// here. A later incarnation of the route is left as it is.
+// Break marks the route of a batch that did not get through. forGood says that the batch will not
+// be sent again from here. A later incarnation of the route is left as it is.
 func (rs *Routes) Break(raftGroup uint64, incarnation uint32, forGood bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -153,7 +154,8 @@ func (rs *Routes) Break(raftGroup uint64, incarnation uint32, forGood bool) {
 	}
 }
 
-// Fail marks the route of a batch whose client is told of a failure that was not the batch's own fault.
+// Fail marks the route of a batch whose client is told of a failure that was not the batch's own
+// fault.
 func (rs *Routes) Fail(raftGroup uint64) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -171,7 +173,8 @@ func (rs *Routes) Failed(raftGroup uint64) bool {
 	return r != nil && r.failed
 }
 
-// Pipelined says whether the client has sent a batch before the last one to the same partition was answered.
+// Pipelined says whether the client has sent a batch before the last one to the same partition was
+// answered.
 func (rs *Routes) Pipelined() bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Two calls connect the partitions of a transaction with its coordinator. Both name a Kafka error in the answer, 0 for none.
+// Two calls connect the partitions of a transaction with its coordinator. Both name a Kafka error
+// in the answer, 0 for none.
 
 // MaxEndings bounds the markers of one call.
 const MaxEndings = 1000
@@ -21,7 +22,8 @@ type Ending struct {
 	partition.Ending
 }
 
-// AskJoin asks the coordinator of a transactional id on another node for the number of a producer's transaction.
+// AskJoin asks the coordinator of a transactional id on another node for the number of a producer's
+// transaction.
 func AskJoin(ctx context.Context, to Forwarder, node int32, req *partition.JoinRequest) (number int64, code int16, err error) {
 	version := to.PeerVersion(node)
 	if version == 0 {

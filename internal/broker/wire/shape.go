@@ -1,5 +1,5 @@
-// Package wire checks the bytes of Kafka requests and answers before they are decoded, so that a hostile length costs
-// no memory.
+// Package wire checks the bytes of Kafka requests and answers before they are decoded, so that a
+// hostile length costs no memory.
 package wire
 
 import (
@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Shape says where the fields of a request or an answer begin and end, for every version of an API. It says nothing of
-// what they mean.
+// Shape says where the fields of a request or an answer begin and end, for every version of an API.
+// It says nothing of what they mean.
 type Shape struct {
 	fields []field
 	tagged map[uint32]*Shape // by tag
@@ -35,12 +35,14 @@ type field struct {
 //	& { ... }    a structure in place
 //	#1{ ... }    the tagged field 1; with ~ at its end it is a structure, and has a tag section of its own
 //
-// The versions that have a field may stand before it, as in "9+ s" or "0-12 s". For example, a Produce request is
+// The versions that have a field may stand before it, as in "9+ s" or "0-12 s". For example, a
+// Produce request is
 //
 //	s 2 4 [ 0-12 s 13+ u [ 4 B ] ]
 //
-// That is the transactional id, acks, the timeout, and an array of topics. A topic has a name up to version 12 and an id
-// from version 13 on, and an array of partitions, each with its index and its records.
+// That is the transactional id, acks, the timeout, and an array of topics. A topic has a name up to
+// version 12 and an id from version 13 on, and an array of partitions, each with its index and its
+// records.
 //
 // Parse panics if the text is not of that form.
 func Parse(text string) *Shape {

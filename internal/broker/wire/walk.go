@@ -7,19 +7,20 @@ import (
 )
 
 // kmsg, which decodes requests, trusts two claims of a client:
-//   - An array's length, as long as the frame has that many bytes left. In a frame of 100 MiB the elements of such an
-//     array would take 10 GB.
+//   - An array's length, as long as the frame has that many bytes left. In a frame of 100 MiB the
+//     elements of such an array would take 10 GB.
 //   - The number of tagged fields, without any bound. Five bytes can claim four billion of them.
 //
 // So every request is walked before it is decoded. The walk allocates nothing.
 
-// MaxString is the largest number of bytes in a string. Kafka has the same limit however the length is written: some
-// versions, and the records of consumer groups, have two bytes for it. A longer name would be read as a different one
-// there, and its end as the next fields.
+// MaxString is the largest number of bytes in a string. Kafka has the same limit however the length
+// is written: some versions, and the records of consumer groups, have two bytes for it. A longer
+// name would be read as a different one there, and its end as the next fields.
 const MaxString = 1<<15 - 1
 
-// maxElements bounds the array elements and tagged fields of one request, of all levels together. Decoded they take
-// about 50 MB. 2,000 topics with all their configs fit, and so does a fetch of 100,000 partitions.
+// maxElements bounds the array elements and tagged fields of one request, of all levels together.
+// Decoded they take about 50 MB. 2,000 topics with all their configs fit, and so does a fetch of
+// 100,000 partitions.
 const maxElements = 250_000
 
 var (
@@ -28,8 +29,9 @@ var (
 	errString   = fmt.Errorf("it holds a string of more than %d bytes", MaxString)
 )
 
-// Walk checks that body begins with a request or an answer of this shape, in the given version. It returns the bytes
-// that follow, and the number of array elements and tagged fields. flexible says whether the version has tagged fields.
+// Walk checks that body begins with a request or an answer of this shape, in the given version. It
+// returns the bytes that follow, and the number of array elements and tagged fields. flexible says
+// whether the version has tagged fields.
 func (sh *Shape) Walk(version int16, flexible bool, body []byte) (rest []byte, elements int, err error) {
 	if sh == nil {
 		return nil, 0, errors.New("its shape is not known")
@@ -39,8 +41,8 @@ func (sh *Shape) Walk(version int16, flexible bool, body []byte) (rest []byte, e
 	return s.src, maxElements - s.elements, s.err
 }
 
-// ClientID reads the part of a request's header that follows the correlation id: the client id, whose length has two
-// bytes in every version, and the tagged fields of a flexible header.
+// ClientID reads the part of a request's header that follows the correlation id: the client id,
+// whose length has two bytes in every version, and the tagged fields of a flexible header.
 func ClientID(header []byte, flexible bool) (clientID *string, body []byte, err error) {
 	if len(header) < 2 {
 		return nil, nil, errShort
@@ -99,8 +101,8 @@ func (s *scanner) uvarint() uint32 {
 	return uint32(v)
 }
 
-// length reads the length of a string, of bytes or of an array; -1 means null. Where the version is not flexible it has
-// four bytes (wide) or two.
+// length reads the length of a string, of bytes or of an array; -1 means null. Where the version is
+// not flexible it has four bytes (wide) or two.
 func (s *scanner) length(wide bool) int64 {
 	switch {
 	case s.flexible:
@@ -180,7 +182,8 @@ func (s *scanner) array(f *field) {
 	}
 }
 
-// tags walks a section of tagged fields. kmsg decodes those that it knows, so they are walked by their shape.
+// tags walks a section of tagged fields. kmsg decodes those that it knows, so they are walked by
+// their shape.
 func (s *scanner) tags(sh *Shape) {
 	n := int64(s.uvarint())
 	if n > int64(len(s.src)) {

@@ -17,7 +17,8 @@ func FuzzClientID(f *testing.F) {
 	})
 }
 
-// A shape that is not of the notation's form ends the program when it starts, and not with the first request.
+// A shape that is not of the notation's form ends the program when it starts, and not with the
+// first request.
 func TestMisspeltShapesPanic(t *testing.T) {
 	for _, text := range []string{"3", "string", "[ 4", "9+s", "x+ 4", "0-y 4"} {
 		func() {
@@ -31,7 +32,8 @@ func TestMisspeltShapesPanic(t *testing.T) {
 	}
 }
 
-// The elements of arrays in tagged fields count as all others do, and so do the tags in tagged structures.
+// The elements of arrays in tagged fields count as all others do, and so do the tags in tagged
+// structures.
 func TestElementsOfTaggedFieldsAreCounted(t *testing.T) {
 	varint := func(n int) []byte { return binary.AppendUvarint(nil, uint64(n)) }
 	// field returns tagged field 0 with an array of n values.

@@ -18,22 +18,27 @@ import (
 
 // How a cluster forms:
 //
-//  1. Every node in --peers repeatedly asks every other node who it is. From the answers it collects a view: the data directory of each node.
+//  1. Every node in --peers repeatedly asks every other node who it is. From the answers it
+//     collects a view: the data directory of each node.
 //  2. It announces its view in its own answers.
-//  3. A node decides for a set of directories once its view is complete, and each peer has announced exactly that set, or is already a member of the cluster
-//     that the set forms.
+//  3. A node decides for a set of directories once its view is complete, and each peer has
+//     announced exactly that set, or is already a member of the cluster that the set forms.
 //  4. It writes the decision to its disk, and announces it only then.
 //
-// A complete view alone is not enough. A node that is wiped in the middle comes back with another directory. One peer may have seen the old directory and
-// another one the new directory, and each would found its own cluster. The announcements prevent this: for two nodes to decide for two sets, each must have
-// announced the other's set before it decided for its own. A view only moves from a directory to its successor, so one of the two would have had to go back,
-// which is impossible.
+// A complete view alone is not enough. A node that is wiped in the middle comes back with another
+// directory. One peer may have seen the old directory and another one the new directory, and each
+// would found its own cluster. The announcements prevent this: for two nodes to decide for two
+// sets, each must have announced the other's set before it decided for its own. A view only moves
+// from a directory to its successor, so one of the two would have had to go back, which is
+// impossible.
 //
-// A second cluster can follow only if every disk that knew the first one is gone, because any disk that is left answers that it is a member. The decision needs
-// all nodes, not a majority: two wiped voters out of three are a majority, and their cluster would be empty.
+// A second cluster can follow only if every disk that knew the first one is gone, because any disk
+// that is left answers that it is a member. The decision needs all nodes, not a majority: two wiped
+// voters out of three are a majority, and their cluster would be empty.
 
 var (
-	// ErrIdentityLost: the cluster knows this node's id with another data directory, so this one was probably emptied.
+	// ErrIdentityLost: the cluster knows this node's id with another data directory, so this one
+	// was probably emptied.
 	ErrIdentityLost = errors.New("node id belongs to another data directory")
 	// ErrPeers: the nodes have different --peers.
 	ErrPeers = errors.New("the nodes do not agree about --peers")
@@ -51,8 +56,9 @@ type Info struct {
 	Dir  uuid.UUID
 	// ClusterID is empty until the node belongs to a cluster.
 	ClusterID string
-	// Set has the founders of the cluster if the node is a member of one. Otherwise it is the node's view: the nodes in its --peers and itself, with a zero Dir
-	// if the directory is not known yet.
+	// Set has the founders of the cluster if the node is a member of one. Otherwise it is the
+	// node's view: the nodes in its --peers and itself, with a zero Dir if the directory is not
+	// known yet.
 	Set []Founder
 }
 
@@ -68,14 +74,15 @@ type Options struct {
 	Hello  func(ctx context.Context, addr string) (Info, error)
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Interval is the pause between the first rounds of questions. It grows to ten times that while peers are missing. Default 20 ms.
+	// Interval is the pause between the first rounds of questions. It grows to ten times that while
+	// peers are missing. Default 20 ms.
 	Interval time.Duration
 	// HelloTimeout is how long to wait for an answer. Default 2 s.
 	HelloTimeout time.Duration
 }
 
-// Formation makes a node a member of a cluster. Its methods are safe for concurrent use. Answer must work after the formation has ended as well, because slower
-// peers go on asking.
+// Formation makes a node a member of a cluster. Its methods are safe for concurrent use. Answer
+// must work after the formation has ended as well, because slower peers go on asking.
 type Formation struct {
 	o     Options
 	peers []Peer // without this node, by id
@@ -147,8 +154,9 @@ func (f *Formation) Identity() Identity {
 	return id
 }
 
-// Observe processes the answer of a peer. If the error matches ErrIdentityLost or ErrPeers, the node can't form a cluster until somebody changes its
-// configuration. The answers of a peer must be given to Observe one at a time, in the order of the questions.
+// Observe processes the answer of a peer. If the error matches ErrIdentityLost or ErrPeers, the
+// node can't form a cluster until somebody changes its configuration. The answers of a peer must be
+// given to Observe one at a time, in the order of the questions.
 func (f *Formation) Observe(p Peer, in Info) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -165,7 +173,8 @@ func (f *Formation) Observe(p Peer, in Info) error {
 		return fmt.Errorf("%w: node %d at %s calls its cluster %q, which is not made by the nodes it names", ErrPeers, p.Node, p.Addr, in.ClusterID)
 	}
 	if in.Dir == uuid.Nil || f.gone[p.Node][in.Dir] {
-		// A view must not go back to an earlier directory, or the decision would not be unique. Two processes use the same node id.
+		// A view must not go back to an earlier directory, or the decision would not be unique. Two
+		// processes use the same node id.
 		f.complain(p.Node, fmt.Sprintf("node %d at %s answers now with one data directory, now with another: only one process may be node %d", p.Node, p.Addr, p.Node))
 		return nil
 	}
@@ -187,7 +196,8 @@ func (f *Formation) Observe(p Peer, in Info) error {
 		return nil
 	}
 	if ours, theirs := nodes(f.view()), nodes(in.Set); !slices.Equal(ours, theirs) {
-		// This is not an error: the peer may soon be restarted with other flags. Until then there is no decision.
+		// This is not an error: the peer may soon be restarted with other flags. Until then there
+		// is no decision.
 		f.complain(p.Node, fmt.Sprintf("node %d forms a cluster of nodes %v, this node one of %v: give all of them the same --peers", p.Node, theirs, ours))
 		return nil
 	}
@@ -227,8 +237,9 @@ func nodes(set []Founder) []int32 {
 	return out
 }
 
-// Decide joins or founds a cluster if the answers so far are enough, writes the decision to the disk, and reports whether the node is a member now. If it can't
-// write the decision, it returns an error, and the node must stop.
+// Decide joins or founds a cluster if the answers so far are enough, writes the decision to the
+// disk, and reports whether the node is a member now. If it can't write the decision, it returns an
+// error, and the node must stop.
 func (f *Formation) Decide() (member bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -253,7 +264,8 @@ func (f *Formation) Decide() (member bool, err error) {
 // decision returns the founders of the cluster, or nil if it is too early to decide.
 func (f *Formation) decision() []Founder {
 	for _, p := range f.peers {
-		// A cluster exists. This node is one of its founders if the set has its directory, and joins it otherwise.
+		// A cluster exists. This node is one of its founders if the set has its directory, and
+		// joins it otherwise.
 		if in := f.views[p.Node]; in.ClusterID != "" {
 			return in.Set
 		}
@@ -272,7 +284,8 @@ func (f *Formation) decision() []Founder {
 	return set
 }
 
-// Run asks the peers until the node is a member, ctx ends, or the configuration must change. Every 10 seconds it logs which peers are missing.
+// Run asks the peers until the node is a member, ctx ends, or the configuration must change. Every
+// 10 seconds it logs which peers are missing.
 func (f *Formation) Run(ctx context.Context) (*Identity, error) {
 	var waited, logged time.Duration
 	interval := f.o.Interval
@@ -319,7 +332,8 @@ func (f *Formation) missing() []int32 {
 	return out
 }
 
-// Obstacles says why there is no cluster yet: which peers do not answer, and which of them have other --peers. It returns "" if only time is missing.
+// Obstacles says why there is no cluster yet: which peers do not answer, and which of them have
+// other --peers. It returns "" if only time is missing.
 func (f *Formation) Obstacles() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -65,7 +65,8 @@ func (w *world) start(n *worldNode) {
 	w.record(n)
 }
 
-// record checks the invariant whenever a node becomes a member: no two disks belong to different clusters. A cluster without any disk left does not count.
+// record checks the invariant whenever a node becomes a member: no two disks belong to different
+// clusters. A cluster without any disk left does not count.
 func (w *world) record(n *worldNode) {
 	id := n.f.Identity()
 	if !id.Member() {
@@ -172,7 +173,8 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 	}
 }
 
-// Disks are emptied while the cluster forms. There may be no cluster then, but never two (rule 6 of docs/raft.md).
+// Disks are emptied while the cluster forms. There may be no cluster then, but never two (rule 6 of
+// docs/raft.md).
 func TestBootstrapNeverFormsTwoClusters(t *testing.T) {
 	formed, refused := 0, 0
 	for seed := range uint64(250) {
@@ -194,7 +196,8 @@ func TestBootstrapNeverFormsTwoClusters(t *testing.T) {
 	t.Logf("%d of 250 formed a cluster, %d wiped nodes were refused", formed, refused)
 }
 
-// Two voters, which are a majority, lose their disks. They must not found another cluster, with or without the third one.
+// Two voters, which are a majority, lose their disks. They must not found another cluster, with or
+// without the third one.
 func TestTwoWipedVotersDoNotFoundASecondCluster(t *testing.T) {
 	w := newWorld(t, 3, 1)
 	form(t, w)
@@ -265,8 +268,9 @@ func form(t *testing.T, w *world) {
 	}
 }
 
-// A cluster places consumer groups as Kafka does if only releases that know this rule have formed it. All nodes must agree about it, including those whose
-// directories an earlier release created, and those that join later.
+// A cluster places consumer groups as Kafka does if only releases that know this rule have formed
+// it. All nodes must agree about it, including those whose directories an earlier release created,
+// and those that join later.
 func TestFoundersSettleWhereGroupsLie(t *testing.T) {
 	for _, earlier := range []int{0, 1, 3} {
 		w := newWorld(t, 3, uint64(earlier))

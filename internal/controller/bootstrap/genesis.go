@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// ClusterID derives a cluster's id from its founders. It has the format of Kafka's ids: 16 bytes in base64url, which are 22 characters.
+// ClusterID derives a cluster's id from its founders. It has the format of Kafka's ids: 16 bytes in
+// base64url, which are 22 characters.
 func ClusterID(founders []Founder) string {
 	sum := sha256.Sum256(encodeSet(founders))
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
@@ -21,7 +22,8 @@ func ClusterID(founders []Founder) string {
 type Genesis struct {
 	ClusterID string
 	Image     *metadata.Image
-	// Checkpoint is the first state of the metadata group: index 1, term 1, its members, and the image.
+	// Checkpoint is the first state of the metadata group: index 1, term 1, its members, and the
+	// image.
 	Checkpoint wal.Checkpoint
 	// Members are the voters and learners of the metadata group.
 	Members []multiraft.Member
@@ -29,7 +31,8 @@ type Genesis struct {
 	Self uint64
 }
 
-// Derive returns the first state of the cluster that founders form. self is the node id of one of them.
+// Derive returns the first state of the cluster that founders form. self is the node id of one of
+// them.
 func Derive(founders []Founder, self int32) (*Genesis, error) {
 	set := sorted(founders)
 	img := metadata.Empty()

@@ -1,5 +1,6 @@
-// Package bootstrap makes a node a member of a cluster: it keeps the identity of the node's data directory, and lets the nodes that --peers names form a
-// cluster exactly once (rules 5 and 6 of docs/raft.md).
+// Package bootstrap makes a node a member of a cluster: it keeps the identity of the node's data
+// directory, and lets the nodes that --peers names form a cluster exactly once (rules 5 and 6 of
+// docs/raft.md).
 package bootstrap
 
 import (
@@ -30,7 +31,8 @@ const FormatVersion = 1
 const maxIdentityBytes = 1 << 20
 
 var (
-	// ErrForeignDir: the data directory belongs to another node, or was not written by Chronik. It was not changed.
+	// ErrForeignDir: the data directory belongs to another node, or was not written by Chronik. It
+	// was not changed.
 	ErrForeignDir = errors.New("foreign data directory")
 	// ErrNewerFormat: a newer release of Chronik wrote the data directory.
 	ErrNewerFormat = errors.New("data directory of a newer format")
@@ -49,13 +51,15 @@ type Identity struct {
 	Format int       `json:"format"`
 	Dir    uuid.UUID `json:"dir"`
 	Node   int32     `json:"node"`
-	// ClusterID and Founders are set when the node becomes a member of a cluster, and never change then. Founders are sorted by node id.
+	// ClusterID and Founders are set when the node becomes a member of a cluster, and never change
+	// then. Founders are sorted by node id.
 	ClusterID string    `json:"cluster,omitempty"`
 	Founders  []Founder `json:"founders,omitempty"`
 }
 
-// identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with the fields in the order above). Without the checksum, a
-// flipped bit could give the node the identity of another.
+// identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with
+// the fields in the order above). Without the checksum, a flipped bit could give the node the
+// identity of another.
 type identityFile struct {
 	Identity json.RawMessage `json:"identity"`
 	CRC      uint32          `json:"crc32c"`
@@ -69,12 +73,14 @@ func (id Identity) Founding() bool {
 	return slices.Contains(id.Founders, Founder{Node: id.Node, Dir: id.Dir})
 }
 
-// dirVersion is the UUID version of the data directories that this release creates: 8, which RFC 9562 leaves to applications. Releases that place groups by
-// the earlier rule (coord.EarlierPartitionOf) create version 4, and keep and forward any other version unchanged.
+// dirVersion is the UUID version of the data directories that this release creates: 8, which RFC
+// 9562 leaves to applications. Releases that place groups by the earlier rule
+// (coord.EarlierPartitionOf) create version 4, and keep and forward any other version unchanged.
 const dirVersion = 8
 
-// KafkaGroups reports whether the cluster places consumer groups as Kafka does (coord.PartitionOf). It does if releases that know this rule created the
-// data directories of all founders. The founders never change and every node knows them, so all nodes agree, whatever their releases.
+// KafkaGroups reports whether the cluster places consumer groups as Kafka does (coord.PartitionOf).
+// It does if releases that know this rule created the data directories of all founders. The
+// founders never change and every node knows them, so all nodes agree, whatever their releases.
 func (id Identity) KafkaGroups() bool {
 	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, func(f Founder) bool { return f.Dir.Version() != dirVersion })
 }
@@ -84,7 +90,8 @@ type OpenOptions struct {
 	FS   vfs.FS
 	Dir  string
 	Node int32
-	// Earlier is another id that the directory may have, if earlier releases took the same configuration for that. 0: none.
+	// Earlier is another id that the directory may have, if earlier releases took the same
+	// configuration for that. 0: none.
 	Earlier int32
 	// Ignore lists files that may be in a new data directory, such as a lock file.
 	Ignore []string
@@ -92,8 +99,10 @@ type OpenOptions struct {
 	Rand io.Reader
 }
 
-// Open reads the identity of the data directory, or creates one if the directory is empty. When it returns, the identity is durable. The caller holds the
-// directory's lock. The error matches ErrForeignDir, ErrNewerFormat or ErrDamaged, or is the file system's; the directory is unchanged then.
+// Open reads the identity of the data directory, or creates one if the directory is empty. When it
+// returns, the identity is durable. The caller holds the directory's lock. The error matches
+// ErrForeignDir, ErrNewerFormat or ErrDamaged, or is the file system's; the directory is unchanged
+// then.
 func Open(o OpenOptions) (*Identity, error) {
 	name := filepath.Join(o.Dir, FileName)
 	b, err := vfs.ReadFile(o.FS, name, maxIdentityBytes)
@@ -170,7 +179,8 @@ func create(o OpenOptions, name string) (*Identity, error) {
 	return id, write(o.FS, name, id)
 }
 
-// Save replaces the identity on disk. It is durable when Save returns; after a crash the directory has the old identity or the new one.
+// Save replaces the identity on disk. It is durable when Save returns; after a crash the directory
+// has the old identity or the new one.
 func (id *Identity) Save(fsys vfs.FS, dir string) error {
 	return write(fsys, filepath.Join(dir, FileName), id)
 }

@@ -21,14 +21,18 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// An old copy of a data directory lacks log entries that the node has acknowledged, and votes that it has given. If a node starts with such a copy, entries
-// may no longer be on a majority of the nodes, and acknowledged records are lost. Nothing in the copy itself shows its age. So each directory has marks:
-// random numbers, one for each start, and one for each minute in which the node has written. Each node remembers the latest mark of every other node, and
-// tells that node the mark when they connect. A directory that lacks this mark is an old copy.
+// An old copy of a data directory lacks log entries that the node has acknowledged, and votes that
+// it has given. If a node starts with such a copy, entries may no longer be on a majority of the
+// nodes, and acknowledged records are lost. Nothing in the copy itself shows its age. So each
+// directory has marks: random numbers, one for each start, and one for each minute in which the
+// node has written. Each node remembers the latest mark of every other node, and tells that node
+// the mark when they connect. A directory that lacks this mark is an old copy.
 //
-// The marks are a safeguard against a mistake, no part of the protocol: a directory without them, or whose marks are damaged, begins with new ones.
+// The marks are a safeguard against a mistake, no part of the protocol: a directory without them,
+// or whose marks are damaged, begins with new ones.
 
-// marksName is the file in the data directory with the node's marks, and with the latest mark of each other node.
+// marksName is the file in the data directory with the node's marks, and with the latest mark of
+// each other node.
 const marksName = "marks.json"
 
 const (
@@ -62,13 +66,15 @@ type Marks struct {
 type marksState struct {
 	// Line is a random number that all marks of the directory share.
 	Line string `json:"line"`
-	// First is the number of the first mark in Marks. Marks has all marks in order, without separators.
+	// First is the number of the first mark in Marks. Marks has all marks in order, without
+	// separators.
 	First int    `json:"first"`
 	Marks string `json:"marks"`
 	// Peers has, by node id, the latest mark of other nodes, as Latest returns it.
 	Peers map[int32]string `json:"peers"`
-	// Refused says that the directory was an old copy at the last start. The next start adds no mark then: a service manager may start the node
-	// thousands of times, until the directory would no longer have the marks that show its age.
+	// Refused says that the directory was an old copy at the last start. The next start adds no
+	// mark then: a service manager may start the node thousands of times, until the directory would
+	// no longer have the marks that show its age.
 	Refused bool `json:"refused,omitempty"`
 }
 
@@ -77,7 +83,8 @@ type marksFile struct {
 	CRC   uint32          `json:"crc32c"`
 }
 
-// OpenMarks reads the marks of the data directory with identity id, and adds one, unless the directory is known to be an old copy.
+// OpenMarks reads the marks of the data directory with identity id, and adds one, unless the
+// directory is known to be an old copy.
 func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.Logger) *Marks {
 	m := &Marks{fs: fsys, name: filepath.Join(dir, marksName), dir: id, rand: rand, log: log}
 	if err := m.read(); err != nil {
@@ -118,10 +125,12 @@ func (m *Marks) random(bytes int) string {
 	return hex.EncodeToString(b)
 }
 
-// Add adds a mark, and returns once it is durable. If the file can't be written, the directory keeps its earlier marks, and Save tries again.
+// Add adds a mark, and returns once it is durable. If the file can't be written, the directory
+// keeps its earlier marks, and Save tries again.
 func (m *Marks) Add() { m.save(m.random(markBytes)) }
 
-// Save writes the file if Learn or Check has changed the state, or if the file could not be written the last time.
+// Save writes the file if Learn or Check has changed the state, or if the file could not be written
+// the last time.
 func (m *Marks) Save() {
 	m.mu.Lock()
 	due := m.due
@@ -205,7 +214,8 @@ func (m *Marks) Of(node int32) string {
 	return m.state.Peers[node]
 }
 
-// Learn replaces the known mark of another node. That node must have checked the previous one (Check). Save makes the new mark durable.
+// Learn replaces the known mark of another node. That node must have checked the previous one
+// (Check). Save makes the new mark durable.
 //
 // registered says that the metadata give the node's id to the directory of latest. Otherwise a mark
 // of another directory stays. An empty directory that is started under a known id is refused, and
@@ -223,7 +233,8 @@ func (m *Marks) Learn(node int32, latest string, registered bool) {
 	}
 }
 
-// Check returns an error that matches ErrOldCopy if another node knows a mark of this directory that the directory does not have. Save must follow.
+// Check returns an error that matches ErrOldCopy if another node knows a mark of this directory
+// that the directory does not have. Save must follow.
 func (m *Marks) Check(node int32, known string) error {
 	f := strings.Split(known, "/")
 	m.mu.Lock()

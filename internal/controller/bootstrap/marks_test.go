@@ -47,8 +47,8 @@ func (d *markedDir) copied() (restore func()) {
 	}
 }
 
-// Another node has seen the directory's latest state. A copy from before that is refused, whether the node was stopped or running when it was made, and
-// stays refused however often it is started.
+// Another node has seen the directory's latest state. A copy from before that is refused, whether
+// the node was stopped or running when it was made, and stays refused however often it is started.
 func TestAnOldCopyIsNoticed(t *testing.T) {
 	d := newMarkedDir(t)
 	d.start()
@@ -83,7 +83,8 @@ func TestMarksOfOthersProveNothing(t *testing.T) {
 	}
 }
 
-// What a node has learnt of others is there after a restart. Its own marks are kept up to a limit, and those that are forgotten prove nothing.
+// What a node has learnt of others is there after a restart. Its own marks are kept up to a limit,
+// and those that are forgotten prove nothing.
 func TestMarksAreKept(t *testing.T) {
 	d := newMarkedDir(t)
 	m := d.start()
@@ -125,7 +126,8 @@ func TestOnlyARegisteredDirectoryReplacesTheMarkOfAnother(t *testing.T) {
 	}
 }
 
-// A node starts even if its disk is full and takes no new mark, or if its marks are damaged. The other nodes accept it.
+// A node starts even if its disk is full and takes no new mark, or if its marks are damaged. The
+// other nodes accept it.
 func TestANodeWithoutMarksStarts(t *testing.T) {
 	d := newMarkedDir(t)
 	m := d.start()
@@ -143,7 +145,8 @@ func TestANodeWithoutMarksStarts(t *testing.T) {
 	}
 }
 
-// The disk is full for a while. What could not be written meanwhile is written once there is space, although nothing new has happened.
+// The disk is full for a while. What could not be written meanwhile is written once there is space,
+// although nothing new has happened.
 func TestMarksThatCouldNotBeWrittenAreWrittenLater(t *testing.T) {
 	d := newMarkedDir(t)
 	m := d.start()

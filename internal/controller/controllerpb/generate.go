@@ -1,4 +1,5 @@
-// Package controllerpb holds the generated protobuf types of the metadata log. They are internal to the controller.
+// Package controllerpb holds the generated protobuf types of the metadata log. They are internal to
+// the controller.
 package controllerpb
 
 // Needs protoc and protoc-gen-go v1.36.12 in the path:

@@ -30,12 +30,13 @@ func (g *Group) Describe(assignors []string) Description {
 	return d
 }
 
-// flexibleCommit is the first version of OffsetCommit that members by the consumer protocol may use.
+// flexibleCommit is the first version of OffsetCommit that members by the consumer protocol may
+// use.
 const flexibleCommit = 9
 
-// CheckCommit returns nil if the sender of a commit may commit offsets of the partitions at. epoch is the sender's member epoch,
-// below 0 if it is not a member. An earlier epoch of the member is accepted for partitions that the member has had since then
-// (KIP-1251).
+// CheckCommit returns nil if the sender of a commit may commit offsets of the partitions at. epoch
+// is the sender's member epoch, below 0 if it is not a member. An earlier epoch of the member is
+// accepted for partitions that the member has had since then (KIP-1251).
 func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partition) error {
 	if epoch < 0 && len(g.members) == 0 {
 		return nil // The sender is an administrator, or a consumer that does not use membership.
@@ -60,8 +61,8 @@ func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partitio
 	return nil
 }
 
-// CheckFetch returns nil if the sender of a request may fetch offsets. id and epoch are what it says of itself as a member. They
-// are nil and below 0 if it does not say that it is one.
+// CheckFetch returns nil if the sender of a request may fetch offsets. id and epoch are what it
+// says of itself as a member. They are nil and below 0 if it does not say that it is one.
 func (g *Group) CheckFetch(id *string, epoch int32) error {
 	if id == nil && epoch < 0 {
 		return nil

@@ -22,7 +22,8 @@ func comparePartitions(a, b Partition) int {
 // Assignment is a set of partitions, sorted and without duplicates. It is immutable.
 type Assignment []Partition
 
-// NewAssignment returns the set of the given partitions, which may be in any order. It reuses the memory of the slice.
+// NewAssignment returns the set of the given partitions, which may be in any order. It reuses the
+// memory of the slice.
 func NewAssignment(partitions []Partition) Assignment {
 	slices.SortFunc(partitions, comparePartitions)
 	return slices.Compact(partitions)

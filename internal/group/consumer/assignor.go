@@ -25,7 +25,8 @@ type subscriber struct {
 	instance string
 	topics   []int      // indexes into problem.topics, in order
 	had      Assignment // its previous target; one from a classic leader may have any index
-	// has are those of them that it has already. It keeps these rather than the others, which it would only have got.
+	// has are those of them that it has already. It keeps these rather than the others, which it
+	// would only have got.
 	has Assignment
 }
 
@@ -74,9 +75,10 @@ func assign(assignor string, p *problem) []Assignment {
 	return assignEqual(p)
 }
 
-// assignRange gives each subscriber of a topic a range of the topic's partitions. Topics with the same number of partitions and
-// the same subscribers are divided in the same way, so that records with equal keys are consumed by one member. Static members
-// come first, in order of their instance ids.
+// assignRange gives each subscriber of a topic a range of the topic's partitions. Topics with the
+// same number of partitions and the same subscribers are divided in the same way, so that records
+// with equal keys are consumed by one member. Static members come first, in order of their instance
+// ids.
 func assignRange(p *problem) []Assignment {
 	order := make([]int, len(p.members))
 	for i := range order {
@@ -121,8 +123,9 @@ func assignRange(p *problem) []Assignment {
 	return out
 }
 
-// assignEqual is the uniform assignor for members that all subscribe to the same topics. The numbers of partitions of any two
-// members differ by at most one. Within that, each member keeps its previous partitions.
+// assignEqual is the uniform assignor for members that all subscribe to the same topics. The
+// numbers of partitions of any two members differ by at most one. Within that, each member keeps
+// its previous partitions.
 func assignEqual(p *problem) []Assignment {
 	out := make([]Assignment, len(p.members))
 	if len(p.members) == 0 {
@@ -153,7 +156,8 @@ func assignEqual(p *problem) []Assignment {
 			}
 		}
 	}
-	// The other partitions are given to one member after the other, so that each topic is spread over the members.
+	// The other partitions are given to one member after the other, so that each topic is spread
+	// over the members.
 	hasCapacity := func(i int) bool { return len(out[i]) < least || len(out[i]) == least && more > 0 }
 	at := 0
 	for _, t := range all.topics {

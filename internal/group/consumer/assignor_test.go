@@ -12,8 +12,8 @@ func topicID(n int) (id TopicID) {
 	return id
 }
 
-// randomProblem returns a problem with at most the given numbers of members and topics. If equal is set, all members subscribe to
-// all topics.
+// randomProblem returns a problem with at most the given numbers of members and topics. If equal is
+// set, all members subscribe to all topics.
 func randomProblem(rnd *rand.Rand, members, topics, partitions int, equal bool) *problem {
 	p := &problem{}
 	for t := range 1 + rnd.IntN(topics) {
@@ -34,7 +34,8 @@ func randomProblem(rnd *rand.Rand, members, topics, partitions int, equal bool) 
 	return p
 }
 
-// checkOwners checks that each partition of a topic with subscribers has exactly one owner, which is one of them.
+// checkOwners checks that each partition of a topic with subscribers has exactly one owner, which
+// is one of them.
 func checkOwners(t *testing.T, p *problem, out []Assignment) {
 	t.Helper()
 	owners := map[Partition]int{}
@@ -125,7 +126,8 @@ func TestUniformIsBalancedAndSticky(t *testing.T) {
 	}
 }
 
-// chain reports whether moving partitions along a chain of members would make the loads more equal. It tries all chains.
+// chain reports whether moving partitions along a chain of members would make the loads more equal.
+// It tries all chains.
 func chain(p *problem, out []Assignment) bool {
 	n := len(p.members)
 	reach := make([][]bool, n)
@@ -173,7 +175,8 @@ func TestUniformWithUnequalSubscriptionsIsAsEvenAsCanBeAndSticky(t *testing.T) {
 			if n := moves(p.nextProblem(out), assignUnequal(p.nextProblem(out))); n != 0 {
 				t.Fatalf("%d partitions moved though nothing had changed", n)
 			}
-			// For the next round a member changes its subscription, and a topic gets more partitions.
+			// For the next round a member changes its subscription, and a topic gets more
+			// partitions.
 			p = p.nextProblem(out)
 			m := &p.members[rnd.IntN(len(p.members))]
 			m.topics = nil

@@ -5,18 +5,19 @@ import (
 	"slices"
 )
 
-// maxSteps limits the work for one assignment. The assignment that is found by then is used, even if it could be more balanced.
+// maxSteps limits the work for one assignment. The assignment that is found by then is used, even
+// if it could be more balanced.
 const maxSteps = 20_000_000
 
 // assignUnequal is the uniform assignor for members whose subscriptions differ:
 //
 //  1. Members keep their previous partitions.
 //  2. Each other partition goes to the subscriber with the fewest partitions.
-//  3. Partitions move from a member to one that has at least two fewer, if necessary along a chain of members, until there is no
-//     such chain any more.
+//  3. Partitions move from a member to one that has at least two fewer, if necessary along a chain
+//     of members, until there is no such chain any more.
 //
-// The result is as balanced as possible. It is an optimal semi-matching (Harvey, Ladner, Lovász, Tamir, 2006), which is one
-// without cost-reducing chains.
+// The result is as balanced as possible. It is an optimal semi-matching (Harvey, Ladner, Lovász,
+// Tamir, 2006), which is one without cost-reducing chains.
 func assignUnequal(p *problem) []Assignment {
 	u := newUnequal(p)
 	u.keepPrevious()
@@ -46,7 +47,8 @@ type unequal struct {
 	topicSeen []bool
 }
 
-// link is the last step of a chain of members: the member before, and the topic of which it gives a partition.
+// link is the last step of a chain of members: the member before, and the topic of which it gives a
+// partition.
 type link struct{ from, topic int }
 
 func newUnequal(p *problem) *unequal {
@@ -88,8 +90,8 @@ func (u *unequal) keepPrevious() {
 	}
 }
 
-// assignRest gives each other partition to the subscriber with the fewest partitions. It begins with the topics that have the
-// fewest subscribers.
+// assignRest gives each other partition to the subscriber with the fewest partitions. It begins
+// with the topics that have the fewest subscribers.
 func (u *unequal) assignRest() {
 	order := make([]int, len(u.p.topics))
 	for i := range order {
@@ -129,10 +131,10 @@ func (u *unequal) balance() {
 	}
 }
 
-// unload moves a partition away from m, if that makes the loads more equal. It looks for a chain of members that begins with m,
-// in which each member subscribes to a topic of which the one before has a partition. The last member must have at least two
-// partitions fewer than m. Of all such members it is the one with the fewest. Then one partition moves along each link of the
-// chain.
+// unload moves a partition away from m, if that makes the loads more equal. It looks for a chain of
+// members that begins with m, in which each member subscribes to a topic of which the one before
+// has a partition. The last member must have at least two partitions fewer than m. Of all such
+// members it is the one with the fewest. Then one partition moves along each link of the chain.
 func (u *unequal) unload(m int) bool {
 	if u.load[m] < 2 {
 		return false

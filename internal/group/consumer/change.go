@@ -11,8 +11,8 @@ type Record struct{ Key, Value []byte }
 // Size returns about how many bytes the record takes in a batch.
 func (r Record) Size() int { return len(r.Key) + len(r.Value) + 32 }
 
-// Change has the records for a change of a group. The group is changed in memory first, and Undo reverts it if the records can't
-// be written.
+// Change has the records for a change of a group. The group is changed in memory first, and Undo
+// reverts it if the records can't be written.
 type Change struct {
 	Records []Record
 	undo    []func()
@@ -26,9 +26,10 @@ func (ch *Change) Size() (n int) {
 	return n
 }
 
-// EpochFirst moves the record of the group epoch before all others. If there are several, only the last one is kept. This is for a
-// change that needs several batches: if only the first ones are committed, the group epoch is higher than that of the target, and the
-// next coordinator computes a new target.
+// EpochFirst moves the record of the group epoch before all others. If there are several, only the
+// last one is kept. This is for a change that needs several batches: if only the first ones are
+// committed, the group epoch is higher than that of the target, and the next coordinator computes a
+// new target.
 func (ch *Change) EpochFirst() {
 	var epoch []Record
 	others := make([]Record, 0, len(ch.Records))
@@ -151,7 +152,8 @@ func (ch *Change) remove(g *Group, id string) {
 	ch.member(g, id, nil)
 }
 
-// Tombstones adds tombstones for all records of a group to a change. It does not change the group in memory.
+// Tombstones adds tombstones for all records of a group to a change. It does not change the group
+// in memory.
 func (g *Group) Tombstones(ch *Change) {
 	nothing := func() {}
 	for _, id := range g.ids {

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A consumer group can have members by the classic protocol, while an application changes from one protocol to the other. These
-// members join, sync and send heartbeats as before. Their generation is their member epoch, and they get their assignment from
-// the group instead of a leader.
+// A consumer group can have members by the classic protocol, while an application changes from one
+// protocol to the other. These members join, sync and send heartbeats as before. Their generation
+// is their member epoch, and they get their assignment from the group instead of a leader.
 
 // ClassicJoin is a join of the classic protocol.
 type ClassicJoin struct {
@@ -23,7 +23,8 @@ type ClassicJoin struct {
 	Protocols                        []Protocol
 }
 
-// JoinClassic handles a join of the classic protocol. The epoch of its answer is the member's generation.
+// JoinClassic handles a join of the classic protocol. The epoch of its answer is the member's
+// generation.
 func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err error) {
 	topics, owned, rack, err := classicSubscription(env.Topics, j.Protocols)
 	if err != nil {
@@ -87,8 +88,8 @@ func (g *Group) sharesProtocol(protocols []Protocol) bool {
 	return len(common) > 0
 }
 
-// admitClassic returns the member of a join, or a new one. A static member that was restarted replaces its old incarnation,
-// whichever protocol that used.
+// admitClassic returns the member of a join, or a new one. A static member that was restarted
+// replaces its old incarnation, whichever protocol that used.
 func (g *Group) admitClassic(ch *Change, j *ClassicJoin) (*Member, error) {
 	if j.Instance != nil {
 		old := g.statics[*j.Instance]
@@ -116,7 +117,8 @@ func (g *Group) classicMember(id string, instance *string) (*Member, error) {
 	return m, err
 }
 
-// findMember returns the member with an id. A static member can be identified by its instance id alone.
+// findMember returns the member with an id. A static member can be identified by its instance id
+// alone.
 func (g *Group) findMember(id string, instance *string) (*Member, error) {
 	if instance != nil {
 		switch old := g.statics[*instance]; {
@@ -169,9 +171,9 @@ func encodeClassic(a Assignment, topics *Topics, metadata []byte) []byte {
 	return out.AppendTo(nil)
 }
 
-// HeartbeatClassic handles the heartbeat of a classic member. It returns ErrRebalanceInProgress if the member must join again:
-// because there is a new epoch, because the member must give up partitions, or because all partitions for which it waits are
-// free.
+// HeartbeatClassic handles the heartbeat of a classic member. It returns ErrRebalanceInProgress if
+// the member must join again: because there is a new epoch, because the member must give up
+// partitions, or because all partitions for which it waits are free.
 func (g *Group) HeartbeatClassic(ch *Change, env *Env, id string, instance *string, generation int32) error {
 	m, err := g.classicMember(id, instance)
 	if err != nil {
@@ -194,8 +196,8 @@ func (g *Group) waitsForOthers(id string, c *Current) bool {
 	return slices.ContainsFunc(g.target[id].minus(c.Assigned), func(p Partition) bool { return g.owners[p] != "" })
 }
 
-// LeaveClassic removes a member of either protocol, because administrators use LeaveGroup for both. A static member can be
-// identified by its instance id alone.
+// LeaveClassic removes a member of either protocol, because administrators use LeaveGroup for both.
+// A static member can be identified by its instance id alone.
 func (g *Group) LeaveClassic(ch *Change, id string, instance *string) error {
 	m, err := g.findMember(id, instance)
 	if err == nil {
@@ -216,18 +218,20 @@ type ClassicMember struct {
 
 // Upgrade adds the members of a classic group to an empty group:
 //
-//  1. The group epoch is the classic group's generation, and each member has what the last leader assigned to it. Its own epoch is the
-//     generation that it knows.
-//  2. When a member last joined, it may have reported partitions that the leader then did not assign to it. Members of a cooperative
-//     protocol give these up only after they have seen their new assignment. So the member counts as their owner until it joins
-//     again. (Kafka's fromClassicGroup treats them as free at once.)
-//  3. The assignments may be outdated if the classic group was about to rebalance. The next heartbeat or join begins a new epoch,
-//     as in Kafka.
+//  1. The group epoch is the classic group's generation, and each member has what the last leader
+//     assigned to it. Its own epoch is the generation that it knows.
+//  2. When a member last joined, it may have reported partitions that the leader then did not
+//     assign to it. Members of a cooperative protocol give these up only after they have seen their
+//     new assignment. So the member counts as their owner until it joins again. (Kafka's
+//     fromClassicGroup treats them as free at once.)
+//  3. The assignments may be outdated if the classic group was about to rebalance. The next
+//     heartbeat or join begins a new epoch, as in Kafka.
 func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []ClassicMember) error {
 	return ch.Try(func() error {
 		had, owned := make([]Assignment, len(members)), make([][]Partition, len(members))
 		taken, total := map[Partition]bool{}, 0
-		// take returns those of the partitions that no member has yet. The leader may have assigned a partition twice.
+		// take returns those of the partitions that no member has yet. The leader may have assigned
+		// a partition twice.
 		take := func(partitions []Partition) Assignment {
 			free := slices.DeleteFunc(partitions, func(p Partition) bool { return taken[p] })
 			for _, p := range free {
@@ -276,11 +280,13 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 	})
 }
 
-// Downgrade returns what a classic group needs to continue this group, all of whose members are classic:
+// Downgrade returns what a classic group needs to continue this group, all of whose members are
+// classic:
 //   - The group epoch as its generation. It is higher than the generations that the members know.
-//   - The members with the partitions that they have. This includes partitions that a member must give up, because the group may become a
-//     consumer group again before the member joins. (Kafka's fromConsumerGroup returns the members' targets instead, and then partitions
-//     can be assigned again while they are in use.)
+//   - The members with the partitions that they have. This includes partitions that a member must
+//     give up, because the group may become a consumer group again before the member joins.
+//     (Kafka's fromConsumerGroup returns the members' targets instead, and then partitions can be
+//     assigned again while they are in use.)
 func (g *Group) Downgrade(env *Env) (generation int32, members []ClassicMember) {
 	for _, id := range g.ids {
 		m, c := g.members[id], g.Current(id)

@@ -64,7 +64,8 @@ func TestUpgradedMembersKeepWhatTheyOwn(t *testing.T) {
 	}
 }
 
-// A partition that no member is known to have is given to another one, while the first still uses it. So none may be left out.
+// A partition that no member is known to have is given to another one, while the first still uses
+// it. So none may be left out.
 func TestUpgradeKeepsEveryPartitionOfALargeGroup(t *testing.T) {
 	const each = maxOwned * 3 / 4
 	w := newWorld(t, topic(1, 2*each))
@@ -108,8 +109,9 @@ func TestUpgradeKeepsEveryPartitionOfALargeGroup(t *testing.T) {
 	}
 }
 
-// The only member of a classic group is restarted before it has assigned any partitions as the leader. It joins again with the consumer
-// protocol and the same topics. The group must begin a new epoch then, or the member would never get a partition.
+// The only member of a classic group is restarted before it has assigned any partitions as the
+// leader. It joins again with the consumer protocol and the same topics. The group must begin a new
+// epoch then, or the member would never get a partition.
 func TestAnUpgradeBeforeTheAssignmentIsFollowedByOne(t *testing.T) {
 	for _, reloaded := range []bool{false, true} {
 		w := newWorld(t, topic(1, 4))

@@ -1,16 +1,20 @@
-// Package consumer is the state machine of one consumer group of the next generation protocol (KIP-848): what its members said,
-// the target assignment, and what each member has at present.
+// Package consumer is the state machine of one consumer group of the next generation protocol
+// (KIP-848): what its members said, the target assignment, and what each member has at present.
 //
 // Three epochs show the progress of a group:
 //
 //  1. The group epoch rises when members, subscriptions or topics change.
-//  2. An assignor on the server (uniform or range) computes a target assignment for the group epoch. The target has the same epoch.
-//  3. Each member moves to the target by itself, with its heartbeats. The member epoch is that of the target that it has reached.
+//  2. An assignor on the server (uniform or range) computes a target assignment for the group
+//     epoch. The target has the same epoch.
+//  3. Each member moves to the target by itself, with its heartbeats. The member epoch is that of
+//     the target that it has reached.
 //
-// A member first gives up the partitions that the target takes from it (state Unrevoked). Then it gets those that no other member
-// has any more (state Unreleased while some are missing). So a partition never has two owners.
+// A member first gives up the partitions that the target takes from it (state Unrevoked). Then it
+// gets those that no other member has any more (state Unreleased while some are missing). So a
+// partition never has two owners.
 //
-// Every change of a Group is made with a Change. It collects the records to write, in Kafka's formats (records*.go), and can be
-// undone if they can't be written. Replay restores the Group from these records. The package uses no clock, no goroutines and no
-// order of maps: everything that a decision depends on besides the arguments (time, topics, settings) is in Env.
+// Every change of a Group is made with a Change. It collects the records to write, in Kafka's
+// formats (records*.go), and can be undone if they can't be written. Replay restores the Group from
+// these records. The package uses no clock, no goroutines and no order of maps: everything that a
+// decision depends on besides the arguments (time, topics, settings) is in Env.
 package consumer

@@ -60,7 +60,8 @@ type Member struct {
 	Regex                string   // a regular expression for further topics, or empty
 	RebalanceTimeout     int32    // ms; -1: not known
 	Assignor             *string  // nil: no preference
-	// Classic is set for a member by the classic protocol, and nil for one by the consumer protocol.
+	// Classic is set for a member by the classic protocol, and nil for one by the consumer
+	// protocol.
 	Classic *Classic
 }
 
@@ -70,7 +71,8 @@ type Classic struct {
 	Protocols      []Protocol
 }
 
-// Protocol is an assignment protocol that a classic member supports, with the member's metadata for it.
+// Protocol is an assignment protocol that a classic member supports, with the member's metadata for
+// it.
 type Protocol struct {
 	Name     string
 	Metadata []byte
@@ -91,11 +93,12 @@ const (
 
 // Current is what a member has at present. It is immutable.
 type Current struct {
-	// Epoch is the member epoch. Previous is the one before, which the member still sends if it did not get the answer with Epoch.
+	// Epoch is the member epoch. Previous is the one before, which the member still sends if it did
+	// not get the answer with Epoch.
 	Epoch, Previous int32
 	State           MemberState
-	// Assigned has the partitions that the member may use. Since has the epoch in which it got each of them, and is nil if the
-	// epochs are not known.
+	// Assigned has the partitions that the member may use. Since has the epoch in which it got each
+	// of them, and is nil if the epochs are not known.
 	Assigned Assignment
 	Since    []int32
 	// Revoking has the partitions that the member must give up.
@@ -228,8 +231,8 @@ func (g *Group) setResolved(expression string, r *Resolved) {
 	g.resolved[expression] = r
 }
 
-// EntryBytes is about how much memory a protocol takes besides its bytes, in the lists and maps that contain it. topicBytes is
-// the same for a topic.
+// EntryBytes is about how much memory a protocol takes besides its bytes, in the lists and maps
+// that contain it. topicBytes is the same for a topic.
 const (
 	EntryBytes = 64
 	topicBytes = 16
@@ -288,7 +291,8 @@ func (g *Group) State() string {
 	return "Stable"
 }
 
-// topicsOf returns the topics to which a member subscribes by name or by its regular expression, sorted.
+// topicsOf returns the topics to which a member subscribes by name or by its regular expression,
+// sorted.
 func (g *Group) topicsOf(m *Member) []string {
 	r := g.resolved[m.Regex]
 	if m.Regex == "" || r == nil || len(r.Topics) == 0 {

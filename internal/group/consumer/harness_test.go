@@ -38,7 +38,8 @@ func (w *world) topics(topics ...Topic) {
 // write adds the records of a change to the log.
 func (w *world) write(ch *Change) { w.log = append(w.log, ch.Records...) }
 
-// reload replaces the group by one that is restored from the log, as another coordinator would have it.
+// reload replaces the group by one that is restored from the log, as another coordinator would have
+// it.
 func (w *world) reload() {
 	w.t.Helper()
 	g := New("g")

@@ -19,10 +19,11 @@ type Env struct {
 	Assignors []string
 	// NewID returns the id of a new member that sends none (v0).
 	NewID func() string
-	// Sees says whether the member may know of a topic that its regular expression matches. nil: it may know of all.
+	// Sees says whether the member may know of a topic that its regular expression matches. nil: it
+	// may know of all.
 	Sees func(topic string) bool
-	// NoNewTopics says that no member asks, and that there are topics which some may not know of. Then regular expressions match no more
-	// than they did, until the next heartbeat.
+	// NoNewTopics says that no member asks, and that there are topics which some may not know of.
+	// Then regular expressions match no more than they did, until the next heartbeat.
 	NoNewTopics bool
 }
 
@@ -31,7 +32,8 @@ type Heartbeat struct {
 	Version int16
 	Group   string
 	Member  string
-	// Epoch is the member epoch. 0 joins, -1 leaves, and -2 is sent by a static member that leaves and will return.
+	// Epoch is the member epoch. 0 joins, -1 leaves, and -2 is sent by a static member that leaves
+	// and will return.
 	Epoch                int32
 	Instance, Rack       *string // nil: unchanged
 	ClientID, ClientHost string
@@ -39,7 +41,8 @@ type Heartbeat struct {
 	Topics               []string // nil: unchanged
 	Regex                *string  // nil: unchanged
 	Assignor             *string  // nil: unchanged
-	// Owned has the partitions that the member has, if HasOwned is set. Otherwise the heartbeat does not say.
+	// Owned has the partitions that the member has, if HasOwned is set. Otherwise the heartbeat
+	// does not say.
 	Owned    Assignment
 	HasOwned bool
 	// Sees is Env.Sees.
@@ -52,7 +55,8 @@ type Heartbeat struct {
 type Answer struct {
 	Member string
 	Epoch  int32
-	// Assignment has the partitions that the member may use. It is sent only if Changed is set, because otherwise the member knows it.
+	// Assignment has the partitions that the member may use. It is sent only if Changed is set,
+	// because otherwise the member knows it.
 	Assignment Assignment
 	Changed    bool
 	// Left: the member has left the group.
@@ -94,11 +98,13 @@ func (hb *Heartbeat) Check(env *Env) error {
 
 // Heartbeat handles a heartbeat, for which Check returned no error:
 //
-//  1. Begin finds or adds the member, and updates its subscription and the other data that it sends.
+//  1. Begin finds or adds the member, and updates its subscription and the other data that it
+//     sends.
 //  2. Settle begins a new epoch and computes its target, if subscriptions or topics have changed.
 //  3. The function that Begin has returned moves the member towards the target.
 //
-// If many members join at a time, Settle is called once for all of them. If Heartbeat returns an error, nothing has changed.
+// If many members join at a time, Settle is called once for all of them. If Heartbeat returns an
+// error, nothing has changed.
 func (g *Group) Heartbeat(ch *Change, env *Env, hb *Heartbeat) (a Answer, err error) {
 	err = ch.Try(func() error {
 		finish, err := g.Begin(ch, env, hb)
@@ -112,7 +118,8 @@ func (g *Group) Heartbeat(ch *Change, env *Env, hb *Heartbeat) (a Answer, err er
 	return a, err
 }
 
-// Begin is the first step of Heartbeat. finish is the last one. If Begin returns an error, the caller undoes what it has changed.
+// Begin is the first step of Heartbeat. finish is the last one. If Begin returns an error, the
+// caller undoes what it has changed.
 func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Change) (Answer, error), err error) {
 	if hb.Epoch < 0 {
 		a, err := g.leave(ch, hb)
@@ -144,14 +151,15 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		if next != g.Current(id) {
 			ch.current(g, id, next)
 		}
-		// A member that joins, or that repeats everything after an error, may not know its assignment.
+		// A member that joins, or that repeats everything after an error, may not know its
+		// assignment.
 		full := hb.Epoch == 0 || hb.RebalanceTimeout != -1 && (hb.Topics != nil || hb.Regex != nil) && hb.HasOwned
 		return Answer{Member: id, Epoch: next.Epoch, Assignment: next.Assigned, Changed: full || !next.Assigned.Equal(cur.Assigned)}, nil
 	}, nil
 }
 
-// Settle begins a new epoch if the group needs one. With assigns it also computes the target assignment of the epoch. It must be called
-// before a change is written.
+// Settle begins a new epoch if the group needs one. With assigns it also computes the target
+// assignment of the epoch. It must be called before a change is written.
 func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
 	emptied := g.needsEpoch && len(g.members) == 0 // The target's time is needed (EmptySince).
 	if assigns || g.needsEpoch {
@@ -162,7 +170,8 @@ func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
 	}
 }
 
-// admit returns the member of a heartbeat, or a new one that is not in the group yet. cur is what the member had before.
+// admit returns the member of a heartbeat, or a new one that is not in the group yet. cur is what
+// the member had before.
 func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Current, err error) {
 	joins := hb.Epoch == 0
 	if hb.Instance != nil {
@@ -171,7 +180,8 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 		case joins && old == "": // It is a new member.
 		case joins && old == id && g.Current(old).Epoch != leavesTemporarily: // The member repeats its join, because the answer was lost.
 		case joins:
-			// The static member was restarted. The new incarnation has everything that the old one had.
+			// The static member was restarted. The new incarnation has everything that the old one
+			// had.
 			if had := g.Current(old); had.Epoch != leavesTemporarily && g.members[old].Classic == nil {
 				return nil, nil, fmt.Errorf("%w: %s, instance %s", ErrUnreleasedInstance, old, *hb.Instance)
 			}
@@ -191,12 +201,12 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	}
 	cur = g.Current(id)
 	if joins && m.Classic == nil {
-		// The member has lost its connection or the answer, and joins again without any partitions (Check). This answer gives it its
-		// assigned partitions again.
+		// The member has lost its connection or the answer, and joins again without any partitions
+		// (Check). This answer gives it its assigned partitions again.
 		return m, cur, nil
 	}
-	// If the answer with the present epoch was lost, the member still sends the epoch before. That is accepted if the member has no
-	// other partitions than those that it may use.
+	// If the answer with the present epoch was lost, the member still sends the epoch before. That
+	// is accepted if the member has no other partitions than those that it may use.
 	missedAnswer := hb.Epoch == cur.Previous && hb.Epoch < cur.Epoch && hb.HasOwned && len(hb.Owned.minus(cur.Assigned)) == 0
 	if hb.Epoch != cur.Epoch && !missedAnswer {
 		return nil, nil, fmt.Errorf("%w: it is %d, the member has %d", ErrFencedMemberEpoch, cur.Epoch, hb.Epoch)
@@ -220,7 +230,8 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 	return &m
 }
 
-// update updates what is known of a member from its heartbeat. A change of its subscription begins a new epoch.
+// update updates what is known of a member from its heartbeat. A change of its subscription begins
+// a new epoch.
 func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	m := *old
 	m.ClientID, m.ClientHost, m.Classic = hb.ClientID, hb.ClientHost, hb.Classic
@@ -298,8 +309,8 @@ func (g *Group) leave(ch *Change, hb *Heartbeat) (Answer, error) {
 	return Answer{Member: id, Epoch: leaves, Left: true}, nil
 }
 
-// updateEpoch begins a new epoch if members or subscriptions have changed (needsEpoch), or if the topics to which members
-// subscribe have changed since the last epoch began.
+// updateEpoch begins a new epoch if members or subscriptions have changed (needsEpoch), or if the
+// topics to which members subscribe have changed since the last epoch began.
 func (g *Group) updateEpoch(ch *Change, env *Env) {
 	if !g.needsEpoch && g.topicsVersion == env.Topics.Version {
 		return
@@ -333,7 +344,8 @@ func (g *Group) targetHasGaps(topics *Topics, subscribed []string) bool {
 	return left > 0 && g.targetEpoch >= g.epoch
 }
 
-// resolve determines the topics that the members' regular expressions match, and removes expressions that no member uses any more.
+// resolve determines the topics that the members' regular expressions match, and removes
+// expressions that no member uses any more.
 func (g *Group) resolve(ch *Change, env *Env) {
 	used := map[string]bool{}
 	for i := range g.rows {
@@ -388,8 +400,8 @@ func (g *Group) updateTarget(ch *Change, env *Env) {
 	ch.targetEpoch(g, g.epoch, env.Now)
 }
 
-// Assignor returns the assignor that most members request. Between two with equally many votes it returns the one that comes
-// first in assignors. The first is also the default.
+// Assignor returns the assignor that most members request. Between two with equally many votes it
+// returns the one that comes first in assignors. The first is also the default.
 func (g *Group) Assignor(assignors []string) string {
 	votes := map[string]int{}
 	for i := range g.rows {

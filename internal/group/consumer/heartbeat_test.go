@@ -57,8 +57,8 @@ func TestLostAnswerIsGivenAgainAndOtherEpochsAreFenced(t *testing.T) {
 	w.refused(heartbeatOf("b", 3, nil), ErrUnknownMember)
 }
 
-// A client that has lost its connection, or that unsubscribes without an answer, joins again with the id that it has. It must not have to wait
-// for the end of its session.
+// A client that has lost its connection, or that unsubscribes without an answer, joins again with
+// the id that it has. It must not have to wait for the end of its session.
 func TestAMemberCanBeginAnewAtAnyTime(t *testing.T) {
 	w := newWorld(t, topic(1, 4))
 	a := w.ok(joinOf("a", "t1"))
@@ -338,7 +338,8 @@ func TestChangeThatIsCutOffLeavesAGroupThatGoesOn(t *testing.T) {
 	}
 }
 
-// Most heartbeats do not say which partitions the member has. They must not be taken to mean that it has given them up.
+// Most heartbeats do not say which partitions the member has. They must not be taken to mean that
+// it has given them up.
 func TestWhoSaysNothingHasNotGivenBack(t *testing.T) {
 	w := newWorld(t, topic(1, 4))
 	a := w.ok(joinOf("a", "t1"))
@@ -359,8 +360,9 @@ func TestWhoSaysNothingHasNotGivenBack(t *testing.T) {
 	}
 }
 
-// A static member that leaves temporarily keeps its partitions until its session ends, even if other members join.
-// A member that restarts while the others have not sent a heartbeat gets the partitions that it had, and the others keep theirs.
+// A static member that leaves temporarily keeps its partitions until its session ends, even if
+// other members join. A member that restarts while the others have not sent a heartbeat gets the
+// partitions that it had, and the others keep theirs.
 func TestAMemberThatIsBackAtOnceGetsItsPartitionsAtOnce(t *testing.T) {
 	for _, others := range [][]string{nil, {"t2"}} { // the members' subscriptions are equal, or differ
 		w := newWorld(t, topic(1, 6), topic(2, 1))
@@ -396,8 +398,8 @@ func TestAStaticMemberThatIsAwayKeepsItsPartitions(t *testing.T) {
 	}
 }
 
-// A regular expression of a few bytes can need millions of steps for each name, while the coordinator's lock is held. Such
-// expressions are refused.
+// A regular expression of a few bytes can need millions of steps for each name, while the
+// coordinator's lock is held. Such expressions are refused.
 func TestRegularExpressionsAreBounded(t *testing.T) {
 	w := newWorld(t, topic(1, 1))
 	with := func(id, expression string) *Heartbeat {

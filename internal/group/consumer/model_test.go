@@ -15,7 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// client is the client side of a member. It has the partitions that were assigned to it and that it has not given up yet.
+// client is the client side of a member. It has the partitions that were assigned to it and that it
+// has not given up yet.
 type client struct {
 	id       string
 	instance *string
@@ -31,9 +32,10 @@ type client struct {
 	zombie   bool   // the group has removed the member, and the client does not know yet
 }
 
-// TestNoPartitionHasTwoOwnersAndGroupsConverge runs clients that join, leave, crash, change their subscriptions and lose answers.
-// Meanwhile topics grow and are deleted, writes fail, and coordinators are replaced. Two running clients must never have the same
-// partition. After the last fault every client must get its target, and every partition must have an owner.
+// TestNoPartitionHasTwoOwnersAndGroupsConverge runs clients that join, leave, crash, change their
+// subscriptions and lose answers. Meanwhile topics grow and are deleted, writes fail, and
+// coordinators are replaced. Two running clients must never have the same partition. After the last
+// fault every client must get its target, and every partition must have an owner.
 //
 // CHRONIK_GROUP_SEEDS runs more seeds.
 func TestNoPartitionHasTwoOwnersAndGroupsConverge(t *testing.T) {
@@ -180,7 +182,8 @@ func (m *model) state() string {
 	return out + fmt.Sprint(owners)
 }
 
-// step sends one heartbeat of a client. Its change may fail to be written, or its answer may be lost.
+// step sends one heartbeat of a client. Its change may fail to be written, or its answer may be
+// lost.
 func (m *model) step(c *client, lostAnswer, notWritten bool) {
 	if c.classic != "" {
 		m.stepClassic(c, lostAnswer, notWritten)

@@ -13,17 +13,18 @@ const (
 	MaxTopics = 100_000
 	// maxOwned is the largest number of partitions that a member may have.
 	maxOwned = 200_000
-	// maxGroupOwned is the largest number of partitions that all members may have when the group becomes a consumer group. A partition
-	// that is assigned to a member counts, and counts again if the member reports it.
+	// maxGroupOwned is the largest number of partitions that all members may have when the group
+	// becomes a consumer group. A partition that is assigned to a member counts, and counts again
+	// if the member reports it.
 	maxGroupOwned = 1_000_000
 )
 
-// ReadSubscription reads the metadata of a consumer in a classic group, which is Kafka's ConsumerProtocolSubscription. It calls
-// topic for each topic to which the member subscribes, and owned for each partition that it has. Both may be nil. A name is valid
-// during the call only.
+// ReadSubscription reads the metadata of a consumer in a classic group, which is Kafka's
+// ConsumerProtocolSubscription. It calls topic for each topic to which the member subscribes, and
+// owned for each partition that it has. Both may be nil. A name is valid during the call only.
 //
-// The layers that decode requests do not interpret these bytes, so nothing has checked the lengths in them. ReadSubscription
-// therefore allocates no memory by these lengths.
+// The layers that decode requests do not interpret these bytes, so nothing has checked the lengths
+// in them. ReadSubscription therefore allocates no memory by these lengths.
 func ReadSubscription(b []byte, topic func(name string), owned func(name string, partition int32)) (rack *string, err error) {
 	r := kbin.Reader{Src: b}
 	version := r.Int16()
@@ -45,8 +46,8 @@ func ReadSubscription(b []byte, topic func(name string), owned func(name string,
 	return rack, r.Complete()
 }
 
-// readAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's ConsumerProtocolAssignment. It
-// works like ReadSubscription.
+// readAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's
+// ConsumerProtocolAssignment. It works like ReadSubscription.
 func readAssignment(b []byte, assigned func(name string, partition int32)) error {
 	r := kbin.Reader{Src: b}
 	r.Int16() // version
@@ -67,8 +68,8 @@ func readNamed(r *kbin.Reader, each func(name string, partition int32)) {
 	}
 }
 
-// classicSubscription reads the metadata of a classic member for its first protocol: the topics to which it subscribes, sorted;
-// the partitions of existing topics that it has; and its rack.
+// classicSubscription reads the metadata of a classic member for its first protocol: the topics to
+// which it subscribes, sorted; the partitions of existing topics that it has; and its rack.
 func classicSubscription(t *Topics, protocols []Protocol) (topics []string, owned []Partition, rack *string, err error) {
 	if len(protocols) == 0 {
 		return nil, nil, nil, fmt.Errorf("%w: it has none", ErrInconsistentProtocol)
@@ -88,8 +89,9 @@ func classicSubscription(t *Topics, protocols []Protocol) (topics []string, owne
 	return append([]string{}, sortedKeys(names)...), has.list, rack, nil
 }
 
-// partitionSet collects partitions of existing topics without duplicates, and not many more than maxOwned. It does not check that
-// the partitions exist, because a member may know newer metadata than this node.
+// partitionSet collects partitions of existing topics without duplicates, and not many more than
+// maxOwned. It does not check that the partitions exist, because a member may know newer metadata
+// than this node.
 type partitionSet struct {
 	has  map[Partition]bool
 	list []Partition

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// allocated returns how many bytes a call of f allocates. The counter includes the whole process, so it returns the lowest of
-// several results.
+// allocated returns how many bytes a call of f allocates. The counter includes the whole process,
+// so it returns the lowest of several results.
 func allocated(f func()) uint64 {
 	least := uint64(math.MaxUint64)
 	for range 3 {
@@ -26,8 +26,9 @@ func allocated(f func()) uint64 {
 	return least
 }
 
-// A subscription of a few mebibytes can claim to have millions of topics or partitions. No memory may be allocated for these
-// claims: it would be ten to forty times the size of the subscription, for each member and in each rebalance.
+// A subscription of a few mebibytes can claim to have millions of topics or partitions. No memory
+// may be allocated for these claims: it would be ten to forty times the size of the subscription,
+// for each member and in each rebalance.
 func TestHostileSubscriptionAllocatesNothing(t *testing.T) {
 	const size = 4 << 20
 	claims := func(at int, count uint32) []byte {

@@ -2,9 +2,9 @@ package consumer
 
 import "slices"
 
-// reconcile moves a member towards its target, as far as that is possible now. If hasOwned is set, the member has said which
-// partitions it has: those in owned. reconcile returns what the member has afterwards. If nothing changes, this is the same pointer as
-// before.
+// reconcile moves a member towards its target, as far as that is possible now. If hasOwned is set,
+// the member has said which partitions it has: those in owned. reconcile returns what the member
+// has afterwards. If nothing changes, this is the same pointer as before.
 func (g *Group) reconcile(id string, owned Assignment, hasOwned bool) (*Current, error) {
 	c := g.Current(id)
 	// holds reports whether the member may still use some of the partitions.
@@ -23,8 +23,10 @@ func (g *Group) reconcile(id string, owned Assignment, hasOwned bool) (*Current,
 }
 
 // next returns a member's next step:
-//   - If the member still uses partitions that are not in its target, it must give them up first. It gets the given epoch.
-//   - Otherwise it gets the epoch of the target, and all partitions of the target that no other member has.
+//   - If the member still uses partitions that are not in its target, it must give them up first.
+//     It gets the given epoch.
+//   - Otherwise it gets the epoch of the target, and all partitions of the target that no other
+//     member has.
 func (g *Group) next(id string, c *Current, epoch int32, holds func(Assignment) bool) *Current {
 	target := g.target[id]
 	kept := c.Assigned.intersect(target)
@@ -45,8 +47,9 @@ func (g *Group) next(id string, c *Current, epoch int32, holds func(Assignment) 
 	return c.advance(state, g.targetEpoch, NewAssignment(append(append(Assignment{}, kept...), got...)), nil, g.targetEpoch)
 }
 
-// advance returns a copy of c with another state, epoch and partitions. since is the epoch in which the member got those partitions
-// that it does not have in c. If nothing changes, advance returns c itself.
+// advance returns a copy of c with another state, epoch and partitions. since is the epoch in which
+// the member got those partitions that it does not have in c. If nothing changes, advance returns c
+// itself.
 func (c *Current) advance(state MemberState, epoch int32, assigned, revoking Assignment, since int32) *Current {
 	if state == c.State && epoch == c.Epoch && assigned.Equal(c.Assigned) && revoking.Equal(c.Revoking) {
 		return c

@@ -32,7 +32,8 @@ type Key struct {
 // IsKind reports whether records of a kind belong to consumer groups.
 func IsKind(kind int16) bool { return kind >= kindGroup && kind <= kindCurrent || kind == kindRegex }
 
-// EndsGroup reports whether a tombstone with this key is the last record of a group that was deleted.
+// EndsGroup reports whether a tombstone with this key is the last record of a group that was
+// deleted.
 func (k Key) EndsGroup() bool { return k.Kind == kindGroup }
 
 func hasName(kind int16) bool {
@@ -62,7 +63,8 @@ func ParseKey(b []byte) (Key, error) {
 
 var errVersion = errors.New("a version of the record that is not known here")
 
-// readVersion begins to read a value. Its version must be 0, because later versions are not compatible (KIP-915).
+// readVersion begins to read a value. Its version must be 0, because later versions are not
+// compatible (KIP-915).
 func readVersion(b []byte) (*kbin.Reader, error) {
 	r := &kbin.Reader{Src: b}
 	if v := r.Int16(); v != 0 && r.Ok() {
@@ -108,7 +110,8 @@ func complete(r *kbin.Reader) error {
 	return nil
 }
 
-// count reads the length of an array whose elements take at least size bytes each. It returns 0 for null.
+// count reads the length of an array whose elements take at least size bytes each. It returns 0 for
+// null.
 func count(r *kbin.Reader, size int) int {
 	n := int(r.CompactArrayLen())
 	if n > len(r.Src)/size {
@@ -118,8 +121,9 @@ func count(r *kbin.Reader, size int) int {
 	return max(n, 0)
 }
 
-// encodeEpoch encodes a record of kindGroup or kindTargetEpoch. Both have an epoch, and a number in tag 0 unless that is 0: the hash of
-// the topics, or the time of the target. Earlier versions of Kafka do not write the tag.
+// encodeEpoch encodes a record of kindGroup or kindTargetEpoch. Both have an epoch, and a number in
+// tag 0 unless that is 0: the hash of the topics, or the time of the target. Earlier versions of
+// Kafka do not write the tag.
 func encodeEpoch(epoch int32, tagged int64) []byte {
 	b := kbin.AppendInt32([]byte{0, 0}, epoch)
 	if tagged == 0 {
@@ -191,7 +195,8 @@ func decodeTarget(b []byte) (Assignment, error) {
 	return a, errors.Join(err, readTags(r, nil), complete(r))
 }
 
-// readPartitions decodes what appendPartitions encodes. since is nil unless every partition has an epoch.
+// readPartitions decodes what appendPartitions encodes. since is nil unless every partition has an
+// epoch.
 func readPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 	type owned struct {
 		Partition

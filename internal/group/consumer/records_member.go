@@ -20,7 +20,8 @@ func (m *Member) encode() []byte {
 	return tag(b, 0, m.Classic.append(nil))
 }
 
-// append encodes what a classic member says, as a structure after a byte that says that it is present.
+// append encodes what a classic member says, as a structure after a byte that says that it is
+// present.
 func (c *Classic) append(b []byte) []byte {
 	b = kbin.AppendInt32(append(b, 1), c.SessionTimeout)
 	b = kbin.AppendCompactArrayLen(b, len(c.Protocols))

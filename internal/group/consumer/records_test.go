@@ -8,7 +8,8 @@ import (
 
 func ptr[T any](v T) *T { return &v }
 
-// The expected bytes were written by the serializers of Kafka 4.3.1 for the same values (GroupCoordinatorRecordHelpers).
+// The expected bytes were written by the serializers of Kafka 4.3.1 for the same values
+// (GroupCoordinatorRecordHelpers).
 func TestRecordsAreKafkas(t *testing.T) {
 	m := &Member{ID: "m", Instance: ptr("i"), ClientID: "c", ClientHost: "/h", Topics: []string{"t"}, RebalanceTimeout: 1000, Assignor: ptr("range"),
 		Classic: &Classic{SessionTimeout: 7, Protocols: []Protocol{{"range", []byte{1, 2}}}}}
@@ -53,8 +54,9 @@ func TestRecordsOfALaterKafkaWithMoreTagsAreRead(t *testing.T) {
 	}
 }
 
-// FuzzReplay replays records of any bytes. They must not cause a panic, or allocations out of proportion to their size. If a
-// record is accepted, the group must encode it in a way that gives the same group again.
+// FuzzReplay replays records of any bytes. They must not cause a panic, or allocations out of
+// proportion to their size. If a record is accepted, the group must encode it in a way that gives
+// the same group again.
 func FuzzReplay(f *testing.F) {
 	w := newWorld(f, topic(1, 3), topic(2, 2))
 	w.ok(static(joinOf("a", "t1"), "i"))

@@ -36,7 +36,8 @@ func (g *Group) Replay(k Key, value []byte) error {
 	return nil // kindTopics: the record is not needed, because the metadata has the topics.
 }
 
-// replay decodes a value and calls set with it. For a tombstone it calls set with the zero value, and known is false.
+// replay decodes a value and calls set with it. For a tombstone it calls set with the zero value,
+// and known is false.
 func replay[T any](value []byte, decode func([]byte) (T, error), set func(v T, known bool)) error {
 	var v T
 	if value == nil {
@@ -50,8 +51,8 @@ func replay[T any](value []byte, decode func([]byte) (T, error), set func(v T, k
 	return err
 }
 
-// Loaded is called after the last record. The previous coordinator may have failed between two batches of one change. If records
-// are missing, the next heartbeat begins a new epoch.
+// Loaded is called after the last record. The previous coordinator may have failed between two
+// batches of one change. If records are missing, the next heartbeat begins a new epoch.
 func (g *Group) Loaded() {
 	if len(g.members) > 0 && !g.written {
 		g.needsEpoch = true

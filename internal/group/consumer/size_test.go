@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// The time to find a protocol that all classic members support must grow with the number of protocols, and not with its square.
+// The time to find a protocol that all classic members support must grow with the number of
+// protocols, and not with its square.
 func TestManyProtocolsAreComparedOnce(t *testing.T) {
 	list := func(prefix string) (out []Protocol) {
 		for i := range 100_000 {
@@ -24,8 +25,8 @@ func TestManyProtocolsAreComparedOnce(t *testing.T) {
 	}
 }
 
-// The memory of the uniform assignor for members with different subscriptions must grow with the size of the subscriptions, and
-// not with the number of members times topics.
+// The memory of the uniform assignor for members with different subscriptions must grow with the
+// size of the subscriptions, and not with the number of members times topics.
 func TestUnequalAssignmentsMemory(t *testing.T) {
 	p := &problem{}
 	for i := range 4000 {
@@ -48,7 +49,8 @@ func TestUnequalAssignmentsMemory(t *testing.T) {
 	}
 }
 
-// A join computes the whole target, but it must not allocate for members whose target stays the same.
+// A join computes the whole target, but it must not allocate for members whose target stays the
+// same.
 func TestJoinAllocatesForChangesOnly(t *testing.T) {
 	allocations := func(members int) float64 {
 		w := newWorld(t, topic(1, int32(2*members)))

@@ -27,7 +27,8 @@ type Topics struct {
 	byID   map[TopicID]*Topic
 }
 
-// NewTopics returns the set of the given topics, which may be in any order. It reuses the memory of the slice.
+// NewTopics returns the set of the given topics, which may be in any order. It reuses the memory of
+// the slice.
 func NewTopics(version uint64, topics []Topic) *Topics {
 	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
 	t := &Topics{Version: version, sorted: topics, byName: make(map[string]*Topic, len(topics)), byID: make(map[TopicID]*Topic, len(topics))}
@@ -43,14 +44,16 @@ func (t *Topics) Named(name string) *Topic { return t.byName[name] }
 // WithID returns the topic with an id, nil if there is none.
 func (t *Topics) WithID(id TopicID) *Topic { return t.byID[id] }
 
-// maxRegexSteps limits the number of steps into which a regular expression is compiled. In the worst case each step is executed
-// for each character of each topic's name, and the coordinator does nothing else meanwhile. A list of two hundred names with |
-// between them is within the limit.
+// maxRegexSteps limits the number of steps into which a regular expression is compiled. In the
+// worst case each step is executed for each character of each topic's name, and the coordinator
+// does nothing else meanwhile. A list of two hundred names with | between them is within the limit.
 const maxRegexSteps = 5_000
 
-// compileRegex compiles a regular expression so that it matches whole names of topics. The syntax is RE2's.
+// compileRegex compiles a regular expression so that it matches whole names of topics. The syntax
+// is RE2's.
 func compileRegex(expression string) (*regexp.Regexp, error) {
-	// The expression is parsed on its own first. "a)(b" is invalid, but would be valid between the parentheses added below.
+	// The expression is parsed on its own first. "a)(b" is invalid, but would be valid between the
+	// parentheses added below.
 	parsed, err := syntax.Parse(expression, syntax.Perl)
 	if err == nil && regexSteps(parsed) > maxRegexSteps {
 		err = fmt.Errorf("it is too large: more than %d steps", maxRegexSteps)
@@ -91,8 +94,8 @@ func (t *Topics) matching(re *regexp.Regexp) []string {
 	return names
 }
 
-// hash returns a hash of the names, ids and partition counts of the topics in names that exist. names must be sorted. The hash is
-// 0 if none exists.
+// hash returns a hash of the names, ids and partition counts of the topics in names that exist.
+// names must be sorted. The hash is 0 if none exists.
 func (t *Topics) hash(names []string) int64 {
 	h := fnv.New64a()
 	some := false

@@ -3,7 +3,8 @@ package metadatatest
 
 import "github.com/chronik-go/chronik/internal/metadata"
 
-// Put adds topics to an image, and replaces those with the same names. Copies of the image stay as they are.
+// Put adds topics to an image, and replaces those with the same names. Copies of the image stay as
+// they are.
 func Put(img *metadata.Image, topics ...*metadata.Topic) {
 	b := metadata.NewBuilder(img)
 	for _, t := range topics {

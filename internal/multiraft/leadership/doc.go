@@ -1,5 +1,6 @@
 // Package leadership decides when a replica campaigns, gives its leadership away, or lets its Raft
-// group sleep. It reads no clock and sends nothing: an Observation goes in, and a Decision comes out.
+// group sleep. It reads no clock and sends nothing: an Observation goes in, and a Decision comes
+// out.
 //
 // Plain Raft has one rule (paper, section 5.2): a follower that hears no leader for an election
 // timeout campaigns. The raft library applies it whenever it gets ticks, so the usual decision is
@@ -8,11 +9,11 @@
 //
 // The exceptions, with the numbers of docs/raft.md:
 //
-//   - An unfit replica should not lead, because its records are damaged or its disk is full (7, 11).
-//     It votes and appends like any other. It does not campaign, refuses the leadership, and gives
-//     away the leadership that it has. It leads all the same if it is the only voter, if the leader
-//     leaves the group and has chosen it, or if there has been no leader for a long time: damage
-//     can only be repaired while there is one.
+//   - An unfit replica should not lead, because its records are damaged or its disk is full (7,
+//     11). It votes and appends like any other. It does not campaign, refuses the leadership, and
+//     gives away the leadership that it has. It leads all the same if it is the only voter, if the
+//     leader leaves the group and has chosen it, or if there has been no leader for a long time:
+//     damage can only be repaired while there is one.
 //   - A silent replica on a living node is slow, not dead (25). An election costs more than the
 //     heartbeats that it replaces, so thousands of groups on overloaded nodes would keep each other
 //     from ever having leaders. For Leniency election timeouts a follower waits for such a leader,

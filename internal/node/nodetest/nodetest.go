@@ -19,8 +19,9 @@ import (
 // bound is how long a busy machine may take to start or to stop a node.
 const bound = time.Minute
 
-// Start returns the nodes 1 to size of a cluster once all are ready. They stop with the test. console makes the console of a node, and may be nil; each edit
-// changes the configuration of each node.
+// Start returns the nodes 1 to size of a cluster once all are ready. They stop with the test.
+// console makes the console of a node, and may be nil; each edit changes the configuration of each
+// node.
 func Start(t testing.TB, size int, console func(*node.Node) node.Console, edit ...func(*config.Node)) []*node.Node {
 	t.Helper()
 	ports, err := freeport.Ports(size)

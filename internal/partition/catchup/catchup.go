@@ -1,9 +1,10 @@
 // Package catchup brings a replica up to the state that a snapshot describes.
 //
-// A raft snapshot holds no records. A follower that the leader's log no longer reaches fetches them from the leader's segments,
-// by offset: Stager asks, and Server answers. If the follower's log ends inside the leader's, it fetches only what it lacks, the
-// delta, into its own segments. Those records are committed, so they may be there before raft's log says so. Otherwise it fetches
-// a full copy into a new generation, which raft then installs.
+// A raft snapshot holds no records. A follower that the leader's log no longer reaches fetches them
+// from the leader's segments, by offset: Stager asks, and Server answers. If the follower's log
+// ends inside the leader's, it fetches only what it lacks, the delta, into its own segments. Those
+// records are committed, so they may be there before raft's log says so. Otherwise it fetches a
+// full copy into a new generation, which raft then installs.
 package catchup
 
 import (
@@ -29,10 +30,12 @@ type Partition interface {
 	Suspect(x segment.Lost)
 	// SegmentConfig returns the topic's configuration of segments as it is at the moment.
 	SegmentConfig() segment.Config
-	// TakeSlot takes one of the node's slots for catching up. If it returns false, Stage is scheduled once one is free.
+	// TakeSlot takes one of the node's slots for catching up. If it returns false, Stage is
+	// scheduled once one is free.
 	TakeSlot() bool
 	ReleaseSlot()
-	// StorageFailed reports a failure of the disk after which the node must stop, and returns err with what was being done.
+	// StorageFailed reports a failure of the disk after which the node must stop, and returns err
+	// with what was being done.
 	StorageFailed(op string, err error) error
 	// Schedule has the manager run a step once d has passed.
 	Schedule(s Step, d time.Duration)

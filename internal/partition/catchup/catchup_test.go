@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// replica is all that catching up needs of a partition: its files, and the offsets between which records may be read.
+// replica is all that catching up needs of a partition: its files, and the offsets between which
+// records may be read.
 type replica struct {
 	t      *testing.T
 	id     uint64
@@ -201,7 +202,8 @@ func TestDeltaGoesIntoTheGenerationInUse(t *testing.T) {
 	follower.equals(leader, 0)
 }
 
-// The kernel is told to write what is fetched as it comes. Gigabytes that are left for one sync at the end hold up producers.
+// The kernel is told to write what is fetched as it comes. Gigabytes that are left for one sync at
+// the end hold up producers.
 func TestWhatIsFetchedIsWrittenAsItComes(t *testing.T) {
 	for name, start := range map[string]int64{"delta": 0, "full copy": 31} {
 		t.Run(name, func(t *testing.T) {
@@ -220,7 +222,8 @@ func TestWhatIsFetchedIsWrittenAsItComes(t *testing.T) {
 	}
 }
 
-// A follower whose log ends below the leader's log start fetches a full copy, which takes effect when raft installs the snapshot.
+// A follower whose log ends below the leader's log start fetches a full copy, which takes effect
+// when raft installs the snapshot.
 func TestFullCopyIsStagedUntilItIsInstalled(t *testing.T) {
 	leader, follower := pair(t)
 	follower.append(3)

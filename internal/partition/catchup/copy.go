@@ -18,7 +18,8 @@ func (s *Stager) openGeneration(a *attempt) error {
 	if err := s.removeRetired(); err != nil {
 		return err
 	}
-	// The directory in use is made durable first: a restart that found only the new one could not tell what became of the old.
+	// The directory in use is made durable first: a restart that found only the new one could not
+	// tell what became of the old.
 	if err := s.cfg.Store.SyncNames(); err != nil {
 		return s.cfg.Partition.StorageFailed("syncing the directories of", err)
 	}
@@ -44,13 +45,14 @@ func (s *Stager) openGeneration(a *attempt) error {
 	if cancelled {
 		return ErrSuperseded
 	}
-	// Reset makes the first file durable, although it is empty. If there is nothing to fetch, only the name of this file tells a
-	// restart where the log starts.
+	// Reset makes the first file durable, although it is empty. If there is nothing to fetch, only
+	// the name of this file tells a restart where the log starts.
 	return s.failure("starting", g.Reset(a.start))
 }
 
-// failure wraps an error of the new generation, on which nothing depends yet: the attempt fails, and the node goes on. Only a
-// failed sync stops the node, because nobody knows what the disk holds after that (docs/raft.md, rule 11).
+// failure wraps an error of the new generation, on which nothing depends yet: the attempt fails,
+// and the node goes on. Only a failed sync stops the node, because nobody knows what the disk holds
+// after that (docs/raft.md, rule 11).
 func (s *Stager) failure(op string, err error) error {
 	if err == nil {
 		return nil
@@ -62,8 +64,8 @@ func (s *Stager) failure(op string, err error) error {
 	return fmt.Errorf("%s a new generation of %s-%d: %w: %w", op, s.cfg.Topic, s.cfg.Index, store.ErrStorage, err)
 }
 
-// inUse wraps an error from writing to the generation in use. After a full disk only the attempt fails, because the generation is
-// unchanged. Other errors go to StorageFailed.
+// inUse wraps an error from writing to the generation in use. After a full disk only the attempt
+// fails, because the generation is unchanged. Other errors go to StorageFailed.
 func (s *Stager) inUse(op string, err error) error {
 	if segment.DiskFull(err) {
 		return s.failure(op, err)
@@ -92,7 +94,8 @@ func (s *Stager) takeState(a *attempt, c *Chunk) (progress bool, err error) {
 	return true, err
 }
 
-// takeChunk checks a chunk and appends its batches. A chunk that is not the next one is dropped: it comes again.
+// takeChunk checks a chunk and appends its batches. A chunk that is not the next one is dropped: it
+// comes again.
 func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress bool, err error) {
 	switch {
 	case a.target.StateBytes > 0:
@@ -129,8 +132,9 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 	return s.appendDelta(g, a, c, first)
 }
 
-// lacksTombstones restarts the attempt with a full copy if the source deleted a tombstone that this replica never saw: a record
-// that the tombstone deleted may be here, and nothing that the source sends would delete it.
+// lacksTombstones restarts the attempt with a full copy if the source deleted a tombstone that this
+// replica never saw: a record that the tombstone deleted may be here, and nothing that the source
+// sends would delete it.
 func (s *Stager) lacksTombstones(a *attempt, c *Chunk) bool {
 	from := c.From
 	if a.verify {
@@ -161,7 +165,8 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 	defer g.Appending.Unlock()
 	skip, err := store.SkipTo(c.Batches, g.EndOffset(), c.Holes)
 	if err != nil || a.verify && !sameLast(g, c) {
-		// This replica's log ends inside one of the leader's batches, or its last batch differs from the leader's: the logs have diverged.
+		// This replica's log ends inside one of the leader's batches, or its last batch differs
+		// from the leader's: the logs have diverged.
 		s.cfg.Logger.Error("own log differs from the leader's: fetching a full copy", "end", g.EndOffset(), "batch", first)
 		a.full, a.begun = true, false
 		return false, nil
@@ -183,7 +188,8 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 	return true, nil
 }
 
-// sameLast reports whether a chunk begins with the last batch of this replica's log. Either side may have compacted this batch.
+// sameLast reports whether a chunk begins with the last batch of this replica's log. Either side
+// may have compacted this batch.
 func sameLast(g *store.Generation, c *Chunk) bool {
 	h, err := record.ParseHeader(c.Batches)
 	if err != nil || h.BaseOffset >= g.EndOffset() {
@@ -196,8 +202,8 @@ func sameLast(g *store.Generation, c *Chunk) bool {
 	return ok && own.LeaderEpoch == h.LeaderEpoch && own.Length == h.Length && crc == h.CRC
 }
 
-// appendFull appends to the new generation. It begins with the batch that holds the log start or, if compaction has removed that,
-// the first one after it.
+// appendFull appends to the new generation. It begins with the batch that holds the log start or,
+// if compaction has removed that, the first one after it.
 func (s *Stager) appendFull(a *attempt, c *Chunk, first int64) error {
 	a.copying = true
 	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), min(c.Horizon, a.target.End)); err != nil {
@@ -224,8 +230,9 @@ func (s *Stager) appendFull(a *attempt, c *Chunk, first int64) error {
 	return nil
 }
 
-// complete makes everything that was fetched durable, and finishes the attempt. It removes all generations but the one in use and
-// the new one, so that a restart can tell which of them holds the snapshot's records (partition.chooseGeneration).
+// complete makes everything that was fetched durable, and finishes the attempt. It removes all
+// generations but the one in use and the new one, so that a restart can tell which of them holds
+// the snapshot's records (partition.chooseGeneration).
 func (s *Stager) complete(g *store.Generation, a *attempt) error {
 	l, keep := g, []uint64{g.Number}
 	if a.full {

@@ -7,8 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
-// Inbox keeps the chunks that a source sends in one session until a manager's step takes them. Chunks of other sessions and
-// sources, and more than were asked for, are dropped. The zero value is closed.
+// Inbox keeps the chunks that a source sends in one session until a manager's step takes them.
+// Chunks of other sessions and sources, and more than were asked for, are dropped. The zero value
+// is closed.
 type Inbox struct {
 	mu      sync.Mutex
 	session uint64 // 0: closed

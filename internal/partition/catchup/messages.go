@@ -11,13 +11,14 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/store"
 )
 
-// ErrMalformed matches messages, and record batches in them, that a replica does not accept from another.
+// ErrMalformed matches messages, and record batches in them, that a replica does not accept from
+// another.
 var ErrMalformed = errors.New("partition: malformed delta message")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Two messages bring a follower up to what a snapshot describes (docs/raft.md, rule 13), and a damaged replica the records that
-// it lacks. Both are big endian.
+// Two messages bring a follower up to what a snapshot describes (docs/raft.md, rule 13), and a
+// damaged replica the records that it lacks. Both are big endian.
 //
 // Request:
 //
@@ -45,11 +46,12 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	52  uint32  CRC-32C of the bytes before and after
 //	56  complete record batches: all that the sender has of [from, end); or the bytes [from, end) of a state
 //
-// The first batch may begin below from, and there may be no batch at all. Two offsets say what the sender's compaction has removed:
+// The first batch may begin below from, and there may be no batch at all. Two offsets say what the
+// sender's compaction has removed:
 //
 //   - holes: below it, batches may be missing between others.
-//   - horizon: below it, tombstones may be missing. A receiver whose log ends below it may hold records that such a tombstone
-//     deleted, so it needs a full copy.
+//   - horizon: below it, tombstones may be missing. A receiver whose log ends below it may hold
+//     records that such a tombstone deleted, so it needs a full copy.
 //
 // Requests name offsets, never byte positions: segments roll differently on every replica.
 const (
@@ -63,7 +65,8 @@ const (
 )
 
 const (
-	// Window is how many chunks a follower asks for with one request; maxWindow is how many a sender grants.
+	// Window is how many chunks a follower asks for with one request; maxWindow is how many a
+	// sender grants.
 	Window    = 4
 	maxWindow = 16
 	// RetryInterval is how long a follower waits for an answer before it asks again.
@@ -86,8 +89,8 @@ type Request struct {
 type Chunk struct {
 	Status Status
 	Last   bool
-	// Throttleable says that the Raft group commits without the receiver, which therefore may be throttled. Throttled says that
-	// the sender throttles it.
+	// Throttleable says that the Raft group commits without the receiver, which therefore may be
+	// throttled. Throttled says that the sender throttles it.
 	Throttleable, Throttled bool
 	Session                 uint64
 	From                    int64
@@ -108,7 +111,8 @@ const (
 	BelowStart
 	// Unavailable: nothing, because the sender can't read the records, or does not have them yet.
 	Unavailable
-	// Deferred: nothing yet. Chunks follow once the sender's leader.replication.throttled.rate allows.
+	// Deferred: nothing yet. Chunks follow once the sender's leader.replication.throttled.rate
+	// allows.
 	Deferred
 )
 
@@ -169,7 +173,8 @@ func (c *Chunk) Encode() []byte {
 	return append(b, c.Batches...)
 }
 
-// DecodeChunk reads a chunk and checks its own CRC. The batches in it are checked by Check, before they are appended.
+// DecodeChunk reads a chunk and checks its own CRC. The batches in it are checked by Check, before
+// they are appended.
 func DecodeChunk(b []byte) (Chunk, error) {
 	be := binary.BigEndian
 	if len(b) < chunkHeader || b[0] != chunkVersion {
@@ -190,8 +195,9 @@ func DecodeChunk(b []byte) (Chunk, error) {
 	return c, nil
 }
 
-// Check checks a chunk's batches one by one: each must be sound and follow the one before, except for gaps that compaction left.
-// It returns the offset at which the first batch begins, -1 if there is none.
+// Check checks a chunk's batches one by one: each must be sound and follow the one before, except
+// for gaps that compaction left. It returns the offset at which the first batch begins, -1 if there
+// is none.
 func (c *Chunk) Check() (first int64, err error) {
 	first = -1
 	next := c.From

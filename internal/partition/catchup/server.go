@@ -12,13 +12,15 @@ import (
 )
 
 const (
-	// maxFollowers bounds the followers that a partition serves at a time. It never keeps more than one request of each.
+	// maxFollowers bounds the followers that a partition serves at a time. It never keeps more than
+	// one request of each.
 	maxFollowers = 16
 	// cursorLife is how long a follower counts as catching up after its last request.
 	cursorLife = 30 * time.Second
 )
 
-// Server sends records to replicas that ask for them. Any replica may: it answers with what it knows to be committed.
+// Server sends records to replicas that ask for them. Any replica may: it answers with what it
+// knows to be committed.
 type Server struct {
 	cfg *Config
 
@@ -26,7 +28,8 @@ type Server struct {
 	closed bool
 	queue  []Request
 	armed  bool // a timer is set for requests that wait for a budget
-	// cursors hold how far each follower has fetched. Retention keeps the records that these followers still need, within bounds.
+	// cursors hold how far each follower has fetched. Retention keeps the records that these
+	// followers still need, within bounds.
 	cursors []cursor
 	offered offered
 }
@@ -54,8 +57,8 @@ func (s *Server) Close() {
 	s.queue, s.closed = nil, true
 }
 
-// Offer stores the state at a raft index for followers to fetch, and drops the one offered before. The caller must not change state
-// afterwards.
+// Offer stores the state at a raft index for followers to fetch, and drops the one offered before.
+// The caller must not change state afterwards.
 func (s *Server) Offer(index uint64, state []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,8 +85,8 @@ func (s *Server) Tidy(now time.Time) {
 	}
 }
 
-// Receive keeps a request until Step answers it. A newer request of a replica replaces the older one, for which it no longer
-// waits.
+// Receive keeps a request until Step answers it. A newer request of a replica replaces the older
+// one, for which it no longer waits.
 func (s *Server) Receive(body []byte, from multiraft.Peer) {
 	r, err := DecodeRequest(body)
 	if err != nil {
@@ -156,8 +159,8 @@ func (s *Server) confirmed(r *Request) (done bool) {
 	return done || err != nil // the read reports a failing disk
 }
 
-// sent removes a request from the queue after its last chunk. After any other chunk it moves the request to the end, so that
-// followers take turns.
+// sent removes a request from the queue after its last chunk. After any other chunk it moves the
+// request to the end, so that followers take turns.
 func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -181,8 +184,9 @@ func (s *Server) throttles(r *Request) bool {
 	return r.peer.Throttleable && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
 }
 
-// next returns the first request that may be served now. If there is none, wait is how long the throttled ones have to wait. Each
-// of these followers is told once that it has to wait, because one that hears nothing gives up.
+// next returns the first request that may be served now. If there is none, wait is how long the
+// throttled ones have to wait. Each of these followers is told once that it has to wait, because
+// one that hears nothing gives up.
 func (s *Server) next(now time.Time) (next *Request, wait time.Duration) {
 	s.mu.Lock()
 	var tell []Request
@@ -261,7 +265,8 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	if err == nil {
 		next, err = store.EndOffset(batches)
 	}
-	// This is read after the records, so that it covers whatever compaction had removed by the time they were read.
+	// This is read after the records, so that it covers whatever compaction had removed by the time
+	// they were read.
 	_ = s.cfg.Store.With(func(l *segment.Log) error {
 		at := l.CleanPoint()
 		c.Holes, c.Horizon = at.Holes, at.Horizon

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// stagedLife is how long a staged generation waits for its snapshot to be installed. After that, a newer attempt may replace it.
+// stagedLife is how long a staged generation waits for its snapshot to be installed. After that, a
+// newer attempt may replace it.
 const stagedLife = 10 * time.Second
 
 var (
@@ -22,18 +23,21 @@ var (
 	ErrNoProgress = errors.New("partition: the leader sent nothing for too long")
 )
 
-// Target is what a snapshot says of the log: the raft index that it stands for, and the offsets between which records are wanted.
+// Target is what a snapshot says of the log: the raft index that it stands for, and the offsets
+// between which records are wanted.
 type Target struct {
 	Index      uint64
 	Start, End int64
-	// StateBytes is the size of the state at Index if it is too large for a message, and must be fetched first; else 0.
-	// TakeState gets the fetched state, and returns an error if the state can't be used.
+	// StateBytes is the size of the state at Index if it is too large for a message, and must be
+	// fetched first; else 0. TakeState gets the fetched state, and returns an error if the state
+	// can't be used.
 	StateBytes int64
 	TakeState  func(state []byte) error
 	HasLed     bool // the replica has led in this process; only a probe uses it
 }
 
-// Stager fetches the records that a snapshot describes before raft installs it. There is one attempt at a time.
+// Stager fetches the records that a snapshot describes before raft installs it. There is one
+// attempt at a time.
 type Stager struct {
 	cfg   *Config
 	inbox Inbox
@@ -43,7 +47,8 @@ type Stager struct {
 	attempt *attempt
 }
 
-// attempt is a fetch under way. Only the manager's step uses it, apart from the fields that the stager's mu guards.
+// attempt is a fetch under way. Only the manager's step uses it, apart from the fields that the
+// stager's mu guards.
 type attempt struct {
 	target Target
 	source multiraft.Peer
@@ -69,7 +74,8 @@ type attempt struct {
 	copying bool  // with full: the first chunk has come
 	horizon int64 // with copying: Chunk.Horizon of the first chunk
 
-	// The Raft group commits without this replica, which therefore may be throttled, and then needs no slot.
+	// The Raft group commits without this replica, which therefore may be throttled, and then needs
+	// no slot.
 	throttleable    bool
 	leaderThrottles bool
 	throttledUntil  time.Time // when this node's own throttle is asked again
@@ -78,8 +84,8 @@ type attempt struct {
 // NewStager returns a stager without an attempt.
 func NewStager(cfg *Config) *Stager { return &Stager{cfg: cfg} }
 
-// Begin fetches what a snapshot describes from source, in the place of an earlier attempt. done is called once, with nil when all
-// of it is durable here.
+// Begin fetches what a snapshot describes from source, in the place of an earlier attempt. done is
+// called once, with nil when all of it is durable here.
 func (s *Stager) Begin(target Target, source multiraft.Peer, done func(error)) {
 	s.Cancel(ErrSuperseded)
 	a := &attempt{target: target, source: source, done: done, lastProgress: s.cfg.Node.Clock.Now()}
@@ -123,8 +129,8 @@ func (s *Stager) Close() {
 	s.Cancel(multiraft.ErrStopped)
 }
 
-// end finishes an attempt exactly once, and hands its new generation to the store: to be installed, or to be removed if it
-// failed.
+// end finishes an attempt exactly once, and hands its new generation to the store: to be installed,
+// or to be removed if it failed.
 func (s *Stager) end(a *attempt, err error) {
 	s.mu.Lock()
 	if a.finished {
@@ -179,8 +185,9 @@ func (s *Stager) Step() (more bool) {
 	return more
 }
 
-// mayRun says whether an attempt may go on now. It takes one of the node's slots, unless a throttle bounds the attempt. A new
-// attempt also waits as long as a generation that was staged before may still be installed.
+// mayRun says whether an attempt may go on now. It takes one of the node's slots, unless a throttle
+// bounds the attempt. A new attempt also waits as long as a generation that was staged before may
+// still be installed.
 func (s *Stager) mayRun(a *attempt, now time.Time) bool {
 	staged, since, ok := s.cfg.Store.Staged()
 	mayBeInstalled := ok && a.target.Index != staged && now.Sub(since) < stagedLife
@@ -210,10 +217,12 @@ func (s *Stager) mayRun(a *attempt, now time.Time) bool {
 
 // advance takes the next step of an attempt:
 //
-//  1. Decide between a delta and a full copy. If a later chunk shows that a delta will not do, the attempt starts over.
+//  1. Decide between a delta and a full copy. If a later chunk shows that a delta will not do, the
+//     attempt starts over.
 //  2. Append the next chunk, if one has come.
 //  3. If everything is here, make it durable and finish.
-//  4. Otherwise ask for more, unless this node's throttle forbids it, or give up if the source is silent.
+//  4. Otherwise ask for more, unless this node's throttle forbids it, or give up if the source is
+//     silent.
 func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more bool, err error) {
 	if !a.begun {
 		if err := s.begin(g, a); err != nil {
@@ -266,7 +275,8 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	end := g.EndOffset()
 	a.start = max(a.start, a.target.Start) // the source may have said since that its log starts later
 	if !a.full && end >= a.start {
-		// The delta begins with this replica's last batch. If the leader has the same batch there, all earlier records are the same, too.
+		// The delta begins with this replica's last batch. If the leader has the same batch there,
+		// all earlier records are the same, too.
 		if a.next, a.verify = end, end > a.start && end < a.target.End; a.verify {
 			a.next = end - 1
 		}
@@ -286,8 +296,9 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	return s.openGeneration(a)
 }
 
-// request asks for the next chunks, and schedules a step that asks again if no answer has come. Where a throttle is configured for
-// what this replica receives, it asks for one chunk at a time, even before the leader has said whether the throttle applies.
+// request asks for the next chunks, and schedules a step that asks again if no answer has come.
+// Where a throttle is configured for what this replica receives, it asks for one chunk at a time,
+// even before the leader has said whether the throttle applies.
 func (s *Stager) request(a *attempt, now time.Time) {
 	a.waiting, a.retryAt = true, now.Add(RetryInterval)
 	r := Request{Chunks: Window, Session: a.session, From: a.next, To: a.target.End}
@@ -302,19 +313,21 @@ func (s *Stager) request(a *attempt, now time.Time) {
 	s.cfg.Partition.Schedule(Stage, RetryInterval)
 }
 
-// receivesThrottled says whether follower.replication.throttled.rate is configured for this replica. It applies to an attempt only
-// if that is throttleable.
+// receivesThrottled says whether follower.replication.throttled.rate is configured for this
+// replica. It applies to an attempt only if that is throttleable.
 func (s *Stager) receivesThrottled() bool {
 	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
 }
 
-// throttled says whether a throttle of either side slows the attempt down. Such an attempt needs no slot: it may take very long,
-// and the slots are for replicas without which a Raft group can't commit.
+// throttled says whether a throttle of either side slows the attempt down. Such an attempt needs no
+// slot: it may take very long, and the slots are for replicas without which a Raft group can't
+// commit.
 func (s *Stager) throttled(a *attempt) bool {
 	return a.throttleable && (a.leaderThrottles || s.receivesThrottled())
 }
 
-// takeThrottling notes what a chunk says about throttles. If the attempt is throttled, it frees its slot.
+// takeThrottling notes what a chunk says about throttles. If the attempt is throttled, it frees its
+// slot.
 func (s *Stager) takeThrottling(a *attempt, c *Chunk) {
 	a.throttleable, a.leaderThrottles = c.Throttleable, c.Throttled
 	if !s.throttled(a) {
@@ -329,7 +342,8 @@ func (s *Stager) takeThrottling(a *attempt, c *Chunk) {
 	}
 }
 
-// heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a step for when that is allowed.
+// heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
+// step for when that is allowed.
 func (s *Stager) heldBack(a *attempt, now time.Time) bool {
 	if !a.throttleable || !s.receivesThrottled() {
 		return false

@@ -14,10 +14,10 @@ import (
 // from any other, however far the two have compacted, and no deleted record comes back.
 //
 // The leader asks all replicas in consecutive rounds. A replica answers with the offset up to which
-// it has compacted. It answers 0 if it is fetching records from another replica, or has fetched some
-// since the round before. So there was a moment between the two rounds at which all replicas had
-// compacted up to the lowest answer. This stays true: what a replica fetches from another one later
-// was compacted up to there as well.
+// it has compacted. It answers 0 if it is fetching records from another replica, or has fetched
+// some since the round before. So there was a moment between the two rounds at which all replicas
+// had compacted up to the lowest answer. This stays true: what a replica fetches from another one
+// later was compacted up to there as well.
 type Cleaned struct {
 	cfg    *Config
 	health *Health
@@ -46,7 +46,8 @@ type answered struct {
 // ByAll returns the offset below which all replicas have removed what was deleted or aborted.
 func (c *Cleaned) ByAll() int64 { return c.byAll.Load() }
 
-// Ask makes the leader ask the replicas again. It is called while tombstones or markers wait for a higher ByAll.
+// Ask makes the leader ask the replicas again. It is called while tombstones or markers wait for a
+// higher ByAll.
 func (c *Cleaned) Ask() {
 	if c.cfg.Partition.Leading() == 0 {
 		if _, ok := c.peers(); ok {
@@ -65,8 +66,8 @@ func (c *Cleaned) wanted() {
 	c.cfg.Partition.Schedule(Prove, 0)
 }
 
-// peers returns the other replicas. ok is false if one of them is on a node of an older release, which can't
-// answer. Tombstones then stay until that node is upgraded.
+// peers returns the other replicas. ok is false if one of them is on a node of an older release,
+// which can't answer. Tombstones then stay until that node is upgraded.
 func (c *Cleaned) peers() (all []multiraft.Peer, ok bool) {
 	r := c.cfg.Partition.Raft()
 	if r == nil {
@@ -165,8 +166,8 @@ func (c *Cleaned) step() {
 	c.endRound()
 }
 
-// answer returns this replica's answer in a round of a leader's term. A repeated request for a round gets the
-// same answer, and a request for an earlier round gets none. mu is held.
+// answer returns this replica's answer in a round of a leader's term. A repeated request for a
+// round gets the same answer, and a request for an earlier round gets none. mu is held.
 func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
 	last := c.answered
 	if last.term == term && last.round >= round {

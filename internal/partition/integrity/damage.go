@@ -13,18 +13,19 @@ import (
 type Damage struct {
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
-	// Diverged: the records are intact, but not the ones that the other replicas hold. Nothing of the partition is served from
-	// this node until they are replaced.
+	// Diverged: the records are intact, but not the ones that the other replicas hold. Nothing of
+	// the partition is served from this node until they are replaced.
 	Diverged bool `json:"diverged,omitempty"`
-	// Rough: the segment has yet to be read to find out how far the damage goes. Records that diverged are fetched again in any
-	// case, so that Diverged excludes Rough.
+	// Rough: the segment has yet to be read to find out how far the damage goes. Records that
+	// diverged are fetched again in any case, so that Diverged excludes Rough.
 	Rough  bool   `json:"rough,omitempty"`
 	File   string `json:"file"`
 	Byte   int64  `json:"byte"`
 	Reason string `json:"reason"`
 }
 
-// DamageError says that records can't be read because they are damaged here. It matches store.ErrStorage and store.ErrDamaged.
+// DamageError says that records can't be read because they are damaged here. It matches
+// store.ErrStorage and store.ErrDamaged.
 type DamageError struct {
 	Topic     string
 	Partition int32
@@ -71,8 +72,8 @@ func (d *Damage) severity() severity {
 	return damaged
 }
 
-// damageList holds what is known to be damaged: ranges in ascending order that do not overlap. Each offset has the most serious
-// verdict that was reported for it.
+// damageList holds what is known to be damaged: ranges in ascending order that do not overlap. Each
+// offset has the most serious verdict that was reported for it.
 type damageList []Damage
 
 // covers says whether d adds nothing to what is known.
@@ -89,8 +90,9 @@ func (l damageList) uncovered(d Damage) damageList {
 	return parts
 }
 
-// add returns the list with d. Where the list has a more serious verdict, that stays; where it has a less serious one, d replaces
-// it. Ranges with the same verdict that d overlaps are joined with it, and get its file, byte and reason.
+// add returns the list with d. Where the list has a more serious verdict, that stays; where it has
+// a less serious one, d replaces it. Ranges with the same verdict that d overlaps are joined with
+// it, and get its file, byte and reason.
 func (l damageList) add(d Damage) damageList {
 	joined := d
 	var others damageList

@@ -18,7 +18,8 @@ func newHealth() *Health {
 	return NewHealth(&Config{Node: &Node{}, Partition: idlePartition{}, Logger: slog.New(slog.DiscardHandler)})
 }
 
-// The damage that a read met turns out to be one batch, after a leader has found that the records around it differ from its own.
+// The damage that a read met turns out to be one batch, after a leader has found that the records
+// around it differ from its own.
 func TestReadingASegmentDoesNotClearADivergedVerdict(t *testing.T) {
 	rough, diverged := Damage{From: 10, To: 11, Rough: true}, Damage{From: 5, To: 20, Diverged: true}
 	for _, found := range [][]Damage{{rough, diverged}, {diverged, rough}} {
@@ -56,7 +57,8 @@ func TestSettlingAPartLeavesTheRest(t *testing.T) {
 	}
 }
 
-// Each offset keeps the most serious verdict that was reported for it, in whatever order the reports come.
+// Each offset keeps the most serious verdict that was reported for it, in whatever order the
+// reports come.
 func TestTheMostSeriousVerdictCounts(t *testing.T) {
 	const end = 40
 	rng := rand.New(rand.NewPCG(1, 2))

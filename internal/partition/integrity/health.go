@@ -13,7 +13,8 @@ import (
 // maxOffset is above all offsets.
 const maxOffset = int64(1) << 62
 
-// Health knows which of a partition's records are damaged on this node, and reads around them. It is safe for concurrent use.
+// Health knows which of a partition's records are damaged on this node, and reads around them. It
+// is safe for concurrent use.
 type Health struct {
 	cfg *Config
 
@@ -28,10 +29,12 @@ type Health struct {
 // NewHealth returns the health of a partition without damage.
 func NewHealth(cfg *Config) *Health { return &Health{cfg: cfg} }
 
-// Unfit says that some records are damaged, which keeps this replica from leading and from serving as a follower.
+// Unfit says that some records are damaged, which keeps this replica from leading and from serving
+// as a follower.
 func (h *Health) Unfit() bool { return h.unfit.Load() }
 
-// Diverged says that some records differ from those of the other replicas, so that nothing is served from here.
+// Diverged says that some records differ from those of the other replicas, so that nothing is
+// served from here.
 func (h *Health) Diverged() bool { return h.diverged.Load() }
 
 // Damage returns what is known to be damaged here.
@@ -41,9 +44,10 @@ func (h *Health) Damage() []Damage {
 	return slices.Clone(h.damage)
 }
 
-// Open finds out what is damaged or missing of the records below the checkpoint, which describes a log from start to end;
-// logStart is the checkpoint's own log start, for the report. All of these records had been flushed, and files are deleted only
-// once a durable checkpoint has a log start above them. A replica with damage still starts, as unfit: its raft log is complete.
+// Open finds out what is damaged or missing of the records below the checkpoint, which describes a
+// log from start to end; logStart is the checkpoint's own log start, for the report. All of these
+// records had been flushed, and files are deleted only once a durable checkpoint has a log start
+// above them. A replica with damage still starts, as unfit: its raft log is complete.
 func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 	known, err := readMark(h.cfg.Node.FS, l.Dir(), start, end)
 	if err != nil {
@@ -68,8 +72,8 @@ func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 	return nil
 }
 
-// Report adds damage that somebody found; what is known already changes nothing. Reads refuse the range at once. The mark on disk
-// and the repair follow in the background.
+// Report adds damage that somebody found; what is known already changes nothing. Reads refuse the
+// range at once. The mark on disk and the repair follow in the background.
 func (h *Health) Report(found ...Damage) {
 	added := false
 	h.mu.Lock()
@@ -98,14 +102,16 @@ func (h *Health) Report(found ...Damage) {
 	h.cfg.Partition.Schedule(Repair, 0)
 }
 
-// changed publishes what follows from the list, which the mark on disk no longer equals. mu is held.
+// changed publishes what follows from the list, which the mark on disk no longer equals. mu is
+// held.
 func (h *Health) changed() {
 	h.marked = false
 	h.diverged.Store(slices.ContainsFunc(h.damage, func(d Damage) bool { return d.Diverged }))
 	h.unfit.Store(len(h.damage) > 0)
 }
 
-// at returns the damage at offset, nil if there is none, and up to where records are sound from there on: limit at most.
+// at returns the damage at offset, nil if there is none, and up to where records are sound from
+// there on: limit at most.
 func (h *Health) at(offset, limit int64) (damage *Damage, sound int64) {
 	if !h.unfit.Load() {
 		return nil, limit
@@ -140,7 +146,8 @@ func (h *Health) error(d Damage) error {
 	return &DamageError{Topic: h.cfg.Topic, Partition: h.cfg.Index, Damage: d}
 }
 
-// Refusal returns an error if nothing at all may be read here, because some records differ from those of the other replicas.
+// Refusal returns an error if nothing at all may be read here, because some records differ from
+// those of the other replicas.
 func (h *Health) Refusal() error {
 	if !h.diverged.Load() {
 		return nil
@@ -155,9 +162,10 @@ func (h *Health) Refusal() error {
 	return nil
 }
 
-// Read reads batches from offset on, below limit. It checks every CRC, reads nothing that is known to be damaged, and reports
-// damage that it meets. next is the offset at which to continue, limit if there are no more batches below it. With exact, nothing
-// is returned if the first batch is larger than maxBytes. If span is not nil, it may get the batches instead of b, as
+// Read reads batches from offset on, below limit. It checks every CRC, reads nothing that is known
+// to be damaged, and reports damage that it meets. next is the offset at which to continue, limit
+// if there are no more batches below it. With exact, nothing is returned if the first batch is
+// larger than maxBytes. If span is not nil, it may get the batches instead of b, as
 // segment.Log.ReadOrSpan says.
 func (h *Health) Read(offset, limit int64, maxBytes int, exact bool, buf []byte, span *segment.Span) (b []byte, next int64, err error) {
 	damage, sound := h.at(offset, limit)
@@ -169,7 +177,8 @@ func (h *Health) Read(offset, limit int64, maxBytes int, exact bool, buf []byte,
 		return err
 	})
 	if err == nil && len(b) == 0 && (span == nil || span.File == nil) && sound < limit && next >= sound {
-		// Nothing could be read up to the damage: a batch reaches into it, or compaction left a gap in front of it.
+		// Nothing could be read up to the damage: a batch reaches into it, or compaction left a gap
+		// in front of it.
 		if d, _ := h.at(sound, limit); d != nil {
 			return nil, 0, h.error(*d)
 		}
@@ -177,8 +186,9 @@ func (h *Health) Read(offset, limit int64, maxBytes int, exact bool, buf []byte,
 	return b, next, h.ReportReadError(offset, err)
 }
 
-// ReportReadError returns the error for clients of a read that failed with err. If err says that the read met damage, it reports
-// that first. offset is where the read began, -1 for a search, which may have met the damage anywhere in the file.
+// ReportReadError returns the error for clients of a read that failed with err. If err says that
+// the read met damage, it reports that first. offset is where the read began, -1 for a search,
+// which may have met the damage anywhere in the file.
 func (h *Health) ReportReadError(offset int64, err error) error {
 	var d *segment.DamageError
 	if !errors.As(err, &d) {
@@ -199,7 +209,8 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	return h.error(found)
 }
 
-// forget takes a range off the list: it was repaired, or deleted. Damage within the ranges in except stays.
+// forget takes a range off the list: it was repaired, or deleted. Damage within the ranges in
+// except stays.
 func (h *Health) forget(from, to int64, except ...Damage) {
 	gone := damageList{{From: from, To: to}}
 	for _, x := range except {
@@ -213,8 +224,8 @@ func (h *Health) forget(from, to int64, except ...Damage) {
 	h.changed()
 }
 
-// settle replaces the rough damage within d by what reading the segments has found there. Other verdicts stay, and so does rough
-// damage outside d.
+// settle replaces the rough damage within d by what reading the segments has found there. Other
+// verdicts stay, and so does rough damage outside d.
 func (h *Health) settle(d Damage, exact []Damage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

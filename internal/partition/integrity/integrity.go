@@ -1,12 +1,14 @@
-// Package integrity knows which of a partition's records are damaged on this node, keeps them from being served, and repairs them
-// from other replicas.
+// Package integrity knows which of a partition's records are damaged on this node, keeps them from
+// being served, and repairs them from other replicas.
 //
-// Damage is found in three ways: a read meets it, a scrubber that reads all segments again and again meets it (Scrub), or
-// replicas find that they hold different records (Prover). Health keeps the list, Repairer works it off.
+// Damage is found in three ways: a read meets it, a scrubber that reads all segments again and
+// again meets it (Scrub), or replicas find that they hold different records (Prover). Health keeps
+// the list, Repairer works it off.
 //
-// The raft log is not concerned: votes, terms and entries are in the write-ahead log, and damage there fences the replica. A
-// replica whose records are damaged goes on voting, appending and applying. It serves nothing from the damaged range, and keeps
-// out of the leadership as long as another replica can have it, across restarts too.
+// The raft log is not concerned: votes, terms and entries are in the write-ahead log, and damage
+// there fences the replica. A replica whose records are damaged goes on voting, appending and
+// applying. It serves nothing from the damaged range, and keeps out of the leadership as long as
+// another replica can have it, across restarts too.
 package integrity
 
 import (
@@ -36,13 +38,15 @@ type Partition interface {
 	Fenced() bool
 	// Raft returns the partition's replica in its Raft group, nil before that is registered.
 	Raft() Replica
-	// Applied calls f with the applied state, which does not change until f returns. What f changes of Sum and Origin is kept.
+	// Applied calls f with the applied state, which does not change until f returns. What f changes
+	// of Sum and Origin is kept.
 	Applied(f func(at *Point))
 	// MarkDirty asks for a flush, and a checkpoint after it.
 	MarkDirty()
 	// WakeAll lets the fetches that wait look at the partition again.
 	WakeAll()
-	// StorageFailed reports a failure of the disk after which the node must stop, and returns err with what was being done.
+	// StorageFailed reports a failure of the disk after which the node must stop, and returns err
+	// with what was being done.
 	StorageFailed(op string, err error) error
 	// Schedule has the manager run a step once d has passed.
 	Schedule(s Step, d time.Duration)
@@ -76,13 +80,14 @@ type Node struct {
 	ChunkBytes int
 	// SourceTimeout is how long a repair waits for one replica before it asks the next.
 	SourceTimeout time.Duration
-	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected. nil:
-	// all nodes run this release.
+	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
+	// nil: all nodes run this release.
 	PeerVersion func(node int32) uint32
 	// Sessions numbers the fetches of this node, catch-ups included.
 	Sessions *atomic.Uint64
 
-	// Found counts ranges found damaged, Repaired segments rebuilt or put right in place, and Fetched the bytes that other replicas sent for that.
+	// Found counts ranges found damaged, Repaired segments rebuilt or put right in place, and
+	// Fetched the bytes that other replicas sent for that.
 	Found, Repaired, Fetched atomic.Int64
 	// Compared counts comparisons of sums between replicas, and Unequal those that differed.
 	Compared, Unequal atomic.Int64

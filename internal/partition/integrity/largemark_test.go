@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// A disk has damaged very many places of a partition. The mark that lists them must be readable at the next start: a replica whose
-// mark can't be read into memory does not open.
+// A disk has damaged very many places of a partition. The mark that lists them must be readable at
+// the next start: a replica whose mark can't be read into memory does not open.
 func TestAMarkOfVeryManyDamagedPlacesCanBeRead(t *testing.T) {
 	mem := vfs.NewMem(1)
 	var m mark

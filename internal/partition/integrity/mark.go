@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The mark is a file beside the segments that lists the known damage, so that it is known after a restart. It holds JSON, a
-// newline, and the CRC-32C of the JSON in hex.
+// The mark is a file beside the segments that lists the known damage, so that it is known after a
+// restart. It holds JSON, a newline, and the CRC-32C of the JSON in hex.
 const (
 	markName     = "damage.mark"
 	maxMarkBytes = 16 << 20
@@ -27,7 +27,8 @@ type mark struct {
 	Damage  []Damage `json:"damage"`
 }
 
-// saveMark writes the known damage to the mark in dir, durably, unless it is there already. Without damage the mark is removed.
+// saveMark writes the known damage to the mark in dir, durably, unless it is there already. Without
+// damage the mark is removed.
 func (h *Health) saveMark(dir string) error {
 	h.mu.Lock()
 	if h.marked {
@@ -73,12 +74,12 @@ func around(list []Damage) Damage {
 	return d
 }
 
-// Marked returns what the mark in a directory of segments says is damaged, for tools. If the mark can't be read, that is all of
-// the log.
+// Marked returns what the mark in a directory of segments says is damaged, for tools. If the mark
+// can't be read, that is all of the log.
 func Marked(disk vfs.FS, dir string) ([]Damage, error) { return readMark(disk, dir, 0, math.MaxInt64) }
 
-// readMark returns what a mark says about a log from start to end. A mark that can't be read says that something is damaged, but
-// not what: then all of the log is in doubt until it has been read.
+// readMark returns what a mark says about a log from start to end. A mark that can't be read says
+// that something is damaged, but not what: then all of the log is in doubt until it has been read.
 func readMark(disk vfs.FS, dir string, start, end int64) ([]Damage, error) {
 	name := filepath.Join(dir, markName)
 	b, err := vfs.ReadFile(disk, name, maxMarkBytes)

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// FuzzMark feeds the mark of damaged records, past its checksum: it says something is damaged, whatever it holds.
+// FuzzMark feeds the mark of damaged records, past its checksum: it says something is damaged,
+// whatever it holds.
 func FuzzMark(f *testing.F) {
 	f.Add([]byte(`{"version":1,"damage":[{"from":3,"to":9,"file":"x.log","byte":70,"reason":"batch"}]}`))
 	f.Add([]byte(`{"version":1,"damage":[]}`))

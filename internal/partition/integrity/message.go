@@ -18,16 +18,18 @@ const (
 	LeaderPoints Kind = iota + 1
 	// PointDiffers: a follower's applied sum differs from the leader's; Sum is what it lacks.
 	PointDiffers
-	// CompareRange: the leader's sum of its records of [From, To). The follower answers with its own.
+	// CompareRange: the leader's sum of its records of [From, To). The follower answers with its
+	// own.
 	CompareRange
 	// RangeSum: a follower's sum of its records of [From, To).
 	RangeSum
-	// RangeDiffers: the leader's verdict that the follower's records of [From, To) are not those of the Raft group.
+	// RangeDiffers: the leader's verdict that the follower's records of [From, To) are not those of
+	// the Raft group.
 	RangeDiffers
 	// AdoptSum: the follower's records are right, but its running sum is not. Sum is what it lacks.
 	AdoptSum
-	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up to which
-	// all replicas have, To the number of the round, and Sum the leader's term.
+	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up
+	// to which all replicas have, To the number of the round, and Sum the leader's term.
 	AskCleaned
 	// CleanedTo answers AskCleaned: From is the offset; see Cleaned.
 	CleanedTo
@@ -35,9 +37,10 @@ const (
 	WantCleaned
 )
 
-// Message is what replicas tell each other about the sums of their records. Big endian: uint8 version, kind, number of points,
-// and 1 if the sum can't be told; int64 from, int64 to, uint64 sum; for each point uint64 index, int64 end, uint64 sum, int64
-// origin; uint32 CRC-32C of the bytes before.
+// Message is what replicas tell each other about the sums of their records. Big endian: uint8
+// version, kind, number of points, and 1 if the sum can't be told; int64 from, int64 to, uint64
+// sum; for each point uint64 index, int64 end, uint64 sum, int64 origin; uint32 CRC-32C of the
+// bytes before.
 type Message struct {
 	Kind     Kind
 	Unable   bool // with RangeSum: the sum can't be told

@@ -1,7 +1,7 @@
 package integrity
 
-// Point is a replica's applied state at a raft index. Entries are the same on all replicas, and so are their points with equal
-// origins.
+// Point is a replica's applied state at a raft index. Entries are the same on all replicas, and so
+// are their points with equal origins.
 type Point struct {
 	Index  uint64
 	End    int64  // offset after the last record
@@ -9,8 +9,9 @@ type Point struct {
 	Origin int64
 }
 
-// recentPoints remembers a replica's points at raft indexes that are multiples of each of pointSteps, the last pointsKept of
-// each. A replica that is a little or far ahead of another then still has one that the other names.
+// recentPoints remembers a replica's points at raft indexes that are multiples of each of
+// pointSteps, the last pointsKept of each. A replica that is a little or far ahead of another then
+// still has one that the other names.
 type recentPoints struct{ rings [len(pointSteps)][]Point }
 
 var pointSteps = [...]uint64{16, 1024, 65536}

@@ -18,16 +18,18 @@ const maxQuestions = 2 * maxStretches
 
 // Prover compares a partition's replicas while they run. The leader leads both comparisons:
 //
-//   - What was applied. Each replica adds up record.Sum of every batch that it applies; the sum is in checkpoints and snapshots.
-//     Now and then the leader tells the followers its sums at some recent raft indexes, and they compare them with their own
-//     (Point).
-//   - What is on disk. As the leader's scrubber reads its segments, the leader tells the followers the sum of each stretch that
-//     was read. They read the same offsets, and answer with theirs (stretch). Compacted records are left out: replicas agree on
-//     what survives compaction, not on the bytes.
+//   - What was applied. Each replica adds up record.Sum of every batch that it applies; the sum is
+//     in checkpoints and snapshots. Now and then the leader tells the followers its sums at some
+//     recent raft indexes, and they compare them with their own (Point).
+//   - What is on disk. As the leader's scrubber reads its segments, the leader tells the followers
+//     the sum of each stretch that was read. They read the same offsets, and answer with theirs
+//     (stretch). Compacted records are left out: replicas agree on what survives compaction, not on
+//     the bytes.
 //
-// Where applied sums differ, the leader compares stretches of the log until it knows which offsets differ (search). A majority of
-// all replicas, learners included, decides which one is wrong. Of two replicas the leader is believed, and an error is logged.
-// Without a majority nothing is decided, and the next pass compares again.
+// Where applied sums differ, the leader compares stretches of the log until it knows which offsets
+// differ (search). A majority of all replicas, learners included, decides which one is wrong. Of
+// two replicas the leader is believed, and an error is logged. Without a majority nothing is
+// decided, and the next pass compares again.
 type Prover struct {
 	cfg     *Config
 	health  *Health
@@ -58,8 +60,9 @@ func NewProver(cfg *Config, health *Health) *Prover {
 	return &Prover{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
 }
 
-// TellFollowers has the next step tell the followers what was applied, and says whether anything was since the last time. It
-// takes no lock: the manager calls it with its own held, which others take while they hold the prover's.
+// TellFollowers has the next step tell the followers what was applied, and says whether anything
+// was since the last time. It takes no lock: the manager calls it with its own held, which others
+// take while they hold the prover's.
 func (x *Prover) TellFollowers() bool {
 	if !x.applied.Swap(false) {
 		return false
@@ -95,10 +98,11 @@ func (x *Prover) compareExpected(at Point) {
 	x.compare(leaders, at)
 }
 
-// compare is a follower's comparison of the leader's point with its own. mu is held, and the applied state may be locked.
+// compare is a follower's comparison of the leader's point with its own. mu is held, and the
+// applied state may be locked.
 func (x *Prover) compare(leaders, own Point) {
-	// Sums that were counted from different origins can't be compared. The search that the leader starts then compares the
-	// records themselves, and has this replica take over the leader's sum.
+	// Sums that were counted from different origins can't be compared. The search that the leader
+	// starts then compares the records themselves, and has this replica take over the leader's sum.
 	if leaders.Origin == own.Origin {
 		x.cfg.Node.Compared.Add(1)
 		if leaders.Sum == own.Sum {
@@ -137,7 +141,8 @@ func (x *Prover) tellAll(m Message) (n int) {
 	return n
 }
 
-// Receive takes a message from another replica. It runs on the raft shard, so that it reads no disk.
+// Receive takes a message from another replica. It runs on the raft shard, so that it reads no
+// disk.
 func (x *Prover) Receive(body []byte, from multiraft.Peer) {
 	m, err := DecodeMessage(body)
 	if err != nil {
@@ -196,7 +201,8 @@ func (x *Prover) reportDiverged(from, to int64) {
 		Reason: "the records are not those of the group's other replicas"})
 }
 
-// takePoints compares a leader's points with this replica's, and keeps those that it has yet to reach. mu is held.
+// takePoints compares a leader's points with this replica's, and keeps those that it has yet to
+// reach. mu is held.
 func (x *Prover) takePoints(points []Point) {
 	x.expecting = x.expecting[:0]
 	for _, leaders := range points {
@@ -207,12 +213,13 @@ func (x *Prover) takePoints(points []Point) {
 		x.expecting = append(x.expecting, leaders)
 	}
 	x.expected.Store(len(x.expecting) > 0)
-	// One of them may be the current state, which no entry to come will match: the step compares that.
+	// One of them may be the current state, which no entry to come will match: the step compares
+	// that.
 	x.cfg.Partition.Schedule(Prove, 0)
 }
 
-// Step does one piece: it answers a question, tells the followers what was applied, or moves a search on. It says whether it can
-// go on at once.
+// Step does one piece: it answers a question, tells the followers what was applied, or moves a
+// search on. It says whether it can go on at once.
 func (x *Prover) Step() (more bool) {
 	now := x.cfg.Node.Clock.Now()
 	x.adoptSum()
@@ -245,8 +252,8 @@ func (x *Prover) Step() (more bool) {
 	return more
 }
 
-// answer reads the records that a leader asks for, and sends it their sum. It can't tell the sum if a record is unreadable, or if
-// compaction may have changed the range here.
+// answer reads the records that a leader asks for, and sends it their sum. It can't tell the sum if
+// a record is unreadable, or if compaction may have changed the range here.
 func (x *Prover) answer(q *request) {
 	sum, to, err := x.sumOnDisk(q.m.From, q.m.To, maxOffset)
 	unable := err != nil || to != q.m.To || q.m.From < x.compactedBelow()
@@ -256,8 +263,8 @@ func (x *Prover) answer(q *request) {
 
 var errRange = errors.New("partition: the range can't be read")
 
-// sumOnDisk adds up the sums of the batches of [from, to), about most bytes of them. next is the offset up to which it got. Damage
-// is reported, and an error.
+// sumOnDisk adds up the sums of the batches of [from, to), about most bytes of them. next is the
+// offset up to which it got. Damage is reported, and an error.
 func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err error) {
 	next = from
 	if to > x.cfg.Partition.HighWatermark() || from < x.cfg.Partition.LogStart() {
@@ -287,8 +294,8 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 	return sum, next, nil
 }
 
-// compactedBelow returns the offset below which this replica's batches may not be what was applied. The caller must not have
-// acquired the store's generation.
+// compactedBelow returns the offset below which this replica's batches may not be what was applied.
+// The caller must not have acquired the store's generation.
 func (x *Prover) compactedBelow() (below int64) {
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
 		below = l.CleanPoint().Holes
@@ -297,8 +304,8 @@ func (x *Prover) compactedBelow() (below int64) {
 	return below
 }
 
-// tellPoints sends the followers this leader's current point and some recent ones, if TellFollowers has asked for it and anything
-// was applied since the last time.
+// tellPoints sends the followers this leader's current point and some recent ones, if TellFollowers
+// has asked for it and anything was applied since the last time.
 func (x *Prover) tellPoints(at Point) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -316,7 +323,8 @@ func (x *Prover) tellPoints(at Point) {
 	x.tellAll(m)
 }
 
-// adoptSum corrects the running sum, after the leader has found this replica's records equal to its own.
+// adoptSum corrects the running sum, after the leader has found this replica's records equal to its
+// own.
 func (x *Prover) adoptSum() {
 	var m *Message
 	x.cfg.Partition.Applied(func(at *Point) {
@@ -338,7 +346,8 @@ func (x *Prover) adoptSum() {
 	x.cfg.Partition.MarkDirty()
 }
 
-// Scrubbed is told what a scrubber has read of this partition: a leader has the followers compare it. The caller has acquired g.
+// Scrubbed is told what a scrubber has read of this partition: a leader has the followers compare
+// it. The caller has acquired g.
 func (x *Prover) Scrubbed(g *store.Generation, out *segment.Scrubbed) {
 	p := x.cfg.Partition
 	comparable := out.From < out.To && out.From >= p.LogStart() && out.To <= p.HighWatermark() && out.From >= g.CleanPoint().Holes

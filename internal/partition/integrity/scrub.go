@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// Scrub is one pass over a partition's records on disk. It reports the damage that it finds, and has replicas compare what it
-// reads.
+// Scrub is one pass over a partition's records on disk. It reports the damage that it finds, and
+// has replicas compare what it reads.
 type Scrub struct {
 	cfg    *Config
 	health *Health
@@ -45,8 +45,8 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	return out, err
 }
 
-// scrubbed takes the damage that a reading of segments has found above the log start, and has the timestamps that it has learned
-// written down.
+// scrubbed takes the damage that a reading of segments has found above the log start, and has the
+// timestamps that it has learned written down.
 func (h *Health) scrubbed(out *segment.Scrubbed) {
 	for _, x := range out.Lost {
 		if d := damageOf(x); d.To > h.cfg.Partition.LogStart() {

@@ -26,7 +26,8 @@ type stretch struct {
 	expires  time.Time
 }
 
-// search is a leader's search for the records that differ, after a follower has reported another sum of what was applied.
+// search is a leader's search for the records that differ, after a follower has reported another
+// sum of what was applied.
 type search struct {
 	replica multiraft.Peer // whose sum differs
 	next    int64          // first offset that has not been compared
@@ -37,8 +38,8 @@ type search struct {
 	unsure  bool   // some could not be compared
 }
 
-// compareStretch asks the followers for their sum of a range that this leader has just read. It returns false if too many are
-// under way. mu is held.
+// compareStretch asks the followers for their sum of a range that this leader has just read. It
+// returns false if too many are under way. mu is held.
 func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool {
 	if len(x.stretches) >= maxStretches {
 		return false
@@ -106,8 +107,9 @@ func (x *Prover) endStretch(i int) {
 	}
 }
 
-// judge decides which replicas hold the wrong records of a stretch whose sums differ: those whose sum is not the one on which a
-// majority of all replicas, learners included, agrees. Of two replicas the leader is believed.
+// judge decides which replicas hold the wrong records of a stretch whose sums differ: those whose
+// sum is not the one on which a majority of all replicas, learners included, agrees. Of two
+// replicas the leader is believed.
 func (x *Prover) judge(s *stretch, peers []multiraft.Peer) {
 	votes := map[uint64]int{s.sum: 1}
 	for _, sum := range s.answers {
@@ -139,7 +141,8 @@ func (x *Prover) judge(s *stretch, peers []multiraft.Peer) {
 	}
 }
 
-// advanceSearch has the next stretch of the search under way compared, and says whether to go on at once:
+// advanceSearch has the next stretch of the search under way compared, and says whether to go on at
+// once:
 //
 //  1. If everything was compared and answered, end the search.
 //  2. Skip what this replica has compacted: no two replicas hold the same bytes there.
@@ -171,7 +174,8 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 	return true
 }
 
-// currentSearch returns the search under way if it has a stretch to compare now, and ends it if all of them were compared.
+// currentSearch returns the search under way if it has a stretch to compare now, and ends it if all
+// of them were compared.
 func (x *Prover) currentSearch() *search {
 	x.mu.Lock()
 	defer x.mu.Unlock()

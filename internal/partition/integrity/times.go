@@ -16,10 +16,11 @@ import (
 // timesBytes is read by one step.
 const timesBytes = 4 << 20
 
-// TimeChecks reads the timestamps of records in segments that an older release has written. The time indexes of those segments
-// were made from batch headers, which may not say what the records do. So before such a segment decides anything, be it a lookup,
-// retention or the lag of a compaction, its records are read, once (segment.CheckTimes). The scrubber does the same on its way,
-// so that this is rare.
+// TimeChecks reads the timestamps of records in segments that an older release has written. The
+// time indexes of those segments were made from batch headers, which may not say what the records
+// do. So before such a segment decides anything, be it a lookup, retention or the lag of a
+// compaction, its records are read, once (segment.CheckTimes). The scrubber does the same on its
+// way, so that this is rare.
 type TimeChecks struct {
 	cfg    *Config
 	health *Health
@@ -43,7 +44,8 @@ func NewTimeChecks(cfg *Config, health *Health) *TimeChecks {
 	return &TimeChecks{cfg: cfg, health: health}
 }
 
-// Want has the records of the segment that begins at base read in the background. With retention, Step says when that is done.
+// Want has the records of the segment that begins at base read in the background. With retention,
+// Step says when that is done.
 func (t *TimeChecks) Want(base int64, retention bool) { t.want(base, retention, nil) }
 
 // want is Want; wait, if set, is told the outcome.
@@ -70,8 +72,8 @@ func (t *TimeChecks) want(base int64, retention bool, wait chan error) {
 	t.cfg.Partition.Schedule(ReadTimes, 0)
 }
 
-// Lookup runs a lookup by time. Where that needs the timestamps of a segment that has yet to be read, it waits for them, as long
-// as ctx allows, and runs it again.
+// Lookup runs a lookup by time. Where that needs the timestamps of a segment that has yet to be
+// read, it waits for them, as long as ctx allows, and runs it again.
 func (t *TimeChecks) Lookup(ctx context.Context, lookup func(l *segment.Log) error) error {
 	for {
 		err := t.cfg.Store.With(lookup)
@@ -91,8 +93,8 @@ func (t *TimeChecks) Lookup(ctx context.Context, lookup func(l *segment.Log) err
 	}
 }
 
-// Step reads a piece of the first segment in the queue. It says whether there is more to read, and whether a segment is done for
-// which retention waited.
+// Step reads a piece of the first segment in the queue. It says whether there is more to read, and
+// whether a segment is done for which retention waited.
 func (t *TimeChecks) Step() (more, retention bool) {
 	t.mu.Lock()
 	if len(t.queue) == 0 {

@@ -2,9 +2,10 @@ package integrity
 
 import "github.com/chronik-go/chronik/internal/partition/catchup"
 
-// Release e197422 removed tombstones and markers while another replica might still have had the records that they deleted. This
-// happened below the offset segment.CleanPoint.Horizon. Until all replicas have compacted beyond it (Cleaned), a repair can't
-// combine records of two replicas there, and takes all of them from one replica. Once no log of that release can be left, this file
+// Release e197422 removed tombstones and markers while another replica might still have had the
+// records that they deleted. This happened below the offset segment.CleanPoint.Horizon. Until all
+// replicas have compacted beyond it (Cleaned), a repair can't combine records of two replicas
+// there, and takes all of them from one replica. Once no log of that release can be left, this file
 // can be deleted, with Horizon and catchup.Stager.lacksTombstones.
 
 // single is the replica that supplies everything from the log start up to an offset.
@@ -13,9 +14,10 @@ type single struct {
 	below   int64
 }
 
-// lacksTombstones reports whether a chunk can't be used because one of the two replicas has removed tombstones that the other may not
-// have: deleted records would stay here for good, or come back from the source. The repair then begins again, and takes everything
-// below them from this source. The old segments stay in use until all of the new ones are complete.
+// lacksTombstones reports whether a chunk can't be used because one of the two replicas has removed
+// tombstones that the other may not have: deleted records would stay here for good, or come back
+// from the source. The repair then begins again, and takes everything below them from this source.
+// The old segments stay in use until all of the new ones are complete.
 func (r *repair) lacksTombstones(c *catchup.Chunk) bool {
 	horizon := max(c.Horizon, r.gen.CleanPoint().Horizon)
 	if horizon <= c.From || r.single.replica == r.source.Replica && horizon <= r.single.below {

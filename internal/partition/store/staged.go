@@ -24,8 +24,9 @@ func (s *Store) Staged() (number uint64, since time.Time, ok bool) {
 	return s.staged.Number, s.stagedAt, true
 }
 
-// Install returns the generation to use for an installed snapshot, nil if the store is closed. If a generation is staged under the
-// snapshot's index, it takes the place of the one in use. replaced is called then, before anybody else can use the new one.
+// Install returns the generation to use for an installed snapshot, nil if the store is closed. If a
+// generation is staged under the snapshot's index, it takes the place of the one in use. replaced
+// is called then, before anybody else can use the new one.
 func (s *Store) Install(index uint64, replaced func(g *Generation)) *Generation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,7 +43,8 @@ func (s *Store) Install(index uint64, replaced func(g *Generation)) *Generation 
 	return s.current
 }
 
-// Unstage gives up the staged generation, because raft does not need it or a newer one follows. RemoveRetired removes it.
+// Unstage gives up the staged generation, because raft does not need it or a newer one follows.
+// RemoveRetired removes it.
 func (s *Store) Unstage() {
 	s.unusedMu.Lock()
 	defer s.unusedMu.Unlock()
@@ -73,11 +75,12 @@ func (s *Store) RemoveRetired() error {
 	return errors.Join(errs...)
 }
 
-// Free returns the files that may be written over if the partition is deleted. It must not be called before Close has returned.
+// Free returns the files that may be written over if the partition is deleted. It must not be
+// called before Close has returned.
 func (s *Store) Free() []segment.OldFile { return s.free }
 
-// Close waits until nobody uses the files, calls before, and closes all generations. With discard nothing is synced, because the
-// files are about to be deleted.
+// Close waits until nobody uses the files, calls before, and closes all generations. With discard
+// nothing is synced, because the files are about to be deleted.
 func (s *Store) Close(discard bool, before func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

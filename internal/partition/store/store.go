@@ -1,8 +1,10 @@
-// Package store keeps the files of one replica of a partition: the generations of its segments, and which of them is in use.
+// Package store keeps the files of one replica of a partition: the generations of its segments, and
+// which of them is in use.
 //
-// A generation is a directory with a complete segment log. Usually there is one. While a replica fetches a full copy of the
-// partition from the leader, a second one is filled beside the first. It takes the first one's place when raft installs the
-// snapshot that it belongs to, and the first one is closed and removed.
+// A generation is a directory with a complete segment log. Usually there is one. While a replica
+// fetches a full copy of the partition from the leader, a second one is filled beside the first. It
+// takes the first one's place when raft installs the snapshot that it belongs to, and the first one
+// is closed and removed.
 package store
 
 import (
@@ -35,23 +37,25 @@ type Config struct {
 type Generation struct {
 	*segment.Log
 	Number uint64
-	// Appending is held by whoever appends to the log or starts a new segment: the applier, a catch-up that fetches records ahead
-	// of it, and maintenance. It is taken after the store's lock.
+	// Appending is held by whoever appends to the log or starts a new segment: the applier, a
+	// catch-up that fetches records ahead of it, and maintenance. It is taken after the store's
+	// lock.
 	Appending sync.Mutex
 }
 
-// Store holds a partition's generations. Its methods are safe for concurrent use, except those that say that only the manager's
-// step calls them.
+// Store holds a partition's generations. Its methods are safe for concurrent use, except those that
+// say that only the manager's step calls them.
 type Store struct {
 	cfg Config
 
-	// mu guards which generation is in use. It is read-held while the files of that generation are worked on, which may take as
-	// long as a disk takes: a raft shard must never wait for it.
+	// mu guards which generation is in use. It is read-held while the files of that generation are
+	// worked on, which may take as long as a disk takes: a raft shard must never wait for it.
 	mu      sync.RWMutex
 	current *Generation       // nil before Open and after Close
 	free    []segment.OldFile // see Free
 
-	// unusedMu guards the generations that are not in use. No other lock is taken while it is held, except in Install.
+	// unusedMu guards the generations that are not in use. No other lock is taken while it is held,
+	// except in Install.
 	unusedMu sync.Mutex
 	staged   *Generation // complete and durable, waits for Install
 	stagedAt time.Time
@@ -71,8 +75,8 @@ func (s *Store) Path(number uint64) string {
 	return filepath.Join(s.cfg.Dir, fmt.Sprintf("%016x", number))
 }
 
-// OpenLog opens the segments of a generation, whose directory must exist. start is the log start; what lies below durable had
-// been flushed, and is damage if it is missing.
+// OpenLog opens the segments of a generation, whose directory must exist. start is the log start;
+// what lies below durable had been flushed, and is damage if it is missing.
 func (s *Store) OpenLog(number uint64, cfg segment.Config, start, durable int64) (*Generation, error) {
 	l, err := segment.Open(s.cfg.Files, s.cfg.Clock, s.Path(number), cfg, start, durable, s.cfg.Logger)
 	if err != nil {
@@ -88,9 +92,10 @@ func (s *Store) Use(g *Generation) {
 	s.current = g
 }
 
-// Acquire returns the generation in use, nil if the store is not open. The generation stays open and in use until Release, which
-// must be called in either case. Whoever has acquired it must not do so again before Release: a second read lock would wait
-// behind a writer that waits for the first.
+// Acquire returns the generation in use, nil if the store is not open. The generation stays open
+// and in use until Release, which must be called in either case. Whoever has acquired it must not
+// do so again before Release: a second read lock would wait behind a writer that waits for the
+// first.
 func (s *Store) Acquire() *Generation {
 	s.mu.RLock()
 	return s.current
@@ -99,8 +104,9 @@ func (s *Store) Acquire() *Generation {
 // Release ends Acquire.
 func (s *Store) Release() { s.mu.RUnlock() }
 
-// With runs f on the log in use, which stays open and in use until f returns. The caller must not have acquired the generation,
-// and f must not acquire it. It returns multiraft.ErrStopped if the store is closed.
+// With runs f on the log in use, which stays open and in use until f returns. The caller must not
+// have acquired the generation, and f must not acquire it. It returns multiraft.ErrStopped if the
+// store is closed.
 func (s *Store) With(f func(l *segment.Log) error) error {
 	g := s.Acquire()
 	defer s.Release()
@@ -110,8 +116,8 @@ func (s *Store) With(f func(l *segment.Log) error) error {
 	return f(g.Log)
 }
 
-// Flush makes the log durable, and then the names of the directories that hold it. It fails if the log does not reach end. Only
-// the manager's step calls it, with the generation acquired.
+// Flush makes the log durable, and then the names of the directories that hold it. It fails if the
+// log does not reach end. Only the manager's step calls it, with the generation acquired.
 func (s *Store) Flush(g *Generation, end int64) error {
 	flushed, err := g.Flush()
 	if err != nil {
@@ -126,8 +132,9 @@ func (s *Store) Flush(g *Generation, end int64) error {
 	return nil
 }
 
-// SyncNames makes the names of the partition's directories durable. This is put off until there is something in them, so that
-// creating thousands of partitions costs nothing. Only the manager's step calls it.
+// SyncNames makes the names of the partition's directories durable. This is put off until there is
+// something in them, so that creating thousands of partitions costs nothing. Only the manager's
+// step calls it.
 func (s *Store) SyncNames() error {
 	if err := s.cfg.FS.SyncDir(s.cfg.Dir); err != nil {
 		return err

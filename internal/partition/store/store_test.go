@@ -26,7 +26,8 @@ func open(t *testing.T, s *Store, number uint64) *Generation {
 	return g
 }
 
-// A staged generation is installed under its own index only. The one that it replaces is removed after that.
+// A staged generation is installed under its own index only. The one that it replaces is removed
+// after that.
 func TestInstallReplacesTheGenerationInUse(t *testing.T) {
 	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	s := New(Config{FS: fs, Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), Dir: "/data/t/0.1"})

@@ -1,5 +1,5 @@
-// Package compact removes the records of a log that newer ones with the same key replace, by Kafka's
-// rules (LogCleaner, Cleaner). It decides which records stay. The files belong to a Log.
+// Package compact removes the records of a log that newer ones with the same key replace, by
+// Kafka's rules (LogCleaner, Cleaner). It decides which records stay. The files belong to a Log.
 //
 // A pass has two phases:
 //
@@ -45,7 +45,8 @@ type Log interface {
 	Verify() error
 	// Newest returns the largest timestamp in a batch.
 	Newest(h record.Header, b []byte) int64
-	// Unreadable reports a batch whose records can't be read, and returns the time that counts for it.
+	// Unreadable reports a batch whose records can't be read, and returns the time that counts for
+	// it.
 	Unreadable(h record.Header, err error) int64
 
 	// Replace begins the file that takes the place of a segment. The one before has ended.

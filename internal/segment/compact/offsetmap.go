@@ -9,14 +9,16 @@ import (
 // EntryBytes is the memory of one entry: 16 bytes of a key's hash, and an offset.
 const EntryBytes = 24
 
-// OffsetMap holds the latest offset of each key in a part of a log. Its memory is bounded: when it is full Put returns
-// false, and the keys that do not fit have to wait for another pass. It is not safe for concurrent use.
+// OffsetMap holds the latest offset of each key in a part of a log. Its memory is bounded: when it
+// is full Put returns false, and the keys that do not fit have to wait for another pass. It is not
+// safe for concurrent use.
 //
-// A key is identified by the first 16 bytes of a SHA-256 over a secret of the process and the key. If two keys had the
-// same hash, a record of one would be taken for an older record of the other, and removed. By accident that happens
-// with a probability of n²/2¹²⁹ for n keys (10⁻²⁰ for a billion). Nobody can cause it on purpose, as is possible with
-// the MD5 that Kafka uses, because the secret is not known outside the process. Only the place of an entry in the table
-// depends on the secret, so that simulations still repeat exactly.
+// A key is identified by the first 16 bytes of a SHA-256 over a secret of the process and the key.
+// If two keys had the same hash, a record of one would be taken for an older record of the other,
+// and removed. By accident that happens with a probability of n²/2¹²⁹ for n keys (10⁻²⁰ for a
+// billion). Nobody can cause it on purpose, as is possible with the MD5 that Kafka uses, because
+// the secret is not known outside the process. Only the place of an entry in the table depends on
+// the secret, so that simulations still repeat exactly.
 type OffsetMap struct {
 	maxEntries int
 	entries    []offsetEntry
@@ -31,7 +33,8 @@ type offsetEntry struct {
 	at  int64 // offset + 1; 0 if the entry is free
 }
 
-// NewOffsetMap returns a map that takes about the given bytes of memory at most, and none before Reset.
+// NewOffsetMap returns a map that takes about the given bytes of memory at most, and none before
+// Reset.
 func NewOffsetMap(bytes int64) *OffsetMap {
 	m := &OffsetMap{maxEntries: int(max(bytes/EntryBytes, 16))}
 	_, _ = rand.Read(m.secret[:]) // never fails
@@ -59,8 +62,8 @@ func (m *OffsetMap) Bytes() int64 { return int64(cap(m.entries)) * EntryBytes }
 // Len returns how many keys are in the map.
 func (m *OffsetMap) Len() int { return m.n }
 
-// Put sets a key's latest offset, which must be above all offsets put before. If the key is new and the map is full, it
-// does nothing and returns false.
+// Put sets a key's latest offset, which must be above all offsets put before. If the key is new and
+// the map is full, it does nothing and returns false.
 func (m *OffsetMap) Put(key []byte, offset int64) bool {
 	i, ok := m.find(key)
 	if !ok {
@@ -82,8 +85,8 @@ func (m *OffsetMap) Get(key []byte) (offset int64, ok bool) {
 	return m.entries[i].at - 1, ok
 }
 
-// find returns the index of a key's entry, or of the free entry that it would take. There is always a free one, because
-// the table is at most three quarters full.
+// find returns the index of a key's entry, or of the free entry that it would take. There is always
+// a free one, because the table is at most three quarters full.
 func (m *OffsetMap) find(key []byte) (i int, ok bool) {
 	m.buf = append(append(m.buf[:0], m.secret[:]...), key...)
 	sum := sha256.Sum256(m.buf)

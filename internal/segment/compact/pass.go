@@ -10,23 +10,24 @@ import (
 
 // Options are the rules and the resources of a pass.
 type Options struct {
-	// Only segments are compacted that end at or below Limit, and hold no record younger than MinLag.
-	// Limit must not be above the last stable offset.
+	// Only segments are compacted that end at or below Limit, and hold no record younger than
+	// MinLag. Limit must not be above the last stable offset.
 	Limit  int64
 	MinLag time.Duration
 	Now    time.Time
-	// DeleteRetention is how long a tombstone stays after the first pass that meets it, and a transaction's marker after
-	// the pass that removes the last of its batches.
+	// DeleteRetention is how long a tombstone stays after the first pass that meets it, and a
+	// transaction's marker after the pass that removes the last of its batches.
 	DeleteRetention time.Duration
-	// KeepTombstones is an offset. Tombstones and markers at or above it stay, because another replica may still hold
-	// the records that they deleted.
+	// KeepTombstones is an offset. Tombstones and markers at or above it stay, because another
+	// replica may still hold the records that they deleted.
 	KeepTombstones int64
 	// Map is the memory for keys. The pass uses it until it ends.
 	Map *OffsetMap
-	// MaxInflated bounds the decompressed size of a batch in bytes. A larger batch stays as it is, and so does one
-	// whose records can't be read.
+	// MaxInflated bounds the decompressed size of a batch in bytes. A larger batch stays as it is,
+	// and so does one whose records can't be read.
 	MaxInflated int
-	// KeepBatch reports whether a batch must stay, without records, although none of them survives; nil keeps none.
+	// KeepBatch reports whether a batch must stay, without records, although none of them survives;
+	// nil keeps none.
 	KeepBatch func(h record.Header) bool
 	// Removing is called before and after files are removed; may be nil.
 	Removing func(begin bool)
@@ -44,13 +45,13 @@ type Progress struct {
 	Segments      int   // processed
 	Swaps         int   // files that replaced others
 	To            int64 // keys below this offset were looked up
-	// Waits is the lowest Options.KeepTombstones with which a later pass can remove a tombstone or marker that this
-	// pass kept.
+	// Waits is the lowest Options.KeepTombstones with which a later pass can remove a tombstone or
+	// marker that this pass kept.
 	Waits int64
 }
 
-// Pass is a pass over a log that is under way. It is not safe for concurrent use; the log may be appended to, read
-// and flushed meanwhile.
+// Pass is a pass over a log that is under way. It is not safe for concurrent use; the log may be
+// appended to, read and flushed meanwhile.
 type Pass struct {
 	log     Log
 	options Options
@@ -73,8 +74,8 @@ type Pass struct {
 // errDone is returned by the last piece of work of a pass.
 var errDone = errors.New("cleaned")
 
-// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the log.
-// The caller has reset o.Map.
+// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the
+// log. The caller has reset o.Map.
 func Begin(l Log, from, to int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed(), deleteAt: -1}
 	c.done.Waits = math.MaxInt64
@@ -85,8 +86,8 @@ func Begin(l Log, from, to int64, o Options) *Pass {
 	return c
 }
 
-// Step reads and writes about max bytes, or puts one file in the place of others, and reports whether
-// the pass is done. Errors are those of the Log. After an error call Abort.
+// Step reads and writes about max bytes, or puts one file in the place of others, and reports
+// whether the pass is done. Errors are those of the Log. After an error call Abort.
 func (c *Pass) Step(max int64) (done bool, err error) {
 	until := c.done.Read + c.done.Written + max
 	for c.done.Read+c.done.Written < until && err == nil {
@@ -151,8 +152,9 @@ func (c *Pass) mapKeys() error {
 	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
 		return nil
 	}
-	// A batch with an unreadable record stays as it is, and none of its keys may replace others. So the records are read twice: to check all of them,
-	// and then to add the keys. Removing the keys of half a batch again would take memory for each record.
+	// A batch with an unreadable record stays as it is, and none of its keys may replace others. So
+	// the records are read twice: to check all of them, and then to add the keys. Removing the keys
+	// of half a batch again would take memory for each record.
 	if record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
 		return nil
 	}
@@ -200,7 +202,8 @@ func (c *Pass) copyBatch() error {
 	return c.out.Add(left, latest, len(left) != len(b) || &left[0] != &b[0])
 }
 
-// endSource continues with the next segment in the same file, if it certainly fits, or ends the file.
+// endSource continues with the next segment in the same file, if it certainly fits, or ends the
+// file.
 func (c *Pass) endSource() error {
 	if err := c.log.Verify(); err != nil {
 		return err
@@ -213,7 +216,8 @@ func (c *Pass) endSource() error {
 	return nil
 }
 
-// commit puts the file in the place of the segments that it was made from, and begins the next file.
+// commit puts the file in the place of the segments that it was made from, and begins the next
+// file.
 func (c *Pass) commit() error {
 	size, swapped, err := c.out.Commit(c.holes)
 	if err != nil {

@@ -6,10 +6,11 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// survivors returns what is left of a batch: the batch itself, a new one, or nil; and the largest timestamp of the
-// records in it.
+// survivors returns what is left of a batch: the batch itself, a new one, or nil; and the largest
+// timestamp of the records in it.
 func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, err error) {
-	// The last batch stays even without records, so that no reader waits for an offset before the pass's end.
+	// The last batch stays even without records, so that no reader waits for an offset before the
+	// pass's end.
 	stays := h.LastOffset()+1 == c.holes || c.options.KeepBatch != nil && c.options.KeepBatch(h)
 	newest = record.NoTimestamp
 	switch {
@@ -35,8 +36,8 @@ func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, e
 	return out, newest, err
 }
 
-// latestRecords returns a batch without the records that newer ones replace, nil if none is left, and the largest
-// timestamp of the others.
+// latestRecords returns a batch without the records that newer ones replace, nil if none is left,
+// and the largest timestamp of the others.
 func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	f := c.filter(h)
 	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Keep: f.keep})
@@ -79,8 +80,8 @@ func (c *Pass) filter(h record.Header) *recordFilter {
 	return &recordFilter{c: c, mapped: mapped, expired: expired, newest: record.NoTimestamp}
 }
 
-// keep reports whether the record at an offset stays: the latest one of its key does, unless it is an expired
-// tombstone.
+// keep reports whether the record at an offset stays: the latest one of its key does, unless it is
+// an expired tombstone.
 func (f *recordFilter) keep(off int64, r record.Record) bool {
 	latest, known := f.c.options.Map.Get(r.Key)
 	keep := off >= f.c.end || r.Key != nil && !(known && off < latest)
@@ -95,8 +96,8 @@ func (f *recordFilter) keep(off int64, r record.Record) bool {
 	return keep
 }
 
-// horizon returns the delete horizon for a batch with tombstones that has none yet, -1 to set none. mapped is that of
-// recordFilter.
+// horizon returns the delete horizon for a batch with tombstones that has none yet, -1 to set none.
+// mapped is that of recordFilter.
 func (c *Pass) horizon(mapped bool) int64 {
 	if !mapped {
 		return -1

@@ -4,13 +4,14 @@ import "github.com/chronik-go/chronik/internal/record"
 
 // What compaction does with transactions. All that have records below a pass's limit are decided:
 //
-//   - Records of aborted ones are removed at once, and their keys replace nothing. Records of committed ones are like any
-//     others.
-//   - The marker of a transaction stays as long as one of its batches does, even one without records. The pass that removes
-//     the last of them gives the marker a delete horizon, like a tombstone. A later pass removes it. So a consumer that
-//     has read the records finds the marker too.
-//   - With a marker that aborts, the transaction leaves the list of aborted ones. A client that is told of
-//     an aborted transaction leaves the producer's records out until it meets the marker.
+//   - Records of aborted ones are removed at once, and their keys replace nothing. Records of
+//     committed ones are like any others.
+//   - The marker of a transaction stays as long as one of its batches does, even one without
+//     records. The pass that removes the last of them gives the marker a delete horizon, like a
+//     tombstone. A later pass removes it. So a consumer that has read the records finds the marker
+//     too.
+//   - With a marker that aborts, the transaction leaves the list of aborted ones. A client that is
+//     told of an aborted transaction leaves the producer's records out until it meets the marker.
 
 // transactions is what a pass knows of the transactions in the segment that it reads.
 type transactions struct {
@@ -29,7 +30,8 @@ func (t *transactions) enter(list []Aborted) {
 	}
 }
 
-// aborted reports whether the records of a batch belong to an aborted transaction. Batches must come in order.
+// aborted reports whether the records of a batch belong to an aborted transaction. Batches must
+// come in order.
 func (t *transactions) aborted(h record.Header) bool {
 	if !h.IsTransactional() || t.ended == nil {
 		return false
@@ -50,8 +52,8 @@ func (t *transactions) read(producer int64, stays bool) {
 	t.open[producer] = t.open[producer] || stays
 }
 
-// marker returns what is left of a batch that holds a transaction's marker, and its timestamp. stays is that of
-// survivors.
+// marker returns what is left of a batch that holds a transaction's marker, and its timestamp.
+// stays is that of survivors.
 func (c *Pass) marker(h record.Header, b []byte, stays bool) (out []byte, at int64, err error) {
 	left, read := c.txns.open[h.ProducerID]
 	delete(c.txns.open, h.ProducerID)

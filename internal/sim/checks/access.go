@@ -9,9 +9,11 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Access is what is known of who may do what. An administrator gives permissions and takes them away, and notes between which times each change took
-// effect. A change counts everywhere once it has been answered and Bound has passed. So a request must be served if the user was allowed it at every
-// moment from Bound before it was sent until it was answered, and must be refused if there was no such moment.
+// Access is what is known of who may do what. An administrator gives permissions and takes them
+// away, and notes between which times each change took effect. A change counts everywhere once it
+// has been answered and Bound has passed. So a request must be served if the user was allowed it at
+// every moment from Bound before it was sent until it was answered, and must be refused if there
+// was no such moment.
 type Access struct {
 	w *Model
 	// Bound is how long after its answer a change counts on every node.
@@ -41,7 +43,8 @@ type Rule struct {
 // Switch is something that is on or off, and off in the beginning.
 type Switch struct {
 	flips []flip
-	// Unsure is true if a request for the last change may still be under way, because an attempt was not answered. Its opposite can't be asked for then.
+	// Unsure is true if a request for the last change may still be under way, because an attempt
+	// was not answered. Its opposite can't be asked for then.
 	Unsure bool
 }
 
@@ -93,7 +96,8 @@ func (r *Rule) covers(op auth.Operation, kind auth.ResourceType, name string) bo
 	return op == auth.Describe && a.Permission == auth.Allow // whoever may read or write may describe
 }
 
-// may returns whether the user was certainly allowed something during the whole time, and whether it was certainly forbidden.
+// may returns whether the user was certainly allowed something during the whole time, and whether
+// it was certainly forbidden.
 func (u *User) may(op auth.Operation, kind auth.ResourceType, name string, from, to time.Time) (allowed, forbidden bool) {
 	granted, denied := false, false // certainly
 	maybeGranted, maybeDenied := false, false
@@ -113,7 +117,8 @@ func (u *User) may(op auth.Operation, kind auth.ResourceType, name string, from,
 	return allowed, forbidden
 }
 
-// window returns the first time whose permissions may still count for a request that a user has sent.
+// window returns the first time whose permissions may still count for a request that a user has
+// sent.
 func (a *Access) window(u *User, sent time.Time) time.Time {
 	if u.AtOnce {
 		return sent
@@ -124,7 +129,8 @@ func (a *Access) window(u *User, sent time.Time) time.Time {
 // slowest is how much longer a duration takes by the slowest clock of a machine.
 const slowest = 10.0 / 7
 
-// NewAccess returns an Access without users. bound is how old the metadata of a node may be, by its own clock.
+// NewAccess returns an Access without users. bound is how old the metadata of a node may be, by its
+// own clock.
 func NewAccess(w *Model, bound time.Duration) *Access {
 	return &Access{w: w, Bound: time.Duration(float64(bound) * slowest)}
 }

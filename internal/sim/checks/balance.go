@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// Balanced returns whether no partition moves, and none would by itself: the balance must come to rest.
+// Balanced returns whether no partition moves, and none would by itself: the balance must come to
+// rest.
 func (w *Model) Balanced() bool {
 	img := w.IntactNode().Image()
 	var live []int32

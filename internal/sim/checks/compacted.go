@@ -12,14 +12,16 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// compactedModel is what is known of a compacted partition: the records that were written, and which of them must still exist. It identifies a batch
-// by its producer id and sequence number, since compaction keeps the headers of batches, even without records.
+// compactedModel is what is known of a compacted partition: the records that were written, and
+// which of them must still exist. It identifies a batch by its producer id and sequence number,
+// since compaction keeps the headers of batches, even without records.
 type compactedModel struct {
 	policy  string
 	batches map[producerSeq]*Batch
 	// latest is the last record of each key, among the batches whose offset is known.
 	latest map[string]placedRecord
-	// unplaced are the batches whose offset is not known. They may be in the log, and replace earlier records.
+	// unplaced are the batches whose offset is not known. They may be in the log, and replace
+	// earlier records.
 	unplaced        map[*Batch]bool
 	unplacedInOrder []*Batch // the same, oldest first
 }
@@ -102,8 +104,8 @@ func (k *compactedModel) mayFollow(key string) bool {
 	return found
 }
 
-// checkCompactedBatch is checkBatch for a batch of a compacted partition: the records that are left must be those that were sent, at the offsets that
-// they had.
+// checkCompactedBatch is checkBatch for a batch of a compacted partition: the records that are left
+// must be those that were sent, at the offsets that they had.
 func (w *Model) checkCompactedBatch(p *Partition, raw []byte, where string, each func(offset int64, r *keyedRecord)) (end int64, ok bool) {
 	k := p.Compacted
 	h, err := record.Check(raw)
@@ -147,8 +149,8 @@ func (w *Model) checkCompactedBatch(p *Partition, raw []byte, where string, each
 	return h.LastOffset() + 1, w.Failed == nil
 }
 
-// checkCompactedRecords is CheckRecords for a compacted partition. A record may be missing if there is a later one with its key, or if it is a
-// tombstone and delete.retention.ms has passed.
+// checkCompactedRecords is CheckRecords for a compacted partition. A record may be missing if there
+// is a later one with its key, or if it is a tombstone and delete.retention.ms has passed.
 func (w *Model) checkCompactedRecords(p *Partition, from int64, raw []byte, where string, each func(offset int64, r *keyedRecord)) (end int64, ok bool) {
 	next := from
 	end = from
@@ -221,8 +223,8 @@ func (w *Model) mayMiss(p *Partition, k placedRecord, where string) {
 	}
 }
 
-// certainPart returns how much of d has certainly passed when the clock of a node says that d has. If clocks jump, by up to a minute, that is nothing
-// for a short d.
+// certainPart returns how much of d has certainly passed when the clock of a node says that d has.
+// If clocks jump, by up to a minute, that is nothing for a short d.
 func (w *Model) certainPart(d time.Duration) time.Duration {
 	switch {
 	case d >= time.Hour:
@@ -233,8 +235,8 @@ func (w *Model) certainPart(d time.Duration) time.Duration {
 	return d
 }
 
-// Audit checks a replica that was read completely at one moment. The last record of each key must be there. If that is a tombstone that was removed,
-// no older record of its key may be there.
+// Audit checks a replica that was read completely at one moment. The last record of each key must
+// be there. If that is a tombstone that was removed, no older record of its key may be there.
 func (w *Model) Audit(p *Partition, start, hw int64, raw []byte, where string) {
 	seen := map[string]int64{}
 	end, ok := w.checkCompactedRecords(p, start, raw, where, func(offset int64, r *keyedRecord) { seen[r.key] = offset })
@@ -258,7 +260,8 @@ func (w *Model) Audit(p *Partition, start, hw int64, raw []byte, where string) {
 	w.Counts["compacted logs read completely"]++
 }
 
-// checkEveryOffset checks that a replica can be read from any offset, whether there is a record or not.
+// checkEveryOffset checks that a replica can be read from any offset, whether there is a record or
+// not.
 func (w *Model) checkEveryOffset(p *Partition, v *partition.Partition, node int32, start, hw int64) {
 	for n := 0; n < 25 && start < hw && w.Failed == nil; n++ {
 		at := start + w.Rand.Int64N(hw-start)

@@ -75,7 +75,8 @@ func TestAuditFindsWhatCompactionMustNotDo(t *testing.T) {
 	}
 }
 
-// A tombstone may be removed when delete.retention.ms has passed. What it deleted must not be there after that.
+// A tombstone may be removed when delete.retention.ms has passed. What it deleted must not be there
+// after that.
 func TestAuditFindsWhatATombstoneHadDeleted(t *testing.T) {
 	w, p, by := compactedPart(t)
 	w.Rules.Tombstones = 0
@@ -93,7 +94,8 @@ func TestAuditFindsWhatATombstoneHadDeleted(t *testing.T) {
 	}
 }
 
-// A tombstone whose outcome its producer never learnt may have been written, and removed together with what it deleted.
+// A tombstone whose outcome its producer never learnt may have been written, and removed together
+// with what it deleted.
 func TestAuditAllowsForATombstoneOfUnknownFate(t *testing.T) {
 	for _, unclear := range []int{1, 0} {
 		w, p, by := compactedPart(t)

@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// consumerState is a group by the consumer protocol, which is Kafka's next generation of the rebalance protocol (KIP-848), as its records in
-// __consumer_offsets have it. They are decoded here by Kafka's schema, and not by the code that wrote them.
+// consumerState is a group by the consumer protocol, which is Kafka's next generation of the
+// rebalance protocol (KIP-848), as its records in __consumer_offsets have it. They are decoded here
+// by Kafka's schema, and not by the code that wrote them.
 type consumerState struct {
 	g       *Group
 	epoch   int32 // of the group, 0 if it is none
@@ -23,12 +24,14 @@ type consumerState struct {
 	owners  map[*Partition]string // members that have a partition assigned, or have not given it back yet
 	// told are the assignments that were written for a member in an epoch, and that it may be told.
 	told map[toldEpoch]map[string]bool
-	// lastRequest is the last request of each member that was accepted. leaving are the members that have left.
+	// lastRequest is the last request of each member that was accepted. leaving are the members
+	// that have left.
 	lastRequest map[string]memberRequest
 	leaving     map[string]bool
 }
 
-// memberRequest is an accepted request of a member: when it was sent, and which process accepted it.
+// memberRequest is an accepted request of a member: when it was sent, and which process accepted
+// it.
 type memberRequest struct {
 	at time.Time
 	by *engine.Process
@@ -144,7 +147,8 @@ func (g *Group) readParts(v *kbin.Reader) []*Partition {
 	return out
 }
 
-// AppendPartition appends a partition, by its name, to a list. It fails the run if the group does not consume the partition.
+// AppendPartition appends a partition, by its name, to a list. It fails the run if the group does
+// not consume the partition.
 func (g *Group) AppendPartition(to []*Partition, topic string, index int32) []*Partition {
 	for _, p := range g.Partitions {
 		if p.Topic == topic && p.Index == index {
@@ -204,7 +208,8 @@ func (n *consumerState) written(member string, r *consumerRecord) {
 	n.told[k][PartitionNames(r.current.assigned)] = true
 }
 
-// toldClassic returns whether an assignment is that of a member of a consumer group that uses the classic protocol.
+// toldClassic returns whether an assignment is that of a member of a consumer group that uses the
+// classic protocol.
 func (n *consumerState) toldClassic(member string, generation int32, assignment []byte) bool {
 	return n.told[toldEpoch{member, generation}][PartitionNames(n.g.PartitionsOf(assignment))]
 }
@@ -267,7 +272,8 @@ func (n *consumerState) unassign(member string) {
 	}
 }
 
-// assign checks a new assignment of a member: its epoch does not go back and is not above that of the group, and no other member has its partitions.
+// assign checks a new assignment of a member: its epoch does not go back and is not above that of
+// the group, and no other member has its partitions.
 func (n *consumerState) assign(at int64, member string, c *currentAssignment, hasGaps bool) {
 	w, g, old := n.g.w, n.g, n.current[member]
 	switch {
@@ -302,7 +308,8 @@ func (n *consumerState) assign(at int64, member string, c *currentAssignment, ha
 	w.Counts["steps of members of consumer groups"]++
 }
 
-// mayRemove returns why a member must not be removed by a batch, or "". It may be if it has left, was replaced, or its session has ended.
+// mayRemove returns why a member must not be removed by a batch, or "". It may be if it has left,
+// was replaced, or its session has ended.
 func (n *consumerState) mayRemove(member string, b *groupBatch) (why string) {
 	w, m := n.g.w, n.members[member]
 	if m != nil && m.instance != "" {
@@ -319,7 +326,8 @@ func (n *consumerState) mayRemove(member string, b *groupBatch) (why string) {
 	}
 	silent := w.Clock.Now().Sub(m.since)
 	if t, ok := n.lastRequest[member]; ok {
-		// The other coordinator may have lost its leadership by then. The one that removes the member does not know of that request.
+		// The other coordinator may have lost its leadership by then. The one that removes the
+		// member does not know of that request.
 		if silent = w.Clock.Now().Sub(t.at); t.by != b.by {
 			w.Counts["members expired that another coordinator had heard of"]++
 			return ""
@@ -350,7 +358,8 @@ func (n *consumerState) mayCommit(o *OffsetOp) (why string) {
 	return ""
 }
 
-// checkOwners checks that no partition has two owners. It is called when the log is known completely again.
+// checkOwners checks that no partition has two owners. It is called when the log is known
+// completely again.
 func (n *consumerState) checkOwners() {
 	owners := map[*Partition]string{}
 	for _, p := range n.g.Partitions {
@@ -367,7 +376,8 @@ func (n *consumerState) checkOwners() {
 	}
 }
 
-// settled returns whether every member has its final assignment and knows it, and every partition has one owner. If not it says why.
+// settled returns whether every member has its final assignment and knows it, and every partition
+// has one owner. If not it says why.
 func (n *consumerState) settled() (why string, ok bool) {
 	g, owners := n.g, 0
 	if len(n.members) != len(g.Members) {
@@ -390,7 +400,8 @@ func (n *consumerState) settled() (why string, ok bool) {
 	return "", true
 }
 
-// ConsumerMembers is ClassicMembers for a consumer group, whose members must have everything that they are to have.
+// ConsumerMembers is ClassicMembers for a consumer group, whose members must have everything that
+// they are to have.
 func (g *Group) ConsumerMembers(count int) (states []MemberState, ok bool) {
 	owners := 0
 	for _, m := range g.Members {
@@ -414,7 +425,8 @@ func (g *Group) isMember(id string) bool {
 	return g.consumer.epoch == 0 && gen != nil && slices.Contains(gen.members, id)
 }
 
-// NoteOwned notes that a member was told to use partitions, and checks that no other member still uses them.
+// NoteOwned notes that a member was told to use partitions, and checks that no other member still
+// uses them.
 func (g *Group) NoteOwned(member string, parts []*Partition) {
 	for _, p := range parts {
 		if g.consumer.epoch > 0 {
@@ -430,7 +442,8 @@ func (g *Group) NoteOwned(member string, parts []*Partition) {
 	}
 }
 
-// NoteReleased notes that a member says, or is about to say, that it has these partitions and no others.
+// NoteReleased notes that a member says, or is about to say, that it has these partitions and no
+// others.
 func (g *Group) NoteReleased(member string, keeps []*Partition) {
 	for _, p := range g.Partitions {
 		if g.holders[p] == member && !slices.Contains(keeps, p) {

@@ -1,21 +1,23 @@
 // Package checks knows what must hold in a cluster, and finds violations. Clients tell it what they
 // send and are told, and it reads what the replicas and the coordinators of groups have in their
-// logs. Some checks run all the time, and others when the faults are over and all replicas are equal.
+// logs. Some checks run all the time, and others when the faults are over and all replicas are
+// equal.
 //
-// The state is in Model, which embeds the cluster. Files have one subject each: batches and replicas
-// (model.go, replicas.go), compacted partitions, topics as linearizable registers (history.go),
-// groups and their logs, reassignments, quorums, and throttles.
+// The state is in Model, which embeds the cluster. Files have one subject each: batches and
+// replicas (model.go, replicas.go), compacted partitions, topics as linearizable registers
+// (history.go), groups and their logs, reassignments, quorums, and throttles.
 //
 // # Batches and replicas
 //
 //   - Every acknowledged batch is at its offset on every replica in the end, and on the new leader
 //     after each power cut. It is at one offset only, however often it was sent.
-//   - An offset has one value, and replicas are equal byte by byte. Watermarks, log starts and terms
-//     only grow, and a new leader shows no less than an earlier leader or a consumer has seen.
+//   - An offset has one value, and replicas are equal byte by byte. Watermarks, log starts and
+//     terms only grow, and a new leader shows no less than an earlier leader or a consumer has
+//     seen.
 //   - A term has one leader, and no replica votes for two candidates in it.
-//   - A reader of a compacted topic finds the last record of each key below the high watermark, or a
-//     tombstone of it whose time is up and no older record. Each record that it lacks was followed by
-//     a later one with the same key.
+//   - A reader of a compacted topic finds the last record of each key below the high watermark, or
+//     a tombstone of it whose time is up and no older record. Each record that it lacks was
+//     followed by a later one with the same key.
 //
 // # Groups
 //
@@ -37,18 +39,18 @@
 //
 // # Permissions and quotas
 //
-//   - A guest is refused what no ACL has allowed since Bound before the request, and served what was
-//     allowed for all that time. A deleted user can't log in and is disconnected.
-//   - A client gets no more of a node than its quota: the rate, the savings, and one request for each
-//     connection beyond them. It is told to wait for exactly as long as its quota is used up.
+//   - A guest is refused what no ACL has allowed since Bound before the request, and served what
+//     was allowed for all that time. A deleted user can't log in and is disconnected.
+//   - A client gets no more of a node than its quota: the rate, the savings, and one request for
+//     each connection beyond them. It is told to wait for exactly as long as its quota is used up.
 //   - No node ever holds a part of an alteration of quotas.
 //
 // # Changes of the cluster
 //
-//   - Operations on topics, configs and committed offsets are linearizable, producer ids are unique,
-//     and all nodes hold the same metadata, byte by byte.
-//   - A reassignment ends with the requested replicas, or with the previous ones if it was cancelled.
-//     Automatic moves come to rest.
+//   - Operations on topics, configs and committed offsets are linearizable, producer ids are
+//     unique, and all nodes hold the same metadata, byte by byte.
+//   - A reassignment ends with the requested replicas, or with the previous ones if it was
+//     cancelled. Automatic moves come to rest.
 //   - An emptied disk is refused under its old id, and a removed node is refused for good.
 //   - Replicas that only learn are sent no more than their throttle allows, except for one second's
 //     worth and one piece on credit.

@@ -15,8 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// GroupLogs check what coordinators write to __consumer_offsets, read from there, and tell members. The order of that log is the truth about groups:
-// everything that a member is told must be in it by then.
+// GroupLogs check what coordinators write to __consumer_offsets, read from there, and tell members.
+// The order of that log is the truth about groups: everything that a member is told must be in it
+// by then.
 type GroupLogs struct {
 	w          *Model
 	Groups     []*Group
@@ -30,7 +31,8 @@ type groupLoadOf struct {
 	partition int32
 }
 
-// groupLoad is how a coordinator has last read a partition of __consumer_offsets from its beginning to its end.
+// groupLoad is how a coordinator has last read a partition of __consumer_offsets from its beginning
+// to its end.
 type groupLoad struct {
 	began, done time.Time        // done is that of the time before, or zero, until the coordinator has finished
 	keys        map[string]int64 // that were read, with the last offset of each; nil when the coordinator has finished
@@ -55,15 +57,16 @@ func (s *GroupLogs) loading(p *engine.Process, partition int32) *groupLoad {
 type groupLog struct {
 	logs  *GroupLogs
 	index int32
-	// next is the end of the part of the log that is known without a gap. A coordinator may end before it learns that a batch was committed. Such a
-	// batch is read when the next coordinator loads the partition.
+	// next is the end of the part of the log that is known without a gap. A coordinator may end
+	// before it learns that a batch was committed. Such a batch is read when the next coordinator
+	// loads the partition.
 	next       int64
 	known      map[int64]uint64 // checksum of each record, by its offset
 	notApplied map[int64]*groupBatch
 	// loader is the node that has loaded the partition last.
 	loader int32
-	// last is the last record of each key in the known part. If hasGaps is true, records before it were compacted away before they were seen, and
-	// there may have been tombstones among them.
+	// last is the last record of each key in the known part. If hasGaps is true, records before it
+	// were compacted away before they were seen, and there may have been tombstones among them.
 	last    map[string]groupKeyAt
 	hasGaps bool
 }
@@ -85,8 +88,8 @@ type groupBatch struct {
 	entries   []groupEntry
 }
 
-// groupEntry is a record: an offset, a classic group, or a part of a consumer group. Without any of these it is a tombstone, and
-// without a key the marker of a transaction.
+// groupEntry is a record: an offset, a classic group, or a part of a consumer group. Without any of
+// these it is a tombstone, and without a key the marker of a transaction.
 type groupEntry struct {
 	g        *Group // nil if the group is not one of the simulator's
 	kind     uint8
@@ -121,7 +124,8 @@ type watchedLog struct {
 	index int32
 }
 
-// Watch returns the log of a coordinator's partition of __consumer_offsets, where everything that is written and read is checked.
+// Watch returns the log of a coordinator's partition of __consumer_offsets, where everything that
+// is written and read is checked.
 func (s *GroupLogs) Watch(p *engine.Process, partition int32, l coord.Log) coord.Log {
 	return watchedLog{l, s, p, partition}
 }
@@ -141,7 +145,8 @@ func (l watchedLog) EndTransaction(term uint64, e partition.Ending, done func(in
 	l.Log.EndTransaction(term, e, l.watch(&groupBatch{end: 1, entries: []groupEntry{{}}}, done))
 }
 
-// watch returns the function that gets the outcome of writing a batch, which it checks if it was written.
+// watch returns the function that gets the outcome of writing a batch, which it checks if it was
+// written.
 func (l watchedLog) watch(b *groupBatch, done func(int64, error)) func(int64, error) {
 	b.by, b.index, b.at = l.p, l.index, l.logs.w.Clock.Now()
 	return func(base int64, err error) {
@@ -188,8 +193,9 @@ func (s *GroupLogs) Group(name string) *Group {
 	return s.Groups[i]
 }
 
-// read checks batches that a coordinator has read, beginning at an offset. Records that are missing between them were compacted away. It adds the
-// keys that were read to seen, each with its last offset.
+// read checks batches that a coordinator has read, beginning at an offset. Records that are missing
+// between them were compacted away. It adds the keys that were read to seen, each with its last
+// offset.
 func (l *groupLog) read(from int64, batches []byte, seen map[string]int64) {
 	expect := from
 	err := record.Each(batches, func(h record.Header, raw []byte) error {
@@ -215,8 +221,9 @@ func (l *groupLog) read(from int64, batches []byte, seen map[string]int64) {
 	}
 }
 
-// add checks a committed batch, and applies batches as soon as all before them are known. A batch that was seen before may have lost records to
-// compaction since, but those that are left must not have changed.
+// add checks a committed batch, and applies batches as soon as all before them are known. A batch
+// that was seen before may have lost records to compaction since, but those that are left must not
+// have changed.
 func (l *groupLog) add(b *groupBatch) {
 	w, again := l.logs.w, b.base < l.next || l.notApplied[b.base] != nil
 	for _, e := range b.entries {
@@ -242,7 +249,8 @@ func (l *groupLog) add(b *groupBatch) {
 	}
 }
 
-// applyKnown applies the batches that follow the known part of the log. Up to offset to it skips what is missing.
+// applyKnown applies the batches that follow the known part of the log. Up to offset to it skips
+// what is missing.
 func (l *groupLog) applyKnown(to int64) {
 	for {
 		b := l.notApplied[l.next]
@@ -351,9 +359,11 @@ type generation struct {
 	since       int64             // when the group came to its present state, in ms since 1970 by the clock of its coordinator; -1 if that is not known
 	assignments map[string]string // by member; nil until the leader has sent them
 	statics     map[string]string // members by instance id
-	// upgraded is true if the group has become a consumer group. It may become a classic one again before its epoch has grown.
+	// upgraded is true if the group has become a consumer group. It may become a classic one again
+	// before its epoch has grown.
 	upgraded bool
-	// downgraded is true if the group was a consumer group before this generation. Its members go on with the last epoch that they were told.
+	// downgraded is true if the group was a consumer group before this generation. Its members go
+	// on with the last epoch that they were told.
 	downgraded bool
 }
 
@@ -381,7 +391,8 @@ func (s *GroupLogs) apply(l *groupLog, at int64, b *groupBatch, e *groupEntry) {
 	}
 }
 
-// applyOffset checks a commit: it is in the log only once, its member belongs to the present generation, and the offset does not go back.
+// applyOffset checks a commit: it is in the log only once, its member belongs to the present
+// generation, and the offset does not go back.
 func (s *GroupLogs) applyOffset(at int64, g *Group, e *groupEntry, hasGaps bool) {
 	w, o := s.w, e.offset
 	before := g.state[o.part]
@@ -416,8 +427,8 @@ func (s *GroupLogs) applyOffset(at int64, g *Group, e *groupEntry, hasGaps bool)
 	g.state[o.part] = o
 }
 
-// applyGroup checks the record of a classic group: the generation does not go back, and each generation has one leader, one list of members, and one
-// assignment.
+// applyGroup checks the record of a classic group: the generation does not go back, and each
+// generation has one leader, one list of members, and one assignment.
 func (s *GroupLogs) applyGroup(at int64, g *Group, v *kmsg.GroupMetadataValue, b *groupBatch, hasGaps bool) {
 	w := s.w
 	next := &generation{number: v.Generation, since: v.CurrentStateTimestamp, statics: map[string]string{}}
@@ -485,7 +496,8 @@ func (g *Group) checkOwners(gen *generation) {
 	}
 }
 
-// CheckJoin checks the answer to a member that joins: the log has that generation, with that leader and that member.
+// CheckJoin checks the answer to a member that joins: the log has that generation, with that leader
+// and that member.
 func (g *Group) CheckJoin(r *kmsg.JoinGroupResponse) {
 	gen := g.generations[r.Generation]
 	g.toldOf[r.MemberID] = r.Generation
@@ -515,7 +527,8 @@ func (g *Group) CheckSync(number int32, member string, assignment []byte) {
 	g.w.Counts["assignments told"]++
 }
 
-// checkReplica reads a replica of a partition of __consumer_offsets, and compares it with what coordinators have seen.
+// checkReplica reads a replica of a partition of __consumer_offsets, and compares it with what
+// coordinators have seen.
 func (l *groupLog) checkReplica(p *partition.Partition) {
 	raw, err := ReadReplica(p, p.LogStart(), p.HighWatermark())
 	if err != nil {

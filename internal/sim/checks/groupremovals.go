@@ -23,7 +23,8 @@ func (g *Group) BeginRemoval(part *Partition) *Removal {
 	return r
 }
 
-// CheckRemoval checks a removal that a coordinator has acknowledged: the offsets are gone, unless they were committed again since.
+// CheckRemoval checks a removal that a coordinator has acknowledged: the offsets are gone, unless
+// they were committed again since.
 func (g *Group) CheckRemoval(r *Removal) {
 	g.tick++
 	r.back = g.tick
@@ -37,7 +38,8 @@ func (g *Group) CheckRemoval(r *Removal) {
 	}
 }
 
-// removeOffset checks a tombstone of an offset: a client has asked for the removal, or the offset has expired.
+// removeOffset checks a tombstone of an offset: a client has asked for the removal, or the offset
+// has expired.
 func (g *Group) removeOffset(at int64, b *groupBatch, part *Partition, hasGaps bool) {
 	if before := g.state[part]; before != nil && !before.removal && !hasGaps && !g.mayExpire(before, b.stamp) {
 		asked := slices.ContainsFunc(g.removals, func(r *Removal) bool {
@@ -54,8 +56,9 @@ func (g *Group) removeOffset(at int64, b *groupBatch, part *Partition, hasGaps b
 	g.offsetRemoved(part, at)
 }
 
-// mayExpire returns whether the group has had no members, and the offset has not been committed, for the retention time (KIP-211). This must be true
-// by the clock of the coordinator, which is in its records, and by simulated time.
+// mayExpire returns whether the group has had no members, and the offset has not been committed,
+// for the retention time (KIP-211). This must be true by the clock of the coordinator, which is in
+// its records, and by simulated time.
 func (g *Group) mayExpire(o *OffsetOp, now int64) bool {
 	since := o.stamp
 	if gen := g.generations[g.Generation]; gen != nil && g.consumer.epoch == 0 {
@@ -80,7 +83,8 @@ func (g *Group) offsetRemoved(part *Partition, at int64) {
 	g.state[part], g.removed[part] = o, o.version
 }
 
-// removeClassic checks a tombstone of a classic group: the group has become a consumer group, or has no members.
+// removeClassic checks a tombstone of a classic group: the group has become a consumer group, or
+// has no members.
 func (g *Group) removeClassic(at int64, b *groupBatch, hasGaps bool) {
 	gen := g.generations[g.Generation]
 	lives := gen != nil && len(gen.members) > 0
@@ -96,8 +100,9 @@ func (g *Group) removeClassic(at int64, b *groupBatch, hasGaps bool) {
 	g.w.Counts["classic groups removed"]++
 }
 
-// checkLoaded checks what a coordinator has read of a partition from its beginning to its end: the last record of each key must be there. If records
-// were compacted away before they were seen, there may have been tombstones among them, and keys may be missing.
+// checkLoaded checks what a coordinator has read of a partition from its beginning to its end: the
+// last record of each key must be there. If records were compacted away before they were seen,
+// there may have been tombstones among them, and keys may be missing.
 func (l *groupLog) checkLoaded(seen map[string]int64) {
 	if seen == nil || l.logs.w.Failed != nil {
 		return

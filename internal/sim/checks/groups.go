@@ -27,11 +27,13 @@ type Group struct {
 	consumer    *consumerState           // the group by the consumer protocol
 	removals    []*Removal               // requests to remove offsets, oldest first
 	removed     map[*Partition]int       // version of the last removal of each partition's offset
-	// holders are the members that may use each partition, by what they were told and have answered since.
+	// holders are the members that may use each partition, by what they were told and have answered
+	// since.
 	holders map[*Partition]string
 	// Memberless is true for a group that never has members.
 	Memberless bool
-	// ops are all commits and fetches of offsets, oldest first. tick is a logical clock, which orders their beginnings and ends.
+	// ops are all commits and fetches of offsets, oldest first. tick is a logical clock, which
+	// orders their beginnings and ends.
 	ops  []*OffsetOp
 	tick int64
 }
@@ -39,7 +41,8 @@ type Group struct {
 // Member is a member of a group, as it sees itself.
 type Member interface {
 	State() MemberState
-	// CommitAgain has the member commit a partition's offset again even if it has consumed nothing since.
+	// CommitAgain has the member commit a partition's offset again even if it has consumed nothing
+	// since.
 	CommitAgain(p *Partition)
 }
 
@@ -51,7 +54,8 @@ type MemberState struct {
 	Owned      []*Partition
 }
 
-// OffsetOp is a commit, a fetch or a removal of the offset of one partition, as its client knows it.
+// OffsetOp is a commit, a fetch or a removal of the offset of one partition, as its client knows
+// it.
 type OffsetOp struct {
 	ID         int
 	part       *Partition
@@ -65,8 +69,8 @@ type OffsetOp struct {
 	call, back int64
 	unknown    bool // there is no answer, or the answer leaves the outcome open
 	Refused    bool
-	// Late is true if the member does not wait for the answer any more. The commit may be written after later ones, or after the member has fetched
-	// offsets again.
+	// Late is true if the member does not wait for the answer any more. The commit may be written
+	// after later ones, or after the member has fetched offsets again.
 	Late bool
 	seen int // of a fetch: the id of the commit that was found, 0: none
 	// Where the log has a commit.
@@ -137,8 +141,8 @@ func (g *Group) CheckRefused(o *OffsetOp) {
 	}
 }
 
-// CheckFetched checks an offset that was fetched. Its commit must be in the log, and not be older than the last one that was in the log when the
-// request was sent.
+// CheckFetched checks an offset that was fetched. Its commit must be in the log, and not be older
+// than the last one that was in the log when the request was sent.
 func (g *Group) CheckFetched(o *OffsetOp, offset int64, metadata string) {
 	if offset < 0 {
 		if o.version > 0 && g.removed[o.part] < o.version {
@@ -163,8 +167,8 @@ func (g *Group) CheckFetched(o *OffsetOp, offset int64, metadata string) {
 // historyTime bounds the search for an order of the operations on one partition's offset.
 const historyTime = 5 * time.Second
 
-// checkHistory checks that the operations on each partition's offset are linearizable, each as a register, from what clients were told alone. The
-// contents of the log are not used.
+// checkHistory checks that the operations on each partition's offset are linearizable, each as a
+// register, from what clients were told alone. The contents of the log are not used.
 func (g *Group) checkHistory() {
 	w := g.w
 	m := porcupine.Model{
@@ -199,8 +203,8 @@ func (g *Group) checkHistory() {
 	}
 }
 
-// Settled returns whether the group is stable, and why not: all members are in one generation, every partition has one owner, and everything that was
-// acknowledged is consumed and committed.
+// Settled returns whether the group is stable, and why not: all members are in one generation,
+// every partition has one owner, and everything that was acknowledged is consumed and committed.
 func (g *Group) Settled() (why string, ok bool) {
 	if g.Memberless {
 		return "", true
@@ -229,7 +233,8 @@ func (g *Group) Settled() (why string, ok bool) {
 	return g.consumed()
 }
 
-// ClassicMembers returns the members of a classic group that know the present generation, and whether they are all of it and so many.
+// ClassicMembers returns the members of a classic group that know the present generation, and
+// whether they are all of it and so many.
 func (g *Group) ClassicMembers(count int) (states []MemberState, ok bool) {
 	gen := g.generations[g.Generation]
 	if gen == nil || len(gen.members) != count {
@@ -274,7 +279,8 @@ func (l *GroupLogs) SumCommitted() (sum int64) {
 	return sum
 }
 
-// CheckGroups checks what members have seen, and what every replica of __consumer_offsets holds in the end.
+// CheckGroups checks what members have seen, and what every replica of __consumer_offsets holds in
+// the end.
 func (w *Model) CheckGroups() {
 	for _, g := range w.GroupLogs.Groups {
 		if w.Failed == nil {

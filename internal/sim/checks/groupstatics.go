@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// replacement is the member that has taken the place of a static member, under the same instance id.
+// replacement is the member that has taken the place of a static member, under the same instance
+// id.
 type replacement struct {
 	id    string
 	since time.Time       // when it was written
@@ -15,7 +16,8 @@ type replacement struct {
 	index int32           // of the partition of __consumer_offsets
 }
 
-// CheckAccepted checks a request that a coordinator has accepted: its member must not have been replaced, as far as that coordinator could know.
+// CheckAccepted checks a request that a coordinator has accepted: its member must not have been
+// replaced, as far as that coordinator could know.
 func (g *Group) CheckAccepted(what, member string, sent time.Time, p *engine.Process) {
 	if r, ok := g.replaced[member]; ok && r.knownTo(g.w.GroupLogs, p, sent) {
 		g.w.Fail("%s: node %d accepts the %s of %s, whose place %s has taken", g.Name, p.Node.ID, what, member, r.id)
@@ -28,12 +30,14 @@ func (g *Group) CheckRenewal(what, member string, sent time.Time, p *engine.Proc
 	g.NoteRequest(member, sent, p)
 }
 
-// NoteRequest notes that a request of a member, which was sent at that time, has extended its session.
+// NoteRequest notes that a request of a member, which was sent at that time, has extended its
+// session.
 func (g *Group) NoteRequest(member string, sent time.Time, by *engine.Process) {
 	g.consumer.lastRequest[member] = memberRequest{sent, by}
 }
 
-// knownTo returns whether a coordinator had written or read the replacement before a request to it was sent.
+// knownTo returns whether a coordinator had written or read the replacement before a request to it
+// was sent.
 func (r *replacement) knownTo(logs *GroupLogs, p *engine.Process, sent time.Time) bool {
 	load := logs.loading(p, r.index)
 	switch {
@@ -60,8 +64,9 @@ func (g *Group) replace(old, id string, b *groupBatch) {
 	}
 }
 
-// applyStatics compares the static members of a generation with those in the record before. A member may be replaced only under the same instance id,
-// and may be missing only if it has left or its session has ended.
+// applyStatics compares the static members of a generation with those in the record before. A
+// member may be replaced only under the same instance id, and may be missing only if it has left or
+// its session has ended.
 func (g *Group) applyStatics(at int64, next *generation, b *groupBatch, hasGaps bool) {
 	for _, instance := range sortedKeys(g.statics) {
 		old := g.statics[instance]
@@ -78,8 +83,9 @@ func (g *Group) applyStatics(at int64, next *generation, b *groupBatch, hasGaps 
 	g.statics = next.statics
 }
 
-// hasNotRejoined returns whether a static member of a classic group has not joined the present generation. The partitions that it still uses may
-// belong to others, and the coordinator refuses its commits.
+// hasNotRejoined returns whether a static member of a classic group has not joined the present
+// generation. The partitions that it still uses may belong to others, and the coordinator refuses
+// its commits.
 func (g *Group) hasNotRejoined(member string) bool {
 	for _, id := range g.statics {
 		if id == member {
@@ -102,7 +108,8 @@ func (g *Group) mayMiss(member string, b *groupBatch) (why string) {
 	return ""
 }
 
-// withStaticsOf returns the generation with its static members replaced by those in the next record.
+// withStaticsOf returns the generation with its static members replaced by those in the next
+// record.
 func (gen *generation) withStaticsOf(next *generation) *generation {
 	names := map[string]string{}
 	for instance, old := range gen.statics {

@@ -12,8 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// History is all operations on the topics that come and go. Each name is a register, and a check at the end searches for an order of the operations
-// that real time allows and that explains their outcomes (linearizability).
+// History is all operations on the topics that come and go. Each name is a register, and a check at
+// the end searches for an order of the operations that real time allows and that explains their
+// outcomes (linearizability).
 type History struct {
 	ops  []*TopicOp
 	tick int64
@@ -57,7 +58,8 @@ func (h *History) Begin(name string, kind TopicOpKind, value int) *TopicOp {
 	return op
 }
 
-// End enters the answer to an operation. Without one, err says why; sent says whether the request has left its client.
+// End enters the answer to an operation. Without one, err says why; sent says whether the request
+// has left its client.
 func (h *History) End(w *Model, op *TopicOp, code *kerr.Error, err error, sent bool) {
 	h.tick++
 	switch {
@@ -84,7 +86,8 @@ type register struct {
 	value  int // of the configuration, 0 if it was never set
 }
 
-// step returns the states that an operation with this outcome may lead to. There are none if the outcome is impossible.
+// step returns the states that an operation with this outcome may lead to. There are none if the
+// outcome is impossible.
 func (op *TopicOp) step(r register) []register {
 	done := r
 	possible := true
@@ -121,7 +124,8 @@ func (op *TopicOp) step(r register) []register {
 	return []register{r}
 }
 
-// checkHistory checks that the operations on each topic name, and the metadata in the end, are linearizable.
+// checkHistory checks that the operations on each topic name, and the metadata in the end, are
+// linearizable.
 func (w *Model) checkHistory(img *metadata.Image) {
 	h := &w.History
 	byName := map[string][]porcupine.Operation{}

@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Model is what is known of a run: what clients were told, and what was read from the logs. A contradiction is a violation.
+// Model is what is known of a run: what clients were told, and what was read from the logs. A
+// contradiction is a violation.
 type Model struct {
 	*engine.Cluster
 	Rules      Rules
@@ -76,7 +77,8 @@ type raftGroup struct {
 	// leaders are the nodes that led the group, by term.
 	leaders map[uint64]int32
 	latest  uint64 // the highest term of those
-	// readHW is the highest high watermark that the leader of each term has shown, by ascending term.
+	// readHW is the highest high watermark that the leader of each term has shown, by ascending
+	// term.
 	readHW []termHW
 	part   *Partition // nil for topics that come and go
 }
@@ -90,9 +92,11 @@ type Partition struct {
 	AckedEnd int64
 	// batches are all that were sent, oldest first.
 	batches []*Batch
-	// stored is what is stored at each offset at which a batch begins. It never changes, and is the same on every replica.
+	// stored is what is stored at each offset at which a batch begins. It never changes, and is the
+	// same on every replica.
 	stored map[int64]storedBatch
-	// ReadEnd is the end of what consumers have been given. Such records are committed and can't disappear.
+	// ReadEnd is the end of what consumers have been given. Such records are committed and can't
+	// disappear.
 	ReadEnd int64
 	// RequestedStart is the highest log start that a client has asked for.
 	RequestedStart int64
@@ -141,7 +145,8 @@ type Batch struct {
 	Attempts int
 	born     time.Time // when it was made
 	keyed    []keyedRecord
-	// MayBeWritten counts the attempts that may have written the batch. If it is 0 the batch can't be in the log.
+	// MayBeWritten counts the attempts that may have written the batch. If it is 0 the batch can't
+	// be in the log.
 	MayBeWritten int
 	Nth          int // number among the batches of its producer
 }
@@ -163,7 +168,8 @@ func NewPartition(topic string, index int32) *Partition {
 	return &Partition{Topic: topic, Index: index, stored: map[int64]storedBatch{}}
 }
 
-// AddPartition adds a partition of a topic that stays. policy is the topic's cleanup.policy, empty for delete.
+// AddPartition adds a partition of a topic that stays. policy is the topic's cleanup.policy, empty
+// for delete.
 func (w *Model) AddPartition(topic int, index int32, policy string) *Partition {
 	p := NewPartition(TopicName(topic), index)
 	p.TopicIndex = topic
@@ -223,8 +229,8 @@ func (b *Batch) build() []byte {
 	return shape.Batch(c)
 }
 
-// shape returns the shape of a batch: a plain one for most, and another for every eighth. If nobody would send the batch again it may be one that
-// every server must refuse.
+// shape returns the shape of a batch: a plain one for most, and another for every eighth. If nobody
+// would send the batch again it may be one that every server must refuse.
 func (b *Batch) shape() batchgen.Shape {
 	n := int(b.ID / 8)
 	switch {
@@ -236,7 +242,8 @@ func (b *Batch) shape() batchgen.Shape {
 	return batchgen.Sound()[n%len(batchgen.Sound())]
 }
 
-// recordSum is a checksum of a record and its place in the batch. That of a batch is the sum of its records'.
+// recordSum is a checksum of a record and its place in the batch. That of a batch is the sum of its
+// records'.
 func recordSum(place int32, ts int64, key, value []byte) uint64 {
 	var t engine.Hash
 	t.Mix(uint64(place), uint64(ts), uint64(len(key)))
@@ -292,7 +299,8 @@ func (w *Model) Acknowledge(b *Batch, offset int64) {
 	}
 }
 
-// checkBatch checks a batch that was read from a log. where says who read it, for the report of a violation.
+// checkBatch checks a batch that was read from a log. where says who read it, for the report of a
+// violation.
 func (w *Model) checkBatch(p *Partition, raw []byte, where string) (end int64, ok bool) {
 	h, err := record.Validate(raw)
 	if err != nil {
@@ -337,7 +345,8 @@ func (w *Model) checkBatch(p *Partition, raw []byte, where string) (end int64, o
 	return end, true
 }
 
-// CheckRecords checks consecutive batches. The first one must contain the offset from. It returns the offset after the last one.
+// CheckRecords checks consecutive batches. The first one must contain the offset from. It returns
+// the offset after the last one.
 func (w *Model) CheckRecords(p *Partition, from int64, raw []byte, where string) (end int64, ok bool) {
 	if p.Compacted != nil {
 		return w.checkCompactedRecords(p, from, raw, where, func(int64, *keyedRecord) {})
@@ -371,8 +380,8 @@ func (w *Model) Elected(r *multiraft.Replica, term uint64, node int32) {
 	g.leaders[term], g.latest = node, max(g.latest, term)
 }
 
-// CheckReplicas looks at every replica. High watermarks and log starts must not go back while a process runs, and a leader that serves must have
-// everything that earlier leaders have shown.
+// CheckReplicas looks at every replica. High watermarks and log starts must not go back while a
+// process runs, and a leader that serves must have everything that earlier leaders have shown.
 func (w *Model) CheckReplicas() {
 	for _, n := range w.Nodes {
 		if !n.Up() || n.Process.Core == nil {
@@ -413,8 +422,8 @@ func (w *Model) watchReplica(n *engine.Node, p *partition.Partition, st multiraf
 	v.hw, v.start, v.term = hw, start, st.Term
 	v.watchStable(w, g.name, n, p)
 	if st.Ready {
-		// A leader may apply entries later than a follower from which a consumer has read. It must have caught up when it has applied all that is
-		// committed.
+		// A leader may apply entries later than a follower from which a consumer has read. It must
+		// have caught up when it has applied all that is committed.
 		if g.part != nil && st.Term == g.latest && st.Applied >= st.Commit && hw < g.part.ReadEnd {
 			w.Fail("%s: node %d serves term %d with high watermark %d, and a consumer has read up to %d", g.name, n.ID, st.Term, hw, g.part.ReadEnd)
 		}
@@ -422,7 +431,8 @@ func (w *Model) watchReplica(n *engine.Node, p *partition.Partition, st multiraf
 	}
 }
 
-// checkLeaderWatermark compares the high watermark of a leader that serves with those of earlier terms.
+// checkLeaderWatermark compares the high watermark of a leader that serves with those of earlier
+// terms.
 func (w *Model) checkLeaderWatermark(g *raftGroup, node int32, term uint64, hw int64) {
 	i := len(g.readHW)
 	for i > 0 && g.readHW[i-1].term > term {

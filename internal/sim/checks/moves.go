@@ -17,11 +17,13 @@ type Move struct {
 	to     []int32 // nodes, sorted; nil to cancel
 	Cancel bool
 	before []int32 // nodes of the replicas at the time of the request, as the node knew them that was asked; nil if it did not know the topic
-	// known is true when there is an answer that is final. There never is if the node that was asked has died.
+	// known is true when there is an answer that is final. There never is if the node that was
+	// asked has died.
 	known, accepted bool
 	throttled       bool // there was a throttle at the time of the request
-	// An accepted move began in one of the metadata images (from, image]. from is the image of the node that was asked. A request may be answered
-	// much later than it was carried out, if its answer was lost and it was sent again.
+	// An accepted move began in one of the metadata images (from, image]. from is the image of the
+	// node that was asked. A request may be answered much later than it was carried out, if its
+	// answer was lost and it was sent again.
 	from, image uint64
 }
 
@@ -54,8 +56,9 @@ func (m *Move) Answered(r controller.ReassignResult) {
 	m.accepted, m.image = r.Err == nil, r.Index
 }
 
-// CheckMoves checks that the replicas of every partition are where the last reassignment wanted them, or an earlier one if that was cancelled. No
-// reassignment may be under way, and no other node may hold a replica.
+// CheckMoves checks that the replicas of every partition are where the last reassignment wanted
+// them, or an earlier one if that was cancelled. No reassignment may be under way, and no other
+// node may hold a replica.
 func (w *Model) CheckMoves() {
 	img := w.IntactNode().Image()
 	for _, t := range img.Topics.All() {

@@ -17,7 +17,8 @@ import (
 // vote identifies the vote of a replica in a term.
 type vote struct{ group, replica, term uint64 }
 
-// CheckVote checks that no replica votes for two others in a term, even if it loses its disk (etcd issue 16220).
+// CheckVote checks that no replica votes for two others in a term, even if it loses its disk (etcd
+// issue 16220).
 func (w *Model) CheckVote(env *transport.Envelope) {
 	m := &env.Raft
 	if m.Type != raftpb.MsgVoteResp || m.Reject {
@@ -30,8 +31,9 @@ func (w *Model) CheckVote(env *transport.Envelope) {
 	w.votes[v] = m.To
 }
 
-// CheckMembers compares the metadata with what has happened to every node: a node that was removed is not registered and holds no replica, the others
-// are registered, and enough of them vote on the metadata.
+// CheckMembers compares the metadata with what has happened to every node: a node that was removed
+// is not registered and holds no replica, the others are registered, and enough of them vote on the
+// metadata.
 func (w *Model) CheckMembers() {
 	img := w.IntactNode().Image()
 	for _, n := range w.Nodes {
@@ -56,7 +58,8 @@ func (w *Model) CheckMembers() {
 	}
 }
 
-// CheckQuorums asks the leader of every Raft group for its configuration. It must consist of the replicas that the metadata names.
+// CheckQuorums asks the leader of every Raft group for its configuration. It must consist of the
+// replicas that the metadata names.
 func (w *Model) CheckQuorums() {
 	img := w.IntactNode().Image()
 	want := map[uint64][2][]uint64{} // voters and learners, by group

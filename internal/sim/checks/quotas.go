@@ -10,20 +10,22 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Quotas is what is known of the quotas of clients, which an administrator changes, and of what clients have had under them.
+// Quotas is what is known of the quotas of clients, which an administrator changes, and of what
+// clients have had under them.
 type Quotas struct {
 	w        *Model
 	Entities []*EntityQuotas
 	// Lifted is since when nobody has a quota, zero before that.
 	Lifted time.Time
-	// Unsure are processes that have failed to send an answer. Nobody knows whether they have counted it, so what they tell clients is not checked any more.
+	// Unsure are processes that have failed to send an answer. Nobody knows whether they have
+	// counted it, so what they tell clients is not checked any more.
 	Unsure map[*engine.Process]bool
 	seen   map[*engine.Process]*quota.Set // which was checked last
 	usages map[usageOf]*usage
 }
 
-// EntityQuotas has the quotas that an administrator has set for an entity: a user, a client id, or both. Each request of the administrator sets all kinds of quota
-// at once.
+// EntityQuotas has the quotas that an administrator has set for an entity: a user, a client id, or
+// both. Each request of the administrator sets all kinds of quota at once.
 type EntityQuotas struct {
 	Of quota.Entity
 	// Broad: they hold for clients without a name of their own, too.
@@ -48,7 +50,8 @@ func (t *EntityQuotas) Begin(v quota.Values) *Alteration {
 	return a
 }
 
-// End notes the answer to an alteration. Without it, or if the next one has begun before, it may be made after later ones.
+// End notes the answer to an alteration. Without it, or if the next one has begun before, it may be
+// made after later ones.
 func (t *EntityQuotas) End(a *Alteration, done bool) {
 	if done && a != t.asked[len(t.asked)-1] {
 		return
@@ -63,7 +66,8 @@ func among(list []*Alteration, v quota.Values) bool {
 	return slices.ContainsFunc(list, func(a *Alteration) bool { return a.to == v })
 }
 
-// Wrong says how the quotas that a node describes differ from those that were set. It returns "" if they are the same.
+// Wrong says how the quotas that a node describes differ from those that were set. It returns "" if
+// they are the same.
 func (q *Quotas) Wrong(s *quota.Set) string {
 	for _, t := range q.Entities {
 		if v := s.Of(t.Of); v != t.last && !among(t.unsure, v) {
@@ -124,7 +128,8 @@ func describeQuota(e quota.Entity, v quota.Values) string {
 // saved is how much of a quota clients may save up, in seconds, as docs/quotas.md says.
 const saved = 10
 
-// usage is what clients have had of a process under one quota. It is counted in seconds: the bytes, for example, divided by the rate that the quota allows.
+// usage is what clients have had of a process under one quota. It is counted in seconds: the bytes,
+// for example, divided by the rate that the quota allows.
 type usage struct {
 	at      time.Time // by the clock of the node
 	seconds float64   // that the quota has not made up for yet
@@ -141,7 +146,8 @@ type usageOf struct {
 // Who is a client as quotas know it.
 type Who struct{ User, Client string }
 
-// limit returns the quota that holds for a client on a process, by the order in docs/quotas.md, and those who share it. The rate is 0 if there is none.
+// limit returns the quota that holds for a client on a process, by the order in docs/quotas.md, and
+// those who share it. The rate is 0 if there is none.
 func limit(s *quota.Set, k quota.Kind, who Who) (rate float64, of quota.Entity) {
 	everyone := quota.Default
 	user, client := quota.Named(who.User), quota.Named(who.Client)
@@ -168,10 +174,11 @@ func (q *Quotas) Limited(p *engine.Process, k quota.Kind, who Who) bool {
 	return rate > 0
 }
 
-// Spend notes what a client has had of a process since a time at which the node may have counted it. It returns how long the client has to wait for more, if
-// that time is now.
+// Spend notes what a client has had of a process since a time at which the node may have counted
+// it. It returns how long the client has to wait for more, if that time is now.
 //
-// A connection is not read while the client has to wait. So each connection may bring one request that the quota does not cover.
+// A connection is not read while the client has to wait. So each connection may bring one request
+// that the quota does not cover.
 func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n float64, since time.Time) time.Duration {
 	rate, of := limit(p.Core.Metadata().Image().Quotas, k, who)
 	if rate == 0 {

@@ -18,7 +18,8 @@ const (
 	EqualWithin    = 60 * time.Second // for all replicas to hold the same, which includes catching up
 )
 
-// ReplicasEqual returns whether all nodes have the same metadata, and all replicas of every partition have applied the same.
+// ReplicasEqual returns whether all nodes have the same metadata, and all replicas of every
+// partition have applied the same.
 func (w *Model) ReplicasEqual() bool {
 	var img *metadata.Image
 	for _, n := range w.Members {
@@ -74,8 +75,9 @@ func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 	return true
 }
 
-// wasRemoved returns whether a replica was removed from its Raft group while its node still holds it. The node deletes it when the change of replicas
-// ends, which never happens if the change waits for a ruined node. Such a replica hears of no leader, and its records are old.
+// wasRemoved returns whether a replica was removed from its Raft group while its node still holds
+// it. The node deletes it when the change of replicas ends, which never happens if the change waits
+// for a ruined node. Such a replica hears of no leader, and its records are old.
 func (w *Model) wasRemoved(p *metadata.Partition, r metadata.Replica) bool {
 	if p.Change == nil || slices.Contains(p.Change.Target, r.ID) {
 		return false
@@ -84,7 +86,8 @@ func (w *Model) wasRemoved(p *metadata.Partition, r metadata.Replica) bool {
 	return ok && raft.ID() == r.ID && raft.Status().LeaderNode < 0
 }
 
-// CheckMetadata compares the metadata of all nodes byte by byte, and then checks the history of topics.
+// CheckMetadata compares the metadata of all nodes byte by byte, and then checks the history of
+// topics.
 func (w *Model) CheckMetadata() {
 	var first []byte
 	for _, n := range w.Members {
@@ -106,7 +109,8 @@ func (w *Model) CheckMetadata() {
 	w.checkHistory(w.IntactNode().Image())
 }
 
-// CheckPartition reads every replica of a partition from its log start to its end, compares them, and checks their records.
+// CheckPartition reads every replica of a partition from its log start to its end, compares them,
+// and checks their records.
 func (w *Model) CheckPartition(p *Partition) {
 	if w.Failed != nil {
 		return
@@ -169,7 +173,8 @@ func (w *Model) CheckPartition(p *Partition) {
 	}
 }
 
-// CheckAcked checks that a replica, which was read completely, has every acknowledged batch. It returns how many there are.
+// CheckAcked checks that a replica, which was read completely, has every acknowledged batch. It
+// returns how many there are.
 func (w *Model) CheckAcked(p *Partition, node int32, start, hw int64) (found int) {
 	for _, b := range p.batches {
 		if !b.acked || b.offset+int64(b.Count) <= start {
@@ -200,7 +205,8 @@ func (w *Model) checkOverlaps(p *Partition, hw int64) {
 	}
 }
 
-// CheckBatches checks that every batch of an idempotent producer was acknowledged, and that they are in order.
+// CheckBatches checks that every batch of an idempotent producer was acknowledged, and that they
+// are in order.
 func (w *Model) CheckBatches() {
 	last := map[*Sender]int64{}
 	for id := uint64(1); id <= w.next; id++ {

@@ -15,8 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Throttles check on the wire that replicas which catch up are sent no more than replication throttles allow (KIP-73). They do not ask the budgets of
-// nodes. Only learners are throttled. What a leader sends counts when it confirms later that the receiver was a learner.
+// Throttles check on the wire that replicas which catch up are sent no more than replication
+// throttles allow (KIP-73). They do not ask the budgets of nodes. Only learners are throttled. What
+// a leader sends counts when it confirms later that the receiver was a learner.
 type Throttles struct {
 	w       *Model
 	Used    bool // there has been a throttle in this run
@@ -64,10 +65,12 @@ type ledTerm struct {
 	group, term uint64
 }
 
-// Sides are the prefixes of the configurations for what leaders send, and for what followers receive.
+// Sides are the prefixes of the configurations for what leaders send, and for what followers
+// receive.
 var Sides = [2]string{"leader", "follower"}
 
-// Settling is how long nothing counts after a change of a throttle or of a leader, because earlier requests are still under way.
+// Settling is how long nothing counts after a change of a throttle or of a leader, because earlier
+// requests are still under way.
 const Settling = time.Second
 
 // chunkHead is more than the size of a delta chunk without records.
@@ -166,7 +169,8 @@ func (t *Throttles) flow(leader *engine.Process, group, to uint64, b *budget) *f
 	return f
 }
 
-// Observe looks at the throttles that every node knows, and asks the leaders of partitions that are moved for their learners.
+// Observe looks at the throttles that every node knows, and asks the leaders of partitions that are
+// moved for their learners.
 func (t *Throttles) Observe() {
 	if !t.Used {
 		return
@@ -193,7 +197,8 @@ func (t *Throttles) Observe() {
 	}
 }
 
-// learn is called when a leader has said who the learners are. What it has sent to them until then counts.
+// learn is called when a leader has said who the learners are. What it has sent to them until then
+// counts.
 func (t *Throttles) learn(p *engine.Process, group, term uint64, learners []uint64) {
 	now, lead := t.w.Clock.Now(), ledTerm{p, group, term}
 	if _, ok := t.led[lead]; !ok {
@@ -220,9 +225,10 @@ func (t *Throttles) Check() {
 	}
 }
 
-// check runs a token bucket over the messages. A second's worth may come at once, and one message on credit. A follower gives each leader an
-// allowance of up to a second's worth, or one chunk. The leader may use it later, also after the rate was lowered. Slow links also let messages
-// arrive together.
+// check runs a token bucket over the messages. A second's worth may come at once, and one message
+// on credit. A follower gives each leader an allowance of up to a second's worth, or one chunk. The
+// leader may use it later, also after the rate was lowered. Slow links also let messages arrive
+// together.
 func (b *budget) check(w *Model) {
 	slices.SortStableFunc(b.pieces, func(x, y piece) int { return x.at.Compare(y.at) })
 	speed := 1.0

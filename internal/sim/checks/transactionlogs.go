@@ -15,8 +15,9 @@ import (
 // AbortedTransaction is one in the list that a reader of committed records is given with them.
 type AbortedTransaction struct{ Producer, First int64 }
 
-// Read checks whole batches that a reader of committed records was given. It drops those of aborted transactions as Kafka's consumer does, and calls each
-// with the others. It returns the offset after the last batch.
+// Read checks whole batches that a reader of committed records was given. It drops those of aborted
+// transactions as Kafka's consumer does, and calls each with the others. It returns the offset
+// after the last batch.
 func (s *Transactions) Read(p *Partition, raw []byte, list []AbortedTransaction, where string, each func(b *TaggedBatch)) (end int64, ok bool) {
 	end, skipped, err := EachVisible(raw, list, func(_ record.Header, batch []byte) error {
 		b, err := s.batch(p, batch, where)
@@ -34,8 +35,9 @@ func (s *Transactions) Read(p *Partition, raw []byte, list []AbortedTransaction,
 	return end, s.w.Failed == nil
 }
 
-// EachVisible calls each for the batches that an application gets from a consumer with isolation.level=read_committed. Like Kafka's
-// consumers it drops control batches, and those of the aborted transactions in the list. It returns the offset after the last batch.
+// EachVisible calls each for the batches that an application gets from a consumer with
+// isolation.level=read_committed. Like Kafka's consumers it drops control batches, and those of the
+// aborted transactions in the list. It returns the offset after the last batch.
 func EachVisible(raw []byte, list []AbortedTransaction, each func(h record.Header, batch []byte) error) (end int64, skipped int, err error) {
 	list = slices.SortedFunc(slices.Values(list), func(a, b AbortedTransaction) int { return cmp.Compare(a.First, b.First) })
 	dropped := map[int64]bool{} // producers
@@ -85,7 +87,8 @@ func (s *Transactions) batch(p *Partition, raw []byte, where string) (b *TaggedB
 	return b, err
 }
 
-// watchStable checks the last stable offset of a replica: it does not go back, and is not above the high watermark.
+// watchStable checks the last stable offset of a replica: it does not go back, and is not above the
+// high watermark.
 func (v *replicaView) watchStable(w *Model, name string, n *engine.Node, p *partition.Partition) {
 	stable, hw := p.LastStable(), p.HighWatermark()
 	if stable < v.stable || stable > hw {
@@ -114,8 +117,9 @@ func (w *Model) AllStable() bool {
 	return !slices.ContainsFunc(PartitionsOf(img), func(ref metadata.PartitionRef) bool { return !stable[ref.Partition.Group] })
 }
 
-// CheckTransactions reads every replica in the end. What the markers in its log say must be what its list of aborted transactions says, and the same as on
-// the other replicas. Every transaction must be there completely, or not at all.
+// CheckTransactions reads every replica in the end. What the markers in its log say must be what
+// its list of aborted transactions says, and the same as on the other replicas. Every transaction
+// must be there completely, or not at all.
 func (w *Model) CheckTransactions() {
 	s := w.Transactions
 	t := w.IntactNode().Image().Topics.At(TransactionTopic)
@@ -173,7 +177,8 @@ func (s *Transactions) start(p *Partition, m *metadata.Partition) (start int64) 
 	return start
 }
 
-// checkReplicas reads all replicas of a partition, and returns the batches that readers of committed records get.
+// checkReplicas reads all replicas of a partition, and returns the batches that readers of
+// committed records get.
 func (s *Transactions) checkReplicas(p *Partition, m *metadata.Partition) (first []*TaggedBatch) {
 	w := s.w
 	replicas, nodes := w.soundReplicas(m)
@@ -226,7 +231,8 @@ type openInLog struct {
 	batches []*TaggedBatch
 }
 
-// byMarkers finds out which batches of a log are committed from its bytes alone, and checks what the markers say about the log.
+// byMarkers finds out which batches of a log are committed from its bytes alone, and checks what
+// the markers say about the log.
 func (s *Transactions) byMarkers(p *Partition, raw []byte, where string) (out []*TaggedBatch) {
 	w := s.w
 	open, number := map[int64]*openInLog{}, map[int64]int64{} // by producer

@@ -15,8 +15,9 @@ import (
 // TransactionTopic is the topic to which only producers with transactional ids write.
 const TransactionTopic = "transactional"
 
-// Transactions are those of the producers with transactional ids. Each writes a tag of its own to partitions of TransactionTopic, and may commit the tag as
-// an offset of its producer's group. Readers of committed records must get a tag everywhere or nowhere.
+// Transactions are those of the producers with transactional ids. Each writes a tag of its own to
+// partitions of TransactionTopic, and may commit the tag as an offset of its producer's group.
+// Readers of committed records must get a tag everywhere or nowhere.
 type Transactions struct {
 	w *Model
 	// Partitions are those of TransactionTopic. They are not among Model.Partitions.
@@ -42,13 +43,15 @@ type Identity struct {
 	Epoch int16
 }
 
-// TransactionalID is a transactional id with all that its producers have done, one instance after the other.
+// TransactionalID is a transactional id with all that its producers have done, one instance after
+// the other.
 type TransactionalID struct {
 	s    *Transactions
 	Name string
 	// Group is the consumer group whose offsets its transactions commit.
 	Group string
-	// producers are the producer ids that it has had, oldest first. latest is the newest identity that InitProducerId has answered.
+	// producers are the producer ids that it has had, oldest first. latest is the newest identity
+	// that InitProducerId has answered.
 	producers    []int64
 	latest       Identity
 	transactions []*Transaction // oldest first
@@ -97,7 +100,8 @@ func (s *Transactions) NewID(name string) *TransactionalID {
 	return i
 }
 
-// Initialized notes the answer to InitProducerId. Nothing that an older identity asks from now on may have an effect.
+// Initialized notes the answer to InitProducerId. Nothing that an older identity asks from now on
+// may have an effect.
 func (i *TransactionalID) Initialized(x Identity) {
 	if !slices.Contains(i.producers, x.ID) {
 		i.s.w.CheckProducerID(x.ID)
@@ -127,7 +131,8 @@ func (i *TransactionalID) Begin() *Transaction {
 // String names the transaction in the report of a violation.
 func (t *Transaction) String() string { return fmt.Sprintf("transaction %d of %s", t.Tag, t.id.Name) }
 
-// taggedRecord is what the key of a record says: the tag of its transaction, the number of the batch in it, and its own number in the batch.
+// taggedRecord is what the key of a record says: the tag of its transaction, the number of the
+// batch in it, and its own number in the batch.
 type taggedRecord struct {
 	tag          uint64
 	batch, place uint32
@@ -165,7 +170,8 @@ func (t *Transaction) NewBatch(part *Partition, by Identity, sequence, count int
 	return b
 }
 
-// Acknowledge checks a batch that a server has acknowledged. replaced says whether its producer had been replaced before the batch was sent.
+// Acknowledge checks a batch that a server has acknowledged. replaced says whether its producer had
+// been replaced before the batch was sent.
 func (b *TaggedBatch) Acknowledge(offset int64, replaced bool) {
 	if replaced {
 		b.of.id.s.w.Fail("%s: a batch of %v is acknowledged at offset %d, and its producer had been replaced before it was sent", b.Part, b.of, offset)
@@ -245,7 +251,8 @@ func (t *Transaction) check(why string) {
 	}
 }
 
-// CheckOffset checks the offset of the producer's group while no transaction is open, which tells the outcome of those for which there was no answer.
+// CheckOffset checks the offset of the producer's group while no transaction is open, which tells
+// the outcome of those for which there was no answer.
 func (i *TransactionalID) CheckOffset(offset int64) {
 	w := i.s.w
 	if offset < 0 && w.Rules.Retention < time.Hour {

@@ -14,7 +14,8 @@ import (
 // admin is a client that makes the topics that stay.
 type admin struct{ *Client }
 
-// transientTopics is the number of names of the topics that come and go. It is small, so that names are used again.
+// transientTopics is the number of names of the topics that come and go. It is small, so that names
+// are used again.
 const transientTopics = 3
 
 // StartClients starts the clients of the Workload.
@@ -76,7 +77,8 @@ func (a *admin) run() {
 	}
 }
 
-// create asks any node to create a topic, on the given nodes if there are any. After an error, or the code for a timeout, the outcome is unknown.
+// create asks any node to create a topic, on the given nodes if there are any. After an error, or
+// the code for a timeout, the outcome is unknown.
 func (c *Client) create(name string, partitions int32, replication int16, on ...int32) (*kerr.Error, error) {
 	return c.CreateWith(name, partitions, replication, nil, on...)
 }
@@ -171,7 +173,8 @@ func (c *Client) configure(name string, value int) (*kerr.Error, error) {
 	return code, nil
 }
 
-// topicAdmin creates, deletes and configures the topics that come and go. Several do so at the same time.
+// topicAdmin creates, deletes and configures the topics that come and go. Several do so at the same
+// time.
 type topicAdmin struct{ *Client }
 
 func (b *topicAdmin) run() {

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// auditor sometimes reads a replica of a compacted partition completely, at one moment. Each replica compacts its own log, and must have the last
-// state of every key at any time.
+// auditor sometimes reads a replica of a compacted partition completely, at one moment. Each
+// replica compacts its own log, and must have the last state of every key at any time.
 type auditor struct {
 	*Client
 	part *checks.Partition

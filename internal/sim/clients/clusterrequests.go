@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// This file has requests about the cluster itself: its nodes, the quorum of its metadata, and replication throttles.
+// This file has requests about the cluster itself: its nodes, the quorum of its metadata, and
+// replication throttles.
 
 // Unregister asks any node to remove another one from the cluster.
 func (c *Client) Unregister(node int32) (*kerr.Error, error) {
@@ -86,8 +87,9 @@ func (c *Client) Quorum() (voters, learners []int32, err error) {
 	return voters, learners, nil
 }
 
-// SetThrottle asks a node to set the rate of all nodes, and the throttled replicas of topics as leaders and as followers. A rate below 0 removes the
-// throttle. k is nil if there is no connection.
+// SetThrottle asks a node to set the rate of all nodes, and the throttled replicas of topics as
+// leaders and as followers. A rate below 0 removes the throttle. k is nil if there is no
+// connection.
 func (c *Client) SetThrottle(k *Conn, rate int64, among [2]string, topics []string) error {
 	if k == nil {
 		return errRefused

@@ -18,7 +18,8 @@ import (
 type Client struct {
 	*engine.Thread
 	w *Load
-	// balanced says that the client uses the address of a load balancer, which passes each connection to a random node.
+	// balanced says that the client uses the address of a load balancer, which passes each
+	// connection to a random node.
 	balanced bool
 }
 
@@ -29,7 +30,8 @@ func (w *Load) NewClient(f func(c *Client)) *Client {
 	return c
 }
 
-// Conn is a connection of a client to a node. Requests are encoded and go through the broker as those from a socket do, and are answered in order.
+// Conn is a connection of a client to a node. Requests are encoded and go through the broker as
+// those from a socket do, and are answered in order.
 type Conn struct {
 	c          *Client
 	p          *engine.Process
@@ -40,7 +42,8 @@ type Conn struct {
 	clientID string
 	user     string // as quotas know the client
 
-	// turnedAway, if it is not nil, is called when the server refuses a request for a reason that has to do with the client.
+	// turnedAway, if it is not nil, is called when the server refuses a request for a reason that
+	// has to do with the client.
 	turnedAway func(sent time.Time, err error)
 
 	// The server's side.
@@ -77,7 +80,8 @@ type answer struct {
 	done bool
 	resp kmsg.Response
 	err  error // the connection broke, and the outcome of the request is unknown
-	// onAnswer, if it is not nil, is called when the server gives the answer, before the answer is sent.
+	// onAnswer, if it is not nil, is called when the server gives the answer, before the answer is
+	// sent.
 	onAnswer func(resp kmsg.Response)
 }
 
@@ -95,7 +99,8 @@ func (simAddr) Network() string { return "sim" }
 // String implements net.Addr.
 func (a simAddr) String() string { return string(a) }
 
-// Dial connects to a node, or to any if there is a load balancer. It returns nil if nothing listens there.
+// Dial connects to a node, or to any if there is a load balancer. It returns nil if nothing listens
+// there.
 func (c *Client) Dial(node int32) *Conn {
 	if c.balanced {
 		return c.dialAs(c.w.Members[c.Rand.IntN(len(c.w.Members))].ID, auth.Connection{Listener: Tunnel})
@@ -103,7 +108,8 @@ func (c *Client) Dial(node int32) *Conn {
 	return c.dialAs(node, auth.Connection{Listener: "PLAINTEXT"})
 }
 
-// dialAs connects to a listener of a node, with a certificate if as names one. On a SASL listener the client has to log in.
+// dialAs connects to a listener of a node, with a certificate if as names one. On a SASL listener
+// the client has to log in.
 func (c *Client) dialAs(node int32, as auth.Connection) *Conn {
 	n := c.w.Nodes[node-1]
 	if !n.Up() || !n.Process.Registered {
@@ -163,7 +169,8 @@ func (k *Conn) send(req kmsg.Request, heard func(kmsg.Response)) *answer {
 	return a
 }
 
-// encodeRequest returns what follows the correlation id of a request: the client id, no tags if the header is flexible, and the body.
+// encodeRequest returns what follows the correlation id of a request: the client id, no tags if the
+// header is flexible, and the body.
 func encodeRequest(req kmsg.Request, clientID string) []byte {
 	b := make([]byte, 0, 256)
 	if clientID == "" {
@@ -194,7 +201,8 @@ func (k *Conn) arrive(r arrived) {
 	}
 }
 
-// read begins the requests in order, as the reader of a connection does. A busy server makes it wait.
+// read begins the requests in order, as the reader of a connection does. A busy server makes it
+// wait.
 func (k *Conn) read() {
 	defer func() { k.reading = false }()
 	for len(k.arrived) > 0 && !k.broken {

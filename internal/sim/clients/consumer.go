@@ -14,7 +14,8 @@ type consumer struct {
 	part *checks.Partition
 	at   int64
 	conn *Conn
-	// ofGroup is true for a member of a group, which does not start over, and waits less for records.
+	// ofGroup is true for a member of a group, which does not start over, and waits less for
+	// records.
 	ofGroup bool
 	// committed is true if it reads the transactional topic, with isolation.level=read_committed.
 	committed bool
@@ -118,7 +119,8 @@ func (c *consumer) checkFetched(rp *kmsg.FetchResponseTopicPartition, node int32
 		return
 	}
 	if w.Nodes[node-1].FlippedBits > 0 && !sound(rp.RecordBatches) {
-		// The node has not found this damage yet. Clients check what they fetch, and go to another node.
+		// The node has not found this damage yet. Clients check what they fetch, and go to another
+		// node.
 		w.Counts["damaged batches refused by clients"]++
 		c.disconnect()
 		return
@@ -207,7 +209,8 @@ func (c *consumer) earliest() {
 	}
 }
 
-// latest asks for the end of the log, and checks that it is not below what any client has seen before.
+// latest asks for the end of the log, and checks that it is not below what any client has seen
+// before.
 func (c *consumer) latest() {
 	before := max(c.part.AckedEnd, c.part.ReadEnd)
 	offset, ok := c.list(-1)

@@ -11,8 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// consumerMember is the part of a member that uses the consumer protocol (KIP-848). The member sends heartbeats, and their answers say which partitions
-// to give back and which to use. It may be static, may subscribe by a regular expression, and may leave for a while only.
+// consumerMember is the part of a member that uses the consumer protocol (KIP-848). The member
+// sends heartbeats, and their answers say which partitions to give back and which to use. It may be
+// static, may subscribe by a regular expression, and may leave for a while only.
 type consumerMember struct {
 	byHeartbeat bool // it uses the consumer protocol, until it joins as a new member
 	lives       int
@@ -121,7 +122,8 @@ func (m *groupMember) consumerHeartbeat() bool {
 	if full {
 		m.subscribe(req)
 	}
-	// A client needs time to give a partition back. Until then its heartbeats say nothing about partitions.
+	// A client needs time to give a partition back. Until then its heartbeats say nothing about
+	// partitions.
 	if m.changed && (m.w.Model.Rules.Scripted || m.Rand.IntN(3) > 0) || full {
 		m.addOwned(req)
 	}
@@ -184,7 +186,8 @@ func (m *groupMember) send(req *kmsg.ConsumerGroupHeartbeatRequest, what string)
 	return m.joined
 }
 
-// assigned gives back the partitions that the member may not use any more, mostly after a last commit, and takes the new ones.
+// assigned gives back the partitions that the member may not use any more, mostly after a last
+// commit, and takes the new ones.
 func (m *groupMember) assigned(to []*checks.Partition) {
 	if slices.ContainsFunc(m.owned, func(o *ownedPartition) bool { return !slices.Contains(to, o.part) }) {
 		m.changed = true
@@ -204,7 +207,8 @@ func (m *groupMember) assigned(to []*checks.Partition) {
 	}
 }
 
-// noteAssignment notes which partitions the classic protocol has assigned to a member, if the answer can still reach it.
+// noteAssignment notes which partitions the classic protocol has assigned to a member, if the
+// answer can still reach it.
 func (m *groupMember) noteAssignment(k *Conn, member string, assignment []byte) {
 	if !k.broken {
 		m.g.NoteOwned(member, m.g.PartitionsOf(assignment))
@@ -297,7 +301,8 @@ type fetchedOffset struct {
 	code     int16
 }
 
-// fetched returns the offsets in the answer to fetchRequest, in the order of the partitions, and the error code.
+// fetched returns the offsets in the answer to fetchRequest, in the order of the partitions, and
+// the error code.
 func fetched(r *kmsg.OffsetFetchResponse) (out []fetchedOffset, code int16) {
 	if r.Version >= 8 {
 		for _, t := range r.Groups[0].Topics {

@@ -9,9 +9,11 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// A busy run has no faults but slow disks and transfers of leadership, and its producers are faster than the disks. They behave as librdkafka does by
-// default: without sequence numbers, and with any number of requests under way. Such a producer sends a refused batch again, after all that it has
-// sent since. So the cluster must refuse none, and must store them in the order in which they were sent.
+// A busy run has no faults but slow disks and transfers of leadership, and its producers are faster
+// than the disks. They behave as librdkafka does by default: without sequence numbers, and with any
+// number of requests under way. Such a producer sends a refused batch again, after all that it has
+// sent since. So the cluster must refuse none, and must store them in the order in which they were
+// sent.
 
 // floodDepth is the number of batches that such a producer has under way at most.
 const floodDepth = 120
@@ -61,7 +63,8 @@ func (p *producer) inOrder(at *attempt) {
 	}
 	r := produced(at.a.resp)
 	if r.ErrorCode != 0 && strings.HasPrefix(*r.ErrorMessage, multiraft.ErrUnknownOutcome.Error()) {
-		// The logs are so short here that a former leader may get a snapshot in place of the entries that would tell the outcome.
+		// The logs are so short here that a former leader may get a snapshot in place of the
+		// entries that would tell the outcome.
 		w.Counts["batches of floods hidden by a snapshot"]++
 		p.unknownOutcome = true // those that follow fail until a batch is written again
 		return

@@ -7,11 +7,13 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// groupsWithin is the time in which every group must have consumed and committed everything, after healing and after each sign of progress. In that
-// time the session of a member may have to end, and a rebalance as well.
+// groupsWithin is the time in which every group must have consumed and committed everything, after
+// healing and after each sign of progress. In that time the session of a member may have to end,
+// and a rebalance as well.
 const groupsWithin = 40 * time.Second
 
-// FinishGroups waits until every group has settled, restarts their static members, and fetches all offsets as a new client does.
+// FinishGroups waits until every group has settled, restarts their static members, and fetches all
+// offsets as a new client does.
 func (w *Load) FinishGroups() {
 	if len(w.GroupLogs.Groups) == 0 || w.Failed != nil {
 		return
@@ -58,8 +60,8 @@ func (w *Load) FinishGroups() {
 	}
 }
 
-// restartStatics restarts all static members of classic groups, when all groups have settled. This must not cause a rebalance, and each member must
-// get the partitions back that it had.
+// restartStatics restarts all static members of classic groups, when all groups have settled. This
+// must not cause a rebalance, and each member must get the partitions back that it had.
 func (w *Load) restartStatics(settled func() bool) {
 	type before struct {
 		g          *checks.Group
@@ -87,7 +89,8 @@ func (w *Load) restartStatics(settled func() bool) {
 	if len(all) == 0 {
 		return
 	}
-	// A session that ended shortly before may have begun a rebalance that is not over. The log shows only at its end that the member is gone.
+	// A session that ended shortly before may have begun a rebalance that is not over. The log
+	// shows only at its end that the member is gone.
 	since := w.Clock.Now().Add(-w.Model.Rules.Rebalance)
 	back := func() bool {
 		for _, b := range all {

@@ -14,8 +14,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// guard is an administrator who closes the cluster while it is in use, and then gives permissions to guests and takes them away. All other clients are
-// anonymous. They may do everything before, and have ACLs that allow it after.
+// guard is an administrator who closes the cluster while it is in use, and then gives permissions
+// to guests and takes them away. All other clients are anonymous. They may do everything before,
+// and have ACLs that allow it after.
 type guard struct {
 	*Client
 	conn *Conn
@@ -26,7 +27,8 @@ type guard struct {
 // root is the only super user.
 const root = "root"
 
-// maxGuests is how many users there are at most, and maxRules how many ACLs each of them has had at most.
+// maxGuests is how many users there are at most, and maxRules how many ACLs each of them has had at
+// most.
 const (
 	maxGuests = 5
 	maxRules  = 12
@@ -64,8 +66,9 @@ func (w *Load) pickUser(i int) *checks.User {
 	return nil
 }
 
-// enforce closes the cluster. An attempt that was not answered may still be carried out later, so none of the steps takes back what another one does:
-// the anonymous clients are super users until they have ACLs.
+// enforce closes the cluster. An attempt that was not answered may still be carried out later, so
+// none of the steps takes back what another one does: the anonymous clients are super users until
+// they have ACLs.
 func (g *guard) enforce() {
 	w := g.w
 	g.stubborn = true
@@ -92,14 +95,16 @@ func (g *guard) enforce() {
 	w.Counts["clusters closed"]++
 }
 
-// allEnforce says whether the metadata of every node that runs has ACLs enforced. The others get the latest metadata before they serve clients.
+// allEnforce says whether the metadata of every node that runs has ACLs enforced. The others get
+// the latest metadata before they serve clients.
 func (w *Load) allEnforce() bool {
 	return !slices.ContainsFunc(w.Nodes, func(n *engine.Node) bool {
 		return n.Up() && n.Process.Core != nil && n.Image().BrokerConfigs[-1][config.AuthorizerMode] != config.AuthorizerEnforce
 	})
 }
 
-// invite adds a user, and a client that is this user. Some users log in with a password, and can be deleted.
+// invite adds a user, and a client that is this user. Some users log in with a password, and can be
+// deleted.
 func (g *guard) invite() {
 	w := g.w
 	u := &checks.User{Name: fmt.Sprint("guest", len(w.Access.Users))}
@@ -158,8 +163,8 @@ func (g *guard) flip(s *checks.Switch, ask func(on bool) kmsg.Request) bool {
 	return ok
 }
 
-// insist sends a request until it is done, and returns how often. acknowledged, if it is not nil, is called when the server says so. ok is false if the run
-// ends before.
+// insist sends a request until it is done, and returns how often. acknowledged, if it is not nil,
+// is called when the server says so. ok is false if the run ends before.
 func (g *guard) insist(req kmsg.Request, acknowledged func()) (attempts int, ok bool) {
 	w := g.w
 	for !w.Ending || g.stubborn {

@@ -9,11 +9,12 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// rulesWithin bounds eight changes one after the other, with visits to every node between them. One lost answer alone takes a client's whole timeout.
+// rulesWithin bounds eight changes one after the other, with visits to every node between them. One
+// lost answer alone takes a client's whole timeout.
 const rulesWithin = 4 * checks.WritableWithin
 
-// FinishAccess gives permissions and takes them away while nothing is wrong with the cluster. A change must count on every node from its answer on, also
-// on connections that were used before.
+// FinishAccess gives permissions and takes them away while nothing is wrong with the cluster. A
+// change must count on every node from its answer on, also on connections that were used before.
 func (w *Load) FinishAccess() {
 	if w.Access == nil || w.Failed != nil {
 		return

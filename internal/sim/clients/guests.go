@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// guest is a client whose permissions change. It tries whatever it may or may not do, on connections that last for a while.
+// guest is a client whose permissions change. It tries whatever it may or may not do, on
+// connections that last for a while.
 type guest struct {
 	*Client
 	user   *checks.User
@@ -95,7 +96,8 @@ const (
 	tryGroup
 )
 
-// try makes a request, and checks whether it is rightly served or refused. It returns whether it was refused, and whether there was an answer.
+// try makes a request, and checks whether it is rightly served or refused. It returns whether it
+// was refused, and whether there was an answer.
 func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 	w, k, sent, where := g.w, g.conn, g.w.Clock.Now(), g.where()
 	if !w.Created[part.TopicIndex] {

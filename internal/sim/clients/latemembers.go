@@ -4,9 +4,11 @@ import (
 	"time"
 )
 
-// This file has requests that members make too late: after their session has ended, or when the group has moved on.
+// This file has requests that members make too late: after their session has ended, or when the
+// group has moved on.
 
-// commitLate makes a commit that arrives late: the next generation may have begun by then, to which the member belongs as well.
+// commitLate makes a commit that arrives late: the next generation may have begun by then, to which
+// the member belongs as well.
 func (m *groupMember) commitLate() {
 	l := m.copy()
 	l.isLate = true
@@ -31,7 +33,8 @@ func (m *groupMember) copy() *groupMember {
 	return d
 }
 
-// stopForAWhile lets the member hang for about as long as its session, and then commit as if nothing had happened.
+// stopForAWhile lets the member hang for about as long as its session, and then commit as if
+// nothing had happened.
 func (m *groupMember) stopForAWhile() {
 	for _, o := range m.owned {
 		if m.joined && o.consumer.conn != nil && !o.consumer.conn.broken {

@@ -8,7 +8,8 @@ import (
 
 const ms = time.Millisecond
 
-// Load is the clients of a cluster: those that a run begins with, and those that faults and checks start later.
+// Load is the clients of a cluster: those that a run begins with, and those that faults and checks
+// start later.
 type Load struct {
 	*checks.Model
 	Workload   Workload

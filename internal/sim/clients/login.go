@@ -16,7 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// logIn logs a user in by SCRAM-SHA-256 (RFC 5802). refused is true if the server has understood the client and turned it away.
+// logIn logs a user in by SCRAM-SHA-256 (RFC 5802). refused is true if the server has understood
+// the client and turned it away.
 func (k *Conn) logIn(u *checks.User) (refused bool, err error) {
 	hello := kmsg.NewPtrSASLHandshakeRequest()
 	hello.SetVersion(1)

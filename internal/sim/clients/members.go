@@ -13,15 +13,17 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// groupMember is a client that consumes as a member of a group. By the classic protocol it finds the coordinator, joins, assigns partitions if it
-// leads, consumes, commits, and sends heartbeats. It leaves, or disappears without leaving, and comes back as a new member. Sometimes it hangs for
+// groupMember is a client that consumes as a member of a group. By the classic protocol it finds
+// the coordinator, joins, assigns partitions if it leads, consumes, commits, and sends heartbeats.
+// It leaves, or disappears without leaving, and comes back as a new member. Sometimes it hangs for
 // longer than its session and then continues as if nothing had happened.
 type groupMember struct {
 	*Client
 	g    *checks.Group
 	name string
 	conn *Conn // to the coordinator
-	// joined is true if it belongs to a generation, positioned if it also has an assignment and knows where to continue.
+	// joined is true if it belongs to a generation, positioned if it also has an assignment and
+	// knows where to continue.
 	id                 string
 	generation         int32
 	joined, positioned bool
@@ -69,8 +71,9 @@ func (w *Load) newGroups() {
 	w.newKeepers()
 }
 
-// watchOffsets fetches the offsets of a group again and again, without being a member. It stays with a node that has answered, even if that does not
-// answer for a while, because the node may have been the coordinator and not know yet that another one is.
+// watchOffsets fetches the offsets of a group again and again, without being a member. It stays
+// with a node that has answered, even if that does not answer for a while, because the node may
+// have been the coordinator and not know yet that another one is.
 func (c *Client) watchOffsets(g *checks.Group) {
 	m := &groupMember{Client: c, g: g, name: "onlooker", generation: -1}
 	node := int32(1)

@@ -13,9 +13,10 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Numbered is a topic whose clients are checked by the rules of package numbered, from the answers that they get and nothing else. Earlier
-// and later topics may have the same name. The clients behave like Kafka's own clients. So the check finds answers that would make those
-// skip records, read records twice or give up.
+// Numbered is a topic whose clients are checked by the rules of package numbered, from the answers
+// that they get and nothing else. Earlier and later topics may have the same name. The clients
+// behave like Kafka's own clients. So the check finds answers that would make those skip records,
+// read records twice or give up.
 type Numbered struct {
 	w        *Load
 	Name     string
@@ -31,7 +32,8 @@ type Numbered struct {
 	deleted bool // its deletion was requested: clients may fail from now on
 }
 
-// NewNumbered creates a topic, and returns when it exists. known are the ids of topics that had the name before.
+// NewNumbered creates a topic, and returns when it exists. known are the ids of topics that had the
+// name before.
 func (c *Client) NewNumbered(name, life string, partitions int32, replicas int16, known ...[16]byte) *Numbered {
 	n := &Numbered{w: c.w, Name: name, life: life, parts: partitions, writing: map[string]*user{}, reading: map[string]*user{}}
 	for {
@@ -66,8 +68,8 @@ func (c *Client) describe(name string) *kmsg.MetadataResponseTopic {
 	return &resp.(*kmsg.MetadataResponse).Topics[0]
 }
 
-// Recreate creates and deletes topics with the same name until over returns true. A topic's clients go on while clients of the next topic
-// start. Recreate returns all topics.
+// Recreate creates and deletes topics with the same name until over returns true. A topic's clients
+// go on while clients of the next topic start. Recreate returns all topics.
 func (c *Client) Recreate(name string, replicas int16, over func() bool) (all []*Numbered) {
 	var ids [][16]byte
 	for {
@@ -85,7 +87,8 @@ func (c *Client) Recreate(name string, replicas int16, over func() bool) (all []
 	}
 }
 
-// deleteByID deletes a topic, and repeats the request until there is an answer. With the name, a repeated request could delete the next topic.
+// deleteByID deletes a topic, and repeats the request until there is an answer. With the name, a
+// repeated request could delete the next topic.
 func (c *Client) deleteByID(id [16]byte) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.SetVersion(6)
@@ -105,8 +108,9 @@ func (c *Client) deleteByID(id [16]byte) {
 	}
 }
 
-// Start starts clients of all kinds, each with the nodes' own addresses and behind a load balancer. alone says that no other
-// topic has or had the name. Otherwise clients that use only the topic's name are left out: they could write to the next topic, in Kafka too.
+// Start starts clients of all kinds, each with the nodes' own addresses and behind a load balancer.
+// alone says that no other topic has or had the name. Otherwise clients that use only the topic's
+// name are left out: they could write to the next topic, in Kafka too.
 func (n *Numbered) Start(alone bool) {
 	for _, balanced := range []bool{false, true} {
 		at := "many addresses"
@@ -169,8 +173,8 @@ func (n *Numbered) String() string { return n.Name + ", " + n.life }
 // Ended says whether all clients have ended. Those of a deleted topic end when they hear of it.
 func (n *Numbered) Ended() bool { return len(n.writing)+len(n.reading) == 0 }
 
-// Open describes the clients that have not ended, with the last error that each of them got. Readers wait for the writers, so it leaves
-// out the readers while a writer has not ended.
+// Open describes the clients that have not ended, with the last error that each of them got.
+// Readers wait for the writers, so it leaves out the readers while a writer has not ended.
 func (n *Numbered) Open() (open []string) {
 	of := n.writing
 	if len(of) == 0 {
@@ -195,7 +199,8 @@ func (n *Numbered) read(got *numbered.Reading) bool {
 	return n.Stopped && len(n.writing) == 0 && !n.ledger.Lacks(got)
 }
 
-// user is a client of a numbered topic. It knows the leaders from metadata answers only, and keeps a connection to each node.
+// user is a client of a numbered topic. It knows the leaders from metadata answers only, and keeps
+// a connection to each node.
 type user struct {
 	*Client
 	n       *Numbered
@@ -212,7 +217,8 @@ func (n *Numbered) newUser(name string) *user {
 	return &user{n: n, name: name, conns: map[int32]*Conn{}, leaders: make([]int32, n.parts), epochs: make([]int32, n.parts)}
 }
 
-// learn asks who leads the partitions. Like Kafka's clients it ignores a leader epoch that is lower than the known one (KIP-320).
+// learn asks who leads the partitions. Like Kafka's clients it ignores a leader epoch that is lower
+// than the known one (KIP-320).
 func (u *user) learn() {
 	u.asked = u.w.Clock.Now()
 	t := u.describe(u.n.Name)
@@ -250,7 +256,8 @@ func (u *user) hangUp() {
 	clear(u.conns)
 }
 
-// retry says whether Kafka's clients would try again after this error. If they would give up, the simulation fails.
+// retry says whether Kafka's clients would try again after this error. If they would give up, the
+// simulation fails.
 func (u *user) retry(what string, code *kerr.Error) bool {
 	u.refused = fmt.Sprintf("%.1f s: %s: %s", u.w.Clock.Now().Sub(engine.Epoch).Seconds(), what, code.Message)
 	switch {

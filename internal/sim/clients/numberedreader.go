@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// numberedReader reads all partitions of a topic. Like Kafka's consumers it checks after a change of leaders whether the log still has
-// what it has read (KIP-320), and reads from the replica that the leader names (KIP-392).
+// numberedReader reads all partitions of a topic. Like Kafka's consumers it checks after a change
+// of leaders whether the log still has what it has read (KIP-320), and reads from the replica that
+// the leader names (KIP-392).
 type numberedReader struct {
 	*user
 	committed bool
@@ -69,7 +70,8 @@ func (r *numberedReader) poll() {
 	}
 }
 
-// validate asks a new leader whether its log has the records that were read. It returns whether the reader can fetch from this leader.
+// validate asks a new leader whether its log has the records that were read. It returns whether the
+// reader can fetch from this leader.
 func (r *numberedReader) validate(p *position) bool {
 	epoch := r.epochs[p.partition]
 	if p.epoch < 0 || p.checked == epoch {
@@ -108,7 +110,8 @@ func (r *numberedReader) validate(p *position) bool {
 	return true
 }
 
-// fetch reads some partitions from a node. It returns false if the reader should ask again who leads them.
+// fetch reads some partitions from a node. It returns false if the reader should ask again who
+// leads them.
 func (r *numberedReader) fetch(node int32, at []*position) bool {
 	k := r.to(node)
 	if k == nil {

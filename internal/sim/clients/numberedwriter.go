@@ -22,8 +22,8 @@ const (
 	transactional
 )
 
-// numberedWriter writes to all partitions of a topic, up to five batches to each without waiting for answers. It repeats
-// batches that were not acknowledged. A plain writer drops them instead.
+// numberedWriter writes to all partitions of a topic, up to five batches to each without waiting
+// for answers. It repeats batches that were not acknowledged. A plain writer drops them instead.
 type numberedWriter struct {
 	*user
 	kind        int
@@ -99,7 +99,8 @@ func (x *numberedWriter) become(as checks.Identity) {
 	}
 }
 
-// coordinate sends a request to the coordinator until it is carried out. It returns nil if the writer has lost its identity.
+// coordinate sends a request to the coordinator until it is carried out. It returns nil if the
+// writer has lost its identity.
 func (x *numberedWriter) coordinate(what string, req kmsg.Request, code func(kmsg.Response) int16) kmsg.Response {
 	for ; !x.over; x.Sleep(x.Between(5*ms, 50*ms)) {
 		if x.kind != transactional {
@@ -131,7 +132,8 @@ func (x *numberedWriter) coordinate(what string, req kmsg.Request, code func(kms
 	return nil
 }
 
-// lost says whether an answer means that a late request has replaced the writer's identity. The writer then has to restart.
+// lost says whether an answer means that a late request has replaced the writer's identity. The
+// writer then has to restart.
 func (x *numberedWriter) lost(code *kerr.Error) bool {
 	lost := x.unsure && (code == kerr.InvalidProducerEpoch || code == kerr.ProducerFenced)
 	x.replaced = x.replaced || lost
@@ -154,7 +156,8 @@ func (x *numberedWriter) round(abort bool) {
 		x.learn()
 		x.Sleep(x.Between(5*ms, 100*ms))
 		for _, o := range x.out {
-			// A partition remembers the last maxInFlight batches of a producer. With more, it would not recognise a repeated batch.
+			// A partition remembers the last maxInFlight batches of a producer. With more, it would
+			// not recognise a repeated batch.
 			if len(o.queue) > 0 && o.made-o.queue[0].nth < maxInFlight && x.Rand.IntN(2) == 0 {
 				x.add(o)
 			}
@@ -178,7 +181,8 @@ func (x *numberedWriter) round(abort bool) {
 	}
 }
 
-// restart gets a new identity for a writer that has lost its own, and drops the batches that may not be stored.
+// restart gets a new identity for a writer that has lost its own, and drops the batches that may
+// not be stored.
 func (x *numberedWriter) restart() {
 	for _, o := range x.out {
 		o.queue = nil
@@ -226,7 +230,8 @@ func (x *numberedWriter) flush() (more bool) {
 	for _, o := range x.out {
 		o.queue = slices.DeleteFunc(slices.Clone(o.queue), func(b *numberedBatch) bool { return x.stored(o, b) })
 		if x.kind == plain && len(o.queue) > 0 {
-			// These batches may still be written, after later ones. So the next batches belong to a new stream.
+			// These batches may still be written, after later ones. So the next batches belong to a
+			// new stream.
 			o.queue = nil
 			x.streams++
 			o.Writer = fmt.Sprintf("%s, stream %d", x.name, x.streams)

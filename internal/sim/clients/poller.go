@@ -9,9 +9,10 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// poller reads many partitions with each fetch, as clients do: all that one node leads, with a minimum number of bytes, small limits, and often a
-// topic that was deleted. It checks two things. A fetch must not return early with less than the minimum, because its client would ask again at once,
-// in a loop. And it must not wait if there are records that only a limit held back.
+// poller reads many partitions with each fetch, as clients do: all that one node leads, with a
+// minimum number of bytes, small limits, and often a topic that was deleted. It checks two things.
+// A fetch must not return early with less than the minimum, because its client would ask again at
+// once, in a loop. And it must not wait if there are records that only a limit held back.
 type poller struct {
 	*Client
 	conn  *Conn
@@ -139,8 +140,8 @@ func fetchPart(req *kmsg.FetchRequest, topic string, index int32, at int64, limi
 	req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, p)
 }
 
-// checkFetched checks what was fetched. left is true if there are more records, and owed if some of them existed before the fetch. ok is false if a
-// partition has an error.
+// checkFetched checks what was fetched. left is true if there are more records, and owed if some of
+// them existed before the fetch. ok is false if a partition has an error.
 func (p *poller) checkFetched(r *kmsg.FetchResponse, from *engine.Node) (n int, left, owed, ok bool) {
 	w := p.w
 	ok = true

@@ -9,11 +9,13 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// maxInFlight is the number of batches that a producer has under way at most, as in Kafka's clients.
+// maxInFlight is the number of batches that a producer has under way at most, as in Kafka's
+// clients.
 const maxInFlight = 5
 
-// producer is a client that writes to one partition. An idempotent one sends batches again until they are acknowledged, with the same sequence
-// numbers. Another one drops a batch that it has sent if the answer is not a success.
+// producer is a client that writes to one partition. An idempotent one sends batches again until
+// they are acknowledged, with the same sequence numbers. Another one drops a batch that it has sent
+// if the answer is not a success.
 type producer struct {
 	*Client
 	checks.Sender
@@ -25,7 +27,8 @@ type producer struct {
 	known    bool  // a batch was acknowledged
 	budget   int   // how many batches it may still make, -1: any number
 	failures int
-	// For flood: where the last acknowledged batch ends, and whether the outcome of one after it is unknown.
+	// For flood: where the last acknowledged batch ends, and whether the outcome of one after it is
+	// unknown.
 	stored         int64
 	unknownOutcome bool
 }
@@ -133,8 +136,8 @@ func (c *Client) findLeader(part *checks.Partition) int32 {
 	return 0
 }
 
-// useConnection sends batches and takes answers until something goes wrong with the connection, and then returns false. It begins with all batches
-// that were not acknowledged.
+// useConnection sends batches and takes answers until something goes wrong with the connection, and
+// then returns false. It begins with all batches that were not acknowledged.
 func (p *producer) useConnection() bool {
 	w := p.w
 	for i, b := range p.queue { // sent before, on another connection
@@ -180,15 +183,16 @@ func (p *producer) window() int {
 	case !p.Idempotent:
 		return maxInFlight
 	case !p.known:
-		// A server accepts any sequence number from a producer that it does not know. So there is only one batch under way until the first is
-		// acknowledged.
+		// A server accepts any sequence number from a producer that it does not know. So there is
+		// only one batch under way until the first is acknowledged.
 		return 1
 	}
 	return maxInFlight
 }
 
-// windowOpen returns whether the window has room for a new batch. For an idempotent producer, acknowledged batches count too if they follow one that is
-// not: a server remembers the last five, and Kafka's clients rely on no more, since they send a failed batch again before any new one.
+// windowOpen returns whether the window has room for a new batch. For an idempotent producer,
+// acknowledged batches count too if they follow one that is not: a server remembers the last five,
+// and Kafka's clients rely on no more, since they send a failed batch again before any new one.
 func (p *producer) windowOpen() bool {
 	if p.Idempotent && len(p.queue) > 0 && p.nth-p.queue[0].Nth >= maxInFlight {
 		return false
@@ -196,7 +200,8 @@ func (p *producer) windowOpen() bool {
 	return len(p.queue) < p.window()
 }
 
-// produce makes and sends new batches, after those of an idempotent producer that had to wait for the window.
+// produce makes and sends new batches, after those of an idempotent producer that had to wait for
+// the window.
 func (p *producer) produce() {
 	w := p.w
 	for len(p.inFlight) < p.window() && len(p.inFlight) < len(p.queue) {
@@ -220,7 +225,8 @@ func (p *producer) send(b *checks.Batch) {
 	p.inFlight = append(p.inFlight, &attempt{b: b, a: p.w.sendBatch(p.conn, b, nil), at: p.w.Clock.Now()})
 }
 
-// sendBatch sends a batch, and notes the outcome. judge, if it is not nil, is given the answer first.
+// sendBatch sends a batch, and notes the outcome. judge, if it is not nil, is given the answer
+// first.
 func (w *Load) sendBatch(k *Conn, b *checks.Batch, judge func(code int16)) *answer {
 	part := b.Partition()
 	req := kmsg.NewPtrProduceRequest()
@@ -298,7 +304,8 @@ func (p *producer) handleAnswer(at *attempt) bool {
 	return false
 }
 
-// awaitInFlight waits for the answers that are still to come, as clients do before they send a batch again.
+// awaitInFlight waits for the answers that are still to come, as clients do before they send a
+// batch again.
 func (p *producer) awaitInFlight() {
 	w := p.w
 	for len(p.inFlight) > 0 {

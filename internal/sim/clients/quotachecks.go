@@ -13,19 +13,22 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file checks on every connection what quotas do to its client. A node must tell exactly those clients to wait that have used one up, for exactly as
-// long as it takes, and must not read their connections before.
+// This file checks on every connection what quotas do to its client. A node must tell exactly those
+// clients to wait that have used one up, for exactly as long as it takes, and must not read their
+// connections before.
 
 // anonymous is the user of clients that do not log in.
 var anonymous = strings.TrimPrefix(string(auth.Anonymous), "User:")
 
-// muting is until when the server does not read a connection because of a quota, by the clock of the node. Kafka calls such a connection muted.
+// muting is until when the server does not read a connection because of a quota, by the clock of
+// the node. Kafka calls such a connection muted.
 type muting struct {
 	least, most time.Time
 	held        int // how many requests were read later because of it
 }
 
-// throttling is how long quotas should make the client of a request wait, as far as that is known before the answer.
+// throttling is how long quotas should make the client of a request wait, as far as that is known
+// before the answer.
 type throttling struct {
 	produce time.Duration // how long the client has to wait because of what it has produced
 	fetch   time.Duration // the same for what it had fetched before
@@ -36,7 +39,8 @@ type throttling struct {
 
 func (k *Conn) who() checks.Who { return checks.Who{User: k.user, Client: k.clientID} }
 
-// wait notes that the node does not read the connection for a while. It may do so for longer, up to most.
+// wait notes that the node does not read the connection for a while. It may do so for longer, up to
+// most.
 func (c *muting) wait(now time.Time, least, most time.Duration) {
 	if t := now.Add(least); least > 0 && t.After(c.least) {
 		c.least = t
@@ -53,7 +57,8 @@ func (c *muting) unsure(k *Conn) {
 	}
 }
 
-// awaitQuota waits as a server does before it reads a request. It returns false if the connection has ended.
+// awaitQuota waits as a server does before it reads a request. It returns false if the connection
+// has ended.
 func (k *Conn) awaitQuota() bool {
 	w := k.c.w
 	before, calm, delays := k.p.Clock().Now(), !k.p.Paused && k.p.Slow == 0, k.p.Delays
@@ -117,7 +122,8 @@ func (k *Conn) quotaFinishing(b *begun) {
 	}
 }
 
-// checkThrottle is called when a node answers. It checks how long the node tells the client to wait.
+// checkThrottle is called when a node answers. It checks how long the node tells the client to
+// wait.
 func (k *Conn) checkThrottle(req kmsg.Request, resp kmsg.Response, b *throttling) {
 	w := k.c.w
 	q := w.Quotas

@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// LiftQuotas compares the quotas that every node describes after healing with those that were set, and removes them all.
+// LiftQuotas compares the quotas that every node describes after healing with those that were set,
+// and removes them all.
 func (w *Load) LiftQuotas() {
 	if w.Quotas == nil || w.Failed != nil {
 		return
@@ -121,7 +122,8 @@ func (t *quotaAdmin) describe(n *engine.Node) (*quota.Set, error) {
 	return s, nil
 }
 
-// FinishQuotas sets a quota and removes it while nothing is wrong with the cluster. Both must count on every node from the answer on.
+// FinishQuotas sets a quota and removes it while nothing is wrong with the cluster. Both must count
+// on every node from the answer on.
 func (w *Load) FinishQuotas() {
 	i := slices.IndexFunc(w.Model.Partitions, func(p *checks.Partition) bool { return p.Compacted == nil })
 	if w.Quotas == nil || w.Failed != nil || i < 0 || w.AnyRuined() { // the first quota needs all nodes
@@ -145,7 +147,8 @@ func (t *quotaAdmin) atRest(part *checks.Partition) {
 		s.connect(n.ID)
 		visitors = append(visitors, s)
 	}
-	// visit has the visitors write until they are told to wait, or so often. A visitor that was told to wait has to wait before.
+	// visit has the visitors write until they are told to wait, or so often. A visitor that was
+	// told to wait has to wait before.
 	visit := func(limited bool) {
 		for _, s := range visitors {
 			if s.conn == nil {

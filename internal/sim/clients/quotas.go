@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// quotaAdmin is an administrator who sets, changes and removes quotas: of spenders, and of everybody else.
+// quotaAdmin is an administrator who sets, changes and removes quotas: of spenders, and of
+// everybody else.
 type quotaAdmin struct {
 	*guard
 	over bool
@@ -108,7 +109,8 @@ func (t *quotaAdmin) draw(broad bool) (v quota.Values) {
 	return v
 }
 
-// alter asks once to set all quotas of some entities, and notes what comes of it. It returns whether that was done.
+// alter asks once to set all quotas of some entities, and notes what comes of it. It returns
+// whether that was done.
 func (t *quotaAdmin) alter(some []*checks.EntityQuotas, values []quota.Values) bool {
 	w := t.w
 	if !t.connect() {
@@ -199,7 +201,8 @@ func (s *spender) connect(node int32) {
 	}
 }
 
-// spend writes to a partition, or reads it. It returns how long the client is told to wait, or -1 if there is no answer.
+// spend writes to a partition, or reads it. It returns how long the client is told to wait, or -1
+// if there is no answer.
 func (s *spender) spend(part *checks.Partition, write bool) (told time.Duration) {
 	w := s.w
 	told = -ms

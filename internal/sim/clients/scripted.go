@@ -13,7 +13,8 @@ import (
 
 // This file has the clients of scripts, which do one thing at a time and return the answer as text.
 
-// ScriptedMember is a member of a group that joins and sends heartbeats by itself, and does the rest when a script tells it to.
+// ScriptedMember is a member of a group that joins and sends heartbeats by itself, and does the
+// rest when a script tells it to.
 type ScriptedMember struct {
 	*groupMember
 	hangs, gone bool
@@ -21,8 +22,8 @@ type ScriptedMember struct {
 	idle        func() // what it does when there is nothing else; nil: it waits
 }
 
-// NewScriptedMember starts a member of a group. protocol is classic or consumer (KIP-848). By the latter it may subscribe by a regular expression. If
-// instance is not empty it is a static member.
+// NewScriptedMember starts a member of a group. protocol is classic or consumer (KIP-848). By the
+// latter it may subscribe by a regular expression. If instance is not empty it is a static member.
 func (w *Load) NewScriptedMember(g *checks.Group, name, protocol, instance string, regex bool) *ScriptedMember {
 	m := &ScriptedMember{groupMember: newMember(g, name, w.Model.Rules.Session, w.Model.Rules.Rebalance)}
 	if m.instance = instance; protocol == "consumer" {
@@ -161,7 +162,8 @@ func (c *Client) Offsets(g *checks.Group) string {
 	return strings.Join(out, ", ")
 }
 
-// OffsetsAt asks a node for the committed offsets of a group, once, and returns what kind of answer it gives.
+// OffsetsAt asks a node for the committed offsets of a group, once, and returns what kind of answer
+// it gives.
 func (c *Client) OffsetsAt(node int32, g *checks.Group) string {
 	m := &groupMember{Client: c, g: g, generation: -1, conn: c.Dial(node)}
 	if m.fetchOffsets(g.Partitions) {
@@ -173,7 +175,8 @@ func (c *Client) OffsetsAt(node int32, g *checks.Group) string {
 	return m.refusal.Message
 }
 
-// IsConsumerGroup returns whether a group has members by the consumer protocol, which makes it a consumer group.
+// IsConsumerGroup returns whether a group has members by the consumer protocol, which makes it a
+// consumer group.
 func IsConsumerGroup(g *checks.Group) bool {
 	return slices.ContainsFunc(membersOf(g), func(m *groupMember) bool { return m.byHeartbeat && !m.fenced })
 }

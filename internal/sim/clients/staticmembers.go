@@ -4,8 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Static members of the classic protocol (KIP-345) keep their place by their group.instance.id. A member that comes back within its session has the
-// same assignment, in the same generation. Whoever still uses its former member id is fenced.
+// Static members of the classic protocol (KIP-345) keep their place by their group.instance.id. A
+// member that comes back within its session has the same assignment, in the same generation.
+// Whoever still uses its former member id is fenced.
 
 // drawStatic makes the member static, if its name is that of a static member.
 func (m *groupMember) drawStatic() {
@@ -32,8 +33,9 @@ func (m *groupMember) Restart() {
 	m.instance, m.restarting = instance, false
 }
 
-// startFormerProcess starts a client that is the former process of a static member, and still runs when the next one has taken its place. It sends
-// heartbeats, commits, joins and leaves until it is fenced.
+// startFormerProcess starts a client that is the former process of a static member, and still runs
+// when the next one has taken its place. It sends heartbeats, commits, joins and leaves until it is
+// fenced.
 func (m *groupMember) startFormerProcess() {
 	t := m.copy()
 	t.isLate = true
@@ -65,7 +67,8 @@ func (m *groupMember) startFormerProcess() {
 	})
 }
 
-// rejoin joins again and does nothing more about it. This is an eager protocol, so that the member has given up all partitions by then.
+// rejoin joins again and does nothing more about it. This is an eager protocol, so that the member
+// has given up all partitions by then.
 func (m *groupMember) rejoin() {
 	m.g.NoteReleased(m.id, nil)
 	resp, err := m.askJoin(m.joinRequest())

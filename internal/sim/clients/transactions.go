@@ -10,12 +10,13 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// txnProducer is an application with a transactional id. In each transaction it writes a tag to some partitions, and mostly as an offset of its group. Then it
-// commits, aborts, hangs for longer than its timeout, or disappears. Its next instance takes over, and the one before may come back as if nothing had
-// happened.
+// txnProducer is an application with a transactional id. In each transaction it writes a tag to
+// some partitions, and mostly as an offset of its group. Then it commits, aborts, hangs for longer
+// than its timeout, or disappears. Its next instance takes over, and the one before may come back
+// as if nothing had happened.
 //
-// With transaction version 1 it adds partitions to the transaction before it writes there. With version 2 (KIP-890) their leaders do so, and each
-// transaction has an epoch of its own.
+// With transaction version 1 it adds partitions to the transaction before it writes there. With
+// version 2 (KIP-890) their leaders do so, and each transaction has an epoch of its own.
 type txnProducer struct {
 	*Client
 	id       *checks.TransactionalID
@@ -27,7 +28,8 @@ type txnProducer struct {
 	ids, group coordinatorConn
 	// raises is true if the next InitProducerId asks for the next epoch only (KIP-360).
 	raises bool
-	// pending counts the requests for an identity which may still be carried out, and then replace this producer.
+	// pending counts the requests for an identity which may still be carried out, and then replace
+	// this producer.
 	pending int
 	keeps   bool      // it keeps its epoch although the outcome of a batch is unknown to it
 	repeats bool      // a sequence number was used again with the present epoch
@@ -42,7 +44,8 @@ type txnRoute struct {
 	conn  *Conn
 	next  int32 // sequence number
 	known bool  // a batch with the present epoch is stored there
-	// again is the size of the next batch if that has the sequence number of one which may be stored, 0 if it has not.
+	// again is the size of the next batch if that has the sequence number of one which may be
+	// stored, 0 if it has not.
 	again int32
 }
 
@@ -186,7 +189,8 @@ func (p *txnProducer) end(t *checks.Transaction, commit bool) (goesOn bool) {
 			return true
 		case unanswered:
 			if !p.version2 {
-				// The request may still be carried out. It would end the next transaction if that had the same epoch.
+				// The request may still be carried out. It would end the next transaction if that
+				// had the same epoch.
 				p.w.Counts["ends of transactions without an answer"]++
 				p.raises = p.Rand.IntN(2) == 0
 				return false
@@ -203,7 +207,8 @@ func (p *txnProducer) end(t *checks.Transaction, commit bool) (goesOn bool) {
 	}
 }
 
-// abort aborts a transaction in which something has failed, and returns whether the producer can go on with its identity.
+// abort aborts a transaction in which something has failed, and returns whether the producer can go
+// on with its identity.
 func (p *txnProducer) abort(t *checks.Transaction) (goesOn bool) {
 	if !p.end(t, false) {
 		return false
@@ -212,12 +217,14 @@ func (p *txnProducer) abort(t *checks.Transaction) (goesOn bool) {
 		p.keeps = false
 		return true
 	}
-	// With version 1 a batch that is still on its way could get into the next transaction, if that had the same epoch.
+	// With version 1 a batch that is still on its way could get into the next transaction, if that
+	// had the same epoch.
 	p.raises = !p.version2 && p.Rand.IntN(2) == 0
 	return p.version2
 }
 
-// disappear leaves a transaction open, mostly until the instance comes back. By then the next one has often taken over.
+// disappear leaves a transaction open, mostly until the instance comes back. By then the next one
+// has often taken over.
 func (p *txnProducer) disappear(t *checks.Transaction) {
 	w := p.w
 	w.Counts["transactional producers gone"]++
@@ -233,7 +240,8 @@ func (p *txnProducer) disappear(t *checks.Transaction) {
 	})
 }
 
-// repeatLate sends a request of a transaction again, which arrives when that has ended. With version 2 it has no effect.
+// repeatLate sends a request of a transaction again, which arrives when that has ended. With
+// version 2 it has no effect.
 func (p *txnProducer) repeatLate(as checks.Identity, t *checks.Transaction, commit bool) {
 	p.later(as, time.Second, func(z *txnProducer) {
 		z.w.Counts["late requests of transactions"]++
@@ -270,7 +278,8 @@ func (p *txnProducer) later(as checks.Identity, d time.Duration, f func(z *txnPr
 	}
 }
 
-// checkFenced checks that there is a reason for a producer to be fenced: a newer one, or the timeout of its transaction.
+// checkFenced checks that there is a reason for a producer to be fenced: a newer one, or the
+// timeout of its transaction.
 func (p *txnProducer) checkFenced(by string) {
 	w := p.w
 	w.Counts["transactional producers fenced"]++
@@ -305,7 +314,8 @@ func (p *txnProducer) finish() {
 	}
 }
 
-// FinishTransactions has every transactional producer commit once more, and waits until the transactions that were left open have timed out.
+// FinishTransactions has every transactional producer commit once more, and waits until the
+// transactions that were left open have timed out.
 func (w *Load) FinishTransactions() {
 	l := &w.txns
 	if len(l.producers) == 0 || w.Failed != nil {

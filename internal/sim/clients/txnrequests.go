@@ -81,7 +81,8 @@ func (c *coordinatorConn) hangUp() {
 	}
 }
 
-// connectCoordinator asks any node for a coordinator, and connects to it. After a pause it returns nil if there is none at the moment.
+// connectCoordinator asks any node for a coordinator, and connects to it. After a pause it returns
+// nil if there is none at the moment.
 func (c *Client) connectCoordinator(kind int8, key string) (found *Conn) {
 	if k := c.AnyNode(); k != nil {
 		req := kmsg.NewPtrFindCoordinatorRequest()
@@ -104,7 +105,8 @@ func (c *Client) connectCoordinator(kind int8, key string) (found *Conn) {
 	return found
 }
 
-// ask sends a request to a coordinator. heard, if it is not nil, is called when the coordinator answers, even if the answer is lost.
+// ask sends a request to a coordinator. heard, if it is not nil, is called when the coordinator
+// answers, even if the answer is lost.
 func (p *txnProducer) ask(c *coordinatorConn, what string, req kmsg.Request, code func(kmsg.Response) int16, heard func(kmsg.Response, *kerr.Error)) (kmsg.Response, verdict) {
 	if c.Conn == nil || c.broken {
 		if c.Conn = p.connectCoordinator(c.kind, c.key); c.Conn == nil {
@@ -222,8 +224,8 @@ func (p *txnProducer) tryOffset(t *checks.Transaction) verdict {
 	return v
 }
 
-// checkOffset fetches the offset of the group, which tells how earlier transactions have ended. If the producer has just been initialized, none of them may
-// still be on its way.
+// checkOffset fetches the offset of the group, which tells how earlier transactions have ended. If
+// the producer has just been initialized, none of them may still be on its way.
 func (p *txnProducer) checkOffset(initialized bool) {
 	p.persist(func() verdict {
 		req := kmsg.NewPtrOffsetFetchRequest()
@@ -290,7 +292,8 @@ func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) verdict {
 		case v == abortable || v == fenced:
 			return v
 		case v == accepted && !p.version2 && len(batches) == 0 && p.Rand.IntN(20) == 0:
-			// The answer comes too late for it. KafkaJS then gives the sequence number to another batch, in the next transaction.
+			// The answer comes too late for it. KafkaJS then gives the sequence number to another
+			// batch, in the next transaction.
 			p.w.Counts["sequence numbers used again"]++
 			r.next, r.again, p.keeps = first.Sequence, first.Count, true
 			return abortable
@@ -305,7 +308,8 @@ func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) verdict {
 	return accepted
 }
 
-// connectLeader connects to the leader of a partition. After a pause it returns nil if that can't be done at the moment.
+// connectLeader connects to the leader of a partition. After a pause it returns nil if that can't
+// be done at the moment.
 func (c *Client) connectLeader(part *checks.Partition) (k *Conn) {
 	if l := c.findLeader(part); l > 0 {
 		k = c.Dial(l)
@@ -316,7 +320,8 @@ func (c *Client) connectLeader(part *checks.Partition) (k *Conn) {
 	return k
 }
 
-// send sends batches without waiting for the answers in between. It returns those that are still to be stored, and what the answer to the first of them means.
+// send sends batches without waiting for the answers in between. It returns those that are still to
+// be stored, and what the answer to the first of them means.
 func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*checks.TaggedBatch, v verdict) {
 	n := len(batches)
 	if !p.version2 && !r.known {

@@ -6,8 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// machineClock is the clock of a machine as one of its processes sees it, and the process's clock.Scheduler. It may show the wrong time and run too
-// fast or too slow. Its callbacks end with the process.
+// machineClock is the clock of a machine as one of its processes sees it, and the process's
+// clock.Scheduler. It may show the wrong time and run too fast or too slow. Its callbacks end with
+// the process.
 type machineClock struct{ p *Process }
 
 var _ clock.Scheduler = machineClock{}
@@ -35,8 +36,9 @@ func (c machineClock) Go(f func()) {
 	}
 }
 
-// machineTimer is a timer of a process. The process keeps a list of its armed timers and stops them when it ends. Otherwise a timer that is due in an
-// hour would keep everything that the process held in memory until then.
+// machineTimer is a timer of a process. The process keeps a list of its armed timers and stops them
+// when it ends. Otherwise a timer that is due in an hour would keep everything that the process
+// held in memory until then.
 type machineTimer struct {
 	p          *Process
 	f          func()
@@ -46,7 +48,8 @@ type machineTimer struct {
 	next, prev *machineTimer
 }
 
-// arm sets the timer. It does nothing if the process has ended, which may happen in the middle of a step.
+// arm sets the timer. It does nothing if the process has ended, which may happen in the middle of a
+// step.
 func (t *machineTimer) arm(d time.Duration) {
 	n := t.p.Node
 	t.due = n.uptime() + d
@@ -85,8 +88,8 @@ func (t *machineTimer) disarm() (was bool) {
 	return true
 }
 
-// fire runs the callback. If the clock has become slower since the timer was armed, fire waits for the rest first, since the machine's clock must show
-// at least the time that the timer was set to.
+// fire runs the callback. If the clock has become slower since the timer was armed, fire waits for
+// the rest first, since the machine's clock must show at least the time that the timer was set to.
 func (t *machineTimer) fire() {
 	n := t.p.Node
 	if left := t.due - n.uptime(); left > 0 {
@@ -119,7 +122,8 @@ func (p *Process) endTimers() {
 	}
 }
 
-// Callback runs f in the process, or keeps it until the process continues if that is paused. It does nothing if the process has ended.
+// Callback runs f in the process, or keeps it until the process continues if that is paused. It
+// does nothing if the process has ended.
 func (p *Process) Callback(f func()) {
 	switch {
 	case p.Dead:

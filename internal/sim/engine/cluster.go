@@ -35,37 +35,44 @@ type Config struct {
 	DiskTime time.Duration // the longest that a worker which writes to the disk takes for a step
 	StepTime time.Duration // the longest that another worker takes for a step
 	NetDelay time.Duration // the longest that a message takes
-	// WALFileBytes, WALCacheBytes and WALExtentBytes are wal.Options.FileBytes, CacheBytes and ExtentBytes.
+	// WALFileBytes, WALCacheBytes and WALExtentBytes are wal.Options.FileBytes, CacheBytes and
+	// ExtentBytes.
 	WALFileBytes, WALCacheBytes, WALExtentBytes int64
 	WALLimits                                   wal.Limits
-	// Current is true if all nodes speak the newest protocol, as they must where there are transactions.
+	// Current is true if all nodes speak the newest protocol, as they must where there are
+	// transactions.
 	Current bool
-	// Configure completes the configuration of a node, Tune what a server does not let its users configure.
+	// Configure completes the configuration of a node, Tune what a server does not let its users
+	// configure.
 	Configure func(*config.Node)
 	Tune      func(*nodepkg.Tuning)
 	// Trace is given every line of the trace; nil disables that, and makes runs much faster.
 	Trace func(line string)
 }
 
-// Observer learns what happens in a cluster as it happens. Its methods are called on the simulator's thread and must not wait.
+// Observer learns what happens in a cluster as it happens. Its methods are called on the
+// simulator's thread and must not wait.
 type Observer interface {
 	// Observe is called every 20 ms of simulated time.
 	Observe()
 	// Elected is called when a replica learns that it has won an election.
 	Elected(r *multiraft.Replica, term uint64, node int32)
-	// Sent is called for every message that a node sends, Arrived for those that reach another node.
+	// Sent is called for every message that a node sends, Arrived for those that reach another
+	// node.
 	Sent(from *Process, env *transport.Envelope)
 	Arrived(from, to *Process, env *transport.Envelope)
 	// Logged is called for every line that a process logs.
 	Logged(p *Process, line *LogLine)
-	// Operation is called before each operation of a process on its disk. It returns true if it has cut the machine's power.
+	// Operation is called before each operation of a process on its disk. It returns true if it has
+	// cut the machine's power.
 	Operation(p *Process, op vfs.Op, name string) bool
-	// GroupLog returns the log that the coordinator of a partition of __consumer_offsets uses in place of l.
+	// GroupLog returns the log that the coordinator of a partition of __consumer_offsets uses in
+	// place of l.
 	GroupLog(p *Process, partition int32, l coord.Log) coord.Log
 }
 
-// Cluster is a cluster on simulated machines. Different things draw from random numbers of their own, so that a fault that is left out changes
-// little else.
+// Cluster is a cluster on simulated machines. Different things draw from random numbers of their
+// own, so that a fault that is left out changes little else.
 type Cluster struct {
 	scheduler
 	Config      Config
@@ -76,7 +83,8 @@ type Cluster struct {
 	Rand        *rand.Rand // draws what faults and restarts do
 
 	Founders []bootstrap.Founder
-	// Nodes are all nodes that ever existed, by id from 1 on; members are those that belong to the cluster.
+	// Nodes are all nodes that ever existed, by id from 1 on; members are those that belong to the
+	// cluster.
 	Nodes   []*Node
 	Members []*Node
 	Network *Network
@@ -101,7 +109,8 @@ type Noise struct {
 	unreportedLoss float64 // a message is lost and its sender not told
 }
 
-// NewCluster makes machines whose disks belong to a cluster that has just formed. None of them runs.
+// NewCluster makes machines whose disks belong to a cluster that has just formed. None of them
+// runs.
 func NewCluster(cfg Config, observer Observer) *Cluster {
 	draw := RandStreams(cfg.Seed)
 	w := &Cluster{
@@ -135,7 +144,8 @@ func (w *Cluster) Log(format string, args ...any) {
 // TraceHash is a hash of everything that has happened, in order.
 func (w *Cluster) TraceHash() uint64 { return w.trace.Sum }
 
-// Event adds an event to the trace. values go into the hash, and line is called only if the trace has lines.
+// Event adds an event to the trace. values go into the hash, and line is called only if the trace
+// has lines.
 func (w *Cluster) Event(line func() string, values ...uint64) {
 	at := w.Clock.Now().Sub(Epoch)
 	w.trace.Mix(uint64(at))
@@ -207,7 +217,8 @@ func (w *Cluster) StopAll() {
 	}
 }
 
-// Heal ends all faults: every link works, every node runs, every disk is quick, and every clock runs at the right speed.
+// Heal ends all faults: every link works, every node runs, every disk is quick, and every clock
+// runs at the right speed.
 func (w *Cluster) Heal() {
 	w.Healed = true
 	w.Log("healed")

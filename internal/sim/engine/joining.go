@@ -14,17 +14,19 @@ import (
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 )
 
-// This file is about how a node with an empty disk joins the cluster. It asks its --peers for their identity, adopts the id of their cluster, and
-// registers. The cluster refuses nodes that were removed or have lost their disk.
+// This file is about how a node with an empty disk joins the cluster. It asks its --peers for their
+// identity, adopts the id of their cluster, and registers. The cluster refuses nodes that were
+// removed or have lost their disk.
 
-// How long a node pauses between the rounds in which it asks its peers, and how long it waits for an answer.
+// How long a node pauses between the rounds in which it asks its peers, and how long it waits for
+// an answer.
 const (
 	helloPause   = 50 * time.Millisecond
 	helloTimeout = 2 * time.Second
 )
 
-// joinCluster waits until the node belongs to the cluster of its peers. It does what Formation.Run does, but asks the peers one after the other, and
-// not on a goroutine each.
+// joinCluster waits until the node belongs to the cluster of its peers. It does what Formation.Run
+// does, but asks the peers one after the other, and not on a goroutine each.
 func (p *Process) joinCluster(id *bootstrap.Identity, logger *slog.Logger) (*bootstrap.Identity, error) {
 	clk := machineClock{p}
 	var peers []bootstrap.Peer
@@ -77,7 +79,8 @@ func (p *Process) askIdentity(to int32) (info bootstrap.Info, err error) {
 	return info, err
 }
 
-// peers are the --peers of a node: the founders for a founder with its first disk, the present members for others.
+// peers are the --peers of a node: the founders for a founder with its first disk, the present
+// members for others.
 func (n *Node) peers() (ids []int32) {
 	if n.ID <= int32(len(n.w.Founders)) && n.disks == 1 {
 		for _, f := range n.w.Founders {
@@ -93,7 +96,8 @@ func (n *Node) peers() (ids []int32) {
 	return ids
 }
 
-// newUUID is the source of random numbers for the UUID of a new data directory. Each disk has another.
+// newUUID is the source of random numbers for the UUID of a new data directory. Each disk has
+// another.
 func (n *Node) newUUID() io.Reader {
 	return bytes.NewReader([]byte{2, byte(n.ID), byte(n.disks), 15: 0})
 }

@@ -15,9 +15,10 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Network connects processes as the transport does. A link has three streams: control, bulk and forwarded requests. It keeps the order of messages
-// within a stream and not between streams. It reports lost messages to their sender, except for some that were in the buffers of a connection that
-// broke. Processes notice after a while that a connection is gone.
+// Network connects processes as the transport does. A link has three streams: control, bulk and
+// forwarded requests. It keeps the order of messages within a stream and not between streams. It
+// reports lost messages to their sender, except for some that were in the buffers of a connection
+// that broke. Processes notice after a while that a connection is gone.
 type Network struct {
 	w     *Cluster
 	links [][]*Link              // from, to; by id - 1
@@ -99,15 +100,16 @@ func (n *Network) Each(f func(l *Link)) {
 	}
 }
 
-// open returns whether the connection of a link can work, for which both directions have to. Nobody dials a node that was removed from the cluster,
-// but such a node dials the others if it is started.
+// open returns whether the connection of a link can work, for which both directions have to. Nobody
+// dials a node that was removed from the cluster, but such a node dials the others if it is
+// started.
 func (n *Network) open(l *Link) bool {
 	back := n.Link(l.To.ID, l.From.ID)
 	return l.From.Up() && l.To.Up() && l.To.Standing != Removed && !l.Cut && !back.Cut && !l.HalfOpen && !back.HalfOpen
 }
 
-// check looks at a link after a while, because its state may have changed. It breaks the connection if that can't work any more, and makes one if that
-// is possible.
+// check looks at a link after a while, because its state may have changed. It breaks the connection
+// if that can't work any more, and makes one if that is possible.
 func (n *Network) check(l *Link, after time.Duration) {
 	l.checked++
 	turn := l.checked
@@ -170,8 +172,8 @@ func (n *Network) started(p *Process) {
 	}
 }
 
-// ended breaks the connections of a process that has ended. Its kernel resets them. If a link is cut the reset does not arrive, and the other process
-// notices by keepalive.
+// ended breaks the connections of a process that has ended. Its kernel resets them. If a link is
+// cut the reset does not arrive, and the other process notices by keepalive.
 func (n *Network) ended(p *Process) {
 	for _, o := range n.w.Nodes {
 		if o == p.Node {
@@ -250,7 +252,8 @@ func (p *Process) Send(to int32, env transport.Envelope) {
 	}
 	w := n.w
 	if len(l.out[stream]) == 0 {
-		// Messages that are sent at one instant arrive together, as the transport sends those of many groups in one frame.
+		// Messages that are sent at one instant arrive together, as the transport sends those of
+		// many groups in one frame.
 		dest := l.peer
 		w.After(0, func() { n.flush(p, dest, l, stream) })
 		if k := len(n.free); k > 0 {
@@ -356,8 +359,8 @@ func (w *Cluster) traceMessage(l *Link, env *transport.Envelope) {
 	}
 }
 
-// lose drops a message. The sender is told once of all losses of a group within a short time. Rarely it is not told at all, as when a connection dies
-// with messages in its buffers.
+// lose drops a message. The sender is told once of all losses of a group within a short time.
+// Rarely it is not told at all, as when a connection dies with messages in its buffers.
 func (n *Network) lose(p *Process, l *Link, env *transport.Envelope) {
 	w := n.w
 	w.Counts["messages lost"]++
@@ -447,7 +450,8 @@ func (p *Process) tellCore(tell func(*nodepkg.Core)) {
 // callTimeout bounds a call whose context has no deadline, as in the transport.
 const callTimeout = 30 * time.Second
 
-// Call implements node.Peers. As with gRPC, the node that is called knows the caller's deadline, and hears that the caller has given up if the link is sound.
+// Call implements node.Peers. As with gRPC, the node that is called knows the caller's deadline,
+// and hears that the caller has given up if the link is sound.
 func (p *Process) Call(ctx context.Context, to int32, method uint16, body []byte) ([]byte, error) {
 	request, from := bytes.Clone(body), p.Node.ID
 	left := callTimeout
@@ -559,7 +563,8 @@ func (p *Process) Connected(to int32) bool {
 	return l != nil && l.up
 }
 
-// PeerVersion implements node.Peers. Half of the pairs of nodes speak the first release's protocol, if they may.
+// PeerVersion implements node.Peers. Half of the pairs of nodes speak the first release's protocol,
+// if they may.
 func (p *Process) PeerVersion(to int32) uint32 {
 	if !p.Connected(to) {
 		return 0

@@ -23,9 +23,11 @@ type Node struct {
 	ID      int32
 	FS      *vfs.Mem
 	Process *Process // nil while nothing runs
-	// boots counts the processes. A planned restart compares it to find out whether another one came first.
+	// boots counts the processes. A planned restart compares it to find out whether another one
+	// came first.
 	boots int
-	// The machine's clock showed elapsed at the simulated time since, and has run at rate from then on. The wall clock is ahead of it by skew.
+	// The machine's clock showed elapsed at the simulated time since, and has run at rate from then
+	// on. The wall clock is ahead of it by skew.
 	elapsed time.Duration
 	since   time.Time
 	rate    float64
@@ -77,9 +79,11 @@ type Process struct {
 	held     []func()      // callbacks that came while it was paused
 	later    []unit        // what was queued when it was paused
 	fatal    error
-	// Registered is true when the cluster knows the process's address, and everything that the node holds is open.
+	// Registered is true when the cluster knows the process's address, and everything that the node
+	// holds is open.
 	Registered bool
-	// cut is the number of disk operations until the power fails, -1 for never. cutKeep says what is left on the disk then.
+	// cut is the number of disk operations until the power fails, -1 for never. cutKeep says what
+	// is left on the disk then.
 	cut     int
 	cutKeep vfs.PowerCut
 }
@@ -134,7 +138,8 @@ func (n *Node) uptime() time.Duration {
 	return n.elapsed + d
 }
 
-// SetClockRate sets the rate at which the machine's time passes from then on. It is 1 for a correct clock.
+// SetClockRate sets the rate at which the machine's time passes from then on. It is 1 for a correct
+// clock.
 func (n *Node) SetClockRate(rate float64) {
 	n.elapsed, n.since, n.rate = n.uptime(), n.w.Clock.Now(), rate
 }
@@ -164,7 +169,8 @@ func (n *Node) Image() *metadata.Image { return n.Process.Core.Metadata().Image(
 // Up returns whether a process runs on the node. It may be paused.
 func (n *Node) Up() bool { return n.Process != nil && !n.Process.Dead }
 
-// Boot starts a process on the node. If cut is not negative the power fails after so many disk operations, and keep says what is left on the disk.
+// Boot starts a process on the node. If cut is not negative the power fails after so many disk
+// operations, and keep says what is left on the disk.
 func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 	w := n.w
 	if n.Ruined || n.Off || n.Standing == Discarded {
@@ -217,7 +223,8 @@ func Host(id int32) string { return fmt.Sprintf("sim-%d", id) }
 
 func raftAddr(id int32) string { return Host(id) + ":5001" }
 
-// endIfFatal ends a process that has reported a fatal error, as the server does, and checks that its disk is the reason.
+// endIfFatal ends a process that has reported a fatal error, as the server does, and checks that
+// its disk is the reason.
 func (p *Process) endIfFatal() {
 	if p.fatal == nil || p.Dead {
 		return
@@ -251,8 +258,8 @@ func (n *Node) ruin(why error) {
 
 func (n *Node) syncFired() bool { return n.SyncFault != nil && n.SyncFault.Fired() > 0 }
 
-// exit ends a process that stops by itself, and restarts it later. After a failed sync the kernel's page cache still has what was not written, until it
-// drops the page or the machine restarts.
+// exit ends a process that stops by itself, and restarts it later. After a failed sync the kernel's
+// page cache still has what was not written, until it drops the page or the machine restarts.
 func (n *Node) exit(restart time.Duration) {
 	n.endProcess()
 	n.FS.Kill()
@@ -302,8 +309,9 @@ func (n *Node) PowerCutWith(keep vfs.PowerCut) {
 	n.w.Counts["names lost"] += rep.NamesLost
 }
 
-// operation is called before each operation of the process on its disk. The power may fail here. The rest of the step then works on the old disk,
-// which is discarded: the next process gets a copy.
+// operation is called before each operation of the process on its disk. The power may fail here.
+// The rest of the step then works on the old disk, which is discarded: the next process gets a
+// copy.
 func (p *Process) operation(op vfs.Op, name string) {
 	if !p.Dead && p.Node.w.observer.Operation(p, op, name) {
 		return
@@ -323,7 +331,8 @@ func (p *Process) operation(op vfs.Op, name string) {
 	p.Node.RestartIn(p.Node.w.between(10*time.Millisecond, 1500*time.Millisecond))
 }
 
-// CutPower lets the machine's power fail in the middle of a step. The machine continues with a copy of the disk as the power cut leaves it.
+// CutPower lets the machine's power fail in the middle of a step. The machine continues with a copy
+// of the disk as the power cut leaves it.
 func (p *Process) CutPower(keep vfs.PowerCut) {
 	n := p.Node
 	old := n.FS
@@ -405,7 +414,8 @@ func (p *Process) leader(r *multiraft.Replica, st multiraft.Status) {
 	}
 }
 
-// cutAround arms a power cut, with the given probability, within the process's next disk operations. It returns whether it has.
+// cutAround arms a power cut, with the given probability, within the process's next disk
+// operations. It returns whether it has.
 func (p *Process) cutAround(probability float64, operations int) bool {
 	w := p.Node.w
 	if w.Healed || p.PowerCutArmed() || !w.chance(probability) {
@@ -415,7 +425,8 @@ func (p *Process) cutAround(probability float64, operations int) bool {
 	return true
 }
 
-// CutPowerAfter lets the power fail after so many disk operations of the process. keep says what is left on the disk.
+// CutPowerAfter lets the power fail after so many disk operations of the process. keep says what is
+// left on the disk.
 func (p *Process) CutPowerAfter(operations int, keep vfs.PowerCut) {
 	p.cut, p.cutKeep = operations, keep
 }

@@ -79,7 +79,8 @@ func (p *Process) config() *config.Node {
 	return c
 }
 
-// tuning returns what Config.Tune sets, with hooks for the Observer, and with member ids that the seed decides.
+// tuning returns what Config.Tune sets, with hooks for the Observer, and with member ids that the
+// seed decides.
 func (p *Process) tuning() *nodepkg.Tuning {
 	w := p.Node.w
 	t := &nodepkg.Tuning{Reserve: ReserveBytes, Ballast: ballastBytes}

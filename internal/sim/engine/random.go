@@ -13,10 +13,12 @@ type seededReader struct{ r *rand.ChaCha8 }
 // Read implements io.Reader.
 func (s seededReader) Read(b []byte) (int, error) { return s.r.Read(b) }
 
-// one allows one run at a time in a process, because crypto/rand.Reader belongs to the whole process.
+// one allows one run at a time in a process, because crypto/rand.Reader belongs to the whole
+// process.
 var one sync.Mutex
 
-// SeedRandom replaces crypto/rand.Reader by one that the seed decides, and returns a function that restores it.
+// SeedRandom replaces crypto/rand.Reader by one that the seed decides, and returns a function that
+// restores it.
 func SeedRandom(seed uint64) func() {
 	var key [32]byte
 	for i := range 8 {

@@ -9,8 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// scheduler runs everything on one thread. There are two kinds of work: actors are workers with a step function, tasks are code that waits and run
-// on coroutines. Units that are ready at the same instant run in an order that the seed decides. When nothing is ready, time moves to the next
+// scheduler runs everything on one thread. There are two kinds of work: actors are workers with a
+// step function, tasks are code that waits and run on coroutines. Units that are ready at the same
+// instant run in an order that the seed decides. When nothing is ready, time moves to the next
 // timer.
 type scheduler struct {
 	Clock     *clock.Sim
@@ -42,7 +43,8 @@ func (u unit) String() string {
 	return "a client"
 }
 
-// actor is a worker of a process. The scheduler calls step when ready returns true, or when the last step returned that there is more to do.
+// actor is a worker of a process. The scheduler calls step when ready returns true, or when the
+// last step returned that there is more to do.
 type actor struct {
 	p     *Process
 	name  string
@@ -55,8 +57,8 @@ type actor struct {
 	restUntil time.Time
 }
 
-// task is code that waits. It has a coroutine from its beginning to its end. Tasks of a process wait through the process's clock, those of clients
-// (p is nil) through thread.wait.
+// task is code that waits. It has a coroutine from its beginning to its end. Tasks of a process
+// wait through the process's clock, those of clients (p is nil) through thread.wait.
 type task struct {
 	s         *scheduler
 	p         *Process
@@ -204,7 +206,8 @@ func (s *scheduler) Recheck(p *Process) {
 	}
 }
 
-// queueReady queues the actors and tasks that have become ready in the processes that Recheck was called for.
+// queueReady queues the actors and tasks that have become ready in the processes that Recheck was
+// called for.
 func (w *Cluster) queueReady() {
 	for len(w.toRecheck) > 0 {
 		p := w.toRecheck[0]

@@ -6,17 +6,19 @@ import (
 	"time"
 )
 
-// trace is a hash of everything that happens in a run, in order. Two runs with the same hash are the same run. It also passes the events on as lines of
-// text, if a sink is set.
+// trace is a hash of everything that happens in a run, in order. Two runs with the same hash are
+// the same run. It also passes the events on as lines of text, if a sink is set.
 type trace struct {
 	Hash
 	sink func(string) // nil disables the lines, not the hash
 }
 
-// Hash is a fast hash of numbers and bytes. It is the same on every machine. The zero hash is ready for use.
+// Hash is a fast hash of numbers and bytes. It is the same on every machine. The zero hash is ready
+// for use.
 type Hash struct{ Sum uint64 }
 
-// Mix adds numbers to the hash. It does FNV's step on whole words, and then a shift so that high bits change low ones.
+// Mix adds numbers to the hash. It does FNV's step on whole words, and then a shift so that high
+// bits change low ones.
 func (t *Hash) Mix(values ...uint64) {
 	for _, v := range values {
 		t.Sum = (t.Sum ^ v) * 0x100000001b3

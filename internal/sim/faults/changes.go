@@ -9,13 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file changes which nodes the cluster has: a disk is emptied and its node replaced, a node joins, a node is drained and removed. Such a change
-// takes seconds, and an operator carries it out (operator.go). The changes have a plan of their own, since only one of them can be under way.
+// This file changes which nodes the cluster has: a disk is emptied and its node replaced, a node
+// joins, a node is drained and removed. Such a change takes seconds, and an operator carries it out
+// (operator.go). The changes have a plan of their own, since only one of them can be under way.
 //
-// Disks may be lost one at a time. A group of three replicas survives the loss of one disk. So every Raft group must have at least three voters, that
-// of the metadata as well, and no other disk may be in doubt. A lost disk no longer matters when all replicas of its node have been moved away, the
-// node was removed, and another node votes on the metadata in its place, as DescribeQuorum tells. Before that, a majority may include a voter that
-// has lost its log. A disk on which bits have changed is in doubt until it is replaced, and no other node leaves until then.
+// Disks may be lost one at a time. A group of three replicas survives the loss of one disk. So
+// every Raft group must have at least three voters, that of the metadata as well, and no other disk
+// may be in doubt. A lost disk no longer matters when all replicas of its node have been moved
+// away, the node was removed, and another node votes on the metadata in its place, as
+// DescribeQuorum tells. Before that, a majority may include a voter that has lost its log. A disk
+// on which bits have changed is in doubt until it is replaced, and no other node leaves until then.
 
 // changes are the faults of this kind.
 var changes = []*fault{
@@ -58,10 +61,12 @@ type change struct {
 
 func (w *Nemesis) changing() bool { return w.Change != nil && !w.Change.over }
 
-// leaving returns whether a node is about to leave. No other node may lose anything until it has left.
+// leaving returns whether a node is about to leave. No other node may lose anything until it has
+// left.
 func (w *Nemesis) leaving() bool { return w.changing() && w.Change.old != nil }
 
-// damagedMember returns a node on whose disk bits have changed, or nil. Its next start may find that it can't continue.
+// damagedMember returns a node on whose disk bits have changed, or nil. Its next start may find
+// that it can't continue.
 func (w *Nemesis) damagedMember() *engine.Node {
 	if i := slices.IndexFunc(w.Members, func(n *engine.Node) bool { return n.FlippedBits > 0 }); i >= 0 {
 		return w.Members[i]
@@ -81,7 +86,8 @@ func (w *Nemesis) mayHoldReplicas() (out []*engine.Node) {
 
 func (w *Nemesis) mayAdd() bool { return len(w.Nodes) < len(w.Founders)+maxJoining }
 
-// wipeDisk empties the disk of a node, preferably of a ruined one, and replaces the node. Sometimes the node is first started again under its old id.
+// wipeDisk empties the disk of a node, preferably of a ruined one, and replaces the node. Sometimes
+// the node is first started again under its old id.
 func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()
 	if w.changing() || !w.mayAdd() || w.Workload.Replication < 3 || img == nil || checks.CountVoters(img) < 3 {
@@ -107,8 +113,8 @@ func joinNode(w *Nemesis, _ *rand.Rand) bool {
 	return true
 }
 
-// drainNode removes a node, if the metadata has a majority of voters without it. If the other nodes are too few to hold all replicas, another node
-// joins first.
+// drainNode removes a node, if the metadata has a majority of voters without it. If the other nodes
+// are too few to hold all replicas, another node joins first.
 func drainNode(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()
 	few := len(w.Members) <= int(w.Workload.Replication)

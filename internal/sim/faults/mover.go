@@ -19,7 +19,8 @@ type mover struct {
 	w *Nemesis
 }
 
-// moveThrottled sets a throttle, and asks for moves. After a while it removes the throttle, changes it, or leaves it until the end of the run.
+// moveThrottled sets a throttle, and asks for moves. After a while it removes the throttle, changes
+// it, or leaves it until the end of the run.
 func moveThrottled(w *Nemesis, r *rand.Rand) bool {
 	if len(w.mayHoldReplicas()) <= int(w.Workload.Replication) || slices.Contains(w.Created, false) {
 		return false
@@ -68,14 +69,15 @@ func moveOne(w *Nemesis, r *rand.Rand) {
 	}
 }
 
-// drawThrottled draws the replicas that are throttled as leaders, and those that are throttled as followers.
+// drawThrottled draws the replicas that are throttled as leaders, and those that are throttled as
+// followers.
 func drawThrottled(r *rand.Rand) [2]string {
 	pairs := "0:1,0:2,0:4,1:1,1:3,1:5,2:2,2:6"
 	return engine.Pick(r, [2]string{"*", "*"}, [2]string{"*", ""}, [2]string{"", "*"}, [2]string{"*", pairs}, [2]string{pairs, "*"})
 }
 
-// throttle sets the rate of all nodes, and the throttled replicas of all topics. A rate below 0 removes the throttle. It tries until the cluster is
-// healed, and returns whether it has succeeded.
+// throttle sets the rate of all nodes, and the throttled replicas of all topics. A rate below 0
+// removes the throttle. It tries until the cluster is healed, and returns whether it has succeeded.
 func (m mover) throttle(rate int64, among [2]string) bool {
 	w := m.w
 	for first := true; first || !w.Healed; first = false {

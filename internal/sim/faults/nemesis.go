@@ -25,7 +25,8 @@ type Nemesis struct {
 	Plan []Event
 	// Only are the faults of the plan that happen, by their place in it; nil for all.
 	Only map[int]bool
-	// Storm lets the power fail again and again. It is nil if faults happen at the times of the plan.
+	// Storm lets the power fail again and again. It is nil if faults happen at the times of the
+	// plan.
 	Storm *Storm
 	// Change is the last change of which nodes the cluster has, nil before the first.
 	Change *change
@@ -46,8 +47,8 @@ func NewNemesis(l *clients.Load, plan []Event, only []int) *Nemesis {
 // happens returns whether a fault of the plan is to happen.
 func (w *Nemesis) happens(i int) bool { return w.Only == nil || w.Only[i] }
 
-// Event is a planned fault: when it happens, and the seed for its details. The whole plan is drawn before the run begins, so that a part of it can be
-// repeated.
+// Event is a planned fault: when it happens, and the seed for its details. The whole plan is drawn
+// before the run begins, so that a part of it can be repeated.
 type Event struct {
 	at   time.Duration // since the beginning of the run
 	kind *fault
@@ -108,7 +109,8 @@ var faults = []*fault{
 	{name: "coordinator paused", strike: pauseCoordinator},
 }
 
-// FaultNames returns the names of the faults that a plan may have, with storm those of a storm of power cuts.
+// FaultNames returns the names of the faults that a plan may have, with storm those of a storm of
+// power cuts.
 func FaultNames(storm bool) (names []string) {
 	all := slices.Concat(faults, changes)
 	if storm {
@@ -127,8 +129,9 @@ func setNoise(set func(n *engine.Noise, r *rand.Rand)) func(*Nemesis, *rand.Rand
 	}
 }
 
-// PlanFaults draws a subset of the faults, each with its own rate, so that rare combinations happen (Groce et al., "Swarm Testing", ISSTA 2012).
-// Sometimes the plan has only power cuts of the whole cluster.
+// PlanFaults draws a subset of the faults, each with its own rate, so that rare combinations happen
+// (Groce et al., "Swarm Testing", ISSTA 2012). Sometimes the plan has only power cuts of the whole
+// cluster.
 func PlanFaults(r *rand.Rand, chaos time.Duration, busy, bench bool) (plan []Event) {
 	rates := make([]float64, len(faults))
 	interval := engine.Pick(r, 150*ms, 300*ms, 900*ms)
@@ -444,7 +447,8 @@ func fullDisk(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// flipBits changes bits on the disk of a node. It is the same node in the whole run, so that a majority of the disks is always sound.
+// flipBits changes bits on the disk of a node. It is the same node in the whole run, so that a
+// majority of the disks is always sound.
 func flipBits(w *Nemesis, r *rand.Rand) bool {
 	if w.Workload.Replication < 3 {
 		return false
@@ -469,7 +473,8 @@ func flipBits(w *Nemesis, r *rand.Rand) bool {
 	return n.FlippedBits > 0
 }
 
-// moveReplicas asks for the replicas of a partition to be moved to other nodes, or cancels such a move.
+// moveReplicas asks for the replicas of a partition to be moved to other nodes, or cancels such a
+// move.
 func moveReplicas(w *Nemesis, r *rand.Rand) bool {
 	n := w.anyUp(r)
 	if n == nil || n.Process.Core == nil {
@@ -502,7 +507,8 @@ func moveReplicas(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// transactionPartitions returns the partitions of __transaction_state, and of the topic that transactional producers write to.
+// transactionPartitions returns the partitions of __transaction_state, and of the topic that
+// transactional producers write to.
 func (w *Nemesis) transactionPartitions(n *engine.Node) []metadata.PartitionRef {
 	return slices.DeleteFunc(checks.PartitionsOf(n.Image()), func(ref metadata.PartitionRef) bool {
 		return ref.Topic.Name != metadata.TransactionTopic && ref.Topic.Name != checks.TransactionTopic
@@ -529,7 +535,8 @@ func transfer(w *Nemesis, r *rand.Rand) bool {
 	return struck
 }
 
-// coordinator draws a node that coordinates groups or transactions, and returns it with the replica that makes it do so.
+// coordinator draws a node that coordinates groups or transactions, and returns it with the replica
+// that makes it do so.
 func (w *Nemesis) coordinator(r *rand.Rand) (*engine.Node, *multiraft.Replica) {
 	var nodes []*engine.Node
 	var led []*multiraft.Replica
@@ -561,7 +568,8 @@ func killCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// pauseCoordinator pauses a node that coordinates groups or transactions, long enough for another one to take over. When the node continues it does not know that.
+// pauseCoordinator pauses a node that coordinates groups or transactions, long enough for another
+// one to take over. When the node continues it does not know that.
 func pauseCoordinator(w *Nemesis, r *rand.Rand) bool {
 	n, _ := w.coordinator(r)
 	if n == nil || n.Process.Paused {
@@ -571,8 +579,9 @@ func pauseCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// moveCoordinator transfers the leadership of a partition of __consumer_offsets or __transaction_state. The old coordinator still runs, and may not know of the transfer for
-// a while.
+// moveCoordinator transfers the leadership of a partition of __consumer_offsets or
+// __transaction_state. The old coordinator still runs, and may not know of the transfer for a
+// while.
 func moveCoordinator(w *Nemesis, r *rand.Rand) bool {
 	n, v := w.coordinator(r)
 	if n == nil || len(w.Nodes) == 1 {
@@ -587,7 +596,8 @@ func moveCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// clockJump moves the wall clock of a machine forward or back. Raft only counts ticks, and is not affected.
+// clockJump moves the wall clock of a machine forward or back. Raft only counts ticks, and is not
+// affected.
 func clockJump(w *Nemesis, r *rand.Rand) bool {
 	n := w.anyNode(r)
 	n.JumpClock(engine.Between(r, -time.Minute, time.Minute))

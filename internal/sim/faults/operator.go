@@ -13,8 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// operator is a person who changes which nodes the cluster has, as the manual describes. It starts and stops processes, and asks the cluster for
-// everything else, again and again while there are faults.
+// operator is a person who changes which nodes the cluster has, as the manual describes. It starts
+// and stops processes, and asks the cluster for everything else, again and again while there are
+// faults.
 type operator struct {
 	*clients.Client
 	w  *Nemesis
@@ -32,7 +33,8 @@ func (w *Nemesis) operate(ch *change, do func(o *operator)) {
 	})
 }
 
-// replace empties the disk of a node, and replaces the node. If tried is true, the node is first started under its old id.
+// replace empties the disk of a node, and replaces the node. If tried is true, the node is first
+// started under its old id.
 func (w *Nemesis) replace(n *engine.Node, tried bool) {
 	n.Wipe()
 	w.operate(&change{kind: "a wiped node is replaced", old: n}, func(o *operator) {
@@ -129,7 +131,8 @@ func (o *operator) hasReplica(n *engine.Node) bool {
 	})
 }
 
-// requestReplica asks for a replica of a random partition to be moved to a node, unless one is already on its way.
+// requestReplica asks for a replica of a random partition to be moved to a node, unless one is
+// already on its way.
 func (o *operator) requestReplica(n *engine.Node) {
 	o.ch.doing = "a node that has joined is to get a replica"
 	from, img := o.anyServing()
@@ -152,7 +155,8 @@ func (o *operator) ask(n *engine.Node, moves []controller.Reassignment) {
 	}
 }
 
-// remove moves the replicas of a node to others, stops the node, and removes it from the cluster, until it is in no quorum.
+// remove moves the replicas of a node to others, stops the node, and removes it from the cluster,
+// until it is in no quorum.
 func (o *operator) remove(n *engine.Node) {
 	if o.w.Rules.Balanced && o.Rand.IntN(4) > 0 {
 		o.drainByItself(n)
@@ -164,7 +168,8 @@ func (o *operator) remove(n *engine.Node) {
 	}
 }
 
-// drainByItself has the cluster empty a node, and waits until it has. It returns early if the cluster refuses that, because the others can't take everything.
+// drainByItself has the cluster empty a node, and waits until it has. It returns early if the
+// cluster refuses that, because the others can't take everything.
 func (o *operator) drainByItself(n *engine.Node) {
 	o.ch.doing = "a node is to be drained"
 	for {
@@ -224,8 +229,8 @@ func (o *operator) evacuate(n *engine.Node) {
 	}
 }
 
-// replaceIn replaces a node in a list of nodes, mostly by the one that has joined for it. It returns false if the node is not in the list, or there is
-// no other.
+// replaceIn replaces a node in a list of nodes, mostly by the one that has joined for it. It
+// returns false if the node is not in the list, or there is no other.
 func (o *operator) replaceIn(n *engine.Node, to []int32) bool {
 	at := slices.Index(to, n.ID)
 	var spare []int32
@@ -244,7 +249,8 @@ func (o *operator) replaceIn(n *engine.Node, to []int32) bool {
 	return true
 }
 
-// unregistered stops a node and removes it from the cluster. It returns false if the node has been given replicas in the meantime.
+// unregistered stops a node and removes it from the cluster. It returns false if the node has been
+// given replicas in the meantime.
 func (o *operator) unregistered(n *engine.Node) bool {
 	o.ch.doing = "a stopped node is to be removed"
 	n.Off = true

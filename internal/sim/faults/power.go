@@ -15,8 +15,9 @@ import (
 // cutsOfARun is the least number of power cuts of the whole cluster in a run of Options.Power.
 const cutsOfARun = 100
 
-// What is counted in runs of Options.Power. CutsOfAll are the power cuts that came after the cluster had recovered from the one before: every
-// partition was read completely, and more batches were acknowledged. CutsInRecovery came earlier.
+// What is counted in runs of Options.Power. CutsOfAll are the power cuts that came after the
+// cluster had recovered from the one before: every partition was read completely, and more batches
+// were acknowledged. CutsInRecovery came earlier.
 const (
 	CutsOfAll       = "power cuts of the whole cluster"
 	CutsInRecovery  = "power cuts of the whole cluster while it recovers"
@@ -28,11 +29,14 @@ const (
 type moment struct {
 	// matches returns whether a disk operation starts the countdown. It is nil if none does.
 	matches func(op vfs.Op, name string) bool
-	// event is what starts the countdown instead: see Storm.Happened. If it is empty, too, the power fails after a random time.
+	// event is what starts the countdown instead: see Storm.Happened. If it is empty, too, the
+	// power fails after a random time.
 	event string
-	// spread is the greatest number of disk operations, on all machines, from there to the power cut.
+	// spread is the greatest number of disk operations, on all machines, from there to the power
+	// cut.
 	spread int
-	// early is true if the power cut does not wait until the cluster has recovered from the one before.
+	// early is true if the power cut does not wait until the cluster has recovered from the one
+	// before.
 	early bool
 }
 
@@ -69,8 +73,9 @@ const (
 // momentWithin is how long a moment may take to come. After that the power fails anyway.
 const momentWithin = 500 * ms
 
-// Storm lets the power of all machines fail again and again, as the plan says. Between two power cuts it reads every partition from its new leader,
-// checks that everything acknowledged is there, and waits until more has been acknowledged.
+// Storm lets the power of all machines fail again and again, as the plan says. Between two power
+// cuts it reads every partition from its new leader, checks that everything acknowledged is there,
+// and waits until more has been acknowledged.
 type Storm struct {
 	w    *Nemesis
 	next int // place in the plan
@@ -167,7 +172,8 @@ func (s *Storm) later(d time.Duration) {
 	})
 }
 
-// Observe is called every few milliseconds. It checks what has recovered since the last power cut, and decides whether the next one is due.
+// Observe is called every few milliseconds. It checks what has recovered since the last power cut,
+// and decides whether the next one is due.
 func (s *Storm) Observe() {
 	w := s.w
 	if w.Healed {
@@ -194,8 +200,9 @@ func (s *Storm) Observe() {
 	}
 }
 
-// within is how long the cluster may take to recover. If links lose messages, they also lose requests between nodes, which are sent again after five
-// seconds. A node that starts may lose several in a row before the others know its address.
+// within is how long the cluster may take to recover. If links lose messages, they also lose
+// requests between nodes, which are sent again after five seconds. A node that starts may lose
+// several in a row before the others know its address.
 func (s *Storm) within() time.Duration {
 	if s.w.Noise.Drop > 0 {
 		return 2 * checks.WritableWithin
@@ -203,7 +210,8 @@ func (s *Storm) within() time.Duration {
 	return checks.WritableWithin
 }
 
-// Over returns whether all power cuts of the plan have happened, and the cluster has recovered from the last one.
+// Over returns whether all power cuts of the plan have happened, and the cluster has recovered from
+// the last one.
 func (s *Storm) Over() bool {
 	return s.armed == nil && len(s.unread) == 0 && s.w.Model.Acked > s.acked
 }
@@ -235,7 +243,8 @@ func (s *Storm) Happened(event string) {
 	}
 }
 
-// strike lets the power of all machines fail, and arms the next power cut. If p is not nil, the power of its machine fails within the current step.
+// strike lets the power of all machines fail, and arms the next power cut. If p is not nil, the
+// power of its machine fails within the current step.
 func (s *Storm) strike(p *engine.Process) {
 	w, r := s.w, s.rand
 	kind := CutsInRecovery
@@ -305,7 +314,8 @@ func (s *Storm) readFromLeader(p *checks.Partition) bool {
 	return false
 }
 
-// check reads the log of a leader completely. It must be sound and without gaps, contain only what was sent, and contain everything acknowledged.
+// check reads the log of a leader completely. It must be sound and without gaps, contain only what
+// was sent, and contain everything acknowledged.
 func (s *Storm) check(p *checks.Partition, v *partition.Partition, node int32) {
 	w := s.w
 	start, hw := v.LogStart(), v.HighWatermark()

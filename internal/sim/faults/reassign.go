@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// reassign asks a node for moves. over returns true when the node has answered or its process has ended.
+// reassign asks a node for moves. over returns true when the node has answered or its process has
+// ended.
 func (w *Nemesis) reassign(n *engine.Node, asks []controller.Reassignment) (over func() bool) {
 	p, done := n.Process, false
 	var moves []*checks.Move

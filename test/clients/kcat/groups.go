@@ -22,7 +22,8 @@ type member struct {
 
 func (e env) join(ctx context.Context, group string, topics ...string) (*member, error) {
 	m := &member{}
-	// One at a time: range, the default, would give the only partition of every topic to the same member.
+	// One at a time: range, the default, would give the only partition of every topic to the same
+	// member.
 	args := []string{"-G", group, "-u", "-E", "-f", `%t %s\n`, "-X", "auto.offset.reset=earliest", "-X", "partition.assignment.strategy=roundrobin"}
 	m.cmd = e.command(ctx, append(args, topics...)...)
 	m.cmd.Stdout, m.cmd.Stderr = &m.out, io.MultiWriter(&m.err, os.Stderr)
@@ -65,7 +66,8 @@ func (e env) group(ctx context.Context) (_ string, err error) {
 			}
 		}
 	}()
-	// step waits for the assignment, and for every line that was written until then, from whichever member.
+	// step waits for the assignment, and for every line that was written until then, from whichever
+	// member.
 	step := func(written int, owned ...int) error {
 		return await(ctx, func() error {
 			seen := map[string]bool{}

@@ -45,8 +45,8 @@ func (e env) refused(ctx context.Context, setting, why string) error {
 	return nil
 }
 
-// session writes lines by one kcat and reads them by another, while the runner replaces all nodes' certificates, kills every node once, and lets the
-// time pass after which both must log in again.
+// session writes lines by one kcat and reads them by another, while the runner replaces all nodes'
+// certificates, kills every node once, and lets the time pass after which both must log in again.
 func (e env) session(ctx context.Context) (string, error) {
 	topic := e.topic("session")
 	if err := e.write(ctx, topic, "none", strings.NewReader(lines(0, 1))); err != nil { // which creates the topic
@@ -76,7 +76,8 @@ func (e env) session(ctx context.Context) (string, error) {
 	return "", await(ctx, func() error { return equal(out.String(), want) })
 }
 
-// feed is what a kcat reads that writes for a while: a line every few milliseconds, until over says how it went.
+// feed is what a kcat reads that writes for a while: a line every few milliseconds, until over says
+// how it went.
 type feed struct {
 	over <-chan error
 	n    int

@@ -1,5 +1,5 @@
-// Command kcat is the client matrix' program for kcat: it runs the kcat command and looks at what it prints. kcat makes topics by
-// writing to them, and administers nothing.
+// Command kcat is the client matrix' program for kcat: it runs the kcat command and looks at what
+// it prints. kcat makes topics by writing to them, and administers nothing.
 package main
 
 import (
@@ -79,7 +79,8 @@ func main() {
 // errUnsupported is the error of a case that kcat has no means for; its detail says which.
 var errUnsupported = errors.New("unsupported")
 
-// noTransactions: kcat's manual has an option for them, -X transactional.id, with which it puts all of its input into one.
+// noTransactions: kcat's manual has an option for them, -X transactional.id, with which it puts all
+// of its input into one.
 func noTransactions(context.Context) (string, error) {
 	return "one transaction for all that it reads, and no offsets in it", errUnsupported
 }
@@ -104,7 +105,8 @@ func (e env) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// write sends lines to partition 0, idempotently. -E: a broker that goes away is news to kcat, not the end.
+// write sends lines to partition 0, idempotently. -E: a broker that goes away is news to kcat, not
+// the end.
 func (e env) write(ctx context.Context, topic, codec string, in io.Reader, more ...string) error {
 	cmd := e.command(ctx, append([]string{"-P", "-E", "-t", topic, "-p", "0", "-z", codec, "-X", "enable.idempotence=true", "-X", "message.timeout.ms=100000"}, more...)...)
 	cmd.Stdin = in
@@ -173,7 +175,8 @@ func await(ctx context.Context, ask func() error) error {
 	}
 }
 
-// topics are what a group reads: of kcat's topics each has the broker's default number of partitions, one.
+// topics are what a group reads: of kcat's topics each has the broker's default number of
+// partitions, one.
 func (e env) topics() []string {
 	out := []string{e.topic("main")}
 	for i := range 3 {

@@ -12,12 +12,14 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// orderLines are what a kcat of the case "order" writes: more than a server takes before it must hold its client up.
+// orderLines are what a kcat of the case "order" writes: more than a server takes before it must
+// hold its client up.
 const orderLines = 100_000
 
-// order has kcat write as fast as it can as it does by default, without sequences and with as many requests under way as it likes, to one
-// partition: every line is stored once, in its place, also where kcat may not send anything again. The cluster is of its own, as nobody
-// may kill a leader meanwhile: what is under way then comes again in any order, with every server.
+// order has kcat write as fast as it can as it does by default, without sequences and with as many
+// requests under way as it likes, to one partition: every line is stored once, in its place, also
+// where kcat may not send anything again. The cluster is of its own, as nobody may kill a leader
+// meanwhile: what is under way then comes again in any order, with every server.
 func (e env) order(ctx context.Context) (_ string, err error) {
 	if server := os.Getenv("SERVER"); server != "" { // else it is a peer's, where nobody kills
 		dir := filepath.Join(os.Getenv("WORK"), "order")

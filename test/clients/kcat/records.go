@@ -54,7 +54,8 @@ func numbered(i int) string {
 	return fmt.Sprintf("record %d of the many that are looked at one by one, each of them", i)
 }
 
-// records sends many lines and reads them all; a leader dies when half are on their way, and another when half are read.
+// records sends many lines and reads them all; a leader dies when half are on their way, and
+// another when half are read.
 func (e env) records(ctx context.Context) (string, error) {
 	topic := e.topic("records")
 	began := time.Now()

@@ -1,6 +1,8 @@
-// Command record plays the conformance script against a cluster and writes down its answers: go run ./test/conformance/record -at host:port -to dir.
+// Command record plays the conformance script against a cluster and writes down its answers: go run
+// ./test/conformance/record -at host:port -to dir.
 //
-// With -outage it plays the script of an outage instead, in which it stops one of the brokers whose pids are named.
+// With -outage it plays the script of an outage instead, in which it stops one of the brokers whose
+// pids are named.
 package main
 
 import (

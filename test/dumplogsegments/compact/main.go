@@ -1,6 +1,7 @@
-// Command compact fills a compacted topic and __consumer_offsets until both have been compacted, and __transaction_state, for Kafka's
-// DumpLogSegments to read, on a server that it builds, starts and ends. What clients then read of the three is left in the folder, for the
-// tool's output to be compared with:
+// Command compact fills a compacted topic and __consumer_offsets until both have been compacted,
+// and __transaction_state, for Kafka's DumpLogSegments to read, on a server that it builds, starts
+// and ends. What clients then read of the three is left in the folder, for the tool's output to be
+// compared with:
 //
 //	TOPIC.offsets            the offset of every record that is left
 //	TOPIC.dir                the directory of its partition
@@ -63,8 +64,8 @@ func run(ctx context.Context, dir, brokers string) error {
 	if err != nil {
 		return err
 	}
-	// A server that ends has a checkpoint of everything, so the next one can compact at once. What clients read is read when nothing
-	// changes any more.
+	// A server that ends has a checkpoint of everything, so the next one can compact at once. What
+	// clients read is read when nothing changes any more.
 	for _, step := range []struct {
 		config string
 		do     func(context.Context, []string) error
@@ -196,7 +197,8 @@ func members(ctx context.Context, brokers []string) error {
 	return nil
 }
 
-// transactions writes one that is committed, one that is aborted and one that stays open, each with a transactional id of that name.
+// transactions writes one that is committed, one that is aborted and one that stays open, each with
+// a transactional id of that name.
 func transactions(ctx context.Context, adm *kadm.Client, brokers []string) error {
 	if _, err := adm.CreateTopic(ctx, 1, 1, nil, "payments"); err != nil {
 		return err

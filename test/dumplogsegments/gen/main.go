@@ -1,6 +1,7 @@
-// Command gen writes a log of every codec and shape of record into a directory, for Kafka's DumpLogSegments to read. It
-// prints how many batches and records there are. The file <directory>.aborted gets what the tool should say of the
-// aborted transactions in the sealed segments.
+// Command gen writes a log of every codec and shape of record into a directory, for Kafka's
+// DumpLogSegments to read. It prints how many batches and records there are. The file
+// <directory>.aborted gets what the tool should say of the aborted transactions in the sealed
+// segments.
 package main
 
 import (
@@ -113,7 +114,8 @@ func transaction(l *segment.Log, i int) error {
 	return l.Append(append(data, marker...))
 }
 
-// batch builds the i-th batch: codecs take turns, and so do plain, idempotent, LogAppendTime and header-laden ones.
+// batch builds the i-th batch: codecs take turns, and so do plain, idempotent, LogAppendTime and
+// header-laden ones.
 func batch(i int, base int64) ([]byte, int, error) {
 	b := record.NewBuilder()
 	b.BaseOffset, b.LeaderEpoch, b.Codec = base, int32(1+i/150), record.Codec(i%5)

@@ -36,8 +36,9 @@ var seedOf = regexp.MustCompile(`\bseed (\d+)\b`)
 
 // test runs a package's tests, all of them if c names none, until the first that fails.
 func (t *tree) test(ctx context.Context, c mutants.Catch, timeout time.Duration) result {
-	// The timeout of go test covers the tests only, and shows where they are stuck. This one covers the build too, which may include the whole standard library
-	// if nothing was built with -trimpath before.
+	// The timeout of go test covers the tests only, and shows where they are stuck. This one covers
+	// the build too, which may include the whole standard library if nothing was built with
+	// -trimpath before.
 	ctx, cancel := context.WithTimeout(ctx, timeout+10*time.Minute)
 	defer cancel()
 	args := []string{"test", "-json", "-trimpath", "-vet=off", "-count=1", "-failfast", "-timeout", timeout.String()}

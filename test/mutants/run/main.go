@@ -1,5 +1,5 @@
-// Command run plants each mutant of test/mutants in a copy of the module and shows which test catches it, and how fast. Its exit code is 0 only if every
-// mutant is caught.
+// Command run plants each mutant of test/mutants in a copy of the module and shows which test
+// catches it, and how fast. Its exit code is 0 only if every mutant is caught.
 //
 //		go run ./test/mutants/run [-only id,id] [-sample] [-list] [-workers n] [-sim seeds]
 //
@@ -128,7 +128,8 @@ func wanted(id, only string) bool {
 	return only == "" || slices.ContainsFunc(strings.Split(only, ","), func(s string) bool { return s != "" && strings.HasPrefix(id, s) })
 }
 
-// plant distributes the mutants among the copies, and returns the verdicts in the order of the mutants.
+// plant distributes the mutants among the copies, and returns the verdicts in the order of the
+// mutants.
 func plant(ctx context.Context, copies []*tree, list []*mutants.Mutant) []verdict {
 	out := make([]verdict, len(list))
 	next := make(chan int, len(list))

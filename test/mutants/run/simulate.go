@@ -15,7 +15,8 @@ import (
 
 var violation = regexp.MustCompile(`(?m)^seed (\d+): `)
 
-// simulate runs the simulator on the tree with its mutant, and returns the first seed that broke a promise, or why there is none.
+// simulate runs the simulator on the tree with its mutant, and returns the first seed that broke a
+// promise, or why there is none.
 func (t *tree) simulate(ctx context.Context, m *mutants.Mutant) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*t.timeout)
 	defer cancel()

@@ -67,8 +67,8 @@ func copyTree(root string, o options) (*tree, error) {
 
 func (t *tree) remove() { _ = os.RemoveAll(t.dir) }
 
-// passes runs the tests that must catch the mutants on the unchanged tree. A test that fails is run once more by itself, because a test may fail on a busy
-// machine.
+// passes runs the tests that must catch the mutants on the unchanged tree. A test that fails is run
+// once more by itself, because a test may fail on a busy machine.
 func (t *tree) passes(ctx context.Context, list []*mutants.Mutant) error {
 	var errs []error
 	for _, c := range union(list) {
@@ -145,7 +145,8 @@ func (t *tree) tests(ctx context.Context, m *mutants.Mutant, undo func()) (v ver
 		v.how = "SURVIVED"
 		return v
 	}
-	// The tests that the mutant names have missed it. Run all tests of the packages concerned, and the simulator.
+	// The tests that the mutant names have missed it. Run all tests of the packages concerned, and
+	// the simulator.
 	for _, pkg := range concerned(m) {
 		r := t.test(ctx, mutants.Catch{Package: pkg}, 2*t.timeout)
 		if r.err != nil {
@@ -161,7 +162,8 @@ func (t *tree) tests(ctx context.Context, m *mutants.Mutant, undo func()) (v ver
 	return v
 }
 
-// passesWithout removes the mutant and runs the test that caught it once more, because the test may have failed for another reason.
+// passesWithout removes the mutant and runs the test that caught it once more, because the test may
+// have failed for another reason.
 func (t *tree) passesWithout(ctx context.Context, undo func(), pkg, test string) bool {
 	undo()
 	r := t.test(ctx, mutants.Catch{Package: pkg, Tests: []string{test}}, t.timeout)
@@ -197,7 +199,8 @@ func concerned(m *mutants.Mutant) []string {
 	return slices.DeleteFunc(out, func(pkg string) bool { return strings.HasPrefix(pkg, "./cmd") })
 }
 
-// change writes the files that the mutant changes, and returns a function that restores them. It may be called more than once.
+// change writes the files that the mutant changes, and returns a function that restores them. It
+// may be called more than once.
 func (t *tree) change(m *mutants.Mutant) (undo func(), err error) {
 	files, err := m.Apply(t.dir)
 	if err != nil {

@@ -34,7 +34,8 @@ func New(t testing.TB, name string) *Authority {
 	return &Authority{Authority: a, PEM: p.Certificate, t: t}
 }
 
-// Dir returns a new directory with the certificate of a node that is reached at 127.0.0.1 and localhost.
+// Dir returns a new directory with the certificate of a node that is reached at 127.0.0.1 and
+// localhost.
 func (a *Authority) Dir(id int32) string {
 	a.t.Helper()
 	dir := a.t.TempDir()
@@ -42,8 +43,8 @@ func (a *Authority) Dir(id int32) string {
 	return dir
 }
 
-// Renew replaces the files of a directory: a certificate for a node that is valid for a time, and the authorities that the node
-// trusts.
+// Renew replaces the files of a directory: a certificate for a node that is valid for a time, and
+// the authorities that the node trusts.
 func (a *Authority) Renew(dir string, id int32, valid time.Duration, trusted ...*Authority) {
 	a.t.Helper()
 	p, err := a.Node(id, []string{"127.0.0.1", "::1", "localhost"}, valid)
@@ -61,8 +62,8 @@ func (a *Authority) Renew(dir string, id int32, valid time.Duration, trusted ...
 	}
 }
 
-// ClientConfig returns the configuration of a client that trusts the authority. If name is not empty, the client has a certificate
-// that is valid for a time.
+// ClientConfig returns the configuration of a client that trusts the authority. If name is not
+// empty, the client has a certificate that is valid for a time.
 func (a *Authority) ClientConfig(name string, valid time.Duration) *tls.Config {
 	a.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}

@@ -39,7 +39,8 @@ func (d *driver) Nodes(context.Context) (int, error) {
 	return len(m.Brokers), nil
 }
 
-// SetTopicConfig replaces everything that is set on the topic: this version knows AlterConfigs alone.
+// SetTopicConfig replaces everything that is set on the topic: this version knows AlterConfigs
+// alone.
 func (d *driver) SetTopicConfig(ctx context.Context, topic, name, value string) error {
 	r, err := d.adm.AlterConfigs(ctx, []kafka.ConfigResource{{Type: kafka.ResourceTopic, Name: topic, Config: []kafka.ConfigEntry{{Name: name, Value: value}}}})
 	for _, one := range r {

@@ -1,4 +1,5 @@
-// Command confluent-kafka-go is the client matrix' program for github.com/confluentinc/confluent-kafka-go/v2, and so for librdkafka.
+// Command confluent-kafka-go is the client matrix' program for
+// github.com/confluentinc/confluent-kafka-go/v2, and so for librdkafka.
 package main
 
 import (

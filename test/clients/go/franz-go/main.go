@@ -148,7 +148,8 @@ func (d *driver) Join(group, topic string) (matrix.Member, error) {
 	}
 	cl, err := d.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(), kgo.OnPartitionsAssigned(add),
 		kgo.OnPartitionsRevoked(remove), kgo.OnPartitionsLost(remove), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		// A coordinator that dies before the rebalance has not noted that a member left: it is out when its session is.
+		// A coordinator that dies before the rebalance has not noted that a member left: it is out
+		// when its session is.
 		kgo.SessionTimeout(10*time.Second))
 	r.cl = cl
 	return member{r, topic}, err

@@ -100,7 +100,8 @@ func (p *producer) send(topic string, r matrix.Record, done func(error)) {
 	for _, h := range r.Headers {
 		m.Headers = append(m.Headers, kafka.Header{Key: h.Key, Value: h.Value})
 	}
-	// kafka-go does not try again while a partition has no leader, which others' kills bring about: its user does.
+	// kafka-go does not try again while a partition has no leader, which others' kills bring about:
+	// its user does.
 	m.WriterData = meta{int(r.Partition), func(err error) {
 		if err == nil || errors.Is(err, matrix.ErrTooLarge) || !strings.Contains(err.Error(), "no leader") {
 			done(err)
@@ -168,7 +169,8 @@ func (r reader) Next(ctx context.Context) (matrix.Record, error) {
 	return record(m), err
 }
 
-// member reads the partitions of each generation with readers of their own, as kafka-go's example of a ConsumerGroup does.
+// member reads the partitions of each generation with readers of their own, as kafka-go's example
+// of a ConsumerGroup does.
 type member struct {
 	d        *driver
 	group    *kafka.ConsumerGroup

@@ -139,7 +139,8 @@ type checker struct {
 // mayDiffer is by how many places a record may be out of order that was sent without idempotence.
 const mayDiffer = 10000
 
-// check takes the next record read. Without idempotence records may come again, and overtake others that the client has to repeat.
+// check takes the next record read. Without idempotence records may come again, and overtake others
+// that the client has to repeat.
 func (c *checker) check(got Record, sent func(i int) Record) error {
 	if got.Offset != c.offset {
 		return fmt.Errorf("offset %d instead of %d", got.Offset, c.offset)

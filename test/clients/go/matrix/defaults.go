@@ -9,11 +9,13 @@ import (
 	"time"
 )
 
-// Defaults, as the codec of NewProducer, asks for a producer with the client's own settings: nothing but the brokers is set.
+// Defaults, as the codec of NewProducer, asks for a producer with the client's own settings:
+// nothing but the brokers is set.
 const Defaults = ""
 
-// defaults sends records with the client's own settings and without times, as a short program does, and finds them all by
-// reading and by time. A client whose own retries end before a new leader is there is handed the record again.
+// defaults sends records with the client's own settings and without times, as a short program does,
+// and finds them all by reading and by time. A client whose own retries end before a new leader is
+// there is handed the record again.
 func (s *suite) defaults(ctx context.Context) (string, error) {
 	const total = 1000
 	topic := s.topic("defaults")

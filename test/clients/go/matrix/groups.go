@@ -141,7 +141,8 @@ func (s *suite) commit(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Whoever is made to join again by a coordinator that moved may go back to what is committed, but no further, and skips nothing.
+	// Whoever is made to join again by a coordinator that moved may go back to what is committed,
+	// but no further, and skips nothing.
 	read := func(m Member, at map[int32]int64, until func() bool) error {
 		start := maps.Clone(at)
 		for !until() {

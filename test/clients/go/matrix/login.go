@@ -57,7 +57,8 @@ func (s *suite) foreignAuthority(ctx context.Context) (string, error) {
 	return "", s.refused(ctx, wrong, `(?i)certificate`)
 }
 
-// refused connects with a wrong setting. The client must tell at once that it is not let in, and why.
+// refused connects with a wrong setting. The client must tell at once that it is not let in, and
+// why.
 func (s *suite) refused(ctx context.Context, wrong Login, why string) error {
 	e := s.Env
 	e.Login, e.Once = &wrong, true
@@ -95,8 +96,9 @@ func (s *suite) refused(ctx context.Context, wrong Login, why string) error {
 
 const sessionBatch = 10 // records
 
-// session sends records and reads them, a few at a time, while the runner replaces all nodes' certificates, kills every node once, and
-// lets the time pass after which the client must log in again.
+// session sends records and reads them, a few at a time, while the runner replaces all nodes'
+// certificates, kills every node once, and lets the time pass after which the client must log in
+// again.
 func (s *suite) session(ctx context.Context) (string, error) {
 	topic, b := s.topic("session"), base()
 	if err := s.create(ctx, topic, 1); err != nil {

@@ -1,5 +1,5 @@
-// Package matrix holds the cases of the client matrix for clients written in Go. A client's program implements Driver with the
-// client's own calls, and Main does the rest: see ../../README.md.
+// Package matrix holds the cases of the client matrix for clients written in Go. A client's program
+// implements Driver with the client's own calls, and Main does the rest: see ../../README.md.
 package matrix
 
 import (
@@ -34,7 +34,8 @@ type Header struct {
 	Value []byte
 }
 
-// Start is where a reader begins: at an offset, or at the first record of Time or later if that is set.
+// Start is where a reader begins: at an offset, or at the first record of Time or later if that is
+// set.
 type Start struct {
 	Offset    int64
 	Time      time.Time
@@ -47,7 +48,8 @@ const (
 	Latest   = -1
 )
 
-// ErrTooLarge is what a Producer tells done when the broker has refused a record with MESSAGE_TOO_LARGE.
+// ErrTooLarge is what a Producer tells done when the broker has refused a record with
+// MESSAGE_TOO_LARGE.
 var ErrTooLarge = errors.New("MESSAGE_TOO_LARGE")
 
 // Unsupported is an error that says that the client has no such thing.
@@ -57,7 +59,8 @@ func (u Unsupported) Error() string { return string(u) }
 
 // Producer sends records with acks=all.
 type Producer interface {
-	// Send hands a record over and may block while much is under way. done is called once, from any goroutine.
+	// Send hands a record over and may block while much is under way. done is called once, from any
+	// goroutine.
 	Send(topic string, r Record, done func(error))
 	// Close waits for everything sent.
 	Close() error
@@ -69,7 +72,8 @@ type Reader interface {
 	Close() error
 }
 
-// Member is a consumer in a group that begins at partitions' beginnings where nothing is committed and commits only when told to.
+// Member is a consumer in a group that begins at partitions' beginnings where nothing is committed
+// and commits only when told to.
 type Member interface {
 	// Owned lists the partitions that are assigned now.
 	Owned() []int32
@@ -84,7 +88,8 @@ type Member interface {
 type Driver interface {
 	// Idempotent says whether the client's producers are.
 	Idempotent() bool
-	// NewProducer makes a producer that lets records of up to maxBytes through, or, if codec is Defaults, one with the client's own settings.
+	// NewProducer makes a producer that lets records of up to maxBytes through, or, if codec is
+	// Defaults, one with the client's own settings.
 	NewProducer(codec string, maxBytes int) (Producer, error)
 	NewReader(topic string, partition int32, start Start) (Reader, error)
 	Join(group, topic string) (Member, error)
@@ -106,7 +111,8 @@ type Driver interface {
 	DescribeGroup(ctx context.Context, group string) (state string, members int, err error)
 	DeleteGroup(ctx context.Context, group string) error
 	Committed(ctx context.Context, group, topic string) (map[int32]int64, error)
-	// Offsets asks for Earliest, Latest or the first record of a time in milliseconds or later (-1 or the end: there is none).
+	// Offsets asks for Earliest, Latest or the first record of a time in milliseconds or later (-1
+	// or the end: there is none).
 	Offsets(ctx context.Context, topic string, at int64) (map[int32]int64, error)
 	DeleteRecords(ctx context.Context, topic string, partition int32, before int64) error
 	Close() error
@@ -121,7 +127,8 @@ type Env struct {
 	Once            bool   // the client is to try once to reach the nodes, where it can be told so
 }
 
-// Main runs every case and prints its line. module is the client's, for its version; more goes behind it.
+// Main runs every case and prints its line. module is the client's, for its version; more goes
+// behind it.
 func Main(client, module, more string, open func(Env) (Driver, error)) {
 	log.SetPrefix(client + ": ")
 	e := Env{Bootstrap: strings.Split(os.Getenv("BOOTSTRAP"), ","), Prefix: os.Getenv("PREFIX"), Control: os.Getenv("CONTROL")}
@@ -217,7 +224,8 @@ func inOrder(steps ...func() error) error {
 	return nil
 }
 
-// change makes a change until a look finds it: its answer may get lost with a node, and a node may be down just then.
+// change makes a change until a look finds it: its answer may get lost with a node, and a node may
+// be down just then.
 func change(ctx context.Context, what string, do func() error, ok func() (bool, error)) error {
 	var last time.Time
 	var failed error

@@ -47,8 +47,8 @@ func (s *suite) records(ctx context.Context) (string, error) {
 	return detail, nil
 }
 
-// killer kills a leader once a count reaches half; pass holds back at three quarters until it is dead, so that there is work
-// left for the next leader.
+// killer kills a leader once a count reaches half; pass holds back at three quarters until it is
+// dead, so that there is work left for the next leader.
 type killer struct {
 	half, gate int64
 	count      atomic.Int64

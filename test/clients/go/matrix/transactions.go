@@ -11,17 +11,19 @@ import (
 	"time"
 )
 
-// Exchange reads a topic as a member of a group, with read_committed, and writes in transactions that commit what it has read.
+// Exchange reads a topic as a member of a group, with read_committed, and writes in transactions
+// that commit what it has read.
 type Exchange interface {
 	Producer // whose Close leaves the group, too
 	Begin() error
 	Next(ctx context.Context) (Record, error)
-	// End commits the transaction or aborts it, and says whether it is committed. If it is not, Next goes on behind the last one that is. After an error
-	// the exchange is of no use any more.
+	// End commits the transaction or aborts it, and says whether it is committed. If it is not,
+	// Next goes on behind the last one that is. After an error the exchange is of no use any more.
 	End(ctx context.Context, commit bool) (committed bool, err error)
 }
 
-// ErrFenced is the error of an exchange that has been replaced by another one with its transactional id.
+// ErrFenced is the error of an exchange that has been replaced by another one with its
+// transactional id.
 var ErrFenced = errors.New("fenced")
 
 // Isolation levels of a reader.
@@ -77,7 +79,8 @@ func (s *suite) transactions(ctx context.Context) (string, error) {
 	return "", e.compare(ctx)
 }
 
-// exchange does a transaction. Each fourth is aborted, and leaders are killed in the middle of some.
+// exchange does a transaction. Each fourth is aborted, and leaders are killed in the middle of
+// some.
 func (s *exchanging) exchange(ctx context.Context, n int) (committed bool, err error) {
 	acks := make(chan error, exchangeSize)
 	next, failed := s.answer(ctx, n, acks)
@@ -139,7 +142,8 @@ func (s *exchanging) answer(ctx context.Context, n int, acks chan<- error) (next
 	return next, nil
 }
 
-// killFor kills the leader of a partition, or the transaction's coordinator, during some of the transactions.
+// killFor kills the leader of a partition, or the transaction's coordinator, during some of the
+// transactions.
 func (s *exchanging) killFor(ctx context.Context, n int) error {
 	switch n {
 	case 2:
@@ -164,7 +168,8 @@ func allAcked(ctx context.Context, acks <-chan error) error {
 	return nil
 }
 
-// fence begins a transaction, which another exchange with the same transactional id then aborts. That one writes the last record of each partition.
+// fence begins a transaction, which another exchange with the same transactional id then aborts.
+// That one writes the last record of each partition.
 func (s *exchanging) fence(ctx context.Context) error {
 	one := func(x Exchange, value string) error {
 		if err := x.Begin(); err != nil {
@@ -196,7 +201,8 @@ func (s *exchanging) fence(ctx context.Context) error {
 	return second.Close()
 }
 
-// compare reads the answers: those that are committed are there once each, and the others, whoever wants to see them.
+// compare reads the answers: those that are committed are there once each, and the others, whoever
+// wants to see them.
 func (s *exchanging) compare(ctx context.Context) error {
 	committed, err := s.answers(ctx, Committed)
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// newSCRAM makes the client's side of SCRAM-SHA-256, which sarama's users bring, as its manual says.
+// newSCRAM makes the client's side of SCRAM-SHA-256, which sarama's users bring, as its manual
+// says.
 func newSCRAM() sarama.SCRAMClient { return &scramClient{} }
 
 type scramClient struct{ *scram.ClientConversation }

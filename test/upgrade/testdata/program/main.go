@@ -1,5 +1,5 @@
-// Command program was written against the package chronik of the previous release, and uses all of it: go run . DIR starts a broker on
-// DIR, writes a record, and prints all records that are there.
+// Command program was written against the package chronik of the previous release, and uses all of
+// it: go run . DIR starts a broker on DIR, writes a record, and prints all records that are there.
 package main
 
 import (
