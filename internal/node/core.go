@@ -138,10 +138,10 @@ type Core struct {
 	unwatch func() // stops watching the metadata; nil before Start
 }
 
-// openCore opens the parts, each after those that it needs. A node that joins a cluster first asks
+// OpenCore opens the parts, each after those that it needs. A node that joins a cluster first asks
 // it for its place, for as long as ctx lives. After an error the process must end, because parts
 // may be left open.
-func openCore(ctx context.Context, env CoreConfig) (*Core, error) {
+func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c := &Core{env: env, cfg: env.Config, log: env.Logger, tasks: clock.Group{Clock: env.Clock}}
 	if env.Tune != nil {
 		c.tune = *env.Tune

@@ -313,7 +313,7 @@ func (n *Node) run() error {
 	if n.tokens != nil {
 		core.Tokens = n.tokens.Check
 	}
-	c, err := openCore(n.ctx, core)
+	c, err := OpenCore(n.ctx, core)
 	if err != nil {
 		return err
 	}
