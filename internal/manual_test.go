@@ -153,3 +153,17 @@ func headings(text string) map[string]bool {
 	}
 	return anchors
 }
+
+// A manual grows with each change unless something holds it. Before a passage goes, its reasons,
+// limits, formats and steps move to the page or the code where a reader looks for them.
+func TestTheManualStaysShort(t *testing.T) {
+	words := 0
+	for path, text := range manual(t) {
+		if strings.HasPrefix(path, "../docs/") {
+			words += len(strings.Fields(text))
+		}
+	}
+	if words == 0 || words > 40_000 {
+		t.Errorf("docs/ has %d words, and may have 40,000", words)
+	}
+}
