@@ -342,15 +342,14 @@ func (op *fetchOp) failed(r *fetchRead, err error) {
 }
 
 // mayFollow says whether the replica on this node answers although it does not lead. A replica that
-// lags sends the consumers of its rack back to the leader: they would get nothing until it has
-// caught up.
+// does not keep up sends the consumers of its rack back to the leader: they would get nothing here.
 func (op *fetchOp) mayFollow(raftGroup uint64) bool {
 	cluster := op.b.cfg.Cluster
 	node, epoch := cluster.Leader(raftGroup)
 	if node < 0 || node == cluster.NodeID() {
 		return false
 	}
-	return op.rc.Mode.OneAddress || op.nearby && !cluster.Lags(raftGroup, cluster.NodeID()) || !op.b.leaderChanges.Old(raftGroup, epoch)
+	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.b.leaderChanges.Old(raftGroup, epoch)
 }
 
 // currentLeader is otherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH

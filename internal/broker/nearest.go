@@ -200,5 +200,14 @@ func sound(p Partition) bool {
 func (b *Broker) serves(p *metadata.Partition, local Partition, offset int64) bool {
 	self := b.cfg.Cluster.NodeID()
 	adding, _ := p.Moves()
-	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && !b.cfg.Cluster.Lags(p.Group, self) && sound(local)
+	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(b.cfg.Cluster, p.Group) && sound(local)
+}
+
+// keepsUp says whether this node's replica, a follower, gets new records without delay. A replica
+// that moves away may have left its Raft group. Then it gets none, and is not reported as lagging.
+func keepsUp(cluster Cluster, raftGroup uint64) bool {
+	self := cluster.NodeID()
+	p := cluster.Image().Groups.At(raftGroup).Partition
+	here := func(r metadata.Replica) bool { return r.Node == self }
+	return p != nil && slices.ContainsFunc(p.Target(), here) && !cluster.Lags(raftGroup, self)
 }

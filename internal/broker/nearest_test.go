@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
@@ -195,3 +196,35 @@ func (p closingPoll) Wait(Partition, int64, bool) {
 }
 func (p closingPoll) C() <-chan struct{} { return p.c }
 func (p closingPoll) Cancel()            {}
+
+// A replica that has left its Raft group gets no more records, and no leader reports it as lagging.
+// It stays open until the metadata have ended the move and a leader has confirmed that.
+func TestAConsumerLeavesAReplicaThatMovesAway(t *testing.T) {
+	for _, ended := range []bool{false, true} {
+		f, topic, _ := newRackFleet(t)
+		n, d := f.nodes[2], f.part("t", 0)
+		n.b.leaderChanges.Old(d.group, 3)
+		n.b.leaderChanges.Age = -1
+		d.mu.Lock()
+		d.followerHW = 0
+		d.mu.Unlock()
+		moved, p := *topic, *topic.Partitions[0]
+		moved.Partitions = []*metadata.Partition{&p}
+		if ended {
+			p.Replicas = p.Replicas[:1]
+		} else {
+			p.Change = &metadata.Change{Target: []uint64{p.Replicas[0].ID}}
+		}
+		f.editImage(func(img *metadata.Image) { metadatatest.Put(img, &moved) })
+		got := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t, "one"), 12, fetchReq(topic, 0, 0)))
+		if len(got.RecordBatches) == 0 {
+			t.Errorf("move ended %v, one address: no records, end %d", ended, got.HighWatermark)
+		}
+		req := rackReq(topic, "r2", 0)
+		req.MaxWaitMillis = 0
+		got = firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, req))
+		if got.ErrorCode != kerr.NotLeaderForPartition.Code {
+			t.Errorf("move ended %v, in the rack: error %d", ended, got.ErrorCode)
+		}
+	}
+}
