@@ -17,7 +17,7 @@ type Console interface {
 }
 
 // Proofs are ways in which visitors prove who they are.
-type Proofs struct{ Certificates, Passwords bool }
+type Proofs struct{ Certificates, Passwords, Tokens bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
 type Visitor struct {
@@ -91,6 +91,10 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 // errToken refuses a token. The log says why.
 var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
 
+// errNoTokens refuses a valid token that would open no Kafka listener.
+var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node admits you by a " +
+	"token alone, so the console takes tokens only with --console-access users"}
+
 // proven identifies the visitor by a token or a certificate. A proxy that logs users in passes on
 // their tokens, and has a certificate of its own.
 func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
@@ -105,6 +109,9 @@ func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", errToken, err)
+		}
+		if refuses.Tokens {
+			return errNoTokens
 		}
 		v.Certificate, how = who.Name(), "token"
 		v.Valid = func() bool { return time.Now().Before(ends) }

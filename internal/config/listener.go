@@ -285,6 +285,19 @@ func (n *Node) ConsoleFor() string {
 // issued to read metrics must not begin to read records with an upgrade. saslPasswords says whether
 // a mechanism with passwords is enabled.
 func (n *Node) ConsoleTakes(saslPasswords bool) (certificates, passwords bool) {
+	return n.consoleTakes(func(Protocol) bool { return saslPasswords })
+}
+
+// ConsoleTakesTokens reports whether tokens open the console, by the rule of ConsoleTakes.
+// withoutTLS says whether SASL listeners without TLS take tokens.
+func (n *Node) ConsoleTakesTokens(withoutTLS bool) bool {
+	_, tokens := n.consoleTakes(func(p Protocol) bool { return p.TLS() || withoutTLS })
+	return tokens
+}
+
+// consoleTakes reports whether certificates and one kind of SASL's secrets open the console.
+// offered says whether a protocol has a mechanism for that kind.
+func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets bool) {
 	if n.ConsoleAccess != "" {
 		return true, true
 	}
@@ -292,14 +305,14 @@ func (n *Node) ConsoleTakes(saslPasswords bool) (certificates, passwords bool) {
 		switch {
 		case l.Local() && !n.AdminIsLocal() && n.CertsDir != "": // without TLS, passwords are local
 		case l.Protocol.SASL():
-			passwords = passwords || saslPasswords && l.ClientAuth != ClientAuthRequired
+			secrets = secrets || offered(l.Protocol) && l.ClientAuth != ClientAuthRequired
 		case l.ClientAuth == ClientAuthRequired:
 			certificates = certificates || l.CertsDir == n.CertsDir
 		default:
 			return true, true
 		}
 	}
-	return certificates, passwords
+	return certificates, secrets
 }
 
 // AdminIsLocal reports whether only programs on this machine reach AdminAddr.

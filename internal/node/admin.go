@@ -28,7 +28,8 @@ func (n *Node) openAdmin() (err error) {
 		cfg.Console = n.console
 		cfg.ConsoleRefuses = func() admin.Proofs {
 			certificates, passwords := n.cfg.ConsoleTakes(!identities{n}.tokensOnly())
-			return admin.Proofs{Certificates: !certificates, Passwords: !passwords}
+			tokens := n.cfg.ConsoleTakesTokens(identities{n}.mechanismsSet())
+			return admin.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
 		}
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
@@ -112,6 +113,14 @@ func (i identities) tokensOnly() bool {
 	img := n.core.Load().metadata.Image()
 	enabled := config.SplitList(layers(n.cfg, n.cfg.Static(), img).BrokerValue(config.SASLMechanisms))
 	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer })
+}
+
+// mechanismsSet reports whether SASL's mechanisms are configured. Listeners without TLS take tokens
+// only then.
+func (i identities) mechanismsSet() bool {
+	n := i.n
+	return i.broker() != nil &&
+		layers(n.cfg, n.cfg.Static(), n.core.Load().metadata.Image()).IsSet(config.SASLMechanisms)
 }
 
 // Super implements admin.Identities. Until the node is ready, only those that it was started with
