@@ -165,7 +165,7 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 // damaged, or ends below offset, or compaction may have left a gap before offset. Then only the new
 // segment's name tells a restart where the log ends. The caller holds appendMu.
 func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
-	x, size, err := l.indexed(s, false)
+	x, size, err := l.indexed(s, false, lastTimeEntry(s, offset))
 	if err == nil {
 		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
 			x.addTime() // s is sealed
@@ -188,4 +188,22 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	s.newIndexSlots(l)
 	s.loaded, s.hasIndex = false, false
 	return true, nil
+}
+
+// lastTimeEntry returns the last offset below end that the time index of s names, or the base of s.
+// No earlier batch has the largest timestamp, so a start need not read their records. The caller
+// holds flushMu and appendMu.
+func lastTimeEntry(s *segment, end int64) int64 {
+	offset := func(e timeEntry) int64 { return s.base + int64(e.rel) }
+	for _, e := range slices.Backward(s.indexer.times) {
+		if offset(e) < end {
+			return offset(e)
+		}
+	}
+	var b [timeEntrySize]byte
+	found, err := s.times.search(b[:], func(b []byte) bool { return offset(decodeTimeEntry(b)) >= end })
+	if err != nil || !found {
+		return s.base
+	}
+	return offset(decodeTimeEntry(b[:]))
 }

@@ -84,7 +84,7 @@ func (l *Log) reindex(s *segment, why error) error {
 	var size int64
 	var err error
 	if !active { // a sealed segment stays sealed, so that it can be read without the lock
-		if x, size, err = l.indexed(s, true); err != nil {
+		if x, size, err = l.indexed(s, true, s.base); err != nil {
 			return err
 		}
 		return l.setIndex(s, x, size)
@@ -94,7 +94,7 @@ func (l *Log) reindex(s *segment, why error) error {
 	if active, gone = state(); gone {
 		return missing
 	}
-	if x, size, err = l.indexed(s, !active); err != nil {
+	if x, size, err = l.indexed(s, !active, s.base); err != nil {
 		return err
 	}
 	return l.setIndexHeld(s, x, size)
@@ -143,8 +143,9 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 }
 
 // indexed returns the index entries of a segment, and how many of its bytes they index. It checks
-// the CRCs, because retention would delete young records by a changed time in a header.
-func (l *Log) indexed(s *segment, sealed bool) (x indexer, size int64, err error) {
+// the CRCs from the offset checkFrom on, because retention would delete young records by a changed
+// time in a header.
+func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size int64, err error) {
 	l.mu.RLock()
 	size = s.size
 	end := s.end
@@ -158,7 +159,7 @@ func (l *Log) indexed(s *segment, sealed bool) (x indexer, size int64, err error
 			return true, err
 		}
 		latest, err := l.batchMaxTsAt(s, h, pos)
-		if err == nil {
+		if err == nil && h.LastOffset() >= checkFrom {
 			if err = crc.batch(h, pos); damageOf(err) != nil {
 				latest, err = damagedTime(l, s)
 			}

@@ -1,0 +1,63 @@
+package segment
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// killedWithTail returns a log of 100 large batches that was opened after kill -9. A batch has one
+// record. The last batch lies behind the recovery point.
+func killedWithTail(t *testing.T) (*Log, *faulty, opener) {
+	mem := vfs.NewMem(1)
+	mem.SetNow(func() time.Time { return time.UnixMilli(t0).Add(time.Hour) })
+	disk := &faulty{FS: mem}
+	cfg := Config{SegmentBytes: 1 << 30, IndexIntervalBytes: 4096}
+	o := opener{t: t, fs: disk, dir: "/data/t-0", cfg: cfg, start: -1}
+	l := o.open()
+	for i := range int64(100) {
+		if i == 99 {
+			flush(t, l)
+		}
+		if err := l.Append(batchAt(t, i, 1, 1, 200<<10, record.None)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mem.Kill()
+	l = o.open()
+	t.Cleanup(func() { closeLog(t, l) })
+	return l, disk, o
+}
+
+// After a crash each busy partition has a tail. The start must not read all their last segments.
+func TestCutTailReadsLittle(t *testing.T) {
+	l, disk, _ := killedWithTail(t)
+	disk.readBytes.Store(0)
+	if err := l.CutTail(99); err != nil || l.EndOffset() != 99 {
+		t.Fatalf("the log ends at %d, %v", l.EndOffset(), err)
+	}
+	if n := disk.readBytes.Load(); n > l.Size()/5 {
+		t.Errorf("%d bytes read of %d", n, l.Size())
+	}
+}
+
+// Retention would delete the newest batch too early by a changed time in its header.
+func TestCutTailTakesNoChangedTime(t *testing.T) {
+	l, _, o := killedWithTail(t)
+	s := l.segs[0]
+	pos, _, err := l.floorPos(s, 98)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, err := headerAt(&s.log, pos)
+	if err != nil || h.BaseOffset != 98 {
+		t.Fatalf("the batch at %d, %v", h.BaseOffset, err)
+	}
+	overwrite(t, o.fs, filepath.Join(o.dir, fileName(0, logExt)), pos+27, make([]byte, 16)) // both times
+	if err := l.CutTail(99); err != nil || s.indexer.maxTs < h.MaxTimestamp {
+		t.Errorf("the largest time is %d, the batch had %d, %v", s.indexer.maxTs, h.MaxTimestamp, err)
+	}
+}
