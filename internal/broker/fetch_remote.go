@@ -45,18 +45,11 @@ func (rf *remoteFetch) askAll(ctx context.Context) {
 	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
 	// would stop all fetches, and two nodes could wait for each other's memory.
 	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
-	ctx, cancel := clock.WithTimeout(ctx, rf.op.b.cfg.Clock, remoteGrace)
-	defer cancel()
-	answers := make([]*kmsg.FetchResponse, len(rf.nodes))
-	errs := make([]error, len(rf.nodes))
-	g := clock.Group{Clock: rf.op.b.cfg.Clock}
-	for n, node := range rf.nodes {
-		req, may := rf.request(node, 0, 0)
-		g.Go(func() { answers[n], errs[n] = rf.ask(ctx, may, node, req) })
-	}
-	g.Wait()
-	for n, node := range rf.nodes {
-		rf.take(node, answers[n], errs[n])
+	arrived, end := rf.longPoll(ctx, 0, 0)
+	defer end()
+	for range rf.nodes {
+		clock.Select(rf.op.b.cfg.Clock, arrived) // each call ends with ctx, or after remoteGrace
+		rf.takeArrived()
 	}
 }
 
@@ -163,9 +156,36 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 			if rf.op.starved { // A node sends its first batch whatever the limit.
 				r.res.Records, r.res.Aborted = nil, nil
 			}
-			rf.op.holdRemote(r)
 		}
 	}
+	rf.hold(node)
+}
+
+// hold counts the records of a node, instead of those that it sent before. Other fetches may have
+// taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
+// fetch's first batch is kept whatever its size (KIP-74).
+func (rf *remoteFetch) hold(node int32) {
+	op, size := rf.op, 0
+	for _, i := range rf.parts[node] {
+		op.drop(&op.reads[i])
+		size += len(op.reads[i].res.Records)
+	}
+	free := int(op.b.fetchHeld.AcquireFree(int64(size)))
+	short, first := free < size, free > 0 && !op.holdsRemote()
+	for _, i := range rf.parts[node] {
+		r := &op.reads[i]
+		if short && len(r.res.Records) > 0 {
+			n := wholeBatches(r.res.Records, free)
+			if h, err := record.ParseHeader(r.res.Records); first && err == nil {
+				n, first = max(n, min(h.Size(), len(r.res.Records))), false
+			}
+			// A copy, because a part would keep the node's whole answer in memory.
+			r.res.Records, r.res.More = append([]byte(nil), r.res.Records[:n]...), r.res.More || n < len(r.res.Records)
+		}
+		r.held = len(r.res.Records)
+		free -= r.held
+	}
+	op.b.fetchHeld.Release(int64(free)) // negative for a first batch that did not fit
 }
 
 // fitRemote cuts the records of another node to what is left of the response's limit. Each node was
@@ -175,15 +195,18 @@ func (op *fetchOp) fitRemote(r *fetchRead) {
 	if op.bytes == 0 || len(r.res.Records) <= left {
 		return
 	}
-	n := 0
+	r.res.Records, r.res.More = r.res.Records[:wholeBatches(r.res.Records, left)], true
+}
+
+// wholeBatches returns the size of the first batches that fit into limit bytes.
+func wholeBatches(batches []byte, limit int) (n int) {
 	for {
-		h, err := record.ParseHeader(r.res.Records[n:])
-		if err != nil || n+h.Size() > left {
-			break
+		h, err := record.ParseHeader(batches[n:])
+		if err != nil || n+h.Size() > min(limit, len(batches)) {
+			return n
 		}
 		n += h.Size()
 	}
-	r.res.Records, r.res.More = r.res.Records[:n], true
 }
 
 // fetchedEnd returns the offset after the last complete batch.

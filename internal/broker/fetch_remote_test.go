@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -101,5 +102,37 @@ func TestAForwardedFetchKeepsToTheQuota(t *testing.T) {
 	p := firstFetched(t, ask[*kmsg.FetchResponse](other, 12, req))
 	if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
 		t.Errorf("above the quota: error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
+	}
+}
+
+// meanwhile calls a function while each call is under way.
+type meanwhile struct {
+	Forwarder
+	do func()
+}
+
+func (m meanwhile) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
+	m.do()
+	return m.Forwarder.Call(ctx, node, method, body)
+}
+
+// Fetches that ask at the same time all see the same free memory, and the first answers take it.
+func TestAForwardedFetchKeepsToTheMemoryThatIsLeftWhenItsAnswerComes(t *testing.T) {
+	const batch = 100_000 // and a header
+	for free, want := range map[int64]int{0: 0, 1: 1, 1_550_000: 15, 4 << 20: 30} {
+		n, topic := remoteRecords(t)
+		others := 12<<20 - free
+		n.b.cfg.Forwarder = meanwhile{n.b.cfg.Forwarder, func() { n.b.fetchHeld.Add(others) }}
+		c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
+		corr := c.send(12, req)
+		if free == 0 {
+			until(t, "it waits for memory", func() bool { return n.b.fetchHeld.Waiting() == 1 })
+			n.b.Drain()
+		}
+		got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
+		if batches := (got[0] + got[1] + got[2]) / batch; batches != want {
+			t.Errorf("with %d bytes free: %d batches, want %d", free, batches, want)
+		}
+		until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
 	}
 }

@@ -54,13 +54,6 @@ func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
 	return records
 }
 
-// holdRemote counts the records of another node, instead of those that it sent before.
-func (op *fetchOp) holdRemote(r *fetchRead) {
-	n := cap(r.res.Records)
-	op.b.fetchHeld.Release(int64(r.held - n))
-	r.held = n
-}
-
 // holdsRemote says whether the fetch holds records of another node.
 func (op *fetchOp) holdsRemote() bool {
 	for i := range op.reads {

@@ -113,6 +113,15 @@ func (l *Limit) AcquireUpTo(n int64) int64 {
 	return n
 }
 
+// AcquireFree is AcquireUpTo for a claim that has waited before: it passes those that wait.
+func (l *Limit) AcquireFree(n int64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	n = max(min(n, l.limit-l.used), 0)
+	l.used += n
+	return n
+}
+
 // Waiting returns how many claims wait.
 func (l *Limit) Waiting() int {
 	l.mu.Lock()
