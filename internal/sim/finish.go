@@ -47,6 +47,10 @@ func (w *world) finish() {
 		}
 		w.untilEqual()
 	}
+	if w.Failed == nil && !w.NoStrayReplicas() {
+		w.Run(time.Second, w.NoStrayReplicas) // CheckMoves names one that stays
+		w.untilEqual()
+	}
 	if w.Failed == nil {
 		w.CheckMetadata()
 		w.CheckMoves()

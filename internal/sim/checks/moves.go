@@ -68,16 +68,37 @@ func (w *Model) CheckMoves() {
 	}
 }
 
-func (w *Model) checkMoved(t *metadata.Topic, p *metadata.Partition) {
-	name := fmt.Sprintf("%s-%d", t.Name, p.Index)
-	now := NodesOf(p)
+// NoStrayReplicas says whether all nodes have deleted the replicas that have moved away. A node
+// does so a moment after the end of a move: it asks the leader, and makes its metadata durable.
+func (w *Model) NoStrayReplicas() bool {
+	for _, t := range w.IntactNode().Image().Topics.All() {
+		for _, p := range t.Partitions {
+			if _, ok := w.strayReplica(t, p); ok {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// strayReplica returns a node that holds a replica of a partition which has moved away from it.
+func (w *Model) strayReplica(t *metadata.Topic, p *metadata.Partition) (node int32, ok bool) {
 	for _, n := range w.Nodes {
-		if n.Ruined || n.Process == nil || slices.Contains(now, n.ID) || p.Change != nil {
+		if n.Ruined || n.Process == nil || slices.Contains(NodesOf(p), n.ID) || p.Change != nil {
 			continue
 		}
 		if v, ok := n.Process.Core.Partitions().Lookup(t.Name, p.Index); ok && v.Group() == p.Group {
-			w.Fail("%s: node %d still holds a replica, and its replicas are on %v", name, n.ID, now)
+			return n.ID, true
 		}
+	}
+	return 0, false
+}
+
+func (w *Model) checkMoved(t *metadata.Topic, p *metadata.Partition) {
+	name := fmt.Sprintf("%s-%d", t.Name, p.Index)
+	now := NodesOf(p)
+	if node, ok := w.strayReplica(t, p); ok {
+		w.Fail("%s: node %d still holds a replica, and its replicas are on %v", name, node, now)
 	}
 	if p.Change == nil && !isTransient(t.Name) && !w.Rules.Balanced { // a change stays under way only if a node of it is ruined, see equalReplicas
 		w.checkWanted(t.Name, p.Index, now)
