@@ -30,6 +30,10 @@ const peerFetchVersion = 16
 // remoteGrace is how much longer a call may take than the wait that it asks for.
 const remoteGrace = 5 * time.Second
 
+// latePeer is how long a fetch keeps the records of one node while it waits for another node, if
+// other fetches wait for memory. The calls that are left then end as they would after remoteGrace.
+const latePeer = 500 * time.Millisecond
+
 func (rf *remoteFetch) add(node int32, i int) {
 	if rf.parts == nil {
 		rf.parts = map[int32][]int{}
@@ -40,15 +44,28 @@ func (rf *remoteFetch) add(node int32, i int) {
 	rf.parts[node] = append(rf.parts[node], i)
 }
 
-// askAll asks every node for the records that it has, and waits for all answers.
+// askAll asks every node for the records that it has, and waits for the answers.
 func (rf *remoteFetch) askAll(ctx context.Context) {
 	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
 	// would stop all fetches, and two nodes could wait for each other's memory.
 	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
 	arrived, end := rf.longPoll(ctx, 0, 0)
 	defer end()
-	for range rf.nodes {
-		clock.Select(rf.op.b.cfg.Clock, arrived) // each call ends with ctx, or after remoteGrace
+	b, left := rf.op.b, len(rf.nodes)
+	for left > 1 || left == 1 && rf.op.holdsRemote() {
+		late, stop := clock.After(b.cfg.Clock, latePeer)
+		for left > 0 && clock.Select(b.cfg.Clock, arrived, late) == 0 {
+			rf.takeArrived()
+			left--
+		}
+		stop()
+		if rf.op.holdsRemote() && b.fetchHeld.Waiting() > 0 {
+			end() // The late nodes may wait for this node's memory themselves.
+			break
+		}
+	}
+	for range left {
+		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after remoteGrace
 		rf.takeArrived()
 	}
 }

@@ -3,9 +3,11 @@ package broker
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/quota"
@@ -135,4 +137,37 @@ func TestAForwardedFetchKeepsToTheMemoryThatIsLeftWhenItsAnswerComes(t *testing.
 		}
 		until(t, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
 	}
+}
+
+// A fetch has the records of node 2, and waits for node 3, whose memory is full. The fetches that
+// fill it may wait for node 1 in the same way. Both nodes would then serve no records for seconds.
+func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
+	const limit = 12 << 20
+	f := newFleet(t, 3, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
+	topic, n := f.topic("t", 3), f.nodes[1]
+	for i := range int32(3) {
+		fillPart(t, f, topic, i, 10, 100_000)
+	}
+	n.hosted = func(_ string, index int32) bool { return index == 0 }
+	held, late := n.b.fetchHeld, f.nodes[3].b.fetchHeld
+	late.Add(limit)
+	defer late.Release(limit)
+	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
+	corr := c.send(12, req)
+	until(t, "node 3 waits for memory", func() bool { return late.Waiting() == 1 })
+	until(t, "the records of node 2 are held", func() bool { return held.InUse() > 0 })
+	held.Add(limit - minFetchBytes)
+	other, local := n.dial(t, "one"), fetchReq(topic, 0, 0)
+	otherCorr := other.send(12, local)
+	until(t, "a local fetch waits for memory", func() bool { return held.Waiting() == 1 })
+
+	n.b.cfg.Clock.(*clock.Sim).Advance(time.Second)
+	until(t, "the local fetch gets memory", func() bool { return held.Waiting() == 0 })
+	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[1] == 0 {
+		t.Errorf("bytes of the partitions: %d", got)
+	}
+	if got := sizes(recv[*kmsg.FetchResponse](other, otherCorr, local)); got[0] == 0 {
+		t.Error("the local fetch has no records")
+	}
+	until(t, "given back", func() bool { return held.InUse() == limit-minFetchBytes })
 }
