@@ -26,21 +26,23 @@ func TestAFileIsNotWrittenOverWhileAClientStillTakesIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { pool.Close([]*File{x}) }()
-	name := filepath.Join(dir, "old")
-	f, err := vfs.OS{}.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
 	const size = 32 << 20
-	if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
-		t.Fatal(err)
+	create := func(name string) vfs.File {
+		f, err := vfs.OS{}.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+		if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := f.Sync(); err != nil {
+			t.Fatal(err)
+		}
+		return f
 	}
-	if err := f.Sync(); err != nil {
-		t.Fatal(err)
-	}
-
-	drops := vfs.Evict(f, size) // false on tmpfs, which keeps files only in the page cache
+	name := filepath.Join(dir, "old")
+	f := create(name)
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -84,9 +86,12 @@ func TestAFileIsNotWrittenOverWhileAClientStillTakesIt(t *testing.T) {
 	if n, err := io.Copy(io.Discard, client); err != nil || n != sent-100 {
 		t.Fatalf("the client got %d bytes more of %d: %v", n, sent, err)
 	}
-	for end := time.Now().Add(10 * time.Second); drops && !pool.Reuse(name, longAgo); {
-		if time.Now().After(end) {
-			t.Fatal("the file is not taken although the client has all of it")
-		}
+
+	// The kernel frees sent pages only with later traffic on the processor that sent them, which may
+	// never come. So a file that was never sent shows that the pool had no other reason to refuse.
+	other := filepath.Join(dir, "other")
+	drops := vfs.Evict(create(other), size) // false on tmpfs, which keeps files only in the page cache
+	if drops && !pool.Reuse(other, longAgo) {
+		t.Fatal("a file that the kernel does not send is not taken")
 	}
 }
