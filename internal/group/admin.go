@@ -100,6 +100,9 @@ func (c *Coordinator) Delete(id string, done func(error)) {
 		if err == nil && !g.kind().deletable() {
 			err = ErrNonEmptyGroup
 		}
+		if err == nil && !g.deleteLeftovers(s) {
+			err = ErrNotAvailable
+		}
 		if err != nil {
 			s.Reply(func() { done(err) })
 			return

@@ -101,19 +101,9 @@ func TestStaticMemberReturnsWithTheIDOfAnotherMember(t *testing.T) {
 
 func TestUnfinishedUpgradeGivesNoPartitionTwoOwners(t *testing.T) {
 	eachCut(t, func(w *world, cut func(func())) {
-		join := w.join(subscribes("", nil, longSubscription()...))
-		w.clock.Advance(3 * time.Second)
-		r := join.ok()
-		all := []Assignment{{r.Member, assignment(0, 1, 2, 3)}}
-		w.sync(SyncRequest{Group: "g", Generation: r.Generation, Member: r.Member, Assignments: all}).ok()
+		r := largeClassic(w)
 		cut(func() { w.consume(joining("new", "t")) })
-		if n := w.consume(joining("new", "t")).ok(); len(n.Assignment) > 0 {
-			w.t.Errorf("the new member gets %d partitions of the classic member", len(n.Assignment))
-		}
-		commit := CommitRequest{Generation: r.Generation, Member: r.Member, Version: 8, Partitions: at("t", 0, 7)}
-		if _, err := w.commit(commit).get(); err != nil {
-			w.t.Errorf("a commit of the classic member: %v", err)
-		}
+		w.keepsItsPartitions(r)
 	})
 }
 
@@ -131,5 +121,85 @@ func TestUnfinishedUpgradeLeavesNoRecords(t *testing.T) {
 	w.move(0)
 	if list, err := w.list(nil, []string{TypeConsumer}); err != nil || len(list) > 0 {
 		t.Errorf("consumer groups: %v, %v", list, err)
+	}
+}
+
+// largeClassic creates a classic group whose record has a batch of its own. Its only member has all
+// partitions.
+func largeClassic(w *world) JoinResult {
+	join := w.join(subscribes("", nil, longSubscription()...))
+	w.clock.Advance(3 * time.Second)
+	r := join.ok()
+	all := []Assignment{{r.Member, assignment(0, 1, 2, 3)}}
+	w.sync(SyncRequest{Group: "g", Generation: r.Generation, Member: r.Member, Assignments: all}).ok()
+	return r
+}
+
+// keepsItsPartitions checks that the member of largeClassic can commit, and that a new member gets
+// none of its partitions.
+func (w *world) keepsItsPartitions(r JoinResult) {
+	w.t.Helper()
+	if n := w.consume(joining("new", "t")).ok(); len(n.Assignment) > 0 {
+		w.t.Errorf("the new member gets %d partitions of the classic member", len(n.Assignment))
+	}
+	commit := CommitRequest{Generation: r.Generation, Member: r.Member, Version: 8, Partitions: at("t", 0, 7)}
+	if _, err := w.commit(commit).get(); err != nil {
+		w.t.Errorf("a commit of the classic member: %v", err)
+	}
+}
+
+func TestUnfinishedDowngradeGivesNoPartitionTwoOwners(t *testing.T) {
+	eachCut(t, func(w *world, cut func(func())) {
+		r := largeClassic(w)
+		w.consume(joining("a", "t")).ok()
+		cut(func() { w.consume(leaving("a")) })
+		w.keepsItsPartitions(r)
+	})
+}
+
+// The log refuses the tombstones of an unfinished upgrade. Its members must not come back later.
+func TestUnfinishedUpgradeLeavesNoRecordsAfterARefusal(t *testing.T) {
+	leave := func(w *world, ids []string) {
+		w.leave(LeaveMember{Member: ids[0]}, LeaveMember{Member: ids[1]})
+	}
+	for name, c := range map[string]struct {
+		then    func(w *world, ids []string)
+		members int // of the consumer group in the end
+	}{
+		"the members leave": {leave, 0},
+		"the group is deleted": {func(w *world, ids []string) {
+			w.log.fail = multiraft.ErrOverloaded
+			leave(w, ids)
+			w.log.fail = nil
+			w.delete("g")
+		}, 0},
+		"another upgrade": {func(w *world, ids []string) {
+			w.leave(LeaveMember{Member: ids[0]})
+			w.consume(joining("b", "t")) // The client may have to try again.
+			w.consume(joining("b", "t")).ok()
+		}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
+			ids, _ := classicPair(w)
+			w.log.hold = true
+			w.consume(joining("new", longSubscription()...))
+			first := w.log.held[0]
+			w.log.held = w.log.held[1:]
+			first(nil)
+			w.log.fail = multiraft.ErrOverloaded
+			w.move(1)
+			w.log.fail = nil
+			c.then(w, ids)
+			w.move(0)
+			var members int
+			w.lead().DescribeConsumer("g", func(d consumer.Description, _ error) { members = len(d.Members) })
+			if members != c.members {
+				t.Errorf("the consumer group has %d members, want %d", members, c.members)
+			}
+			if d, _ := w.describe("g").get(); len(d.Members) > 0 {
+				t.Errorf("the classic group has %d members", len(d.Members))
+			}
+		})
 	}
 }

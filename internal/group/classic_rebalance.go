@@ -98,6 +98,9 @@ func (s *shard) completeJoin(g *group) {
 func (s *shard) writeEmptyGroup(g *group) {
 	c, generation := g.classic, g.classic.generation
 	c.emptyUnwritten = true
+	if !g.deleteLeftovers(s) {
+		return
+	}
 	s.writeGroup(g, func(err error) {
 		if err == nil && c.generation == generation {
 			c.emptyUnwritten = false

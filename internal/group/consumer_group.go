@@ -195,11 +195,20 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 
 // changeRecords returns what is written for a change. The first change of a group that was a
 // classic one also removes the classic group's record. If that has members, the tombstone comes
-// last and completes the upgrade (dropUnfinishedUpgrade).
+// last and completes the upgrade (dropConsumerGroup). In a downgrade of several batches the classic
+// group's record comes first, and only tombstones follow. So the log has all members at any time.
 func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	records := make([]coord.Record, 0, len(ch.Records)+1)
 	for _, r := range ch.Records {
 		records = append(records, coord.Record(r))
+	}
+	if g.consumer.downgrading {
+		if ch.Size() <= coord.BatchBytes {
+			return records
+		}
+		classic := records[len(records)-1]
+		tombstones := slices.DeleteFunc(records, func(r coord.Record) bool { return r.Value != nil })
+		return slices.Insert(tombstones, 0, classic)
 	}
 	if !g.consumer.replacesClassic || !g.classic.hasRecord() {
 		return records

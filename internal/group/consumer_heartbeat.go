@@ -116,6 +116,8 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 		return g, nil
 	case hb.Epoch != 0 || g.classic.state != Empty && !s.mayUpgrade(g):
 		return nil, ErrGroupNotFound // There is no consumer group with this id.
+	case !g.deleteLeftovers(s):
+		return nil, ErrNotAvailable
 	}
 	g.consumer = newConsumerGroup(g.id)
 	g.consumer.replacesClassic = true

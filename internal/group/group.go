@@ -1,5 +1,7 @@
 package group
 
+import "github.com/chronik-go/chronik/internal/coord"
+
 // group is a group of either type, with its offsets.
 type group struct {
 	id string
@@ -19,6 +21,10 @@ type group struct {
 	onWritten []func() // functions given to afterWrites that writeEnded must call
 	// deleting: the group's tombstones are being written. Nothing may be added to the group.
 	deleting bool
+
+	// leftovers are the tombstones that the log still lacks after dropConsumerGroup.
+	leftovers         []coord.Record
+	deletingLeftovers bool // a batch of them is being written
 }
 
 // Types of groups.

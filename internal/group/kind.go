@@ -88,6 +88,7 @@ func (k classicKind) checkTransactional(_ *shard, req *TxnCommitRequest) error {
 }
 
 func (k classicKind) retention(s *shard) func(string, *offset) (int64, bool) {
+	k.g.deleteLeftovers(s)
 	if c := k.g.classic; c.state == Empty && c.emptyUnwritten {
 		s.writeEmptyGroup(k.g)
 		return nil

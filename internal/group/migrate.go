@@ -102,21 +102,44 @@ func (s *shard) revertToClassic(g *group) {
 	s.rebalance(g)
 }
 
-// dropUnfinishedUpgrade deletes the consumer group of a group that was loaded with the members of
-// its classic group. The last batch of the upgrade is missing, so no client knows of the upgrade.
-func (g *group) dropUnfinishedUpgrade(s *shard) {
+// dropConsumerGroup deletes the consumer group of a group that was loaded with the members of its
+// classic group. The last batch of an upgrade or of a downgrade is missing. No client knows of such
+// an upgrade, and such a downgrade lacks only tombstones.
+func (g *group) dropConsumerGroup(s *shard) {
 	ch := &consumer.Change{}
 	g.consumer.state.Tombstones(ch)
 	g.consumer = nil
-	records := make([]coord.Record, len(ch.Records))
-	for i, r := range ch.Records {
-		records[i] = coord.Record(r)
+	for _, r := range ch.Records {
+		g.leftovers = append(g.leftovers, coord.Record(r))
 	}
-	s.AppendAll(coord.Split(records), func(int, int, int64) {}, func(err error) {
-		if err != nil {
+	g.deleteLeftovers(s)
+}
+
+// deleteLeftovers writes the tombstones of a dropped consumer group, one batch after the other. It
+// reports whether all are in the log already. Until then the log must keep the classic group's
+// members, because a load would otherwise take the leftovers for a live group. So the group is not
+// upgraded, deleted or written as empty. Each of these attempts calls deleteLeftovers, and so does
+// expire.
+func (g *group) deleteLeftovers(s *shard) (deleted bool) {
+	if len(g.leftovers) == 0 {
+		return true
+	}
+	if g.deletingLeftovers {
+		return false
+	}
+	g.deletingLeftovers = true
+	batch := coord.Split(g.leftovers)[0]
+	s.Append(batch, func(_ int64, err error) {
+		if g.deletingLeftovers = false; err != nil {
 			s.log.Warn("the records of an unfinished upgrade could not be deleted", "group", g.id, "error", err)
+			return
+		}
+		g.leftovers = append([]coord.Record(nil), g.leftovers[len(batch):]...)
+		if g.deleteLeftovers(s) && g.classic.state == Empty {
+			s.writeEmptyGroup(g)
 		}
 	}, func(error) {})
+	return false
 }
 
 // mayDowngrade reports whether a consumer group should become a classic group, because no member
