@@ -16,12 +16,11 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // Produce (key 0), 3–13.
@@ -343,6 +342,8 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 		return kerr.InvalidRecord
 	case len(records) > magicAt && binary.BigEndian.Uint64(records) != 0: // the leader assigns the base offset
 		return kerr.InvalidRecord
+	case len(records) > config.MaxBatchBytes: // no topic takes it, and it may not fit into a message between nodes
+		return kerr.MessageTooLarge
 	case c.rc.Version < 7 && len(records) > attributesAt && record.Codec(records[attributesAt]&7) == record.Zstd:
 		return kerr.UnsupportedCompressionType // consumers of the same age could not read it
 	}
@@ -396,20 +397,16 @@ func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerCo
 	return o
 }
 
-// breaksRoute says whether the batches behind a failed one must fail too. That is so if the cluster
-// was at fault. If the batch itself was, later batches of an idempotent producer fail by their
-// sequence.
+// breaksRoute says whether the batches behind a failed one must fail too. That is so after every
+// error that clients retry, because a later batch would overtake the retry. There are two
+// exceptions, in which this node must not send the batch again or wait for it:
+//   - A corrupt batch is at fault itself, and some clients give it up.
+//   - An early batch must come again from its client, to show that no batch is before it.
+//
+// After the other errors, later batches of an idempotent producer fail by their sequence.
 func breaksRoute(err error) bool {
-	for _, e := range []error{
-		multiraft.ErrNotLeader, multiraft.ErrOverloaded, multiraft.ErrUnknownOutcome, multiraft.ErrStopped, multiraft.ErrFenced,
-		transport.ErrNotSent, transport.ErrUnknownOutcome, transport.ErrPeerDown, transport.ErrPeerUnknown, transport.ErrOverloaded,
-		transport.ErrClosed, partition.ErrTooManyProducers, partition.ErrStorage,
-	} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	k := ErrorOf(err)
+	return k.Retriable && k != kerr.CorruptMessage && !errors.Is(err, partition.ErrEarlyBatch)
 }
 
 // written says whether this node's replica of a partition has applied the batch with that sequence,

@@ -264,3 +264,31 @@ func TestABatchOvertakesNoneWhoseTopicTheLeaderDidNotKnow(t *testing.T) {
 		t.Errorf("second batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
 	}
 }
+
+// A request may be larger than a message between nodes. An error that clients retry would make the
+// producer send such a batch until its delivery timeout, and hold back its later records.
+func TestABatchThatIsTooLargeToForwardIsNotSentAgain(t *testing.T) {
+	f := newFleet(t, 2)
+	topic := f.topic("t", 1, 2)
+	records := make([]byte, transport.MaxBodyBytes)
+	copy(records, batch(t, "a", 1))
+	c := f.nodes[1].dial(t, "one")
+	large, small := produceReq(topic, 0, records, -1), produceReq(topic, 0, batch(t, "b", 1), -1)
+	a, b := c.send(9, large), c.send(9, small)
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, large)); p.ErrorCode != 10 {
+		t.Errorf("large batch: error %d", p.ErrorCode)
+	}
+	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, small)); p.ErrorCode != 0 {
+		t.Errorf("next batch: error %d", p.ErrorCode)
+	}
+}
+
+// A client sends a batch again after these errors, so no later batch may be written before it.
+func TestErrorsThatClientsRetryBreakTheRoute(t *testing.T) {
+	for _, c := range codes {
+		want := c.code.Retriable && c.err != partition.ErrCorrupt && c.err != partition.ErrEarlyBatch
+		if got := breaksRoute(c.err); got != want {
+			t.Errorf("%v (%s): %t", c.err, c.code.Message, got)
+		}
+	}
+}

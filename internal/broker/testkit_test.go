@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -376,6 +377,8 @@ func (n *fleetNode) Forward(node int32, method uint16, body []byte, done func([]
 	n.f.mu.Unlock()
 	switch {
 	case intercept != nil && intercept(node, deliver, func(err error) { done(nil, err) }):
+	case len(body) > transport.MaxBodyBytes:
+		done(nil, errors.Join(transport.ErrNotSent, transport.ErrTooLarge))
 	case !n.Live(node):
 		done(nil, transport.ErrNotSent)
 	default:

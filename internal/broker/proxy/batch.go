@@ -98,13 +98,13 @@ func notForwarded(node int32, err error) Outcome {
 	k := kerr.RequestTimedOut // the batch may have been written
 	switch {
 	case errors.Is(err, transport.ErrUnknownOutcome), errors.As(err, &remote):
-	case errors.Is(err, transport.ErrNotSent), errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerUnknown),
-		errors.Is(err, transport.ErrClosed):
-		k = kerr.NotLeaderForPartition
-	case errors.Is(err, transport.ErrOverloaded):
+	case errors.Is(err, transport.ErrOverloaded): // these two come together with ErrNotSent
 		k = kerr.NotEnoughReplicas
 	case errors.Is(err, transport.ErrTooLarge):
 		k = kerr.MessageTooLarge
+	case errors.Is(err, transport.ErrNotSent), errors.Is(err, transport.ErrPeerDown), errors.Is(err, transport.ErrPeerUnknown),
+		errors.Is(err, transport.ErrClosed):
+		k = kerr.NotLeaderForPartition
 	}
 	o := Refused(k)
 	o.Message, o.BreaksRoute = fmt.Sprintf("forwarding to node %d, which leads the partition: %v", node, err), true

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"testing"
@@ -18,6 +19,10 @@ func TestForwardFailuresByFate(t *testing.T) {
 	} {
 		if o := notForwarded(2, fmt.Errorf("x: %w", err)); o.Err.Code != code || !o.BreaksRoute {
 			t.Errorf("%v: %+v, want %d", err, o, code)
+		}
+		// The stream names the cause together with ErrNotSent.
+		if o := notForwarded(2, errors.Join(transport.ErrNotSent, err)); o.Err.Code != code {
+			t.Errorf("%v, not sent: error %d, want %d", err, o.Err.Code, code)
 		}
 	}
 }
