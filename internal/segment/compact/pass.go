@@ -136,9 +136,10 @@ func (c *Pass) confirmAborts() error {
 	return err
 }
 
-// mapKeys puts the keys of one batch into the map.
+// mapKeys puts the keys of one batch into the map. Each segment is read to its end and verified,
+// also if the map is full: a changed offset in the map would remove the latest record of its key.
 func (c *Pass) mapKeys() error {
-	if c.current == len(c.sources) || c.full {
+	if c.current == len(c.sources) || c.full && !c.reading {
 		return c.beginCopy()
 	}
 	h, b, err := c.next()
@@ -147,6 +148,9 @@ func (c *Pass) mapKeys() error {
 	}
 	if b == nil {
 		c.current++
+		return c.log.Verify()
+	}
+	if c.full {
 		return nil
 	}
 	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
