@@ -214,13 +214,21 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 	if ends >= 0 {
 		first = -1
 	}
+	crc := newCRCCheck(s)
+	defer crc.done()
+	var last record.Header
 	err = walk(&s.log, pos, x.unread, first, holes, func(h record.Header, at int64) (bool, error) {
+		if at > pos && h.BaseOffset > next {
+			if err := checkLength(crc, last, at-int64(last.Size())); err != nil {
+				return true, err
+			}
+		}
 		if at == pos && ends >= 0 {
 			if since = h.BaseOffset; h.LastOffset() != ends {
 				return true, indexMismatch(s, at, h.LastOffset(), ends)
 			}
 		}
-		next = h.LastOffset() + 1
+		last, next = h, h.LastOffset()+1
 		if !mayBeMarker(h) {
 			return false, nil
 		}
@@ -233,8 +241,12 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 		}
 		return false, nil
 	})
-	if err == nil && !mayFollow(x.since, next, holes) {
+	switch {
+	case err != nil:
+	case !mayFollow(x.since, next, holes):
 		err = &DamageError{File: s.log.path(), Offset: x.unread, Reason: missingAtEnd} // a marker may be among them
+	case x.since > next && x.unread > pos:
+		err = checkLength(crc, last, x.unread-int64(last.Size()))
 	}
 	return found, since, err
 }

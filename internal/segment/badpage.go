@@ -7,7 +7,7 @@ import (
 )
 
 // A disk reports most damage itself: the read of a sector fails with EIO, while the rest of the
-// file can be read and written. In an open log that is damage like a wrong checksum.
+// file can be read and written. That is damage like a wrong checksum.
 
 const (
 	// pageBytes is the unit in which reads from the page cache fail.
@@ -25,8 +25,8 @@ func badPage(err error) bool {
 }
 
 // aroundBadPages reads a file, and fills the pages that can't be read with noData. So the batches
-// beside such a page stay readable. The caller must check the CRCs, and must not cut the file by
-// the result, because the next read may succeed.
+// beside such a page stay readable. The caller must check the CRCs. It must not remove the only
+// copy of a batch by the result, because the next read may succeed.
 type aroundBadPages struct{ r io.ReaderAt }
 
 // ReadAt implements io.ReaderAt.
@@ -48,6 +48,14 @@ func (a aroundBadPages) ReadAt(b []byte, off int64) (int, error) {
 		n += len(page)
 	}
 	return n, nil
+}
+
+// readAround is slot.readAt with aroundBadPages.
+func readAround(s *slot, b []byte, off int64) error {
+	if n, err := (aroundBadPages{slotReader{s}}).ReadAt(b, off); n < len(b) {
+		return ioErr("read", s.path(), err)
+	}
+	return nil
 }
 
 // refused is badPage for the error of a ReadAt.

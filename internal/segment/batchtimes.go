@@ -115,9 +115,13 @@ func newCRCCheck(s *segment) *crcCheck {
 
 // batch checks the batch with the header h at pos. Errors: *DamageError, *IOError.
 func (c *crcCheck) batch(h record.Header, pos int64) (err error) {
-	f := batchFile{name: c.s.log.path(), r: &c.window, ahead: true, base: c.s.base, size: pos + int64(h.Size()), end: -1}
-	_, _, c.buf, err = f.batch(pos, -1, c.buf)
+	_, _, c.buf, err = c.upTo(pos+int64(h.Size())).batch(pos, -1, c.buf)
 	return err
+}
+
+// upTo returns a reader of the segment's first size bytes.
+func (c *crcCheck) upTo(size int64) *batchFile {
+	return &batchFile{name: c.s.log.path(), r: &c.window, ahead: true, base: c.s.base, size: size, end: -1}
 }
 
 // damagedTime returns the time that counts for a damaged batch of s: that of the file's last write.

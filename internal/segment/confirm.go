@@ -118,7 +118,7 @@ type confirmation struct {
 // ConfirmOffsets prepares a read at offset for another replica. In a compacted segment only the sum
 // of all headers shows a changed offset, and the other replica would keep such an offset for good.
 // A call reads a part of the headers, and mends a changed field. The caller repeats it until done.
-// suspect gets a segment whose headers can't be mended. One caller at a time may use it.
+// suspect gets a segment whose headers can't be read or mended. One caller at a time may use it.
 func ConfirmOffsets(l *Log, offset int64, suspect func(Lost)) (done bool, err error) {
 	segs, _, _, holes := l.view()
 	for i, s := range segs[segmentAt(segs, offset):] {
@@ -151,13 +151,13 @@ func confirmHeaders(l *Log, s *segment, suspect func(Lost)) (size int64, done bo
 			c.pos = pos + int64(h.Size())
 			return c.pos-from >= confirmBytes, nil
 		})
-		if wrong := err == nil && c.pos == size && c.read != want; wrong || damageOf(err) != nil {
+		if err == nil && c.pos == size && c.read != want || damageOf(err) != nil {
 			c.pos, c.read = size, want
 			var found mended
 			if found, err = l.mend(s); damageOf(err) != nil {
 				err = nil // other damage is found by the read, and the sound batches stay readable
 			}
-			if wrong && found == mendUnsure && err == nil {
+			if found == mendUnsure && err == nil {
 				suspect(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
 			}
 		}

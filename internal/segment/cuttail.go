@@ -143,7 +143,7 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	l.mu.RLock()
 	s = l.segs[segmentAt(l.segs, offset)]
 	l.mu.RUnlock()
-	f := l.batchFile(s, s.size, -1)
+	f := l.batchFile(s, s.size, -1).lenient()
 	var buf []byte
 	for next := s.base; pos < s.size; {
 		h, at, grown, sound, err := f.next(pos, next, buf)

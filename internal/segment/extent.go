@@ -217,7 +217,7 @@ func (l *Log) separate(committed bool) error {
 			err = l.files.hasRoom(l.dir, s.size-pos, false)
 		}
 		if err == nil {
-			err = s.log.readAt(buf, pos)
+			err = readAround(&s.log, buf, pos) // a bad page becomes damage in the copy
 		}
 		if err == nil {
 			err = ioErr("write", name+tmpExt, writeAhead(f, buf, pos))

@@ -138,6 +138,7 @@ func (r *Rebuild) Commit() error {
 	if err := r.seal(); err != nil {
 		return err
 	}
+	r.mendNext()
 	l := r.log
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -172,6 +173,19 @@ func (r *Rebuild) Commit() error {
 	}
 	r.swap(at, known, changed)
 	return nil
+}
+
+// mendNext mends the first batch behind the new files if its leader epoch is not the known one. No
+// CRC covers that epoch, and epochsWith believes it.
+func (r *Rebuild) mendNext() {
+	l := r.log
+	l.mu.RLock()
+	segs, known := l.segs, l.epochs
+	l.mu.RUnlock()
+	after := firstEpoch(segs[segmentAt(segs, r.end):])
+	if known.check(record.Header{BaseOffset: after.start, LeaderEpoch: after.epoch}) != nil {
+		_, _ = l.mend(segs[segmentAt(segs, after.start)]) // a failed write makes the log unusable
+	}
 }
 
 // epochsWith returns the log's leader epochs as they are with the new files in the place of the

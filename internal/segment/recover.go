@@ -85,7 +85,10 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	}
 	pos, next := int64(0), s.base
 	if trusted > 0 {
-		if pos, next, err = r.loadIndex(s, trusted); err != nil {
+		if pos, next, err = r.loadIndex(s, trusted); badPage(err) {
+			pos, next, err = r.restartIndex(s)
+		}
+		if err != nil {
 			return nil, err
 		}
 	} else if err := r.dropIndex(s); err != nil {
@@ -157,7 +160,11 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 			r.buf = make([]byte, want)
 		}
 		chunk := r.buf[:min(int64(len(r.buf)), size-pos)]
-		if err := s.log.readAt(chunk, pos); err != nil {
+		err := s.log.readAt(chunk, pos)
+		if badPage(err) && r.durable > 0 { // without a checkpoint the only copy might be cut
+			err = readAround(&s.log, chunk, pos)
+		}
+		if err != nil {
 			return nil, err
 		}
 		var taken int

@@ -85,7 +85,7 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if r.hasPoint() && r.point.base == s.base && r.point.offset >= r.durable {
 		size = max(pos, min(size, r.point.pos)) // behind it a reused file may have another log's records (flushWork.syncPoint)
 	}
-	f := r.l.batchFile(s, size, r.nextBase(s))
+	f := r.l.batchFile(s, size, r.nextBase(s)).lenient()
 	if f.end < 0 {
 		f.resyncLimit = r.durable // everything below was on disk, and what follows comes from the Raft log
 	}

@@ -13,7 +13,7 @@ import (
 func (l *Log) file(name string) string { return filepath.Join(l.dir, name) }
 
 // readFile returns a small file's content, nil if the file is missing. A file longer than limit
-// bytes is a *DamageError.
+// bytes is a *DamageError. A bad page is filled with noData.
 func readFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
@@ -31,7 +31,7 @@ func readFile(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 		return nil, &DamageError{File: name, Offset: limit, Reason: fmt.Sprintf("%d bytes, expected at most %d", n, limit)}
 	}
 	b := make([]byte, n)
-	if m, err := f.ReadAt(b, 0); int64(m) != n {
+	if m, err := (aroundBadPages{f}).ReadAt(b, 0); int64(m) != n {
 		return nil, ioErr("read", name, err)
 	}
 	return b, nil

@@ -288,7 +288,7 @@ func (r *recovery) checkSummaries() error {
 		missing := Lost{From: x.end, To: s.end, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
 		if s.size < x.bytes {
 			missing.File, missing.Reason = s.log.path(), missingAtEnd
-			at, err := l.batchFile(s, s.size, s.end).splitAt(s.end)
+			at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
 			if err != nil {
 				return err
 			}
@@ -323,6 +323,9 @@ func summedEnd(s *segment, x summary) (int64, error) {
 	})
 	if !whole || read != x.tally {
 		end = s.base
+	}
+	if damageOf(err) != nil {
+		err = nil
 	}
 	return end, err
 }

@@ -59,17 +59,9 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 	if err != nil {
 		return offset, timestamp, epoch, err
 	}
-	crc := newCRCCheck(s)
-	defer crc.done()
-	err = walk(&s.log, from, size, -1, holes, func(h record.Header, pos int64) (bool, error) {
-		if h.BaseOffset >= limit {
-			return true, nil
-		}
-		if h.LastOffset() < start {
-			return false, nil
-		}
+	err = walkSound(l, s, from, size, start, limit, holes, func(h record.Header, pos int64) (bool, error) {
 		if h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.uncheckedBelow.Load()) {
-			return false, crc.batch(h, pos)
+			return false, nil
 		}
 		off, t, err := l.firstRecord(s, h, pos, func(off, t int64) bool { return t >= ts && off >= start && off < limit })
 		if off >= 0 {
@@ -160,11 +152,11 @@ func (l *Log) newestIn(s *segment, start, limit, holes int64, whole bool) (best 
 			return best, err
 		}
 	}
-	err = walk(&s.log, pos, size, -1, holes, func(h record.Header, pos int64) (bool, error) {
+	err = walkSound(l, s, pos, size, start, limit, holes, func(h record.Header, pos int64) (bool, error) {
 		if h.LastOffset() >= limit {
 			return true, nil
 		}
-		if h.LastOffset() < start || h.Count == 0 {
+		if h.Count == 0 {
 			return false, nil
 		}
 		latest, err := l.batchMaxTsAt(s, h, pos)

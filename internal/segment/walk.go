@@ -1,9 +1,11 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -15,8 +17,9 @@ const walkChunk = 16 << 10
 var walkBufs = sync.Pool{New: func() any { return new([walkChunk]byte) }}
 
 // walk calls fn with the header and the position of every batch in bytes [pos, size) of a segment,
-// until fn returns stop. It does not read records. The first batch must begin at the offset next;
-// below holes it may begin later. With next -1 it may begin anywhere.
+// until fn returns stop. It does not read records, so any field of a header may be damaged. The
+// first batch must begin at the offset next; below holes it may begin later. With next -1 it may
+// begin anywhere.
 func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos int64) (stop bool, err error)) error {
 	buf := walkBufs.Get().(*[walkChunk]byte)
 	defer walkBufs.Put(buf)
@@ -50,6 +53,67 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 		pos += int64(h.Size())
 	}
 	return nil
+}
+
+// walkSound is walk for the batches with offsets in [start, limit). It checks a batch as a fetch
+// does, before fn gets it. A position other than 0 must have been confirmed by an index.
+func walkSound(l *Log, s *segment, pos, size, start, limit, holes int64, fn func(h record.Header, pos int64) (stop bool, err error)) error {
+	l.mu.RLock()
+	end, known := s.end, l.epochs
+	l.mu.RUnlock()
+	crc := newCRCCheck(s)
+	defer crc.done()
+	next := int64(-1)
+	if pos == 0 {
+		next = s.base
+	}
+	var last record.Header
+	lastAt := int64(-1)
+	// A batch that seems to end below start is checked only if a gap follows: it may hold start.
+	skipped := func(follower int64) error {
+		if lastAt < 0 || last.LastOffset() >= start || follower <= start {
+			return nil
+		}
+		return crc.batch(last, lastAt)
+	}
+	err := walk(&s.log, pos, size, next, holes, func(h record.Header, pos int64) (bool, error) {
+		if err := cmp.Or(skipped(h.BaseOffset), checkEnd(&s.log, h, pos, end)); err != nil {
+			return true, err
+		}
+		if last, lastAt = h, pos; h.LastOffset() < start || h.BaseOffset >= limit {
+			return h.BaseOffset >= limit, nil
+		}
+		if err := known.check(h); err != nil {
+			return true, &DamageError{File: s.log.path(), Offset: pos, Reason: "batch", Err: err}
+		}
+		if err := crc.batch(h, pos); err != nil {
+			return true, err
+		}
+		return fn(h, pos)
+	})
+	if err != nil {
+		return err
+	}
+	if behind := lastAt + int64(last.Size()); lastAt >= 0 && s.base < holes && behind < size {
+		if h, err := headerAt(&s.log, behind); err == nil { // see confirmed
+			return checkPlace(&s.log, h, behind, math.MaxInt64, last.LastOffset()+1, holes)
+		}
+	}
+	return skipped(end)
+}
+
+// checkLength is called for a batch that a gap follows. A changed length looks like a gap: it
+// reports that if the batch is damaged, and a sound one lies within its bytes.
+func checkLength(crc *crcCheck, h record.Header, pos int64) error {
+	bad := crc.batch(h, pos)
+	if damageOf(bad) == nil {
+		return bad
+	}
+	_, _, _, hides, err := crc.upTo(pos+int64(h.Size())).resync(pos, h.BaseOffset+1, nil)
+	if hides {
+		return bad
+	}
+	return err
 }
 
 // checkPlace checks that the batch at pos fits into the segment, and that it begins at the offset
