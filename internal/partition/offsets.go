@@ -104,7 +104,7 @@ func (p *Partition) earliest() (offset int64, epoch int32) {
 // epochAt returns the leader epoch of the batch that holds offset, -1 if that can't be read. offset
 // must be below hw.
 func epochAt(l *segment.Log, offset, hw int64) int32 {
-	b, err := l.Read(offset, hw, 0, nil)
+	b, _, err := l.ReadNext(offset, hw, 0, false, nil)
 	if err != nil {
 		return -1
 	}

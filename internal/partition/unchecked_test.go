@@ -152,3 +152,20 @@ func TestAShortenedBatchIsNoGap(t *testing.T) {
 		t.Errorf("a fetch at %d returns the batch at %d, %v", base+2, h.BaseOffset, err)
 	}
 }
+
+// A client that is told too high a leader epoch takes all later metadata for outdated.
+func TestTheEarliestOffsetHasNoChangedEpoch(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	nd := c.nodes[0]
+	c.send(batchSpec{})
+	c.flow()
+	c.flushAll()
+	name, at := nd.position(0)
+	if err := nd.fs.FlipBit(name, at+12, 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, epoch := nd.p.earliest(); epoch > nd.p.LeaderEpoch() {
+		t.Errorf("leader epoch %d", epoch)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"syscall"
 
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -86,7 +87,7 @@ func readMark(disk vfs.FS, dir string, start, end int64) ([]Damage, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, syscall.EIO) {
 		return nil, err
 	}
 	text, sum, _ := bytes.Cut(b, []byte("\n"))

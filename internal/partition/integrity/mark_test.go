@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"reflect"
+	"syscall"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -35,4 +36,16 @@ func FuzzMark(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A mark that the disk can't read puts the log in doubt. It must not keep the node from starting.
+func TestAMarkOnABadPage(t *testing.T) {
+	mem := vfs.NewMem(1)
+	if err := writeMark(mem, "/", mark{Version: 1, Damage: []Damage{{From: 3, To: 9}}}); err != nil {
+		t.Fatal(err)
+	}
+	mem.Inject(vfs.Fault{Ops: vfs.OpRead, Match: markName, Err: syscall.EIO, Count: -1})
+	if found, err := readMark(mem, "/", 0, 100); err != nil || len(found) != 1 || found[0].To != 100 {
+		t.Errorf("%+v, %v", found, err)
+	}
 }
