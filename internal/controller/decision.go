@@ -20,6 +20,8 @@ type decision struct {
 	ask *controllerpb.Ask
 	// again: an earlier attempt of the request may have been carried out.
 	again bool
+	// term is the latest one whose leader the sender of this attempt knew, 0 if it does not say it.
+	term uint64
 	// planned is the image from which the leader has planned moves by itself, nil for a client's
 	// request. A partition that has changed since, because a client has ordered a move for example,
 	// is left as it is.
@@ -37,7 +39,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 	if err != nil || id == uuid.Nil {
 		return nil, refuse(ErrInvalidRequest, "request id %x", a.Id)
 	}
-	d := &decision{id: id, ask: a, again: a.Again, ans: &controllerpb.Answer{}, dups: map[string]bool{}}
+	d := &decision{id: id, ask: a, again: a.Again, term: a.Term, ans: &controllerpb.Answer{}, dups: map[string]bool{}}
 	switch w := a.What.(type) {
 	case *controllerpb.Ask_CreateTopics:
 		d.n = len(w.CreateTopics.Topics)

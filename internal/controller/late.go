@@ -6,7 +6,30 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
+
+// An attempt of a request may arrive after a later attempt was answered. It must change nothing.
+//   - A leader that has given that answer remembers it (lastAnswers).
+//   - Any later leader refuses the attempt, because it names an earlier term (outdated). A sender
+//     that still waits learns the term from the refusal, and tries again.
+//   - Two attempts of a request are never decided in the same round (Controller.fill).
+
+// harmsLate reports whether a late attempt of the request could turn a later change back.
+func (d *decision) harmsLate() bool { return !d.repeatable() || d.ask.GetRegisterNode() != nil }
+
+// outdated reports whether an attempt must be refused by the leader of a term.
+func (d *decision) outdated(term uint64) bool {
+	return d.term != 0 && d.term < term && d.harmsLate()
+}
+
+// leadersTerm returns the term of a replica if the replica knows its leader, and otherwise 0.
+func leadersTerm(s multiraft.Status) uint64 {
+	if s.LeaderNode < 0 {
+		return 0
+	}
+	return s.Term
+}
 
 // The bounds of lastAnswers: the number of answers, and their items together.
 const (
@@ -36,7 +59,7 @@ func (l lastAnswers) to(request uuid.UUID) *controllerpb.Answer {
 
 // add remembers the answer of a complete decision, if its request was sent before.
 func (l *lastAnswers) add(d *decision) {
-	if !d.again || d.repeatable() {
+	if !d.again || !d.harmsLate() {
 		return
 	}
 	all, items := append(*l, lastAnswer{d.id, d.answer()}), 0

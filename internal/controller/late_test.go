@@ -1,15 +1,19 @@
 package controller
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 )
 
 // heldCaller holds the first call back, and tells its sender that it has failed.
 type heldCaller struct {
 	Caller
 	deliver func()
+	holding func() // is called when the call is held back; may be nil
 }
 
 // Call implements Caller.
@@ -18,6 +22,9 @@ func (h *heldCaller) Call(ctx context.Context, to int32, m uint16, body []byte) 
 		return h.Caller.Call(ctx, to, m, body)
 	}
 	h.deliver = func() { _, _ = h.Caller.Call(context.WithoutCancel(ctx), to, m, body) }
+	if h.holding != nil {
+		h.holding()
+	}
 	return nil, errors.New("the request is on its way")
 }
 
@@ -34,6 +41,78 @@ func TestALateAttemptOfARefusedRequestChangesNothing(t *testing.T) {
 	wantErr(t, "deleting", deleted[0].Err, ErrUnknownTopic)
 	mustCreate(t, fc.ctl(2), topic("t"))
 	if held.deliver(); fc.ctl(1).machine.Image().Topics.At("t") == nil {
+		t.Error("the new topic was deleted")
+	}
+}
+
+// The first attempt reaches its node after that has lost the leadership and won it again. Another
+// leader has answered the repetition in between.
+func TestALateAttemptChangesNothingAtALaterLeader(t *testing.T) {
+	held := &heldCaller{}
+	fc := newFakeCluster(t, testImage(3), 3, func(c *Config) {
+		if c.NodeID == 2 {
+			held.Caller, c.Caller = c.Caller, held
+		}
+	})
+	held.holding = func() { fc.setLeader(3) }
+	deleted := fc.ctl(2).DeleteTopics(testContext(t), []TopicKey{{Name: "t"}})
+	wantErr(t, "deleting", deleted[0].Err, ErrUnknownTopic)
+	mustCreate(t, fc.ctl(2), topic("t"))
+	fc.setLeader(1)
+	if held.deliver(); fc.ctl(1).machine.Image().Topics.At("t") == nil {
+		t.Error("the new topic was deleted")
+	}
+}
+
+// A node registers, and then registers another address. The first attempt arrives after that.
+func TestALateRegistrationBringsNoAddressBack(t *testing.T) {
+	for _, others := range []bool{false, true} { // another node leads in between
+		fc := newFakeCluster(t, testImage(3), 3)
+		joiner := fc.outsider(nil, 1, 3)
+		held := &heldCaller{Caller: joiner.cfg.Caller, holding: func() {
+			if others {
+				fc.setLeader(3)
+			}
+		}}
+		joiner.cfg.Caller = held
+		wantErr(t, "registering", joiner.RegisterNode(testContext(t), node7), nil)
+		moved := node7
+		moved.RaftAddr = "r8:1"
+		wantErr(t, "registering again", joiner.RegisterNode(testContext(t), moved), nil)
+		if others {
+			fc.setLeader(1)
+		}
+		held.deliver()
+		if got := fc.ctl(1).machine.Image().Nodes[7].RaftAddr; got != moved.RaftAddr {
+			t.Errorf("the node's address is %s; another node has led: %v", got, others)
+		}
+	}
+}
+
+// A repetition, another request and the late attempt wait for the same round. The client must not
+// be told of a refusal while its request deletes the topic.
+func TestALateAttemptChangesNothingInTheRoundOfItsRepetition(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1).ctl(1)
+	queued := func(id byte, a *controllerpb.Ask) *request {
+		a.Id = bytes.Repeat([]byte{id}, 16)
+		d, err := newDecision(a, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return &request{decision: d, done: make(chan struct{})}
+	}
+	deletion := &controllerpb.Ask_DeleteTopics{DeleteTopics: &controllerpb.AskDeleteTopics{
+		Topics: []*controllerpb.AskDeleteTopics_Key{{Name: "t"}}}}
+	creation := &controllerpb.Ask_CreateTopics{CreateTopics: &controllerpb.AskCreateTopics{
+		Topics: []*controllerpb.AskCreateTopics_Topic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}}}
+	repetition := queued(1, &controllerpb.Ask{What: deletion, Again: true})
+	late := queued(1, &controllerpb.Ask{What: deletion})
+	c.requeue([]*request{repetition, queued(2, &controllerpb.Ask{What: creation}), late})
+	c.signal()
+	<-repetition.done
+	<-late.done
+	wantErr(t, "deleting", fromProto(repetition.answer.Items[0].Error), ErrUnknownTopic)
+	if c.machine.Image().Topics.At("t") == nil {
 		t.Error("the new topic was deleted")
 	}
 }

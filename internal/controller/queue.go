@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/google/uuid"
+
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/metadata"
@@ -214,10 +216,12 @@ func (c *Controller) answerTo(p *pending) func(error) {
 }
 
 // fill decides requests until the round's batch is full, and returns those that it decided and
-// those that are left. Requests that nobody waits for any more are dropped.
+// those that are left. Requests that nobody waits for any more are dropped. A second attempt of a
+// request ends the round, because it may need the answer to the first one.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
+	status, taken := c.status(), map[uuid.UUID]bool{}
 	for i, req := range queue {
-		if r.full() {
+		if r.full() || taken[req.decision.id] {
 			return decided, queue[i:len(queue):len(queue)]
 		}
 		c.mu.Lock()
@@ -232,11 +236,16 @@ func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request)
 			req.finish(ans, nil)
 			continue
 		}
+		if req.decision.outdated(status.Term) {
+			req.finish(nil, c.notLeader(status))
+			continue
+		}
 		if d := req.decision; d.again && d.committed == 0 && !d.repeatable() && r.b.MayHaveForgotten(d.id) {
 			req.finish(nil, errForgotten)
 			continue
 		}
 		r.take(req.decision)
+		taken[req.decision.id] = true
 		decided = append(decided, req)
 	}
 	return decided, nil
