@@ -38,6 +38,9 @@ type Node struct {
 	DiskSize, DiskFree int64
 	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
 	Incoming int64
+	// Outgoing is how many bytes on the disk belong to replicas that leave. They relieve the disk,
+	// and other replicas can't have their space yet.
+	Outgoing int64
 	// MostReplicas is how many replicas the node has memory for. 0 sets no bound.
 	MostReplicas int
 }

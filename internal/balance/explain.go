@@ -31,6 +31,10 @@ func Explain(s State, topic string, index int32) []string {
 		if slices.Contains(part.Nodes, n.ID) {
 			continue
 		}
+		if slices.Contains(part.Losing, n.ID) {
+			out = append(out, fmt.Sprintf("node %d holds it until its move has ended%s", n.ID, n.describe(part)))
+			continue
+		}
 		out = append(out, fmt.Sprintf("node %d does not%s: %s", n.ID, n.describe(part), p.against(part, n)))
 	}
 	return out

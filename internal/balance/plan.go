@@ -51,7 +51,8 @@ func Make(s State, most int) Plan {
 	}
 	p.spreadRacks()
 	p.even()
-	if len(p.plan.Moves) == 0 && !slices.ContainsFunc(p.parts, func(x Partition) bool { return x.Changing }) {
+	moves := func(x Partition) bool { return x.Changing && !s.Waits(&x) }
+	if len(p.plan.Moves) == 0 && !slices.ContainsFunc(p.parts, moves) {
 		p.spreadLeaders()
 	}
 	return p.plan
@@ -160,7 +161,7 @@ func (p *planner) change(part *Partition, nodes []int32, goal Goal, format strin
 		if n := p.node(id); n != nil && !slices.Contains(nodes, id) {
 			n.replicas--
 			n.topics[part.Topic]--
-			n.DiskFree += part.Bytes
+			n.Outgoing += part.Bytes
 		}
 	}
 	for _, id := range nodes {
@@ -330,7 +331,7 @@ func (p *planner) relieveDisks() {
 		}
 		slices.SortStableFunc(held, func(a, b *Partition) int { return cmp.Compare(b.Bytes, a.Bytes) })
 		for _, part := range held {
-			if p.full() || from.Full() < relievedMark {
+			if p.full() || from.relieved() {
 				break
 			}
 			i := slices.Index(part.Nodes, from.ID)
@@ -339,6 +340,11 @@ func (p *planner) relieveDisks() {
 			}
 		}
 	}
+}
+
+// relieved says whether a disk has enough space once the replicas that leave it are gone.
+func (n *load) relieved() bool {
+	return (n.DiskSize-n.DiskFree-n.Outgoing)*100 < n.DiskSize*relievedMark
 }
 
 // slack is how much nodes may differ in something that they should have equally much of: a
@@ -399,7 +405,7 @@ func (p *planner) toEven(from, to *load) (best *Partition) {
 	for k := range p.parts {
 		part := &p.parts[k]
 		i := slices.Index(part.Nodes, from.ID)
-		if i < 0 || part.Changing || slices.Contains(part.Nodes, to.ID) || !to.takes(part.Bytes, targetMark) ||
+		if i < 0 || p.stays(part) || slices.Contains(part.Nodes, to.ID) || !to.takes(part.Bytes, targetMark) ||
 			p.crowding(with(part.Nodes, i, to.ID)) > p.crowding(part.Nodes) {
 			continue
 		}

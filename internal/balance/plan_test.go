@@ -281,3 +281,41 @@ func BenchmarkPlan(b *testing.B) {
 		Make(s, 16)
 	}
 }
+
+// Node 3 is gone for good, so a move of its partitions with two replicas could never end.
+func TestAPartitionWithoutAMajorityDoesNotMoveForBalance(t *testing.T) {
+	s := State{Nodes: append(up(1, 2), Node{ID: 3, Leaving: true})}
+	s.Partitions = append(topic("a", 4, 2, 1, 3), topic("b", 2, 1, 1)...)
+	for _, m := range Make(s, 8).Moves {
+		if m.Topic == "a" {
+			t.Errorf("a-%d moves to %v, because %s", m.Index, m.Nodes, m.Why)
+		}
+	}
+}
+
+func TestABlockedMoveDoesNotStopTheSpreadingOfLeaders(t *testing.T) {
+	s := State{Nodes: up(1, 2)}
+	s.Nodes[1].DiskSize = 1000 // it is full
+	for i := range int32(6) {
+		s.Partitions = append(s.Partitions, Partition{Topic: "t", Index: i, Nodes: []int32{1, 2}})
+	}
+	s.Partitions[0].Changing, s.Partitions[0].Gaining = true, []int32{2}
+	if len(Make(s, 8).Moves) == 0 {
+		t.Error("node 1 stays the preferred leader of all partitions")
+	}
+}
+
+// A replica keeps its space until its move has ended. Other moves may fill the disk before that.
+func TestSpaceIsNotGivenAwayBeforeItIsFree(t *testing.T) {
+	s := State{Nodes: up(1, 2), Partitions: append(topic("large", 1, 1, 1), topic("t", 6, 1, 2)...)}
+	s.Nodes[0].DiskSize, s.Nodes[0].DiskFree = 1000, 150
+	for k := range s.Partitions {
+		s.Partitions[k].Bytes = 200
+	}
+	s.Partitions[0].Bytes = 800
+	for _, m := range Make(s, 8).Moves {
+		if m.Nodes[0] == 1 {
+			t.Errorf("%s-%d has 200 bytes, and moves to a disk with space for 150", m.Topic, m.Index)
+		}
+	}
+}

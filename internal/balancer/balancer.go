@@ -93,11 +93,15 @@ func (t troubled) by(err error, told string) string {
 	return err.Error()
 }
 
-// collect asks all nodes that can be reached for their reports. Nodes of an older release have
-// none.
+// collect asks all nodes that can be reached for their reports. The report of any other node is
+// nil, and so is that of a node of an older release.
 func (b *Balancer) collect(ctx context.Context) map[int32]*cluster.Report {
 	var mu sync.Mutex
-	out := map[int32]*cluster.Report{b.Node: b.Report()}
+	out := map[int32]*cluster.Report{}
+	for id := range b.Image().Nodes {
+		out[id] = nil
+	}
+	out[b.Node] = b.Report()
 	asked := clock.Group{Clock: b.Clock}
 	for _, id := range b.View.LiveNodes() {
 		if id == b.Node {

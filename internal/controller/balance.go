@@ -191,23 +191,34 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 		s.Nodes = append(s.Nodes, balance.Node{ID: id, Rack: img.Nodes[id].Rack, Up: slices.Contains(live, id), Leaving: Drains(img.BrokerConfigs[id]),
 			DiskSize: disk.Size, DiskFree: disk.Free})
 	}
-	incoming := map[int32]int64{}
+	incoming, staying := map[int32]int64{}, map[int32]int64{}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
 		for _, p := range img.Topics.At(name).Partitions {
 			part := balance.Partition{Topic: name, Index: p.Index, Changing: p.Change != nil, Shrinks: metadata.IsInternal(name), Bytes: use.Bytes[p.Group], Rate: use.Rate[p.Group]}
 			_, part.Losing = p.Moves()
 			for _, r := range p.Target() {
 				part.Nodes = append(part.Nodes, r.Node)
-				incoming[r.Node] += part.Bytes - use.held[r.Node][p.Group]
+				held := use.held[r.Node][p.Group]
+				incoming[r.Node] += max(0, part.Bytes-held)
+				staying[r.Node] += held
 				if !slices.Contains(p.Replicas, r) {
 					part.Gaining = append(part.Gaining, r.Node)
+				}
+			}
+			if part.Changing && s.Waits(&part) {
+				for _, id := range part.Losing {
+					staying[id] += use.held[id][p.Group]
 				}
 			}
 			s.Partitions = append(s.Partitions, part)
 		}
 	}
 	for i := range s.Nodes {
-		s.Nodes[i].Incoming = incoming[s.Nodes[i].ID]
+		n := &s.Nodes[i]
+		n.Incoming, n.Outgoing = incoming[n.ID], -staying[n.ID]
+		for _, bytes := range use.held[n.ID] {
+			n.Outgoing += bytes
+		}
 	}
 	return s
 }

@@ -314,3 +314,51 @@ func TestMovesToAFullDiskHoldUpNoRelief(t *testing.T) {
 		t.Error("b-0 stays on the full disk")
 	}
 }
+
+// reportOf returns the report of a disk with all partitions of topic t.
+func (b *balanced) reportOf(size, free, each uint64) *cluster.Report {
+	r := &cluster.Report{DiskSize: size, DiskFree: free}
+	for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+		r.Replicas = append(r.Replicas, cluster.ReplicaReport{RaftGroup: p.Group, Bytes: each})
+	}
+	return r
+}
+
+// One move relieves the disk. Its report shows that only after the move has ended.
+func TestBytesThatLeaveADiskCountForIt(t *testing.T) {
+	b := newBalanced(t, 3, placed("t", 8, 2))
+	b.live = []int32{1, 2} // nothing moves for an even load
+	wantErr(t, "configuring", b.configure("", set(config.PartitionAbsence, "86400000")), nil)
+	var use Usage
+	use.Add(b.clk.Now(), map[int32]*cluster.Report{2: b.reportOf(1000, 200, 100)})
+	for _, when := range []string{"before a move has ended", "before the next report"} {
+		for range 4 {
+			b.clk.ahead.Add(int64(restInterval))
+			b.step(use)
+		}
+		if n := b.held()[1]; n != 1 {
+			t.Fatalf("%s, %d partitions leave the disk, and one is enough", when, n)
+		}
+		for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+			if c := p.Change; c != nil {
+				wantErr(t, "ending", b.c.EndChange(testContext(t), p.Group, c.Number, c.Target), nil)
+			}
+		}
+	}
+}
+
+// A node restarts, or is too busy to report in time.
+func TestAFullDiskGetsNothingWhileItsReportIsMissing(t *testing.T) {
+	b := newBalanced(t, 2, placed("t", 8, 1))
+	var use Usage
+	own := b.reportOf(10_000, 9000, 100)
+	use.Add(b.clk.Now(), map[int32]*cluster.Report{1: own, 2: {DiskSize: 1000, DiskFree: 50}})
+	use.Add(b.clk.Now(), map[int32]*cluster.Report{1: own, 2: nil})
+	for range 2 {
+		b.clk.ahead.Add(int64(restInterval))
+		b.step(use)
+	}
+	if n := b.held()[2]; n != 0 {
+		t.Errorf("%d partitions move to the full disk", n)
+	}
+}

@@ -24,17 +24,29 @@ type Usage struct {
 type Disk struct{ Size, Free int64 }
 
 // Add replaces what is known by the nodes' reports of now. The rates follow from the difference to
-// the reports before.
+// the reports before. A node whose report is nil keeps its last figures, because an unknown disk
+// would get any number of replicas.
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
 	next.held = map[int32]map[uint64]int64{}
 	for id, r := range reports {
+		if r == nil {
+			next.Disks[id], next.held[id] = u.Disks[id], u.held[id]
+			continue
+		}
 		next.held[id] = make(map[uint64]int64, len(r.Replicas))
 		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
 		for _, x := range r.Replicas {
 			next.held[id][x.RaftGroup] = int64(x.Bytes)
 			next.Bytes[x.RaftGroup] = max(next.Bytes[x.RaftGroup], int64(x.Bytes))
 			next.written[x.RaftGroup] = max(next.written[x.RaftGroup], x.Written)
+		}
+	}
+	for _, held := range next.held {
+		for g := range held {
+			if _, reported := next.Bytes[g]; !reported {
+				next.Bytes[g] = u.Bytes[g]
+			}
 		}
 	}
 	if passed := now.Sub(u.At).Seconds(); !u.At.IsZero() && passed > 0 {
