@@ -101,6 +101,8 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		if left == 0 {
 			if o, err = s.Overview(ctx); err == nil && o.Partial {
 				err = ops.ErrPartial
+			} else if err == nil && o.Silent(id) {
+				err = errors.New("it does not describe its disk: run the command again")
 			}
 			if err != nil {
 				return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)

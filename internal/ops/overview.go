@@ -42,6 +42,8 @@ type Overview struct {
 	changing        map[TopicPartition][]int32 // the nodes that get a replica
 	// held has the replicas on the disk of each node, also those of topics that are hidden.
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
+	// silent has the nodes that are up and have failed to describe their disks.
+	silent []int32
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -290,11 +292,23 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 const quorumLag = 10
 
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
+	o.addDisks(s.Client.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()))
+}
+
+// addDisks takes the nodes' answers to DescribeLogDirs.
+func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 	o.held = map[int32][]kmsg.DescribeLogDirsResponseDirTopic{}
-	for _, shard := range s.Client.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()) {
+	for _, shard := range shards {
 		resp, ok := shard.Resp.(*kmsg.DescribeLogDirsResponse)
 		n := o.node(shard.Meta.NodeID)
-		if shard.Err != nil || !ok || n == nil {
+		if n == nil {
+			continue
+		}
+		// A node of an earlier release refuses the request if another node has passed it on.
+		if shard.Err != nil || !ok || resp.ErrorCode != 0 && resp.ErrorCode != kerr.UnsupportedVersion.Code {
+			if n.Up {
+				o.silent = append(o.silent, n.ID)
+			}
 			continue
 		}
 		for _, d := range resp.Dirs {
@@ -308,7 +322,12 @@ func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 			}
 		}
 	}
+	slices.Sort(o.silent)
 }
+
+// Silent says whether a node is up and has failed to describe its disk. The disk may hold topics
+// that the user may not describe.
+func (o *Overview) Silent(node int32) bool { return slices.Contains(o.silent, node) }
 
 // FullDisks returns an error that names the nodes whose disks are full, nil if there are none. It
 // takes a few seconds at most.

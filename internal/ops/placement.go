@@ -179,6 +179,8 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		return fmt.Sprintf("nodes %s lag behind with the cluster's metadata", List(o.lagging)), nil, nil
 	case o.Partial:
 		return "", nil, ErrPartial
+	case len(o.silent) > 0 && !slices.Equal(o.silent, []int32{node}):
+		return fmt.Sprintf("nodes %s do not describe their disks", List(o.silent)), nil, nil
 	}
 	if len(few) > 0 {
 		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))
@@ -216,20 +218,54 @@ func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataRespon
 	return out
 }
 
-// BalanceState describes the cluster to package balance, as the controller does. Traffic is not
-// known here.
+// BalanceState describes the cluster to package balance, as the controller does. Traffic and the
+// memory of nodes are not known here.
 func (o *Overview) BalanceState() balance.State {
 	var s balance.State
 	for _, n := range o.nodes {
 		s.Nodes = append(s.Nodes, balance.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining, DiskSize: n.DiskSize, DiskFree: n.DiskFree})
 	}
+	moves := map[TopicPartition]Move{}
+	for _, m := range o.Moving {
+		moves[TopicPartition{m.Topic, m.Partition}] = m
+	}
+	moving := map[TopicPartition]balance.Partition{}
 	for i := range o.topics {
 		t := &o.topics[i]
 		for _, p := range t.Partitions {
 			of := TopicPartition{*t.Topic, p.Partition}
 			_, changing := o.changing[of]
-			s.Partitions = append(s.Partitions, balance.Partition{Topic: *t.Topic, Index: p.Partition, Nodes: p.Replicas, Changing: changing, Shrinks: t.IsInternal, Bytes: o.bytes[of]})
+			part := balance.Partition{Topic: *t.Topic, Index: p.Partition, Nodes: p.Replicas, Changing: changing, Shrinks: t.IsInternal, Bytes: o.bytes[of]}
+			if m, ok := moves[of]; ok {
+				leaves := func(id int32) bool { return slices.Contains(m.Removing, id) }
+				part.Nodes = slices.DeleteFunc(slices.Clone(m.Replicas), leaves)
+				part.Gaining, part.Losing = m.Adding, m.Removing
+				moving[of] = part
+			}
+			s.Partitions = append(s.Partitions, part)
 		}
 	}
+	for i := range s.Nodes {
+		o.countMoves(&s, &s.Nodes[i], moving)
+	}
 	return s
+}
+
+// countMoves adds the bytes that moving partitions bring to a node, and take from it.
+func (o *Overview) countMoves(s *balance.State, n *balance.Node, moving map[TopicPartition]balance.Partition) {
+	for _, part := range moving {
+		if slices.Contains(part.Gaining, n.ID) {
+			n.Incoming += part.Bytes
+		}
+	}
+	for _, t := range o.held[n.ID] {
+		for _, p := range t.Partitions {
+			switch part := moving[TopicPartition{t.Topic, p.Partition}]; {
+			case slices.Contains(part.Gaining, n.ID):
+				n.Incoming -= p.Size
+			case slices.Contains(part.Losing, n.ID) && !s.Waits(&part):
+				n.Outgoing += p.Size
+			}
+		}
+	}
 }

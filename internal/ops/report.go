@@ -231,6 +231,9 @@ func (n *Node) full() string {
 }
 
 func (o *Overview) judgeDisks(j *judge) {
+	if len(o.silent) > 0 {
+		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes}, "the disks of nodes %s were not judged: the nodes do not describe them", List(o.silent))
+	}
 	for _, n := range o.nodes {
 		if what := n.full(); what != "" {
 			j.bad(o.forDisk(freeSpace, n.ID), "%s", what)
