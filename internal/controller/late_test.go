@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 // heldCaller holds the first call back, and tells its sender that it has failed.
@@ -115,4 +116,28 @@ func TestALateAttemptChangesNothingInTheRoundOfItsRepetition(t *testing.T) {
 	if c.machine.Image().Topics.At("t") == nil {
 		t.Error("the new topic was deleted")
 	}
+}
+
+// closingGroup closes its controller while a request waits for the confirmation of the leader.
+type closingGroup struct{ *fakeNode }
+
+// ReadIndex implements Group.
+func (g closingGroup) ReadIndex(func(error)) { go g.ctl.Close() }
+
+// A node stops while it repeats a request. The first attempt may still be carried out.
+func TestAStoppingNodeDoesNotDenyAnEarlierAttempt(t *testing.T) {
+	held := &heldCaller{}
+	fc := newFakeCluster(t, testImage(2), 2, func(c *Config) {
+		if c.NodeID == 2 {
+			held.Caller, c.Caller = c.Caller, held
+		}
+	})
+	mustCreate(t, fc.ctl(1), topic("t"))
+	held.holding = func() {
+		held.deliver()
+		fc.ctl(2).SetGroup(closingGroup{fc.nodes[1]}, nil)
+		fc.setLeader(2)
+	}
+	deleted := fc.ctl(2).DeleteTopics(testContext(t), []TopicKey{{Name: "t"}})
+	wantErr(t, "deleting", deleted[0].Err, multiraft.ErrUnknownOutcome)
 }
