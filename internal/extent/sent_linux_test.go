@@ -87,8 +87,9 @@ func TestAFileIsNotWrittenOverWhileAClientStillTakesIt(t *testing.T) {
 		t.Fatalf("the client got %d bytes more of %d: %v", n, sent, err)
 	}
 
-	// The kernel frees sent pages only with later traffic on the processor that sent them, which may
-	// never come. So a file that was never sent shows that the pool had no other reason to refuse.
+	// The kernel frees sent pages only with later traffic on the processor that sent them, which
+	// may never come. So a file that was never sent shows that the pool had no other reason to
+	// refuse.
 	other := filepath.Join(dir, "other")
 	drops := vfs.Evict(create(other), size) // false on tmpfs, which keeps files only in the page cache
 	if drops && !pool.Reuse(other, longAgo) {
