@@ -15,7 +15,7 @@ func (b *Broker) reserve(ctx context.Context, rc *RequestContext, n int64) error
 	}
 	if !b.answers.Acquire(ctx, n, memoryTimeout, nil) {
 		b.metrics.starved(rc.Key)
-		return fmt.Errorf("API key %d, version %d: an answer of about %d KiB: %w", rc.Key, rc.Version, n>>10, errBusy)
+		return fmt.Errorf("%s: an answer of about %d KiB: %w", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, errBusy)
 	}
 	rc.held += n
 	return nil
@@ -34,7 +34,7 @@ func (b *Broker) reserveAnswer(ctx context.Context, rc *RequestContext, n int64)
 // checkAnswerSize refuses an answer of n bytes if that is more than MaxAnswerBytes.
 func (b *Broker) checkAnswerSize(rc *RequestContext, n int64) error {
 	if most := int64(b.cfg.MaxAnswerBytes); n > most {
-		return fmt.Errorf("API key %d, version %d: the answer would have about %d KiB, and the limit is %d: ask for less at a time", rc.Key, rc.Version, n>>10, most>>10)
+		return fmt.Errorf("%s: the answer would have about %d KiB, and the limit is %d: ask for less at a time", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)
 	}
 	return nil
 }

@@ -131,7 +131,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 	// While there is none left, this connection is not read.
 	if r.size > 0 && !c.b.decoded.Acquire(ctx, r.size, memoryTimeout, nil) {
 		c.b.metrics.starved(key)
-		return nil, false, fmt.Errorf("API key %d, version %d: %w", key, version, errBusy)
+		return nil, false, fmt.Errorf("%s: %w", r.name(), errBusy)
 	}
 	call := &call{
 		rc: RequestContext{
@@ -272,11 +272,11 @@ func walkRequest(key, version int16, rest []byte) (r walked, err error) {
 	r.req = kmsg.RequestForKey(key)
 	r.req.SetVersion(version)
 	if r.clientID, r.body, err = wire.ClientID(rest, r.req.IsFlexible()); err != nil {
-		return r, fmt.Errorf("%w: header of API key %d, version %d: %w", errRequest, key, version, err)
+		return r, r.malformed(fmt.Errorf("header: %w", err))
 	}
 	_, elements, err := apis[key].request.Walk(version, r.req.IsFlexible(), r.body)
 	if err != nil {
-		return r, fmt.Errorf("%w: API key %d, version %d: %w", errRequest, key, version, err)
+		return r, r.malformed(err)
 	}
 	r.size = int64(elements) * elementBytes
 	if !apis[key].inFrame {
@@ -290,9 +290,24 @@ func walkRequest(key, version int16, rest []byte) (r walked, err error) {
 
 func (r *walked) decode() error {
 	if err := r.req.ReadFrom(r.body); err != nil {
-		return fmt.Errorf("%w: API key %d, version %d: %w", errRequest, r.req.Key(), r.req.GetVersion(), err)
+		return r.malformed(err)
 	}
 	return nil
+}
+
+func (r *walked) name() string { return requestName(r.req.Key(), r.req.GetVersion(), r.clientID) }
+
+func (r *walked) malformed(err error) error {
+	return fmt.Errorf("%w: %s: %w: update the client's library", errRequest, r.name(), err)
+}
+
+// requestName names a refused request and its client for the log.
+func requestName(key, version int16, clientID *string) string {
+	client := ""
+	if clientID != nil {
+		client = shortName(*clientID)
+	}
+	return fmt.Sprintf("%s (API key %d, version %d) of client %q", apiName(key), key, version, client)
 }
 
 // encoded is the pooled buffer of a response. Large records are not copied into it.

@@ -157,6 +157,10 @@ func (c *conn) read() error {
 		if first && prefix[0] == recordHandshake && prefix[1] == recordVersion {
 			err = errTLS
 		}
+		if large, ok := errors.AsType[*oversizedError](err); ok {
+			c.setDeadline(time.Now().Add(headerWait))
+			large.sender = sender(&c.in)
+		}
 		if err != nil {
 			c.s.metrics.badRequests.Inc()
 			return &cutError{cutBad, err}

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const (
@@ -16,6 +19,10 @@ const (
 	firstBytes  = 64 << 10
 	secondBytes = 2 << 20
 	growth      = 8
+	// headerWait bounds the wait for the header of a refused frame, and loggedID the bytes of the
+	// client's id in the log.
+	headerWait = time.Second
+	loggedID   = 200
 )
 
 // The first steps of a large frame use pooled buffers, so that a frame of common size is allocated
@@ -35,10 +42,36 @@ func frameSize(prefix [4]byte, limit int) (int, error) {
 		return 0, fmt.Errorf("%w: its size is given as %d bytes, which are too few for a request", ErrFrame, n)
 	}
 	if int(n) > limit {
-		return 0, fmt.Errorf("%w: its size is given as %d bytes, and at most %d are allowed: have the client send smaller requests, or raise --max-request-bytes",
-			ErrFrame, n, limit)
+		return 0, &oversizedError{size: int(n), limit: limit}
 	}
 	return int(n), nil
+}
+
+// oversizedError refuses a frame that is larger than the limit. Its text leaves the size out, so
+// that the log sees the same error when a client tries again with other records.
+type oversizedError struct {
+	size, limit int
+	sender      string // the result of sender
+}
+
+func (e *oversizedError) Error() string {
+	return fmt.Sprintf("%v: %s of more than %d bytes: have the client send smaller requests, or raise --max-request-bytes", ErrFrame, e.sender, e.limit)
+}
+
+func (e *oversizedError) Unwrap() error { return ErrFrame }
+
+// sender reads the header of a refused frame, and names the client and the API for the log.
+func sender(r io.Reader) string {
+	var head [headerBytes + 2]byte // with the length of the client's id
+	_, err := io.ReadFull(r, head[:])
+	key := int16(binary.BigEndian.Uint16(head[:]))
+	if err != nil || kmsg.RequestForKey(key) == nil {
+		return "a client sends a request"
+	}
+	length := int16(binary.BigEndian.Uint16(head[headerBytes:])) // -1 without an id
+	id := make([]byte, min(max(length, 0), loggedID))
+	n, _ := io.ReadFull(r, id) // a part of the id is better than none
+	return fmt.Sprintf("client %q sends a %s request", id[:n], kmsg.NameForKey(key))
 }
 
 // grower is asked before memory for n more bytes is allocated. It may wait, or refuse with an

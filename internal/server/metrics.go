@@ -113,5 +113,9 @@ func (c *conn) ended(err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), c.ctx.Err() != nil:
 		return
 	}
-	c.s.log.WarnClient(c.addr, "connection closed", err, "remote", c.addr, "listener", c.listener.cfg.Name)
+	args := []any{"remote", c.addr, "listener", c.listener.cfg.Name}
+	if large, ok := errors.AsType[*oversizedError](err); ok {
+		args = append(args, "bytes", large.size)
+	}
+	c.s.log.WarnClient(c.addr, "connection closed", err, args...)
 }

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"hash/crc32"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -19,8 +21,14 @@ type rateLog struct {
 
 type rateState struct {
 	at         time.Time
-	text       string // of the error, if it is about a client
+	told       []toldError // about a client, within sameEvery: at most one for each interval
 	suppressed int
+}
+
+// toldError is an error that is in the log.
+type toldError struct {
+	at  time.Time
+	sum uint32 // of its text
 }
 
 func newRateLog(log *slog.Logger, every time.Duration) *rateLog {
@@ -44,17 +52,22 @@ func (r *rateLog) WarnClient(client, msg string, err error, args ...any) {
 }
 
 func (r *rateLog) warn(client, msg, text string, args []any) {
-	now := time.Now()
+	sum := crc32.ChecksumIEEE([]byte(text))
 	r.mu.Lock()
+	now := time.Now()
 	st := r.state(client, msg, now)
-	age := now.Sub(st.at)
-	if !st.at.IsZero() && (age < r.every || text != "" && text == st.text && age < sameEvery) {
+	st.told = slices.DeleteFunc(st.told, func(e toldError) bool { return now.Sub(e.at) >= sameEvery })
+	repeated := slices.ContainsFunc(st.told, func(e toldError) bool { return e.sum == sum })
+	if repeated || !st.at.IsZero() && now.Sub(st.at) < r.every {
 		st.suppressed++
 		r.mu.Unlock()
 		return
 	}
 	suppressed := st.suppressed
-	st.at, st.text, st.suppressed = now, text, 0
+	st.at, st.suppressed = now, 0
+	if text != "" {
+		st.told = append(st.told, toldError{now, sum})
+	}
 	r.mu.Unlock()
 	if suppressed > 0 {
 		args = append(args, "suppressed", suppressed)
