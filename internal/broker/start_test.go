@@ -57,6 +57,12 @@ func TestToolsTakeTheClusterForARecentKafka(t *testing.T) {
 	if got := kversion.FromApiVersionsResponse(resp).VersionGuess(); got != "at least v3.9" {
 		t.Errorf("by its APIs the cluster is a Kafka %s", got)
 	}
+	// The guess is "v4.4" only with all APIs of that release. No served API holds it back.
+	for _, k := range resp.ApiKeys {
+		if want, _ := kversion.V4_4_0().LookupMaxKeyVersion(k.ApiKey); k.MaxVersion != want {
+			t.Errorf("%s ends at version %d, and in Kafka 4.4 at %d", apiName(k.ApiKey), k.MaxVersion, want)
+		}
+	}
 	if !slices.ContainsFunc(resp.FinalizedFeatures, func(f kmsg.ApiVersionsResponseFinalizedFeature) bool { return f.Name == "metadata.version" }) {
 		t.Error("the feature metadata.version is missing")
 	}
@@ -67,12 +73,14 @@ func TestToolsTakeTheClusterForARecentKafka(t *testing.T) {
 
 func TestARequestThatIsNotServedSaysWhatToDo(t *testing.T) {
 	id := []byte{0, 3, 'o', 'l', 'd'}
+	_, malformed := walkRequest(0, 3, id)
 	for want, err := range map[string]error{
-		`client "old" asks for version 2 of Produce`: notServed(0, 2, id),
-		"update the client's library":                notServed(0, 2, id),
-		"versions 3 to 13":                           notServed(0, 99, id),
-		"which this server does not have":            notServed(127, 0, id),
-		`client ""`:                                  notServed(-1, 0, nil),
+		`Produce (API key 0, version 3) of client "old"`: malformed,
+		`client "old" asks for version 2 of Produce`:     notServed(0, 2, id),
+		"update the client's library":                    notServed(0, 2, id),
+		"versions 3 to 13":                               notServed(0, 99, id),
+		"which this server does not have":                notServed(127, 0, id),
+		`client ""`:                                      notServed(-1, 0, nil),
 	} {
 		if !errors.Is(err, errRequest) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
