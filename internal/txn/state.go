@@ -80,10 +80,14 @@ func newFacts(producer int64) facts {
 	return facts{producer: producer, epoch: -1, before: -1, previous: -1, next: -1}
 }
 
-// Tagged fields that Kafka and earlier releases do not know, and skip.
+// Tagged fields that Kafka does not know, and skips. Release e197422 knows only tagBefore.
 const (
-	tagBefore  = 10_000 // facts.before
-	tagTopicID = 10_000 // the id of a topic in the transaction
+	tagBefore = 10_000 // facts.before
+	// tagBeforeLast takes the place of tagBefore if the epochs are used up and no producer id
+	// follows yet. Release e197422 would give the producer the epoch that fences, and could not end
+	// its next transaction. Without tagBefore that release fences the producer.
+	tagBeforeLast = 10_001
+	tagTopicID    = 10_000 // the id of a topic in the transaction
 )
 
 func keyOf(id string) []byte { k := kmsg.TxnMetadataKey{TransactionalID: id}; return k.AppendTo(nil) }
@@ -106,7 +110,11 @@ func (f *facts) record(id string) coord.Record {
 		t.Partitions = append(t.Partitions, p.Index)
 	}
 	if f.before >= 0 {
-		v.UnknownTags.Set(tagBefore, binary.BigEndian.AppendUint16(nil, uint16(f.before)))
+		tag := uint32(tagBefore)
+		if f.epoch > lastEpoch && f.next < 0 {
+			tag = tagBeforeLast
+		}
+		v.UnknownTags.Set(tag, binary.BigEndian.AppendUint16(nil, uint16(f.before)))
 	}
 	return coord.Record{Key: keyOf(id), Value: v.AppendTo(nil)}
 }
@@ -136,7 +144,7 @@ func parseFacts(value []byte) (facts, error) {
 	}
 	slices.SortFunc(f.partitions, comparePartitions)
 	v.UnknownTags.Each(func(tag uint32, b []byte) {
-		if tag == tagBefore && len(b) == 2 {
+		if (tag == tagBefore || tag == tagBeforeLast) && len(b) == 2 {
 			f.before = int16(binary.BigEndian.Uint16(b))
 		}
 	})
