@@ -131,3 +131,28 @@ func TestRetentionOutlastsAChangeOfProtocol(t *testing.T) {
 		})
 	}
 }
+
+// A coordinator of release e197422 deletes a group without a tombstone for a record of generation
+// 0. The group must not come back at the next coordinator of this release.
+func TestAGroupThatThePreviousReleaseHasDeletedStaysDeleted(t *testing.T) {
+	c := &catalog{}
+	c.set(map[string]int{"t": 1})
+	w := newWorld(t, 2, func(cfg *Config) { cfg.Image = c.image })
+	a := w.consume(joining("a", "t")).ok()
+	w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: at("t", 0, 5)}).ok()
+	w.consume(leaving("a")).ok()
+	if _, err := w.join(request("", func(r *JoinRequest) { r.Protocols = nil })).get(); err == nil {
+		t.Fatal("the client has joined")
+	}
+	w.log.commit(batchOf(t, 0, coord.Record{Key: offsetKey("g", topicPartition{"t", 0})}))
+	end := w.log.end
+	for _, node := range []int{1, 0} {
+		w.move(node)
+		if list, err := w.list(nil, nil); len(list) > 0 || err != nil {
+			t.Errorf("node %d lists %v, %v", node, list, err)
+		}
+		if w.log.end != end+1 {
+			t.Errorf("%d records were written up to node %d, want one tombstone", w.log.end-end, node)
+		}
+	}
+}
