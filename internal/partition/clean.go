@@ -104,7 +104,7 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 			return err
 		}
 		if st.Unsure >= 0 {
-			p.times.Want(st.Unsure, false)
+			p.times.Want(st.Unsure)
 		}
 		st.Due = st.Dirty > 0 && st.Ratio() > cfg.MinDirtyRatio
 		if st.Dirty > 0 && cfg.MaxLag > 0 {

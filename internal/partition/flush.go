@@ -188,7 +188,8 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	_ = p.store.With(func(l *segment.Log) error {
 		oldest, unsure := l.RetentionStart(now, cfg.Segment)
 		if unsure >= 0 {
-			p.times.Want(unsure, true)
+			p.times.Want(unsure)
+			u.retentionAt = time.Time{} // the search goes on with the next maintenance
 		}
 		start = min(oldest, p.hw.Load())
 		over := int64(0)

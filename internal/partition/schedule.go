@@ -184,12 +184,12 @@ func (p *Partition) run(t task) (again task) {
 		again |= taskProof
 	}
 	if t&taskTimes != 0 {
-		more, retention := p.times.Step()
+		more, timed := p.times.Step()
 		if more {
 			again |= taskTimes
 		}
-		if retention {
-			again |= taskMaintain
+		if timed {
+			again |= taskMaintain // retention may wait for the segment
 		}
 	}
 	return again

@@ -112,6 +112,30 @@ func TestRetentionGoesByTheRecordsOfAnOlderRelease(t *testing.T) {
 	}
 }
 
+// Retention stops at each segment whose times are in doubt. If it went on only after
+// RetentionInterval, a busy partition would grow faster than its old segments are deleted.
+func TestRetentionGoesOnOnceTheTimesOfASegmentAreRead(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) {
+		c.cfg.Segment.RetentionAge, c.limits.RetentionInterval = time.Hour, 10*time.Minute
+	})
+	c.elect(0, false)
+	old := c.clk.Now().Add(-2 * time.Hour).UnixMilli()
+	for range 60 {
+		c.accepted(makeBatch(t, batchSpec{records: 3, ts: old, value: string(make([]byte, 200))}))
+	}
+	nd := c.nodes[0]
+	nd.olderRelease()
+	c.elect(0, false)
+	segments := nd.p.current().Segments()
+	for range 3 {
+		c.advance(time.Minute)
+		c.flow()
+	}
+	if start := nd.p.LogStart(); start != 180 || segments < 6 {
+		t.Fatalf("all %d segments have expired, and the log starts at %d of 180", segments, start)
+	}
+}
+
 // listed looks an offset up by time while the manager's steps run.
 func (nd *node) listed(ctx context.Context, ts int64) (offset int64, err error) {
 	nd.c.t.Helper()

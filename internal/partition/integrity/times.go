@@ -32,11 +32,10 @@ type TimeChecks struct {
 
 // timeCheck is a segment whose records are to be read for their timestamps.
 type timeCheck struct {
-	base      int64
-	gen       *store.Generation // that job reads
-	job       *segment.Scrubber
-	waiters   []chan error
-	retention bool // waits for it
+	base    int64
+	gen     *store.Generation // that job reads
+	job     *segment.Scrubber
+	waiters []chan error
 }
 
 // NewTimeChecks returns a queue without a segment to read.
@@ -44,12 +43,11 @@ func NewTimeChecks(cfg *Config, health *Health) *TimeChecks {
 	return &TimeChecks{cfg: cfg, health: health}
 }
 
-// Want has the records of the segment that begins at base read in the background. With retention,
-// Step says when that is done.
-func (t *TimeChecks) Want(base int64, retention bool) { t.want(base, retention, nil) }
+// Want has the records of the segment that begins at base read in the background.
+func (t *TimeChecks) Want(base int64) { t.want(base, nil) }
 
 // want is Want; wait, if set, is told the outcome.
-func (t *TimeChecks) want(base int64, retention bool, wait chan error) {
+func (t *TimeChecks) want(base int64, wait chan error) {
 	t.mu.Lock()
 	if t.closed {
 		t.mu.Unlock()
@@ -63,10 +61,8 @@ func (t *TimeChecks) want(base int64, retention bool, wait chan error) {
 		i = len(t.queue)
 		t.queue = append(t.queue, &timeCheck{base: base})
 	}
-	c := t.queue[i]
-	c.retention = c.retention || retention
 	if wait != nil {
-		c.waiters = append(c.waiters, wait)
+		t.queue[i].waiters = append(t.queue[i].waiters, wait)
 	}
 	t.mu.Unlock()
 	t.cfg.Partition.Schedule(ReadTimes, 0)
@@ -82,7 +78,7 @@ func (t *TimeChecks) Lookup(ctx context.Context, lookup func(l *segment.Log) err
 			return err
 		}
 		read := make(chan error, 1)
-		t.want(unsure.Base, false, read)
+		t.want(unsure.Base, read)
 		err, late := clock.Recv(t.cfg.Node.Clock, ctx, read)
 		if late != nil {
 			return fmt.Errorf("waiting for the times of stored records: %w", late)
@@ -94,8 +90,8 @@ func (t *TimeChecks) Lookup(ctx context.Context, lookup func(l *segment.Log) err
 }
 
 // Step reads a piece of the first segment in the queue. It says whether there is more to read, and
-// whether a segment is done for which retention waited.
-func (t *TimeChecks) Step() (more, retention bool) {
+// whether the segment has got an exact time index.
+func (t *TimeChecks) Step() (more, timed bool) {
 	t.mu.Lock()
 	if len(t.queue) == 0 {
 		t.mu.Unlock()
@@ -103,41 +99,41 @@ func (t *TimeChecks) Step() (more, retention bool) {
 	}
 	c := t.queue[0]
 	t.mu.Unlock()
-	done, err := t.read(c)
-	if !done && err == nil {
-		return true, false
+	out, err := t.read(c)
+	if !out.Done && err == nil {
+		return true, out.Timed
 	}
 	t.mu.Lock()
 	var waiters []chan error
 	if i := slices.Index(t.queue, c); i >= 0 { // else Close has told them
 		waiters, t.queue = c.waiters, slices.Delete(t.queue, i, i+1)
 	}
-	more, retention = len(t.queue) > 0, c.retention && err == nil
+	more = len(t.queue) > 0
 	t.mu.Unlock()
 	for _, w := range waiters {
 		w <- err
 	}
-	return more, retention
+	return more, out.Timed && err == nil
 }
 
-func (t *TimeChecks) read(c *timeCheck) (done bool, err error) {
+func (t *TimeChecks) read(c *timeCheck) (out segment.Scrubbed, err error) {
 	g := t.cfg.Store.Acquire()
 	defer t.cfg.Store.Release()
 	if g == nil {
-		return true, multiraft.ErrStopped
+		return out, multiraft.ErrStopped
 	}
 	if c.job == nil || c.gen != g {
 		g.Appending.Lock()
 		c.job, err = g.CheckTimes(c.base)
 		g.Appending.Unlock()
 		if err != nil {
-			return true, err
+			return out, err
 		}
 		c.gen = g
 	}
-	out, err := c.job.Step(timesBytes)
+	out, err = c.job.Step(timesBytes)
 	t.health.scrubbed(&out)
-	return out.Done, err
+	return out, err
 }
 
 // Close tells those who wait that the partition is closed.
