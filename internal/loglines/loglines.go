@@ -1,4 +1,9 @@
 // Package loglines joins equal log lines of many partitions.
+//
+// A partition logs a line of about 100 bytes when it gets a leader. When one of three nodes with
+// 10,000 partitions dies, each of the others would write about 1,700 such lines at once, and the
+// warning that names the dead node would be lost among them. With this package each writes one line
+// for every ten seconds of elections.
 package loglines
 
 import (

@@ -6,10 +6,13 @@ import (
 	"sort"
 )
 
-// An archive holds producers that have sent nothing for a while. One that has sent a single batch
-// takes about ten bytes. Producers are encoded in pages, by ascending id. A page's bytes are
-// replaced and never changed, so that the list of pages can be copied with the partition locked,
-// and read after that.
+// An archive holds producers that have sent nothing for a while. Producers are encoded in pages, by
+// ascending id. A page's bytes are replaced and never changed, so that the list of pages can be
+// copied with the partition locked, and read after that.
+//
+// Every start of a client is a new producer, which is remembered for a day by default. A producer
+// with a single batch takes about 15 bytes here, with its copy in the latest checkpoint, and over
+// 220 as an active one. So 10,000 starts a minute need about 220 MB instead of 3.2 GB.
 type archive struct {
 	pages []page
 	n     int // producers, with those that have expired and that sweep has yet to remove

@@ -14,6 +14,15 @@ import (
 // time index may be wrong. A lookup that depends on it returns an UnsureError. CheckTimes then
 // reads the segment's records and corrects the index. The recovery point says for which segments
 // that was done.
+//
+// One correction of the whole log, when it is first opened, can't replace this:
+//
+//   - A core checks 1,300 MB/s of uncompressed batches and about 100 MB/s of zstd or gzip. The
+//     first start of a node with 1 TB would take from 13 minutes to 3 hours of processor time.
+//   - Unchecked headers also arrive later. A node of release d31a3a6 may lead beside newer ones,
+//     and a new replica copies the old batches as they are.
+//   - The batches can't be corrected, because all replicas hold the same bytes. So lookups and
+//     rebuilt indexes need uncheckedBelow for as long as the batches exist.
 
 // uncheckedTimes says which batches have headers whose timestamps perhaps nobody has compared with
 // the records.
