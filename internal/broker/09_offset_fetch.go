@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // OffsetFetch (key 9), 1–10.
@@ -172,7 +173,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 		img, err = b.presentImage(ctx)
 	}
 	byID := rc.Version >= 10
-	var ask []group.Partition
+	var ask []record.TopicPartition
 	names := make([]string, len(rg.Topics)) // "" for an unknown topic id
 	for i, t := range rg.Topics {
 		names[i] = t.Topic
@@ -185,7 +186,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 			names[i] = known.Name
 		}
 		for _, p := range t.Partitions {
-			ask = append(ask, group.Partition{Topic: names[i], Partition: p})
+			ask = append(ask, record.TopicPartition{Topic: names[i], Partition: p})
 		}
 	}
 	var got []group.FetchedOffset

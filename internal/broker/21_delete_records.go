@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // DeleteRecords (key 21), 0–2. KIP-107.
@@ -89,14 +90,10 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *RequestContext, r k
 // dropRepeatedDeletes leaves the first mention of each partition in the request, with the offset of
 // the last one.
 func dropRepeatedDeletes(req *kmsg.DeleteRecordsRequest) {
-	type partition struct {
-		topic string
-		index int32
-	}
-	last := map[partition]int64{}
+	last := map[record.TopicPartition]int64{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			last[partition{t.Topic, p.Partition}] = p.Offset
+			last[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Offset
 		}
 	}
 	if len(last) == countDeletes(req) {
@@ -106,7 +103,7 @@ func dropRepeatedDeletes(req *kmsg.DeleteRecordsRequest) {
 		t := &req.Topics[i]
 		var kept []kmsg.DeleteRecordsRequestTopicPartition
 		for _, p := range t.Partitions {
-			k := partition{t.Topic, p.Partition}
+			k := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			if offset, ok := last[k]; ok {
 				p.Offset = offset
 				kept = append(kept, p)

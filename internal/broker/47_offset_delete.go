@@ -8,7 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
-	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // OffsetDelete (key 47), 0; never flexible. KIP-496.
@@ -57,7 +57,7 @@ func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may perm
 	img := b.cfg.Cluster.Image()
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	topics := make([]kmsg.OffsetDeleteResponseTopic, len(req.Topics))
-	var ask []group.Partition
+	var ask []record.TopicPartition
 	var at []*kmsg.OffsetDeleteResponseTopicPartition
 	for i := range req.Topics {
 		rt, ot := &req.Topics[i], &topics[i]
@@ -75,7 +75,7 @@ func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may perm
 				op.ErrorCode, _ = b.refusal(rc, k)
 				continue
 			}
-			ask, at = append(ask, group.Partition{Topic: rt.Topic, Partition: op.Partition}), append(at, op)
+			ask, at = append(ask, record.TopicPartition{Topic: rt.Topic, Partition: op.Partition}), append(at, op)
 		}
 	}
 	if len(ask) == 0 && len(topics) > 0 {

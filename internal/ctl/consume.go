@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 type consuming struct {
@@ -35,13 +36,13 @@ type consuming struct {
 	layout     format // nil without --format
 	// uncommitted has the last printed record of each partition whose offset is not committed yet.
 	// The client's callbacks change it during polls only.
-	uncommitted map[ops.TopicPartition]*kgo.Record
+	uncommitted map[record.TopicPartition]*kgo.Record
 	// member is true while the consumer has an assignment of its group.
 	member atomic.Bool
 }
 
 func consumeCommand() *cobra.Command {
-	c := &consuming{options: &options{}, uncommitted: map[ops.TopicPartition]*kgo.Record{}}
+	c := &consuming{options: &options{}, uncommitted: map[record.TopicPartition]*kgo.Record{}}
 	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Read records and print them", Args: cobra.MinimumNArgs(1),
 		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
 			"offsets. --from says where to begin. " + ops.PositionHelp + ".\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
@@ -94,7 +95,7 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 		c.member.Store(false)
 		for topic, partitions := range lost {
 			for _, p := range partitions {
-				delete(c.uncommitted, ops.TopicPartition{Topic: topic, Partition: p})
+				delete(c.uncommitted, record.TopicPartition{Topic: topic, Partition: p})
 			}
 		}
 	}
@@ -149,8 +150,8 @@ type reader struct {
 	out     *bufio.Writer
 	line    []byte // is used again for each record
 	printed int
-	ends    map[ops.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
-	next    map[ops.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
+	ends    map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
+	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 }
 
 // commit commits what was printed since the last time for the group.
@@ -174,7 +175,7 @@ func (r *reader) assign(ctx context.Context) error {
 	if from == "" {
 		from = "start"
 	}
-	r.ends, r.next = map[ops.TopicPartition]int64{}, map[ops.TopicPartition]int64{}
+	r.ends, r.next = map[record.TopicPartition]int64{}, map[record.TopicPartition]int64{}
 	assigned := map[string]map[int32]kgo.Offset{}
 	for _, topic := range c.topics {
 		found, err := s.Lookup(limited, topic, from, c.partitions)
@@ -202,7 +203,7 @@ func (r *reader) assign(ctx context.Context) error {
 		for _, p := range found.All {
 			assigned[topic][p.Partition] = kgo.NewOffset().At(p.At)
 			if end := ends(p); end > p.At {
-				tp := ops.TopicPartition{Topic: topic, Partition: p.Partition}
+				tp := record.TopicPartition{Topic: topic, Partition: p.Partition}
 				r.ends[tp], r.next[tp] = end, p.At
 			}
 		}
@@ -236,7 +237,7 @@ func (r *reader) loop(ctx context.Context) error {
 				return errors.Join(err, r.out.Flush())
 			}
 			if r.c.group != "" {
-				r.c.uncommitted[ops.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}] = rec
+				r.c.uncommitted[record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}] = rec
 			}
 		}
 		if err := r.out.Flush(); err != nil { // before their offsets are committed
@@ -303,7 +304,7 @@ func (r *reader) finished() bool {
 }
 
 func (r *reader) print(rec *kgo.Record) error {
-	tp := ops.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
+	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
 	if end, ok := r.ends[tp]; ok && rec.Offset >= end-1 {
 		delete(r.ends, tp)
 		if rec.Offset >= end && r.c.untilEnd {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // There may be no record just before the end of a partition: compaction removes records,
@@ -48,7 +48,7 @@ func (r *reader) skipTails(ctx context.Context) {
 
 // skipTail moves a partition's position behind one response that has no records, and reports
 // whether to ask for what follows.
-func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp ops.TopicPartition) (again bool) {
+func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool) {
 	at, end := r.next[tp], r.ends[tp]
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, probeBytes

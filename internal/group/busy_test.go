@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // next lets the oldest write end that waits.
@@ -44,7 +45,7 @@ func TestOffsetsAreDeletedFromABusyGroup(t *testing.T) {
 		gone func(b *busyGroup)
 	}{
 		{"on request", func(b *busyGroup) {
-			deleted := b.deleteOffsets(Partition{"t", 0})
+			deleted := b.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0})
 			b.commits()
 			deleted.ok()
 		}},
@@ -104,7 +105,7 @@ func TestACommitUnderWayIsNotReplaced(t *testing.T) {
 			w.clock.Advance(time.Hour)
 		}},
 		{"by an offset of an earlier release", func(w *world, _ *metadata.Image, read *func(error)) {
-			w.log.commit(batchOf(w.t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
+			w.log.commit(batchOf(w.t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
 			w.move(1)
 			w.log.hold = true
 			w.commit(outside(at("t", 1, 1)))

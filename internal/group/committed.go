@@ -26,7 +26,7 @@ func (c *Coordinator) Committed(most int) (all []Committed, left int) {
 				continue
 			}
 			for tp, o := range g.offsets {
-				all = append(all, Committed{g.id, tp.topic, tp.partition, o.offset})
+				all = append(all, Committed{g.id, tp.Topic, tp.Partition, o.offset})
 			}
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // catalog has the topics of a test cluster with their numbers of partitions.
@@ -328,7 +329,7 @@ func TestOffsetsThatAConsumerSubscribesToDoNotExpire(t *testing.T) {
 		t.Errorf("left: %+v", got)
 	}
 	c := &call[[]error]{t: t, what: "delete offsets"}
-	w.lead().DeleteOffsets("g", []Partition{{"t", 0}, {"u", 0}}, c.done)
+	w.lead().DeleteOffsets("g", []record.TopicPartition{{Topic: "t", Partition: 0}, {Topic: "u", Partition: 0}}, c.done)
 	if each := c.ok(); !errors.Is(each[0], ErrSubscribed) || each[1] != nil {
 		t.Errorf("%v", each)
 	}

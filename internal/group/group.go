@@ -1,6 +1,9 @@
 package group
 
-import "github.com/chronik-go/chronik/internal/coord"
+import (
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/record"
+)
 
 // group is a group of either type, with its offsets.
 type group struct {
@@ -11,7 +14,7 @@ type group struct {
 	// has no members, except while a classic group is being changed into a consumer group
 	// (migrate.go).
 	consumer *consumerGroup
-	offsets  map[topicPartition]*offset
+	offsets  map[record.TopicPartition]*offset
 	pending  pendingOffsets
 	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
 	// Coordinator.usedBytes. See memory.

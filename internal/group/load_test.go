@@ -3,6 +3,8 @@ package group
 import (
 	"slices"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // With a short delete.retention.ms, one pass of compaction removes a record, and the next one its
@@ -15,7 +17,7 @@ func TestCompactionDoesNotOvertakeALoad(t *testing.T) {
 		},
 		"a deleted offset": func(w *world) {
 			w.commit(outside(at("t", 0, 5))).ok()
-			w.deleteOffsets(Partition{"t", 0}).ok()
+			w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).ok()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

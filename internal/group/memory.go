@@ -1,5 +1,7 @@
 package group
 
+import "github.com/chronik-go/chronik/internal/record"
+
 // About how many bytes of memory groups take in addition to what clients send: for each group, each
 // member with its session, each offset, each offset of a transaction that has not ended, and each
 // member id that was assigned and is not used yet.
@@ -18,8 +20,8 @@ func (g *group) memory() int {
 	return n + g.kind().memory()
 }
 
-func offsetSize(tp topicPartition, o *offset) int {
-	return offsetBytes + len(tp.topic) + len(o.metadata)
+func offsetSize(tp record.TopicPartition, o *offset) int {
+	return offsetBytes + len(tp.Topic) + len(o.metadata)
 }
 
 // updateMemory updates the group's part of Coordinator.usedBytes. It is called after everything

@@ -136,7 +136,7 @@ func TestUnknownOutcomeIsLookedUpInTheLog(t *testing.T) {
 		c := w.commit(outside(at("t", 0, 2)))
 		if committed {
 			w.log.held = append([]func(error){func(error) {
-				b := batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 2, expires: -1, leaderEpoch: -1}))
+				b := batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 2, expires: -1, leaderEpoch: -1}))
 				record.SetOffset(b, w.log.end, 1)
 				w.log.batches, w.log.end = append(w.log.batches, b), w.log.end+1
 			}}, w.log.held...)
@@ -184,7 +184,7 @@ func TestFetchNamesWhatIsAsked(t *testing.T) {
 	parts[0].LeaderEpoch, parts[0].Metadata = 7, "m"
 	w.commit(outside(parts)).ok()
 	c := &call[[]FetchedOffset]{t: t, what: "fetch"}
-	w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []Partition{{"b", 0}, {"b", 1}}}, c.done)
+	w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []record.TopicPartition{{Topic: "b", Partition: 0}, {Topic: "b", Partition: 1}}}, c.done)
 	got := c.ok()
 	if got[0] != (FetchedOffset{"b", 0, 5, 7, "m", nil}) || got[1] != (FetchedOffset{"b", 1, -1, -1, "", nil}) {
 		t.Errorf("%+v", got)
@@ -207,7 +207,7 @@ func subscribing(topics ...string) func(*JoinRequest) {
 	return func(r *JoinRequest) { r.Protocols[0].Metadata = consumerMetadata(topics...) }
 }
 
-func (w *world) deleteOffsets(parts ...Partition) *call[[]error] {
+func (w *world) deleteOffsets(parts ...record.TopicPartition) *call[[]error] {
 	c := &call[[]error]{t: w.t, what: "delete offsets"}
 	w.lead().DeleteOffsets("g", parts, c.done)
 	return c
@@ -215,10 +215,10 @@ func (w *world) deleteOffsets(parts ...Partition) *call[[]error] {
 
 func TestDeleteOffsets(t *testing.T) {
 	w := newWorld(t, 1)
-	w.deleteOffsets(Partition{"t", 0}).is(ErrGroupNotFound)
+	w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).is(ErrGroupNotFound)
 	w.commit(outside(append(append(at("t", 0, 1), at("u", 0, 1)...), at("v", 0, 1)...))).ok()
 	w.stable(1, subscribing("u"))
-	each := w.deleteOffsets(Partition{"t", 0}, Partition{"u", 0}, Partition{"none", 0}).ok()
+	each := w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}, record.TopicPartition{Topic: "u", Partition: 0}, record.TopicPartition{Topic: "none", Partition: 0}).ok()
 	if each[0] != nil || !errors.Is(each[1], ErrSubscribed) || each[2] != nil {
 		t.Errorf("%v", each)
 	}
@@ -231,13 +231,13 @@ func TestDeleteOffsets(t *testing.T) {
 	// The group still exists without its last offset.
 	w3 := newWorld(t, 1)
 	w3.commit(outside(at("t", 0, 1))).ok()
-	w3.deleteOffsets(Partition{"t", 0}).ok()
-	w3.deleteOffsets(Partition{"t", 0}).ok()
+	w3.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).ok()
+	w3.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).ok()
 	w3.clock.Advance(11 * time.Minute)
 	w3.describe("g").is(ErrGroupNotFound)
 	w2 := newWorld(t, 1)
 	w2.stable(1, func(r *JoinRequest) { r.ProtocolType = "connect" })
-	w2.deleteOffsets(Partition{"t", 0}).is(ErrNonEmptyGroup)
+	w2.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).is(ErrNonEmptyGroup)
 }
 
 func TestDeleteGroup(t *testing.T) {
@@ -455,7 +455,7 @@ func TestOffsetsOfADeletedTopicAreNotTheNextOnes(t *testing.T) {
 			t.Errorf("%s: %+v", when, got)
 		}
 		one := &call[[]FetchedOffset]{t: t, what: "fetch"}
-		w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []Partition{{"t", 0}}}, one.done)
+		w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []record.TopicPartition{{Topic: "t", Partition: 0}}}, one.done)
 		if got := one.ok(); len(got) != 1 || got[0].Offset != -1 {
 			t.Errorf("%s: %+v", when, got)
 		}
@@ -517,10 +517,10 @@ func TestDeleteOffsetsInSeveralBatches(t *testing.T) {
 	w := newWorld(t, 2)
 	topic := strings.Repeat("t", 200)
 	var commits []CommitPartition
-	var partitions []Partition
+	var partitions []record.TopicPartition
 	for i := range int32(3000) {
 		commits = append(commits, at(topic, i, 1)...)
-		partitions = append(partitions, Partition{topic, i})
+		partitions = append(partitions, record.TopicPartition{Topic: topic, Partition: i})
 	}
 	w.commit(outside(commits)).ok()
 

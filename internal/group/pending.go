@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // pendingOffsets are the offsets of a group that transactions commit which have not ended yet. They
@@ -11,7 +12,7 @@ import (
 // decides which of two commits is the later one, and not that of the marker: so compaction, which
 // keeps the last record of a partition, changes nothing.
 type pendingOffsets struct {
-	byPartition map[topicPartition][]pendingOffset
+	byPartition map[record.TopicPartition][]pendingOffset
 	count       int
 	bytes       int // about how much memory they take
 }
@@ -23,10 +24,10 @@ type pendingOffset struct {
 
 // put sets the offset that a producer's transaction commits for a partition. added is false if it
 // replaces another one of the same transaction.
-func (p *pendingOffsets) put(tp topicPartition, producer int64, o *offset) (added bool) {
+func (p *pendingOffsets) put(tp record.TopicPartition, producer int64, o *offset) (added bool) {
 	added = p.take(tp, producer) == nil
 	if p.byPartition == nil {
-		p.byPartition = map[topicPartition][]pendingOffset{}
+		p.byPartition = map[record.TopicPartition][]pendingOffset{}
 	}
 	p.byPartition[tp] = append(p.byPartition[tp], pendingOffset{producer, o})
 	p.count++
@@ -36,7 +37,7 @@ func (p *pendingOffsets) put(tp topicPartition, producer int64, o *offset) (adde
 
 // take removes the offset that a producer's transaction commits for a partition. It returns nil if
 // there is none.
-func (p *pendingOffsets) take(tp topicPartition, producer int64) (taken *offset) {
+func (p *pendingOffsets) take(tp record.TopicPartition, producer int64) (taken *offset) {
 	p.remove(tp, func(o pendingOffset) bool {
 		if o.producer != producer {
 			return false
@@ -48,7 +49,7 @@ func (p *pendingOffsets) take(tp topicPartition, producer int64) (taken *offset)
 }
 
 // remove removes the offsets of a partition for which gone is true.
-func (p *pendingOffsets) remove(tp topicPartition, gone func(pendingOffset) bool) {
+func (p *pendingOffsets) remove(tp record.TopicPartition, gone func(pendingOffset) bool) {
 	left := slices.DeleteFunc(p.byPartition[tp], func(o pendingOffset) bool {
 		if !gone(o) {
 			return false
@@ -65,9 +66,11 @@ func (p *pendingOffsets) remove(tp topicPartition, gone func(pendingOffset) bool
 }
 
 // has reports whether a transaction that has not ended commits an offset of the partition.
-func (p *pendingOffsets) has(tp topicPartition) bool { return len(p.byPartition[tp]) > 0 }
+func (p *pendingOffsets) has(tp record.TopicPartition) bool { return len(p.byPartition[tp]) > 0 }
 
-func pendingSize(tp topicPartition, o *offset) int { return offsetSize(tp, o) + pendingOffsetBytes }
+func pendingSize(tp record.TopicPartition, o *offset) int {
+	return offsetSize(tp, o) + pendingOffsetBytes
+}
 
 // transaction is what a producer commits in its open transaction in the groups of a shard.
 type transaction struct {
@@ -81,7 +84,7 @@ type transaction struct {
 
 type pendingAt struct {
 	group *group
-	tp    topicPartition
+	tp    record.TopicPartition
 }
 
 // transaction returns the open transaction of a producer. The caller adds something to it.
@@ -102,7 +105,7 @@ func (s *shard) forgetUnused(producer int64) {
 }
 
 // putPending adds an offset to a producer's open transaction.
-func (s *shard) putPending(producer int64, g *group, tp topicPartition, o *offset) {
+func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o *offset) {
 	if g.pending.put(tp, producer, o) {
 		t := s.transaction(producer)
 		t.offsets = append(t.offsets, pendingAt{g, tp})

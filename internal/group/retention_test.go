@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // A partition has had no new records, and so no commit, for longer than the retention time. Its
@@ -144,7 +145,7 @@ func TestAGroupThatThePreviousReleaseHasDeletedStaysDeleted(t *testing.T) {
 	if _, err := w.join(request("", func(r *JoinRequest) { r.Protocols = nil })).get(); err == nil {
 		t.Fatal("the client has joined")
 	}
-	w.log.commit(batchOf(t, 0, coord.Record{Key: offsetKey("g", topicPartition{"t", 0})}))
+	w.log.commit(batchOf(t, 0, coord.Record{Key: offsetKey("g", record.TopicPartition{Topic: "t", Partition: 0})}))
 	end := w.log.end
 	for _, node := range []int{1, 0} {
 		w.move(node)

@@ -71,7 +71,7 @@ func TestOffsetsOfEarlierReleases(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
 	for i, o := range []*offset{{offset: 5, expires: -1, leaderEpoch: 3}, {offset: 6, expires: 1 << 50, leaderEpoch: -1}} {
-		w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", int32(i)}, o)))
+		w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: int32(i)}, o)))
 	}
 	w.move(1)
 	if got := w.fetch("g"); len(got) != 2 || got[0].Offset != 5 || got[0].LeaderEpoch != 3 || got[1].Offset != 6 {
@@ -79,7 +79,7 @@ func TestOffsetsOfEarlierReleases(t *testing.T) {
 	}
 	// Earlier releases can read the records that this release writes.
 	var v kmsg.OffsetCommitValue
-	r := offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 9, expires: -1, leaderEpoch: 2, metadata: "m", topic: uuid.UUID{1}})
+	r := offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 9, expires: -1, leaderEpoch: 2, metadata: "m", topic: uuid.UUID{1}})
 	if err := v.ReadFrom(r.Value); err != nil || v.Offset != 9 || v.LeaderEpoch != 2 || v.Metadata != "m" || v.TopicID != (uuid.UUID{1}) {
 		t.Errorf("%+v, %v", v, err)
 	}
@@ -95,7 +95,7 @@ func TestATransactionsOffsetReplacesOneOfAnEarlierRelease(t *testing.T) {
 	}{{true, "5"}, {false, "1"}} {
 		img := named("t", 1)
 		w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
-		w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
+		w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
 		w.commitTransactional(inTxn(at("t", 0, 5))).ok()
 		w.move(1)
 		w.end(7, 1, c.commit).ok()
@@ -115,10 +115,10 @@ func TestAnOffsetIsNotWrittenAgainBehindItsDeletion(t *testing.T) {
 	w := newWorld(t, 2, func(c *Config) {
 		c.Image, c.Read = func() *metadata.Image { return named("t", 1) }, func(done func(error)) { read = done }
 	})
-	w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
+	w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 1, expires: -1, leaderEpoch: -1})))
 	w.move(1)
 	w.log.hold = true
-	deleted := w.deleteOffsets(Partition{"t", 0})
+	deleted := w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0})
 	read(nil)
 	w.log.release(nil)
 	deleted.ok()
@@ -165,7 +165,7 @@ func TestOffsetsOfEarlierReleasesGoWithTheirTopic(t *testing.T) {
 				c.Read = func(done func(error)) { read = done }
 			})
 			old := &offset{offset: 1000, committed: w.clock.Now().UnixMilli(), expires: -1, leaderEpoch: -1}
-			w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, old)))
+			w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, old)))
 			if when == "before the load" {
 				img = metadata.Empty()
 				w.move(1)
@@ -203,7 +203,7 @@ func TestOffsetsOfEarlierReleasesGetTheirTopicSoonAfterAFailedRead(t *testing.T)
 		c.Image, c.Read = func() *metadata.Image { return img }, func(done func(error)) { done(read) }
 	})
 	o := &offset{offset: 1000, committed: w.clock.Now().UnixMilli(), expires: -1, leaderEpoch: -1}
-	w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, o)))
+	w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, o)))
 	w.move(1)
 	w.clock.Advance(time.Minute)
 	read = nil

@@ -7,6 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // Versions of TxnOffsetCommit.
@@ -167,7 +168,7 @@ func (s *shard) writePending(req *TxnCommitRequest, number int64, done func([]er
 			s.forgetUnused(req.ProducerID)
 		}, dropped)
 	}
-	w.put = func(tp topicPartition, o *offset) { s.putPending(req.ProducerID, g, tp, o) }
+	w.put = func(tp record.TopicPartition, o *offset) { s.putPending(req.ProducerID, g, tp, o) }
 	return s.writeCommit(g, w)
 }
 

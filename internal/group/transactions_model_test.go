@@ -79,7 +79,7 @@ type txnClient struct {
 type txnRecord struct {
 	producer int64 // -1: not in a transaction
 	group    string
-	tp       topicPartition
+	tp       record.TopicPartition
 	offset   int64     // -1: a tombstone
 	topic    uuid.UUID // zero: an earlier release has written it, and it may belong to any topic of the name
 	until    int64     // when the offset expires, in ms since 1970
@@ -200,7 +200,7 @@ func (m *txnModel) earlierRelease() {
 	if m.rnd.IntN(2) == 0 {
 		o.expires = o.committed + m.rnd.Int64N(1e9)
 	}
-	m.log.commit(batchOf(m.t, 0, offsetRecord(txnModelGroups[m.rnd.IntN(2)], topicPartition{"t", int32(m.rnd.IntN(txnModelPartitions))}, o)))
+	m.log.commit(batchOf(m.t, 0, offsetRecord(txnModelGroups[m.rnd.IntN(2)], record.TopicPartition{Topic: "t", Partition: int32(m.rnd.IntN(txnModelPartitions))}, o)))
 	m.move((m.log.leader + 1) % 3)
 }
 
@@ -331,7 +331,7 @@ func (m *txnModel) others() {
 		m.lead().Commit(CommitRequest{Group: group, Generation: -1, RetentionMs: retention, Partitions: parts}, func(each []error, err error) { m.answered(parts, each, err) })
 	case 2:
 		m.deleting++
-		m.lead().DeleteOffsets(group, []Partition{{"t", int32(m.rnd.IntN(txnModelPartitions))}}, func([]error, error) { m.deleting-- })
+		m.lead().DeleteOffsets(group, []record.TopicPartition{{Topic: "t", Partition: int32(m.rnd.IntN(txnModelPartitions))}}, func([]error, error) { m.deleting-- })
 	case 3:
 		if m.rnd.IntN(4) == 0 {
 			m.deleting++
@@ -364,7 +364,7 @@ func (m *txnModel) record(batch []byte) {
 		if err := k.ReadFrom(r.Key); err != nil {
 			return err
 		}
-		out := txnRecord{producer: h.ProducerID, group: k.Group, tp: topicPartition{k.Topic, k.Partition}, offset: -1}
+		out := txnRecord{producer: h.ProducerID, group: k.Group, tp: record.TopicPartition{Topic: k.Topic, Partition: k.Partition}, offset: -1}
 		if r.Value != nil {
 			var v kmsg.OffsetCommitValue
 			if err := v.ReadFrom(r.Value); err != nil {
@@ -410,7 +410,7 @@ func (m *txnModel) truth(group string, p int32) (last txnRecord, unstable bool) 
 			commits[r.marker.ProducerID] = r.marker.Commit
 			continue
 		}
-		if r.group != group || r.tp.partition != p {
+		if r.group != group || r.tp.Partition != p {
 			continue
 		}
 		commit, ended := commits[r.producer]
@@ -440,7 +440,7 @@ func (m *txnModel) check() {
 			}
 			for _, stable := range []bool{true, false} {
 				c := &call[[]FetchedOffset]{t: m.t, what: "fetch"}
-				m.lead().Fetch(FetchRequest{Group: group, Epoch: -1, Partitions: []Partition{{"t", p}}, RequireStable: stable}, c.done)
+				m.lead().Fetch(FetchRequest{Group: group, Epoch: -1, Partitions: []record.TopicPartition{{Topic: "t", Partition: p}}, RequireStable: stable}, c.done)
 				if !c.ended || c.err != nil {
 					continue
 				}

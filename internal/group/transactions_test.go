@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // inTxn returns a commit in producer 7's transaction, whose sender does not say who it is.
@@ -51,7 +52,7 @@ func (w *world) number(n int64) {
 func (w *world) fetched(p int32, stable bool) string {
 	w.t.Helper()
 	c := &call[[]FetchedOffset]{t: w.t, what: "fetch"}
-	w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []Partition{{"t", p}}, RequireStable: stable}, c.done)
+	w.lead().Fetch(FetchRequest{Group: "g", Epoch: -1, Partitions: []record.TopicPartition{{Topic: "t", Partition: p}}, RequireStable: stable}, c.done)
 	switch o := c.ok()[0]; {
 	case errors.Is(o.Err, ErrUnstable) && o.Offset == -1:
 		return "unstable"
@@ -106,11 +107,11 @@ func TestACommitAfterTheTransactionsIsTheLatest(t *testing.T) {
 		want string
 	}{
 		{"a commit", func(w *world) { w.commit(outside(at("t", 0, 9))).ok() }, "9"},
-		{"a deletion", func(w *world) { w.deleteOffsets(Partition{"t", 0}).ok() }, "none"},
+		{"a deletion", func(w *world) { w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).ok() }, "none"},
 		{"the group's deletion", func(w *world) { w.delete("g").ok() }, "none"},
 		{"another commit in the transaction", func(w *world) { w.commitTransactional(inTxn(at("t", 0, 6))).ok() }, "6"},
 		{"a deletion, and another commit in the transaction", func(w *world) {
-			w.deleteOffsets(Partition{"t", 0}).ok()
+			w.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).ok()
 			w.commitTransactional(inTxn(at("t", 0, 7))).ok()
 		}, "7"},
 	} {

@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // of returns an offset of partition 0 of a topic.
@@ -49,7 +50,7 @@ func TestOffsetsWithoutATopicIDSurviveACoordinatorWithOldMetadata(t *testing.T) 
 		c.Image = func() *metadata.Image { return img }
 		c.Read = func(done func(error)) { img = named("t", 2); done(nil) }
 	})
-	w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 7, expires: -1, leaderEpoch: -1})))
+	w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 7, expires: -1, leaderEpoch: -1})))
 	w.move(1)
 	img = named("t", 2)
 	w.is("once the metadata are known", 0, "7", "7")
@@ -118,7 +119,7 @@ func TestAStaticMemberThatLeavesDuringAWriteCanReturn(t *testing.T) {
 func TestAnOffsetThatWasLoadedOnceBelongsToItsTopic(t *testing.T) {
 	img := named("t", 1)
 	w := newWorld(t, 2, func(c *Config) { c.Image = func() *metadata.Image { return img } })
-	w.log.commit(batchOf(t, 0, offsetRecord("g", topicPartition{"t", 0}, &offset{offset: 1000, expires: -1, leaderEpoch: -1})))
+	w.log.commit(batchOf(t, 0, offsetRecord("g", record.TopicPartition{Topic: "t", Partition: 0}, &offset{offset: 1000, expires: -1, leaderEpoch: -1})))
 	w.move(1)
 	w.is("in the topic for which it was committed", 0, "1000", "1000")
 	img = named("t", 2)

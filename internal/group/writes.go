@@ -1,17 +1,21 @@
 package group
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/record"
+)
 
 // write is a write of a group whose outcome is not known yet: a commit, a deletion of offsets, or a
 // change of a consumer group.
 type write struct {
-	partitions []topicPartition // whose offsets it sets or deletes
-	waiting    []func()         // given to afterWrites while this was the last write
+	partitions []record.TopicPartition // whose offsets it sets or deletes
+	waiting    []func()                // given to afterWrites while this was the last write
 }
 
 // beginWrite adds a write of the offsets of partitions. endWrite must follow once its outcome is
 // known, and then writeEnded.
-func (g *group) beginWrite(partitions []topicPartition) *write {
+func (g *group) beginWrite(partitions []record.TopicPartition) *write {
 	w := &write{partitions: partitions}
 	g.writes = append(g.writes, w)
 	return w
@@ -53,8 +57,8 @@ func (s *shard) writeEnded(g *group) {
 
 // beingWritten returns the partitions whose offsets are on their way into the log, or their
 // deletions.
-func (g *group) beingWritten() map[topicPartition]bool {
-	all := map[topicPartition]bool{}
+func (g *group) beingWritten() map[record.TopicPartition]bool {
+	all := map[record.TopicPartition]bool{}
 	for _, w := range g.writes {
 		for _, tp := range w.partitions {
 			all[tp] = true

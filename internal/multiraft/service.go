@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -28,18 +29,13 @@ type Service struct {
 
 	mu          sync.RWMutex
 	byRaftGroup map[uint64]*Replica
-	byName      map[topicPartition]*Replica
+	byName      map[record.TopicPartition]*Replica
 	closed      bool
 
 	eventLists sync.Pool // of *[][]event: the messages of a frame, by shard
 
 	shardWG, applierWG, tickWG sync.WaitGroup
 	stop                       chan struct{}
-}
-
-type topicPartition struct {
-	topic     string
-	partition int32
 }
 
 // NewService makes a service. Start runs it, or the caller steps its workers.
@@ -50,7 +46,7 @@ func NewService(cfg Config) (*Service, error) {
 	s := &Service{
 		cfg:         cfg,
 		byRaftGroup: make(map[uint64]*Replica),
-		byName:      make(map[topicPartition]*Replica),
+		byName:      make(map[record.TopicPartition]*Replica),
 		stop:        make(chan struct{}),
 		pulses:      pulses{peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
 	}
@@ -177,7 +173,7 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	}
 	worker := int(mix(o.Group) % uint64(len(s.shards)))
 	r := newReplica(s, s.shards[worker], s.appliers[worker], log, o)
-	key := topicPartition{o.Topic, o.Partition}
+	key := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 
 	s.mu.Lock()
 	switch {
@@ -203,7 +199,7 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 // closed, and nothing uses it from then on. While the service closes, which stops all replicas, the
 // error is ErrStopped and done is not called.
 func (s *Service) Unregister(topic string, partition int32, done func()) error {
-	key := topicPartition{topic, partition}
+	key := record.TopicPartition{Topic: topic, Partition: partition}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.byName[key]
@@ -223,7 +219,7 @@ func (s *Service) Unregister(topic string, partition int32, done func()) error {
 func (s *Service) Lookup(topic string, partition int32) (*Replica, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	r := s.byName[topicPartition{topic, partition}]
+	r := s.byName[record.TopicPartition{Topic: topic, Partition: partition}]
 	return r, r != nil
 }
 

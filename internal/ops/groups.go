@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 type Group struct {
@@ -185,7 +187,7 @@ func (s *Cluster) describeConsumers(ctx context.Context, groups []kadm.Described
 func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResponses, starts, ends kadm.ListedOffsets) GroupDetail {
 	d := GroupDetail{Group: g.Group, State: g.State, Protocol: g.AssignorName, Coordinator: g.Coordinator.NodeID, Members: []Member{},
 		Partitions: []PartitionLag{}}
-	owner := map[TopicPartition]string{}
+	owner := map[record.TopicPartition]string{}
 	all := kadm.TopicsSet{}
 	for topic, partitions := range committed {
 		for p := range partitions {
@@ -201,14 +203,14 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 			row.Assigned += len(partitions)
 			for p := range partitions {
 				all.Add(topic, p)
-				owner[TopicPartition{topic, p}] = m.MemberID
+				owner[record.TopicPartition{Topic: topic, Partition: p}] = m.MemberID
 			}
 		}
 		d.Members = append(d.Members, row)
 	}
 	for _, t := range all.Sorted() {
 		for _, p := range t.Partitions {
-			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: -1, Member: owner[TopicPartition{t.Topic, p}]}
+			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: -1, Member: owner[record.TopicPartition{Topic: t.Topic, Partition: p}]}
 			if o, ok := committed.Lookup(t.Topic, p); ok {
 				row.Committed = o.At
 			}

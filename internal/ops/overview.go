@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // Remove removes a stopped node from the cluster for good.
@@ -35,11 +36,11 @@ type Overview struct {
 	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of
 	// them that lack records.
 	quorum, lagging []int32
-	headless        bool                     // the metadata has no leader
-	undecided       map[int32]string         // metadata changes that may still take place, by node (listUndecided)
-	bytes           map[TopicPartition]int64 // the size of a partition's largest replica
+	headless        bool                            // the metadata has no leader
+	undecided       map[int32]string                // metadata changes that may still take place, by node (listUndecided)
+	bytes           map[record.TopicPartition]int64 // the size of a partition's largest replica
 	Moving          []Move
-	changing        map[TopicPartition][]int32 // the nodes that get a replica
+	changing        map[record.TopicPartition][]int32 // the nodes that get a replica
 	// held has the replicas on the disk of each node, also those of topics that are hidden.
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
 	// silent has the nodes that are up and have failed to describe their disks.
@@ -106,7 +107,7 @@ func (o *Overview) node(id int32) *Node {
 // Overview asks the cluster for its state. It leaves out missing answers of nodes, and facts that
 // the user may not see.
 func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
-	o := &Overview{bytes: map[TopicPartition]int64{}}
+	o := &Overview{bytes: map[record.TopicPartition]int64{}}
 	if err := s.ListNodes(ctx, o); err != nil {
 		return nil, err
 	}
@@ -124,9 +125,9 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	if o.Moving, err = s.Moving(ctx, nil); err != nil {
 		return nil, err
 	}
-	o.changing = map[TopicPartition][]int32{}
+	o.changing = map[record.TopicPartition][]int32{}
 	for _, m := range append(before, o.Moving...) {
-		of := TopicPartition{m.Topic, m.Partition}
+		of := record.TopicPartition{Topic: m.Topic, Partition: m.Partition}
 		o.changing[of] = append(o.changing[of], m.Adding...)
 	}
 	o.topics = slices.DeleteFunc(all.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil })
@@ -316,7 +317,7 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 			o.held[n.ID] = append(o.held[n.ID], d.Topics...)
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
-					key := TopicPartition{t.Topic, p.Partition}
+					key := record.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 					o.bytes[key] = max(o.bytes[key], p.Size)
 				}
 			}
@@ -334,7 +335,7 @@ func (o *Overview) Silent(node int32) bool { return slices.Contains(o.silent, no
 func (s *Cluster) FullDisks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	o := &Overview{bytes: map[TopicPartition]int64{}}
+	o := &Overview{bytes: map[record.TopicPartition]int64{}}
 	if err := s.ListNodes(ctx, o); err != nil {
 		return nil
 	}

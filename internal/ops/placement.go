@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/balance"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // previewed is how many moves a preview has at most.
@@ -211,7 +212,7 @@ func (o *Overview) Plan() (rows []PlannedMove, bytes int64, stuck []string) {
 // missing returns the nodes whose replica of a partition should be in sync and is not.
 func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataResponseTopicPartition) (out []int32) {
 	for _, id := range p.Replicas {
-		if !slices.Contains(p.ISR, id) && !slices.Contains(o.changing[TopicPartition{*t.Topic, p.Partition}], id) {
+		if !slices.Contains(p.ISR, id) && !slices.Contains(o.changing[record.TopicPartition{Topic: *t.Topic, Partition: p.Partition}], id) {
 			out = append(out, id)
 		}
 	}
@@ -225,15 +226,15 @@ func (o *Overview) BalanceState() balance.State {
 	for _, n := range o.nodes {
 		s.Nodes = append(s.Nodes, balance.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining, DiskSize: n.DiskSize, DiskFree: n.DiskFree})
 	}
-	moves := map[TopicPartition]Move{}
+	moves := map[record.TopicPartition]Move{}
 	for _, m := range o.Moving {
-		moves[TopicPartition{m.Topic, m.Partition}] = m
+		moves[record.TopicPartition{Topic: m.Topic, Partition: m.Partition}] = m
 	}
-	moving := map[TopicPartition]balance.Partition{}
+	moving := map[record.TopicPartition]balance.Partition{}
 	for i := range o.topics {
 		t := &o.topics[i]
 		for _, p := range t.Partitions {
-			of := TopicPartition{*t.Topic, p.Partition}
+			of := record.TopicPartition{Topic: *t.Topic, Partition: p.Partition}
 			_, changing := o.changing[of]
 			part := balance.Partition{Topic: *t.Topic, Index: p.Partition, Nodes: p.Replicas, Changing: changing, Shrinks: t.IsInternal, Bytes: o.bytes[of]}
 			if m, ok := moves[of]; ok {
@@ -252,7 +253,7 @@ func (o *Overview) BalanceState() balance.State {
 }
 
 // countMoves adds the bytes that moving partitions bring to a node, and take from it.
-func (o *Overview) countMoves(s *balance.State, n *balance.Node, moving map[TopicPartition]balance.Partition) {
+func (o *Overview) countMoves(s *balance.State, n *balance.Node, moving map[record.TopicPartition]balance.Partition) {
 	for _, part := range moving {
 		if slices.Contains(part.Gaining, n.ID) {
 			n.Incoming += part.Bytes
@@ -260,7 +261,7 @@ func (o *Overview) countMoves(s *balance.State, n *balance.Node, moving map[Topi
 	}
 	for _, t := range o.held[n.ID] {
 		for _, p := range t.Partitions {
-			switch part := moving[TopicPartition{t.Topic, p.Partition}]; {
+			switch part := moving[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; {
 			case slices.Contains(part.Gaining, n.ID):
 				n.Incoming -= p.Size
 			case slices.Contains(part.Losing, n.ID) && !s.Waits(&part):

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // Only the disks show topics that the user may not describe.
@@ -45,15 +47,15 @@ func TestAPreviewCountsTheMovesUnderWay(t *testing.T) {
 				{ID: 2, Up: true, DiskSize: tc.size2, DiskFree: tc.size2}, {ID: 3}},
 			topics:   []kmsg.MetadataResponseTopic{{Topic: kmsg.StringPtr("t")}},
 			Moving:   []Move{{Topic: "t", Replicas: []int32{2, 1}, Adding: []int32{2}, Removing: []int32{1}}},
-			changing: map[TopicPartition][]int32{{"t", 0}: {2}},
-			bytes:    map[TopicPartition]int64{},
+			changing: map[record.TopicPartition][]int32{{Topic: "t", Partition: 0}: {2}},
+			bytes:    map[record.TopicPartition]int64{},
 		}
 		held := kmsg.DescribeLogDirsResponseDirTopic{Topic: "t"}
 		for i := range int32(4) {
 			p := kmsg.MetadataResponseTopicPartition{Partition: i, Replicas: []int32{1}}
 			o.topics[0].Partitions = append(o.topics[0].Partitions, p)
 			held.Partitions = append(held.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: i, Size: 100})
-			o.bytes[TopicPartition{"t", i}] = 100
+			o.bytes[record.TopicPartition{Topic: "t", Partition: i}] = 100
 		}
 		o.topics[0].Partitions[0].Replicas = o.Moving[0].Replicas
 		o.held = map[int32][]kmsg.DescribeLogDirsResponseDirTopic{1: {held}}

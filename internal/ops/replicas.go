@@ -3,6 +3,8 @@ package ops
 import (
 	"cmp"
 	"slices"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // MoreReplicas returns the moves that give each partition of a topic three replicas, or one on each
@@ -15,7 +17,7 @@ func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) 
 	}
 	added := map[int32]int{}
 	for _, p := range t.Partitions {
-		of := TopicPartition{topic, p.Partition}
+		of := record.TopicPartition{Topic: topic, Partition: p.Partition}
 		if _, moving := o.changing[of]; moving {
 			continue
 		}

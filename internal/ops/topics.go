@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // kafkaID is a topic's id as Kafka's tools write it.
@@ -118,7 +120,7 @@ func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals 
 		return out
 	}
 	var starts, ends kadm.ListedOffsets
-	var sizes map[TopicPartition]int64
+	var sizes map[record.TopicPartition]int64
 	var all sync.WaitGroup
 	all.Go(func() { starts, _ = s.Admin.ListStartOffsets(ctx, names...) })
 	all.Go(func() { ends, _ = s.Admin.ListEndOffsets(ctx, names...) })
@@ -134,7 +136,7 @@ func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals 
 			if start, ok := starts.Lookup(name, p); ok && start.Err == nil && end.Err == nil {
 				t.Records = max(t.Records, 0) + end.Offset - start.Offset
 			}
-			if n, ok := sizes[TopicPartition{name, p}]; ok {
+			if n, ok := sizes[record.TopicPartition{Topic: name, Partition: p}]; ok {
 				t.Bytes = max(t.Bytes, 0) + n
 			}
 		}
@@ -205,7 +207,7 @@ func (s *Cluster) DescribeTopics(ctx context.Context, names []string, allConfigs
 			if l, ok := ends.Lookup(t.Topic, p.Partition); ok && l.Err == nil {
 				row.End = l.Offset
 			}
-			if n, ok := sizes[TopicPartition{t.Topic, p.Partition}]; ok {
+			if n, ok := sizes[record.TopicPartition{Topic: t.Topic, Partition: p.Partition}]; ok {
 				row.Bytes = n
 			}
 			d.Partitions = append(d.Partitions, row)
@@ -226,21 +228,16 @@ func (s *Cluster) DescribeTopics(ctx context.Context, names []string, allConfigs
 	return out, nil
 }
 
-type TopicPartition struct {
-	Topic     string
-	Partition int32
-}
-
 // sizes returns the size of the largest replica of each partition, as far as brokers answer.
-func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[TopicPartition]int64 {
-	out := map[TopicPartition]int64{}
+func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[record.TopicPartition]int64 {
+	out := map[record.TopicPartition]int64{}
 	dirs, err := s.Admin.DescribeAllLogDirs(ctx, topics.TopicsSet())
 	if err != nil {
 		s.Note("some sizes are unknown, because not every node answers")
 	}
 	dirs.Each(func(d kadm.DescribedLogDir) {
 		d.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			k := TopicPartition{p.Topic, p.Partition}
+			k := record.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 			out[k] = max(out[k], p.Size)
 		})
 	})

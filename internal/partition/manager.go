@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -119,7 +120,7 @@ type Manager struct {
 
 	// openMu guards the lists of open replicas for readers. They change with mu held as well.
 	openMu      sync.RWMutex
-	byName      map[topicPartition]*Partition
+	byName      map[record.TopicPartition]*Partition
 	byRaftGroup map[uint64]*Partition
 
 	mu         sync.Mutex
@@ -130,11 +131,6 @@ type Manager struct {
 	closed     bool
 	schedule   // guarded by mu too
 	wg         sync.WaitGroup
-}
-
-type topicPartition struct {
-	topic     string
-	partition int32
 }
 
 // NewManager makes a manager without running it: Start does, or the caller steps it.
@@ -154,7 +150,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m := &Manager{
 		cfg:         cfg,
-		byName:      make(map[topicPartition]*Partition),
+		byName:      make(map[record.TopicPartition]*Partition),
 		byRaftGroup: make(map[uint64]*Partition),
 		leaving:     make(map[uint64]bool),
 	}
@@ -211,7 +207,7 @@ func (m *Manager) add(id identity) (*Partition, error) {
 		logger: m.cfg.Logger.With("topic", id.topic, "partition", id.index, "group", id.raftGroup),
 	}
 	p.addParts(filepath.Join(m.cfg.Dir, id.topic, strconv.Itoa(int(id.index))+"."+strconv.FormatUint(id.logID, 10)))
-	key := topicPartition{id.topic, id.index}
+	key := record.TopicPartition{Topic: id.topic, Partition: id.index}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
@@ -267,7 +263,7 @@ func (m *Manager) drop(p *Partition) {
 	defer m.mu.Unlock()
 	m.openMu.Lock()
 	defer m.openMu.Unlock()
-	key := topicPartition{p.topic, p.index}
+	key := record.TopicPartition{Topic: p.topic, Partition: p.index}
 	if m.byName[key] == p {
 		delete(m.byName, key)
 	}
@@ -388,7 +384,7 @@ func (m *Manager) discard(files trash) {
 func (m *Manager) Lookup(topic string, partition int32) (*Partition, bool) {
 	m.openMu.RLock()
 	defer m.openMu.RUnlock()
-	p := m.byName[topicPartition{topic, partition}]
+	p := m.byName[record.TopicPartition{Topic: topic, Partition: partition}]
 	return p, p != nil
 }
 
