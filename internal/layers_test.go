@@ -57,8 +57,8 @@ var layers = rules{
 	},
 	sideways: map[string][]string{
 		"extent":    {"vfs", "clock", "probe"},
-		"wal":       {"vfs", "clock", "extent", "probe"},
-		"segment":   {"vfs", "clock", "record", "extent", "probe"},
+		"wal":       {"vfs", "clock", "extent", "probe", "defaults"},
+		"segment":   {"vfs", "clock", "record", "extent", "probe", "defaults"},
 		"record":    {"crc"},
 		"quota":     {"cow"},
 		"payload":   {"vfs"},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -91,12 +92,8 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	if cfg.CheckpointEntries <= 0 {
-		cfg.CheckpointEntries = DefaultCheckpointEntries
-	}
-	if cfg.CheckpointBytes <= 0 {
-		cfg.CheckpointBytes = DefaultCheckpointBytes
-	}
+	defaults.Set(&cfg.CheckpointEntries, DefaultCheckpointEntries)
+	defaults.Set(&cfg.CheckpointBytes, DefaultCheckpointBytes)
 	if cfg.Clock == nil {
 		cfg.Clock = clock.System{}
 	}

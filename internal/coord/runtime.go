@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 )
 
 // State is what a coordinator has in memory for one partition. A State is created for each replay
@@ -71,9 +72,7 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 	if cfg.PartitionOf == nil {
 		cfg.PartitionOf = PartitionOf
 	}
-	if cfg.LoadBytes <= 0 {
-		cfg.LoadBytes = 1 << 20
-	}
+	defaults.Set(&cfg.LoadBytes, 1<<20)
 	return &Runtime{cfg: cfg, base: cfg.Clock.Now(), wake: make(chan struct{}, 1), shards: map[int32]*Shard{}}, nil
 }
 

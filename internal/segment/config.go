@@ -3,6 +3,8 @@ package segment
 import (
 	"math"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/defaults"
 )
 
 // Config is the part of a topic's configuration that concerns a log. A change needs no restart: see
@@ -18,20 +20,12 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.SegmentBytes <= 0 {
-		c.SegmentBytes = 1 << 30
-	}
+	defaults.Set(&c.SegmentBytes, 1<<30)
 	c.SegmentBytes = min(c.SegmentBytes, math.MaxInt32)
 	c.SegmentJitter = max(c.SegmentJitter, 0)
-	if c.SegmentAge <= 0 {
-		c.SegmentAge = 7 * 24 * time.Hour
-	}
-	if c.IndexIntervalBytes <= 0 {
-		c.IndexIntervalBytes = 4096
-	}
-	if c.IndexBytes <= 0 {
-		c.IndexBytes = 10 << 20
-	}
+	defaults.Set(&c.SegmentAge, 7*24*time.Hour)
+	defaults.Set(&c.IndexIntervalBytes, 4096)
+	defaults.Set(&c.IndexBytes, 10<<20)
 	c.IndexBytes = max(c.IndexBytes, 64)
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 )
 
 // OutboxConfig has the limits of an Outbox.
@@ -70,9 +71,7 @@ const inFlightFor = 90 * time.Second
 
 // newOutbox returns an empty Outbox with no stream.
 func newOutbox(cfg OutboxConfig) *Outbox {
-	if cfg.FrameCount <= 0 {
-		cfg.FrameCount = 4096
-	}
+	defaults.Set(&cfg.FrameCount, 4096)
 	o := &Outbox{cfg: cfg, burst: map[dropKey]struct{}{}, pending: map[dropKey]int{}, rotated: cfg.Clock.Now()}
 	o.wake.L = &o.mu
 	if cfg.TrackInFlight {

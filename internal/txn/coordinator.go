@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -24,11 +25,6 @@ type Settings struct {
 	ExpireInterval time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
 }
 
-// defaultSettings are Kafka's defaults.
-func defaultSettings() Settings {
-	return Settings{MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, ExpireInterval: time.Hour}
-}
-
 // Config configures a Coordinator. Fields for which no default is named are required.
 type Config struct {
 	Clock  clock.Clock
@@ -40,7 +36,7 @@ type Config struct {
 	// End has a partition end a transaction. done is called once, on any goroutine, with nil once
 	// the partition has the marker, or has been deleted. After another error End is called again.
 	End      func(p Partition, e partition.Ending, done func(error))
-	Settings Settings // its fields have no defaults; see defaultSettings
+	Settings Settings // its fields have no defaults
 	// IDsPerShard is the largest number of transactional ids in one partition of
 	// __transaction_state; default 100,000. Requests that would create more get ErrNotAvailable.
 	IDsPerShard int
@@ -66,9 +62,7 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.End == nil {
 		return nil, errors.New("txn: End is required")
 	}
-	if cfg.IDsPerShard <= 0 {
-		cfg.IDsPerShard = 100_000
-	}
+	defaults.Set(&cfg.IDsPerShard, 100_000)
 	c := &Coordinator{cfg: cfg}
 	var err error
 	c.Runtime, err = coord.NewRuntime(coord.Config{

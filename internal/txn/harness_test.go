@@ -240,3 +240,8 @@ func (r *replica) Read(offset int64, _ int, _ []byte) (out []byte, err error) {
 func (r *replica) Bounds() (start, end int64) { return 0, r.end }
 
 func (r *replica) PauseCompaction() (resume func()) { return func() {} }
+
+// defaultSettings are Kafka's defaults.
+func defaultSettings() Settings {
+	return Settings{MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, ExpireInterval: time.Hour}
+}

@@ -1,5 +1,7 @@
 package wal
 
+import "github.com/chronik-go/chronik/internal/defaults"
+
 // Limits are the thresholds and batch sizes of work that the log does rarely. They do not change
 // the promises of the log. Tests make them small, so that a few operations trigger situations that
 // take hours in production. A field that is 0 has its default, which its comment names.
@@ -26,35 +28,23 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	d := defaultLimits
-	set(&d.BlockBytes, l.BlockBytes)
-	set(&d.DirBytes, l.DirBytes)
-	set(&d.SmallBody, l.SmallBody)
-	set(&d.Vector, l.Vector)
-	set(&d.AnchorEvery, l.AnchorEvery)
-	set(&d.ExtentHistory, l.ExtentHistory)
-	set(&d.Extents, l.Extents)
-	set(&d.History, l.History)
-	set(&d.SmallCarry, l.SmallCarry)
-	set(&d.CarryBytes, l.CarryBytes)
-	set(&d.CarryCount, l.CarryCount)
-	set(&d.CacheTicket, l.CacheTicket)
-	set(&d.CacheSteps, l.CacheSteps)
-	set(&d.CacheStale, l.CacheStale)
-	set(&d.ReadLeast, l.ReadLeast)
-	set(&d.ReadMost, l.ReadMost)
-	return d
+	defaults.Set(&l.BlockBytes, 8<<20)
+	defaults.Set(&l.DirBytes, 4<<20)
+	defaults.Set(&l.SmallBody, 2<<10)
+	defaults.Set(&l.Vector, 1024)
+	defaults.Set(&l.AnchorEvery, 1<<20)
+	defaults.Set(&l.ExtentHistory, 64<<20)
+	defaults.Set(&l.Extents, 4096)
+	defaults.Set(&l.History, 1<<16)
+	defaults.Set(&l.SmallCarry, 64<<10)
+	defaults.Set(&l.CarryBytes, 1<<20)
+	defaults.Set(&l.CarryCount, 512)
+	defaults.Set(&l.CacheTicket, 256<<10)
+	defaults.Set(&l.CacheSteps, 64)
+	defaults.Set(&l.CacheStale, 4096)
+	defaults.Set(&l.ReadLeast, 16<<10)
+	defaults.Set(&l.ReadMost, 1<<20)
+	return l
 }
 
-// set replaces a default by a value that is not zero.
-func set[T int | int64 | uint64](to *T, v T) {
-	if v != 0 {
-		*to = v
-	}
-}
-
-var defaultLimits = Limits{
-	BlockBytes: 8 << 20, DirBytes: 4 << 20, SmallBody: 2 << 10, Vector: 1024, AnchorEvery: 1 << 20, ExtentHistory: 64 << 20, History: 1 << 16,
-	SmallCarry: 64 << 10, CarryBytes: 1 << 20, CarryCount: 512, CacheTicket: 256 << 10, CacheSteps: 64, CacheStale: 4096,
-	ReadLeast: 16 << 10, ReadMost: 1 << 20, Extents: 4096,
-}
+var defaultLimits = Limits{}.withDefaults()

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -97,12 +98,8 @@ type Formation struct {
 
 // New returns a Formation. It returns an error if --peers name a node twice.
 func New(o Options) (*Formation, error) {
-	if o.Interval <= 0 {
-		o.Interval = 20 * time.Millisecond
-	}
-	if o.HelloTimeout <= 0 {
-		o.HelloTimeout = 2 * time.Second
-	}
+	defaults.Set(&o.Interval, 20*time.Millisecond)
+	defaults.Set(&o.HelloTimeout, 2*time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
