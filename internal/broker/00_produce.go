@@ -385,7 +385,7 @@ func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerCo
 	if r.Err == nil {
 		return o
 	}
-	o.Err, o.Message, o.BaseOffset, o.AppendTime = ErrorOf(r.Err), r.Err.Error(), -1, -1
+	o.Err, o.Message, o.BaseOffset, o.AppendTime = errorOf(r.Err), r.Err.Error(), -1, -1
 	o.BreaksRoute = breaksRoute(r.Err)
 	var bad *partition.RecordErrors
 	if errors.As(r.Err, &bad) {
@@ -405,7 +405,7 @@ func (b *Broker) outcomeOf(r ProduceResult, img *metadata.Image, mode ListenerCo
 //
 // After the other errors, later batches of an idempotent producer fail by their sequence.
 func breaksRoute(err error) bool {
-	k := ErrorOf(err)
+	k := errorOf(err)
 	return k.Retriable && k != kerr.CorruptMessage && !errors.Is(err, partition.ErrEarlyBatch)
 }
 

@@ -134,7 +134,7 @@ func (b *Broker) listOffsetAt(ctx context.Context, may permit, at *place, rp *km
 		return parts
 	})
 	if err != nil {
-		return ErrorOf(err)
+		return errorOf(err)
 	}
 	op.Offset, op.Timestamp, op.LeaderEpoch = got.Offset, got.Timestamp, got.LeaderEpoch
 	return kerr.TypedErrorForCode(got.ErrorCode)

@@ -73,7 +73,7 @@ func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id strin
 	if err == nil {
 		d, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(group.Description, error)) { b.cfg.Groups.Describe(id, done) })
 	}
-	if ErrorOf(err) == kerr.GroupIDNotFound {
+	if errorOf(err) == kerr.GroupIDNotFound {
 		out.State = group.Dead.String()
 		if rc.Version < 6 {
 			err = nil

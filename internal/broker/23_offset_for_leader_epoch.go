@@ -94,7 +94,7 @@ func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may permit, i
 		return parts
 	})
 	if err != nil {
-		return ErrorOf(err)
+		return errorOf(err)
 	}
 	op.LeaderEpoch, op.EndOffset = got.LeaderEpoch, got.EndOffset
 	return kerr.TypedErrorForCode(got.ErrorCode)

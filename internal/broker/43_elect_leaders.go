@@ -86,7 +86,7 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r km
 		out.Topic = t.Topic
 		for j, index := range t.Partitions {
 			err := results[i][j]
-			if all && ErrorOf(err) == kerr.ElectionNotNeeded {
+			if all && errorOf(err) == kerr.ElectionNotNeeded {
 				continue // in a request for all partitions, as in Kafka
 			}
 			p := kmsg.NewElectLeadersResponseTopicPartition()

@@ -133,9 +133,9 @@ var codes = []struct {
 	{context.Canceled, kerr.RequestTimedOut},
 }
 
-// ErrorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
+// errorOf returns the Kafka error for err: the *kerr.Error that it wraps, or else the one in codes,
 // or else UNKNOWN_SERVER_ERROR. It returns nil for nil.
-func ErrorOf(err error) *kerr.Error {
+func errorOf(err error) *kerr.Error {
 	if err == nil {
 		return nil
 	}
@@ -151,9 +151,9 @@ func ErrorOf(err error) *kerr.Error {
 	return kerr.UnknownServerError
 }
 
-// codeOf returns the code of ErrorOf, 0 for nil.
+// codeOf returns the code of errorOf, 0 for nil.
 func codeOf(err error) int16 {
-	if k := ErrorOf(err); k != nil {
+	if k := errorOf(err); k != nil {
 		return k.Code
 	}
 	return 0

@@ -14,7 +14,7 @@ import (
 // whatever the cause of the last failure.
 func TestUnknownOutcomeComesBeforeItsCause(t *testing.T) {
 	err := fmt.Errorf("asking node 2: %w: %w", multiraft.ErrUnknownOutcome, errors.Join(&multiraft.NotLeaderError{LeaderNode: 3}, multiraft.ErrOverloaded))
-	if got := ErrorOf(err); got != kerr.RequestTimedOut {
+	if got := errorOf(err); got != kerr.RequestTimedOut {
 		t.Errorf("answered %v", got)
 	}
 }

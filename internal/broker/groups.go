@@ -280,7 +280,7 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string, how Inter
 	}
 	ask := []controller.NewTopic{{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: configs}}
 	_, err := resultAt(b.cfg.Controller.CreateTopics(ctx, ask, false), 0)
-	if err != nil && ErrorOf(err) != kerr.TopicAlreadyExists {
+	if err != nil && errorOf(err) != kerr.TopicAlreadyExists {
 		if ctx.Err() == nil { // otherwise the client closed its connection, or the node is stopping
 			b.log.Warn("an internal topic could not be created; clients are told to try again", "topic", name, "error", err)
 		}

@@ -64,7 +64,7 @@ func (b *Broker) complain(message string, args ...any) {
 // refusedTransactionalID logs why a producer with a transactional id does not get one, unless the
 // client only has to ask again. Refusals for want of permissions are in the audit log.
 func (b *Broker) refusedTransactionalID(rc *RequestContext, id string, err error) {
-	if k := ErrorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
+	if k := errorOf(err); k.Retriable || k == kerr.TransactionalIDAuthorizationFailed {
 		return
 	}
 	b.complain("a transactional id is refused", "id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc), "error", err)

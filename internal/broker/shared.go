@@ -184,7 +184,7 @@ const parallelLookups = 32
 // handles. It would throw any other at the application. Errors without a counterpart become
 // NOT_LEADER_OR_FOLLOWER: the client looks the leader up and tries again.
 func fetchError(err error) *kerr.Error {
-	k := ErrorOf(err)
+	k := errorOf(err)
 	switch k {
 	case kerr.UnknownServerError, kerr.OffsetOutOfRange, kerr.UnknownTopicOrPartition, kerr.NotLeaderForPartition,
 		kerr.ReplicaNotAvailable, kerr.TopicAuthorizationFailed, kerr.KafkaStorageError, kerr.FencedLeaderEpoch,
@@ -214,7 +214,7 @@ func (b *Broker) refusal(rc *RequestContext, err error) (code int16, message *st
 		return 0, nil
 	}
 	b.leaveUnanswered(rc, err)
-	b.metrics.refusal(rc.Key, ErrorOf(err))
+	b.metrics.refusal(rc.Key, errorOf(err))
 	return codeOf(err), messageOf(err)
 }
 

@@ -117,7 +117,7 @@ func (b *Broker) joinTransaction(req partition.JoinRequest) (int64, error) {
 		if err == nil {
 			return number, nil
 		}
-		switch k := ErrorOf(err); k {
+		switch k := errorOf(err); k {
 		case kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.CoordinatorLoadInProgress, kerr.ConcurrentTransactions, kerr.RequestTimedOut:
 		case kerr.ProducerFenced:
 			return 0, fmt.Errorf("%w: %v", partition.ErrInvalidProducerEpoch, err)
@@ -352,7 +352,7 @@ func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
 	default:
 		return
 	}
-	if k := ErrorOf(err); !rc.Mode.OneAddress || k != kerr.NotCoordinator && k != kerr.CoordinatorNotAvailable {
+	if k := errorOf(err); !rc.Mode.OneAddress || k != kerr.NotCoordinator && k != kerr.CoordinatorNotAvailable {
 		return
 	}
 	select {

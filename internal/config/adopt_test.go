@@ -105,7 +105,7 @@ func TestOldAndForeignNamesDoNotKeepANodeFromStarting(t *testing.T) {
 	if err := n.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if n.ID() != 2 || n.DataDir != "/a" || n.Limits.IdleTimeout < 1000*time.Hour || n.Limits.MaxConnectionsPerAddr != DefaultMaxConnectionsPerAddr {
+	if n.ID() != 2 || n.DataDir != "/a" || n.Limits.IdleTimeout < 1000*time.Hour || n.Limits.MaxConnectionsPerAddr != defaultMaxConnectionsPerAddr {
 		t.Errorf("%+v", n)
 	}
 	if said := strings.Join(n.Notes(), "\n"); !strings.Contains(said, "confluent.license") || !strings.Contains(said, "only the first") || strings.Contains(said, "hunter2") {

@@ -164,9 +164,9 @@ func brokerOwnDefs() []*Def {
 		ranged(ro("transaction.max.timeout.ms", Int, "900000", "The longest time that a producer may give its transactions, in milliseconds. Readers of committed records wait for the end of a transaction."), 1, maxInt),
 		ranged(ro("transactional.id.expiration.ms", Int, "604800000", "How long a transactional id is remembered after its last transaction, in milliseconds."), 1, maxInt),
 		ranged(ro("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", "How often the coordinator looks for expired transactional ids, in milliseconds."), 1, maxInt),
-		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(DefaultMaxFrameBytes), "The largest request, in bytes (--max-request-bytes)."), 1<<10, maxInt),
-		ranged(ro("max.connections", Int, strconv.Itoa(DefaultMaxConnections), "The most connections of Kafka clients at a time (--max-connections)."), 1, maxInt),
-		ranged(ro("max.connections.per.ip", Int, strconv.Itoa(DefaultMaxConnectionsPerAddr), "The most connections of Kafka clients from one IP address (--max-connections-per-addr)."), 1, maxInt),
+		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(defaultMaxFrameBytes), "The largest request, in bytes (--max-request-bytes)."), 1<<10, maxInt),
+		ranged(ro("max.connections", Int, strconv.Itoa(defaultMaxConnections), "The most connections of Kafka clients at a time (--max-connections)."), 1, maxInt),
+		ranged(ro("max.connections.per.ip", Int, strconv.Itoa(defaultMaxConnectionsPerAddr), "The most connections of Kafka clients from one IP address (--max-connections-per-addr)."), 1, maxInt),
 		null(among(ro(ReplicaSelector, String, "", "Which replica consumers read from. With "+RackAwareSelector+" the leader sends a consumer that names its rack (client.rack) to an up-to-date replica in that rack; otherwise all consumers read from the leader."), RackAwareSelector, LeaderSelector)),
 		dynamic(ranged(ro(ScrubRate, Long, "8388608", "How many bytes a second the node reads back from its disk in the background, to find damage while other replicas still have intact copies. 0 turns this off."), 0, maxLong)),
 		dynamic(ranged(ro(ScrubInterval, Long, "3600000", "The shortest time between the starts of two passes that read back everything on the disk, in milliseconds."), 0, maxLong)),
@@ -185,6 +185,6 @@ func brokerOwnDefs() []*Def {
 		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "How many bytes a second this node sends to replicas that are catching up, for the partitions in leader.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "How many bytes a second this node receives for its replicas that are catching up, for the partitions in follower.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", "Without effect: a node has one data directory."), 0, maxLong)),
-		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(DefaultIdleTimeout.Milliseconds(), 10), "How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."), 1, maxLong),
+		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(defaultIdleTimeout.Milliseconds(), 10), "How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."), 1, maxLong),
 	}
 }

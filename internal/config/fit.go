@@ -14,9 +14,9 @@ type Machine struct {
 }
 
 const (
-	// BaseMemory is what a node needs besides what its limits bound: code, indexes, stacks.
-	BaseMemory = 56 << 20
-	// everydayMemory is BaseMemory and the garbage that waits to be collected.
+	// baseMemory is what a node needs besides what its limits bound: code, indexes, stacks.
+	baseMemory = 56 << 20
+	// everydayMemory is baseMemory and the garbage that waits to be collected.
 	everydayMemory = 80 << 20
 	// MinMemory is the least memory that a node runs with.
 	MinMemory = 256 << 20
@@ -122,7 +122,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 		what  string
 		bytes int64
 	}{
-		{"the node itself", BaseMemory}, {"--request-memory", l.RequestMemory}, {"one request beyond it of --max-request-bytes", l.MaxFrameBytes},
+		{"the node itself", baseMemory}, {"--request-memory", l.RequestMemory}, {"one request beyond it of --max-request-bytes", l.MaxFrameBytes},
 		{"--wal-cache-bytes", l.WALCacheBytes}, {"responses", l.FetchMemory + l.ResponseMemory}, {"large requests decoded", l.DecodedMemory},
 		{"batches decompressed", l.InflateMemory}, {"compaction", l.CleanerMemory}, {"consumer groups", l.GroupMemory}, {"idempotent producers", l.ProducerMemory},
 		{"peers", l.PeerMemory * int64(len(n.Members())-1)}, {fmt.Sprintf("%d connections", l.MaxConnections), int64(l.MaxConnections) * connectionMemory},
@@ -175,7 +175,7 @@ func (n *Node) MostReplicas() int {
 	if n.Limits.MemoryLimit <= 0 {
 		return math.MaxInt
 	}
-	return int((n.mostGoal() - BaseMemory) / idleReplicaMemory)
+	return int((n.mostGoal() - baseMemory) / idleReplicaMemory)
 }
 
 func (n *Node) fitFiles(files int64) (notes []string) {

@@ -114,7 +114,7 @@ func TestExtentsGetSpareDescriptors(t *testing.T) {
 
 // With thousands of partitions, a node that may keep their files open does.
 func TestSpareDescriptorsAreForSegments(t *testing.T) {
-	for files, want := range map[int64]int{1 << 20: mostOpenFiles, 20_000: 6000, 11_500: DefaultMaxOpenFiles - 1} {
+	for files, want := range map[int64]int{1 << 20: mostOpenFiles, 20_000: 6000, 11_500: defaultMaxOpenFiles - 1} {
 		n, _ := fitted(t, Machine{Files: files})
 		if need, parts := n.filesNeeded(); need > files || n.Limits.MaxOpenFiles <= want-1 {
 			t.Errorf("%d descriptors: %d segment files may be open; %d are needed (%s)", files, n.Limits.MaxOpenFiles, need, parts)

@@ -100,8 +100,8 @@ func (n *Node) listeners() (out []Listener, errs []error) {
 // and this one must not open a port without TLS there.
 func (n *Node) kafkaAddr() string {
 	given := n.given["kafka-addr"] && !strings.HasSuffix(n.origins["kafka-addr"], "listeners")
-	if n.CertsDir != "" && n.KafkaAddr == DefaultKafkaAddr && !given {
-		return "ssl://" + DefaultKafkaAddr
+	if n.CertsDir != "" && n.KafkaAddr == defaultKafkaAddr && !given {
+		return "ssl://" + defaultKafkaAddr
 	}
 	return n.KafkaAddr
 }

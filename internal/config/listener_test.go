@@ -22,8 +22,8 @@ func TestListenerSettings(t *testing.T) {
 			[]Listener{{Name: "PUBLIC", Protocol: SSL, Addr: "0.0.0.0:2", Host: "x", Port: 7, ClientAuth: ClientAuthNone, CertsDir: "/d", OneAddress: true}}},
 		{[]string{"--kafka-addr=0.0.0.0:1,ssl://h:2", "--advertised-kafka-addr=h:1", "--certs-dir=/c"},
 			[]Listener{with(plain, func(l *Listener) { l.Addr = "0.0.0.0:1" }), secured}},
-		{[]string{"--certs-dir=/c"}, []Listener{{Name: "SSL", Protocol: SSL, Addr: DefaultKafkaAddr, Host: "localhost", Port: 9092, ClientAuth: ClientAuthRequired, CertsDir: "/c"}}},
-		{[]string{"--certs-dir=/c", "--kafka-addr=" + DefaultKafkaAddr}, []Listener{{Name: "PLAINTEXT", Protocol: Plaintext, Addr: DefaultKafkaAddr, Host: "localhost", Port: 9092}}},
+		{[]string{"--certs-dir=/c"}, []Listener{{Name: "SSL", Protocol: SSL, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092, ClientAuth: ClientAuthRequired, CertsDir: "/c"}}},
+		{[]string{"--certs-dir=/c", "--kafka-addr=" + defaultKafkaAddr}, []Listener{{Name: "PLAINTEXT", Protocol: Plaintext, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092}}},
 	} {
 		n, _, err := load(t, c.args, nil, "")
 		if err == nil {

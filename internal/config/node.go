@@ -13,29 +13,29 @@ import (
 // Defaults of a node.
 const (
 	DefaultNodeID    = 1
-	DefaultKafkaAddr = "localhost:9092"
-	DefaultAdminAddr = "localhost:9644"
-	DefaultDataDir   = "./data"
+	defaultKafkaAddr = "localhost:9092"
+	defaultAdminAddr = "localhost:9644"
+	defaultDataDir   = "./data"
 
-	DefaultMaxFrameBytes         = 100 << 20
-	DefaultMaxConnections        = 10000
-	DefaultMaxConnectionsPerAddr = 2000
-	DefaultIdleTimeout           = 10 * time.Minute
-	DefaultRequestMemory         = 48 << 20
-	DefaultFetchMemory           = 48 << 20
-	DefaultDecodedMemory         = 32 << 20
-	DefaultResponseMemory        = 32 << 20
-	DefaultPeerMemory            = 128 << 20
-	DefaultInflateMemory         = 160 << 20
+	defaultMaxFrameBytes         = 100 << 20
+	defaultMaxConnections        = 10000
+	defaultMaxConnectionsPerAddr = 2000
+	defaultIdleTimeout           = 10 * time.Minute
+	defaultRequestMemory         = 48 << 20
+	defaultFetchMemory           = 48 << 20
+	defaultDecodedMemory         = 32 << 20
+	defaultResponseMemory        = 32 << 20
+	defaultPeerMemory            = 128 << 20
+	defaultInflateMemory         = 160 << 20
 	DefaultCleanerMemory         = 128 << 20
-	DefaultGroupMemory           = 128 << 20
-	DefaultProducerMemory        = 256 << 20
-	DefaultWALFileBytes          = 64 << 20
-	DefaultWALMaxBytes           = 512 << 20
-	DefaultWALCacheBytes         = 32 << 20
-	DefaultMaxOpenFiles          = 1024
+	defaultGroupMemory           = 128 << 20
+	defaultProducerMemory        = 256 << 20
+	defaultWALFileBytes          = 64 << 20
+	defaultWALMaxBytes           = 512 << 20
+	defaultWALCacheBytes         = 32 << 20
+	defaultMaxOpenFiles          = 1024
 	DefaultElectionTimeout       = time.Second
-	DefaultHeartbeatInterval     = 300 * time.Millisecond
+	defaultHeartbeatInterval     = 300 * time.Millisecond
 
 	// MaxPartitionsPerTopic bounds one topic, and so what a single request can make a cluster
 	// build.
@@ -212,16 +212,16 @@ type Node struct {
 // is in ./data, and localhost:9644 serves health and metrics.
 func Default() *Node {
 	return &Node{
-		KafkaAddr: DefaultKafkaAddr, AdminAddr: DefaultAdminAddr, DataDir: DefaultDataDir,
+		KafkaAddr: defaultKafkaAddr, AdminAddr: defaultAdminAddr, DataDir: defaultDataDir,
 		AutoCreateTopics: true, NumPartitions: 1, LogLevel: "info", LogFormat: "text",
 		Limits: Limits{
-			MaxFrameBytes: DefaultMaxFrameBytes, MaxConnections: DefaultMaxConnections, MaxConnectionsPerAddr: DefaultMaxConnectionsPerAddr,
-			IdleTimeout: DefaultIdleTimeout, RequestMemory: DefaultRequestMemory,
-			FetchMemory: DefaultFetchMemory, ResponseMemory: DefaultResponseMemory, DecodedMemory: DefaultDecodedMemory, InflateMemory: DefaultInflateMemory, GroupMemory: DefaultGroupMemory, ProducerMemory: DefaultProducerMemory, PeerMemory: DefaultPeerMemory,
+			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,
+			IdleTimeout: defaultIdleTimeout, RequestMemory: defaultRequestMemory,
+			FetchMemory: defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory, InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory, ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory,
 			CleanerMemory: DefaultCleanerMemory,
-			WALFileBytes:  DefaultWALFileBytes, WALMaxBytes: DefaultWALMaxBytes, WALCacheBytes: DefaultWALCacheBytes,
-			MaxOpenFiles: DefaultMaxOpenFiles, MaxExtents: mostExtents,
-			ElectionTimeout: DefaultElectionTimeout, HeartbeatInterval: DefaultHeartbeatInterval,
+			WALFileBytes:  defaultWALFileBytes, WALMaxBytes: defaultWALMaxBytes, WALCacheBytes: defaultWALCacheBytes,
+			MaxOpenFiles: defaultMaxOpenFiles, MaxExtents: mostExtents,
+			ElectionTimeout: DefaultElectionTimeout, HeartbeatInterval: defaultHeartbeatInterval,
 		},
 	}
 }

@@ -23,8 +23,8 @@ import (
 
 // Defaults of MachineConfig.
 const (
-	DefaultCheckpointEntries = 1000
-	DefaultCheckpointBytes   = 1 << 20
+	defaultCheckpointEntries = 1000
+	defaultCheckpointBytes   = 1 << 20
 )
 
 // Checkpointer stores checkpoints in the write-ahead log: *multiraft.Replica.
@@ -92,8 +92,8 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	defaults.Set(&cfg.CheckpointEntries, DefaultCheckpointEntries)
-	defaults.Set(&cfg.CheckpointBytes, DefaultCheckpointBytes)
+	defaults.Set(&cfg.CheckpointEntries, defaultCheckpointEntries)
+	defaults.Set(&cfg.CheckpointBytes, defaultCheckpointBytes)
 	if cfg.Clock == nil {
 		cfg.Clock = clock.System{}
 	}

@@ -101,13 +101,13 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	c.noApply[f] = true
 	change(raftpb.ConfChangeAddLearnerNode)
 	c.tick(3) // the follower learns that the change is committed, and does not apply it
-	commit := c.replica(f).CommitIndex()
+	commit := c.replica(f).commit.Load()
 	c.cut = func(from, to int32, _ *transport.Envelope) bool { return to == f || from == f }
 	change(raftpb.ConfChangeRemoveNode)
 	c.outgrowFrom(l, commit)
 	c.cut = nil
 	for range 30 {
-		if c.tick(1); c.replica(f).CommitIndex() > commit {
+		if c.tick(1); c.replica(f).commit.Load() > commit {
 			break
 		}
 	}

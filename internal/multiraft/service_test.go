@@ -80,7 +80,7 @@ func TestReplicaStateTracking(t *testing.T) {
 		if st.Commit != before.Commit+1 || st.Applied != st.Commit {
 			t.Errorf("node %d: commit %d applied %d after %d", id, st.Commit, st.Applied, before.Commit)
 		}
-		if r.Topic() != "t" || r.Partition() != testGroup || r.Term() != st.Term || r.CommitIndex() != st.Commit || r.LeaderID() != st.Leader {
+		if r.Topic() != "t" || r.Partition() != testGroup || r.Term() != st.Term || r.commit.Load() != st.Commit || r.LeaderID() != st.Leader {
 			t.Errorf("node %d: accessors differ from status", id)
 		}
 	}

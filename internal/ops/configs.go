@@ -172,7 +172,7 @@ func (s *Cluster) NoteInert(table *config.Table, ops []kadm.AlterConfig) {
 	}
 }
 
-func Setting(name, value string) kadm.AlterConfig {
+func configSet(name, value string) kadm.AlterConfig {
 	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
 }
 

@@ -164,7 +164,7 @@ func (s *Cluster) describeConsumers(ctx context.Context, groups []kadm.Described
 	var starts, ends kadm.ListedOffsets
 	if topics := all.Topics(); len(topics) > 0 {
 		list := func(of func(context.Context, ...string) (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
-			return Settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return of(ctx, topics...) })
+			return settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return of(ctx, topics...) })
 		}
 		if starts, err = list(s.Admin.ListStartOffsets); err == nil {
 			ends, err = list(s.Admin.ListEndOffsets)

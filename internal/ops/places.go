@@ -110,7 +110,7 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 
 // offsets returns the offsets of a topic's partitions that list looks up.
 func offsets(ctx context.Context, topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[int32]kadm.ListedOffset, error) {
-	listed, err := Settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return list(ctx, topic) })
+	listed, err := settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return list(ctx, topic) })
 	if err != nil {
 		return nil, err
 	}

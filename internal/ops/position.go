@@ -190,9 +190,9 @@ const (
 	topicWait  = time.Second
 )
 
-// Settled looks up offsets, and repeats this while some fail with an error that passes. After
+// settled looks up offsets, and repeats this while some fail with an error that passes. After
 // patience it returns the offsets with their errors.
-func Settled(ctx context.Context, patience time.Duration, list func() (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
+func settled(ctx context.Context, patience time.Duration, list func() (kadm.ListedOffsets, error)) (kadm.ListedOffsets, error) {
 	for began := time.Now(); ; {
 		listed, err := list()
 		passes, wait := false, patience

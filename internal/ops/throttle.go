@@ -68,13 +68,13 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	}
 	value := strconv.FormatInt(rate, 10)
 	// Set the rates first: without them, the lists of replicas have no effect.
-	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, brokerNames(brokers), Setting(config.LeaderThrottledRate, value), Setting(config.FollowerThrottledRate, value))
+	err = s.Alter(ctx, kmsg.ConfigResourceTypeBroker, brokerNames(brokers), configSet(config.LeaderThrottledRate, value), configSet(config.FollowerThrottledRate, value))
 	for _, topic := range slices.Sorted(maps.Keys(pairs)) {
 		if err != nil {
 			break
 		}
 		p := pairs[topic]
-		err = s.Alter(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, Setting(leaderReplicas, joined(p[0])), Setting(followerReplicas, joined(p[1])))
+		err = s.Alter(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, configSet(leaderReplicas, joined(p[0])), configSet(followerReplicas, joined(p[1])))
 	}
 	return err
 }

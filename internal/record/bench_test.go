@@ -26,7 +26,7 @@ func BenchmarkInspect(b *testing.B) {
 			rng := rand.New(rand.NewPCG(1, 2))
 			bd := NewBuilder()
 			bd.Codec = c
-			for bd.Size()+size < 1_000_000 {
+			for BatchOverhead+len(bd.body)+size < 1_000_000 {
 				v := make([]byte, 0, size+16)
 				for len(v) < size {
 					v = fmt.Appendf(v, "word%d ", rng.IntN(3000))
@@ -38,7 +38,7 @@ func BenchmarkInspect(b *testing.B) {
 				b.Fatal(err)
 			}
 			b.Run(fmt.Sprintf("%s/%dB", c, size), func(b *testing.B) {
-				b.SetBytes(int64(bd.Size()))
+				b.SetBytes(int64(BatchOverhead + len(bd.body)))
 				b.ReportAllocs()
 				began := cpuTime()
 				for b.Loop() {
@@ -48,7 +48,7 @@ func BenchmarkInspect(b *testing.B) {
 				}
 				cpu := cpuTime() - began
 				b.ReportMetric(float64(cpu)/float64(b.N)/float64(bd.Len()), "cpu-ns/record")
-				b.ReportMetric(float64(b.N)*float64(bd.Size())/1e6/cpu.Seconds(), "MB/cpu-s")
+				b.ReportMetric(float64(b.N)*float64(BatchOverhead+len(bd.body))/1e6/cpu.Seconds(), "MB/cpu-s")
 			})
 		}
 	}

@@ -81,9 +81,6 @@ func appendBytes(dst, v []byte) []byte {
 // Len returns the number of records added.
 func (b *Builder) Len() int { return int(b.count) }
 
-// Size returns the batch's size in bytes before compression.
-func (b *Builder) Size() int { return BatchOverhead + len(b.body) }
-
 // Build returns the batch in new memory.
 func (b *Builder) Build() ([]byte, error) {
 	if b.count == 0 {
@@ -121,9 +118,4 @@ func (b *Builder) attributes() uint16 {
 		a |= attrControl
 	}
 	return a
-}
-
-// Reset removes the records and keeps the fields.
-func (b *Builder) Reset() {
-	b.body, b.count, b.last = b.body[:0], 0, -1
 }

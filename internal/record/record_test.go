@@ -426,7 +426,7 @@ func TestDecompressionIsCapped(t *testing.T) {
 		if !errors.Is(err, ErrTooLarge) || n == 0 || n > 11 {
 			t.Errorf("%s: %d records, %v", c, n, err)
 		}
-		size := b.Size() - BatchOverhead
+		size := len(b.body)
 		if err := Records(batch, size, func(Record) error { return nil }); err != nil {
 			t.Errorf("%s: exactly the cap: %v", c, err)
 		}

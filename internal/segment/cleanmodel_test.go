@@ -281,8 +281,8 @@ func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
 				}
 				cuts++
 				after := open(mem.CrashClone(seed<<32 + uint64(n)))
-				if after.Damage() != nil || after.EndOffset() != l.FlushedOffset() {
-					t.Fatalf("%s, cut before %v %s: ends at %d of %d; %v", what, op, name, after.EndOffset(), l.FlushedOffset(), after.Damage())
+				if after.Damage() != nil || after.EndOffset() != l.flushedOffset() {
+					t.Fatalf("%s, cut before %v %s: ends at %d of %d; %v", what, op, name, after.EndOffset(), l.flushedOffset(), after.Damage())
 				}
 				m.lookups = n%11 == 0
 				m.check(t, after, clk.Now(), fmt.Sprintf("%s, cut before operation %d, %v %s", what, n, op, name))

@@ -86,8 +86,8 @@ func TestFailedSyncIsFinal(t *testing.T) {
 		t.Fatal(err)
 	}
 	bad.sync = nil // the kernel would report success now
-	if _, err := l.Flush(); !errors.Is(err, syscall.EIO) || l.FlushedOffset() != flushed {
-		t.Fatalf("retried: %v, flushed %d", err, l.FlushedOffset())
+	if _, err := l.Flush(); !errors.Is(err, syscall.EIO) || l.flushedOffset() != flushed {
+		t.Fatalf("retried: %v, flushed %d", err, l.flushedOffset())
 	}
 	if err := l.Append(batchAt(t, l.EndOffset(), 1, 1, 10, record.None)); !errors.Is(err, syscall.EIO) {
 		t.Fatal(err)
@@ -108,8 +108,8 @@ func TestFailedSyncOfASmallFileIsFinal(t *testing.T) {
 	fault := mem.Inject(vfs.Fault{Ops: vfs.OpSync, Match: epochFile + tmpExt, Err: syscall.ENOSPC})
 	for range 2 {
 		var failed *IOError
-		if _, err := l.Flush(); !errors.Is(err, syscall.EIO) || !errors.As(err, &failed) || failed.Op != "sync" || l.FlushedOffset() != 0 {
-			t.Fatalf("%v, flushed %d", err, l.FlushedOffset())
+		if _, err := l.Flush(); !errors.Is(err, syscall.EIO) || !errors.As(err, &failed) || failed.Op != "sync" || l.flushedOffset() != 0 {
+			t.Fatalf("%v, flushed %d", err, l.flushedOffset())
 		}
 	}
 	if err := l.Close(); fault.Fired() != 1 || !errors.Is(err, syscall.EIO) {
@@ -155,7 +155,7 @@ func TestAFullDiskAtASyncIsFinal(t *testing.T) {
 		t.Fatal(err)
 	}
 	bad.sync = nil
-	if end, err := l.Flush(); err == nil || l.FlushedOffset() != 0 {
+	if end, err := l.Flush(); err == nil || l.flushedOffset() != 0 {
 		t.Fatalf("flushed up to %d after a sync that failed", end)
 	}
 	_ = l.Close()
@@ -183,8 +183,8 @@ func TestFlushIsWholeAfterAFullDisk(t *testing.T) {
 		o.dir = "/data/no-room-for-" + itoa(int64(i))
 		l := o.open()
 		all := fill(t, l, 30, 3)
-		if _, err := l.Flush(); !errors.Is(err, syscall.ENOSPC) || l.FlushedOffset() != 0 {
-			t.Fatal(full, err, l.FlushedOffset())
+		if _, err := l.Flush(); !errors.Is(err, syscall.ENOSPC) || l.flushedOffset() != 0 {
+			t.Fatal(full, err, l.flushedOffset())
 		}
 		bad.create = nil
 		end := flush(t, l)

@@ -122,7 +122,7 @@ func (l *Log) Flush() (end int64, err error) {
 	if err := l.flush(false); err != nil {
 		return 0, l.fail(err)
 	}
-	return l.FlushedOffset(), nil
+	return l.flushedOffset(), nil
 }
 
 // flushAll is Flush with the active segment's index, so that the next Open has nothing to read. The

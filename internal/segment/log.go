@@ -64,8 +64,8 @@ func (l *Log) StartOffset() int64 { l.mu.RLock(); defer l.mu.RUnlock(); return l
 // EndOffset returns the offset at which the next batch must begin.
 func (l *Log) EndOffset() int64 { l.mu.RLock(); defer l.mu.RUnlock(); return l.end }
 
-// FlushedOffset returns the offset below which everything is known to be on disk.
-func (l *Log) FlushedOffset() int64 { l.mu.RLock(); defer l.mu.RUnlock(); return l.flushed }
+// flushedOffset returns the offset below which everything is known to be on disk.
+func (l *Log) flushedOffset() int64 { l.mu.RLock(); defer l.mu.RUnlock(); return l.flushed }
 
 // Size returns how many bytes of batches the log has.
 func (l *Log) Size() int64 { l.mu.RLock(); defer l.mu.RUnlock(); return l.bytes }

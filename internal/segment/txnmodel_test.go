@@ -312,8 +312,8 @@ func TestClientsSeeCommittedRecordsOnly(t *testing.T) {
 				}
 				after := w.openLog(w.mem.CrashClone(seed<<32+uint64(n)), "t-0")
 				defer closeLog(t, after)
-				if after.Damage() != nil || after.EndOffset() < l.FlushedOffset() {
-					t.Fatalf("%s, cut before %v %s: ends at %d of %d; %v", what, op, name, after.EndOffset(), l.FlushedOffset(), after.Damage())
+				if after.Damage() != nil || after.EndOffset() < l.flushedOffset() {
+					t.Fatalf("%s, cut before %v %s: ends at %d of %d; %v", what, op, name, after.EndOffset(), l.flushedOffset(), after.Damage())
 				}
 				if after.StartOffset() == 0 { // otherwise nothing was flushed yet, and the first file is gone
 					w.check(after, fmt.Sprintf("%s, cut before operation %d, %v %s", what, n, op, name))

@@ -144,7 +144,7 @@ func (c Campaign) report(r Result) {
 	}
 	keep, runs := allOf(r), 0
 	if !r.Hollow && !c.Whole {
-		keep, runs = Shrink(o, len(r.Plan), shrinkRuns, shrinkTime)
+		keep, runs = shrinkRun(o, len(r.Plan), shrinkRuns, shrinkTime)
 	}
 	var last tail
 	part := o
@@ -158,7 +158,7 @@ func (c Campaign) report(r Result) {
 	for _, i := range keep {
 		fmt.Fprintf(c.Out, "%6d %s\n", i, r.Plan[i])
 	}
-	fmt.Fprintf(c.Out, "--- to see it again: %s\n", Replay(o, keep, len(r.Plan)))
+	fmt.Fprintf(c.Out, "--- to see it again: %s\n", replayCommand(o, keep, len(r.Plan)))
 }
 
 // String returns the summary of the campaign.

@@ -22,12 +22,12 @@ func allOf(r Result) []int {
 	return all
 }
 
-// Shrink searches for the fewest faults with which a run still fails, by leaving out ever smaller
+// shrinkRun finds the fewest faults with which a run still fails, by leaving out ever smaller
 // parts of them (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating
 // Failure-Inducing Input", 2002). Leaving out a fault also changes what the others draw, so that a
-// rare failure may disappear. Any violation counts as the same. Shrink stops after a number of
+// rare failure may disappear. Any violation counts as the same. shrinkRun stops after a number of
 // runs, or after some time, with the best result so far.
-func Shrink(o Options, planned, runs int, patience time.Duration) (keep []int, used int) {
+func shrinkRun(o Options, planned, runs int, patience time.Duration) (keep []int, used int) {
 	began := time.Now()
 	return shrink(planned, runs, func(only []int) bool {
 		if time.Since(began) > patience {
@@ -75,8 +75,8 @@ func shrink(planned, runs int, failing func(only []int) bool) (keep []int, used 
 	return keep, used
 }
 
-// Replay returns the command that repeats a run with some of its faults, and prints the trace.
-func Replay(o Options, keep []int, planned int) string {
+// replayCommand returns the command that repeats and traces a run with some of its faults.
+func replayCommand(o Options, keep []int, planned int) string {
 	command := "chronik sim"
 	if o.Power {
 		command += " --power"

@@ -16,9 +16,9 @@ import (
 
 const (
 	// ProtocolVersion is the newest version of the peer protocol that this code supports,
-	// MinProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
+	// minProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
 	ProtocolVersion    = 3
-	MinProtocolVersion = 1
+	minProtocolVersion = 1
 	// KafkaGroupsVersion is the first version whose nodes assign consumer groups to partitions as
 	// Kafka does. Clusters formed by such nodes need it.
 	KafkaGroupsVersion = 2
@@ -72,7 +72,7 @@ type Config struct {
 	ClusterID func() string
 	// Dir is the UUID of this node's data directory.
 	Dir uuid.UUID
-	// Version and MinVersion default to ProtocolVersion and MinProtocolVersion; other values are
+	// Version and MinVersion default to ProtocolVersion and minProtocolVersion; other values are
 	// for tests.
 	Version, MinVersion uint32
 	// ClusterVersion returns the oldest protocol version whose nodes can join the cluster as it was
@@ -182,7 +182,7 @@ func (c Config) withDefaults() Config {
 		c.ClusterID = func() string { return "" }
 	}
 	defaults.Set(&c.Version, ProtocolVersion)
-	defaults.Set(&c.MinVersion, min(MinProtocolVersion, c.Version))
+	defaults.Set(&c.MinVersion, min(minProtocolVersion, c.Version))
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}

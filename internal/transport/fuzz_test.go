@@ -81,7 +81,7 @@ func FuzzHeaders(f *testing.F) {
 			}
 			return
 		}
-		if p.ClusterID != "c" || p.NodeID == 1 || p.NodeID < 0 || p.Version < MinProtocolVersion || p.MinVersion > ProtocolVersion {
+		if p.ClusterID != "c" || p.NodeID == 1 || p.NodeID < 0 || p.Version < minProtocolVersion || p.MinVersion > ProtocolVersion {
 			t.Fatalf("%v is let in as %+v", md, p)
 		}
 	})

@@ -209,7 +209,7 @@ func (n *testNode) connect(to *testNode) {
 	within(n.t, "its other streams stand", func() bool { return attached(p.bulk) && attached(p.control) && linked(p.forward) })
 }
 
-func attached(o *Outbox) bool {
+func attached(o *outbox) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.sink != nil

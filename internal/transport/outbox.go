@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/defaults"
 )
 
-// OutboxConfig has the limits of an Outbox.
-type OutboxConfig struct {
+// outboxConfig has the limits of an outbox.
+type outboxConfig struct {
 	MaxBytes   int // largest size of the queue while connected
 	DownBytes  int // largest size of the queue while not connected
 	FrameBytes int // size from which a frame takes no further message
@@ -27,14 +27,14 @@ type OutboxConfig struct {
 // Sink sends messages as one frame. It may block. It must not keep the slice.
 type Sink func([]Envelope) error
 
-// Outbox is the queue of messages to one peer on one stream. Push may be called from any goroutine.
+// outbox is the queue of messages to one peer on one stream. Push may be called from any goroutine.
 // Step reports dropped messages and sends one frame. It is called by one goroutine only.
 //
 // Dropped messages are reported once for each burst, Raft group and replica. A dropped MsgSnap is
 // always reported, because its follower makes no progress until raft knows of the loss. A burst
 // ends when a stream opens, or when a message for that replica is accepted while a stream is open.
-type Outbox struct {
-	cfg OutboxConfig
+type outbox struct {
+	cfg outboxConfig
 
 	mu    sync.Mutex
 	wake  sync.Cond
@@ -53,7 +53,7 @@ type Outbox struct {
 	sent, sentBefore map[dropKey]bool
 	rotated          time.Time
 
-	dropped uint64 // messages since the Outbox was created; for tests
+	dropped uint64 // messages since the outbox was created; for tests
 
 	batch []Envelope // used by Step only
 }
@@ -69,10 +69,10 @@ type dropReport struct {
 // noticed a peer that does not answer, even if the message was behind a frame of the largest size.
 const inFlightFor = 90 * time.Second
 
-// newOutbox returns an empty Outbox with no stream.
-func newOutbox(cfg OutboxConfig) *Outbox {
+// newOutbox returns an empty outbox with no stream.
+func newOutbox(cfg outboxConfig) *outbox {
 	defaults.Set(&cfg.FrameCount, 4096)
-	o := &Outbox{cfg: cfg, burst: map[dropKey]struct{}{}, pending: map[dropKey]int{}, rotated: cfg.Clock.Now()}
+	o := &outbox{cfg: cfg, burst: map[dropKey]struct{}{}, pending: map[dropKey]int{}, rotated: cfg.Clock.Now()}
 	o.wake.L = &o.mu
 	if cfg.TrackInFlight {
 		o.sent, o.sentBefore = map[dropKey]bool{}, map[dropKey]bool{}
@@ -82,7 +82,7 @@ func newOutbox(cfg OutboxConfig) *Outbox {
 
 // Push queues a message. If the queue is full or closed, it drops the message and returns false. It
 // never blocks.
-func (o *Outbox) Push(env Envelope) bool {
+func (o *outbox) Push(env Envelope) bool {
 	size := env.size()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -107,15 +107,15 @@ func (o *Outbox) Push(env Envelope) bool {
 }
 
 // Refuse reports a message as dropped without queueing it.
-func (o *Outbox) Refuse(env Envelope) {
+func (o *outbox) Refuse(env Envelope) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.dropLocked(&env)
 	o.wake.Signal()
 }
 
-// Attach gives the Outbox a stream. The messages in the queue are sent on it first.
-func (o *Outbox) Attach(sink Sink) {
+// Attach gives the outbox a stream. The messages in the queue are sent on it first.
+func (o *outbox) Attach(sink Sink) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.sink = sink
@@ -126,23 +126,23 @@ func (o *Outbox) Attach(sink Sink) {
 }
 
 // Probe makes the next frame an empty one, which the peer answers.
-func (o *Outbox) Probe() {
+func (o *outbox) Probe() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.probe = true
 	o.wake.Signal()
 }
 
-// Break tells the Outbox that the stream has ended, or could not be opened. All messages in the
+// Break tells the outbox that the stream has ended, or could not be opened. All messages in the
 // queue are dropped, and the next Step reports them.
-func (o *Outbox) Break() {
+func (o *outbox) Break() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.breakLocked()
 	o.wake.Signal()
 }
 
-func (o *Outbox) breakLocked() {
+func (o *outbox) breakLocked() {
 	o.sink = nil
 	o.gen++
 	for o.queue.n > 0 {
@@ -168,12 +168,12 @@ func (o *Outbox) breakLocked() {
 	}
 }
 
-func (o *Outbox) dropLocked(env *Envelope) {
+func (o *outbox) dropLocked(env *Envelope) {
 	o.dropped++
 	o.reportLocked(dropKey{env.Group, env.To}, env.isSnapshot())
 }
 
-func (o *Outbox) reportLocked(key dropKey, snapshot bool) {
+func (o *outbox) reportLocked(key dropKey, snapshot bool) {
 	if key.group == 0 { // A message between nodes has no Raft group that must know.
 		return
 	}
@@ -191,7 +191,7 @@ func (o *Outbox) reportLocked(key dropKey, snapshot bool) {
 
 // Step reports dropped messages, then sends at most one frame. It returns whether there is more to
 // do.
-func (o *Outbox) Step() (more bool) {
+func (o *outbox) Step() (more bool) {
 	o.mu.Lock()
 	reports := o.reports
 	o.reports = nil
@@ -232,7 +232,7 @@ func (o *Outbox) Step() (more bool) {
 }
 
 // takeLocked moves the messages for one frame from the queue to o.batch.
-func (o *Outbox) takeLocked() {
+func (o *outbox) takeLocked() {
 	if o.cfg.TrackInFlight {
 		if now := o.cfg.Clock.Now(); now.Sub(o.rotated) >= inFlightFor {
 			o.sent, o.sentBefore = o.sentBefore, o.sent
@@ -258,13 +258,13 @@ func (o *Outbox) takeLocked() {
 	}
 }
 
-func (o *Outbox) readyLocked() bool {
+func (o *outbox) readyLocked() bool {
 	return len(o.reports) > 0 || (o.sink != nil && (o.probe || o.queue.n > 0))
 }
 
-// Wait blocks until Step has something to do. It returns false once the Outbox is closed and
+// Wait blocks until Step has something to do. It returns false once the outbox is closed and
 // everything is reported.
-func (o *Outbox) Wait() bool {
+func (o *outbox) Wait() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for !o.readyLocked() {
@@ -277,7 +277,7 @@ func (o *Outbox) Wait() bool {
 }
 
 // Close drops the messages in the queue, and all that are pushed afterwards.
-func (o *Outbox) Close() {
+func (o *outbox) Close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.stop = true

@@ -11,9 +11,9 @@ import (
 
 // outboxStream sends the messages of an outbox on a stream.
 type outboxStream struct {
-	box *Outbox
+	box *outbox
 	cfg *Config
-	w   frameWriter // only for the goroutine that calls Outbox.Step
+	w   frameWriter // only for the goroutine that calls outbox.Step
 
 	// refused is set when the peer has refused a frame. If an entry was damaged in this node's
 	// memory, its known checksum (Config.Checksum) does not match. The peer would refuse the same

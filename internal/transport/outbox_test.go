@@ -16,9 +16,9 @@ type fakeClock struct {
 
 func (c *fakeClock) Now() time.Time { return c.now }
 
-// boxTest calls the Step of an Outbox itself, as a simulator does.
+// boxTest calls the Step of an outbox itself, as a simulator does.
 type boxTest struct {
-	*Outbox
+	*outbox
 	clock  *fakeClock
 	frames [][]Envelope
 	drops  []drop
@@ -27,7 +27,7 @@ type boxTest struct {
 
 func newBoxTest(maxBytes int, inFlight bool) *boxTest {
 	b := &boxTest{clock: &fakeClock{now: time.Unix(1000, 0)}}
-	b.Outbox = newOutbox(OutboxConfig{MaxBytes: maxBytes, DownBytes: maxBytes, FrameBytes: 1000, FrameCount: 5,
+	b.outbox = newOutbox(outboxConfig{MaxBytes: maxBytes, DownBytes: maxBytes, FrameBytes: 1000, FrameCount: 5,
 		TrackInFlight: inFlight, Clock: b.clock,
 		Dropped: func(group, to uint64, snapshot bool) { b.drops = append(b.drops, drop{0, group, to, snapshot}) }})
 	return b

@@ -23,7 +23,7 @@ type peer struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when every goroutine has ended
 
-	control, bulk *Outbox
+	control, bulk *outbox
 	forward       *forwardClient
 	streams       []peerStream
 	wake          chan struct{} // see Client.Wake
@@ -77,10 +77,10 @@ func newPeer(pl *pool, id int32, addr string) *peer {
 		done: make(chan struct{}), tried: make(chan struct{}), wake: make(chan struct{}, 1)}
 	p.ctx, p.cancel = context.WithCancel(pl.ctx)
 	dropped := func(group, to uint64, snapshot bool) { pl.dropped(id, group, to, snapshot) }
-	p.control = newOutbox(OutboxConfig{
+	p.control = newOutbox(outboxConfig{
 		MaxBytes: pl.cfg.ControlBytes, DownBytes: min(pl.cfg.ControlBytes, 1<<20), FrameBytes: min(pl.cfg.FrameBytes, 256<<10),
 		Clock: pl.cfg.Clock, Dropped: dropped})
-	p.bulk = newOutbox(OutboxConfig{
+	p.bulk = newOutbox(outboxConfig{
 		MaxBytes: pl.cfg.BulkBytes, DownBytes: min(pl.cfg.BulkBytes, 4<<20), FrameBytes: pl.cfg.FrameBytes,
 		TrackInFlight: true, Clock: pl.cfg.Clock, Dropped: dropped})
 	p.forward = newForwardClient(&pl.cfg, id)
@@ -99,7 +99,7 @@ func (p *peer) run(before <-chan struct{}) {
 	defer close(p.done)
 	defer p.cancel()
 	var runners sync.WaitGroup
-	for _, box := range []*Outbox{p.control, p.bulk} {
+	for _, box := range []*outbox{p.control, p.bulk} {
 		runners.Go(func() {
 			for box.Wait() {
 				box.Step()

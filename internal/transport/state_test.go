@@ -34,7 +34,7 @@ func (p *peer) state() peerState {
 		forwardBytes: p.forward.bytes}
 }
 
-func (o *Outbox) state() outboxState {
+func (o *outbox) state() outboxState {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return outboxState{o.dropped, o.queue.bytes}

@@ -13,10 +13,10 @@ import (
 
 // Defaults of Options.
 const (
-	DefaultFileBytes   = 64 << 20
-	DefaultMaxBytes    = 512 << 20
-	DefaultCacheBytes  = 48 << 20
-	DefaultExtentBytes = 4 << 20
+	defaultFileBytes   = 64 << 20
+	defaultMaxBytes    = 512 << 20
+	defaultCacheBytes  = 48 << 20
+	defaultExtentBytes = 4 << 20
 
 	minFileBytes = 64 << 10
 	maxFileBytes = 1 << 30 // a pos has 32 bits for the offset, and a block that is larger than a file makes the file longer
@@ -76,20 +76,20 @@ func (o *Options) fill() error {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.FileBytes == 0 {
-		o.FileBytes = DefaultFileBytes
+		o.FileBytes = defaultFileBytes
 	}
 	if o.FileBytes < minFileBytes || o.FileBytes > maxFileBytes {
 		return fmt.Errorf("wal: FileBytes %d is outside %d..%d", o.FileBytes, minFileBytes, maxFileBytes)
 	}
 	if o.MaxBytes == 0 {
-		o.MaxBytes = max(DefaultMaxBytes, 4*o.FileBytes)
+		o.MaxBytes = max(defaultMaxBytes, 4*o.FileBytes)
 	}
 	o.MaxBytes = max(o.MaxBytes, 4*o.FileBytes)
 	if o.CacheBytes == 0 {
-		o.CacheBytes = DefaultCacheBytes
+		o.CacheBytes = defaultCacheBytes
 	}
 	if o.ExtentBytes == 0 {
-		o.ExtentBytes = DefaultExtentBytes
+		o.ExtentBytes = defaultExtentBytes
 	}
 	o.Limits = o.Limits.withDefaults()
 	if o.Checksum == nil {

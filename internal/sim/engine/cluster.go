@@ -137,7 +137,7 @@ func (w *Cluster) Log(format string, args ...any) {
 	at := w.Clock.Now().Sub(Epoch)
 	text := fmt.Sprintf(format, args...)
 	w.trace.Mix(uint64(at))
-	w.trace.MixString(text)
+	w.trace.mixString(text)
 	w.trace.print(at, text)
 }
 

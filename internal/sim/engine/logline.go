@@ -30,7 +30,7 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	w := h.p.Node.w
 	at := w.Clock.Now().Sub(Epoch)
 	w.trace.Mix(uint64(at), uint64(h.p.Node.ID))
-	w.trace.MixString(r.Message)
+	w.trace.mixString(r.Message)
 	line := &LogLine{&r, h.attrs}
 	if w.trace.sink != nil {
 		w.trace.print(at, fmt.Sprintf("node %d %s %s", h.p.Node.ID, r.Level, line))

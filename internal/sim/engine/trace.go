@@ -26,8 +26,8 @@ func (t *Hash) Mix(values ...uint64) {
 	}
 }
 
-// MixString adds a string to the hash.
-func (t *Hash) MixString(s string) { t.MixBytes([]byte(s)) }
+// mixString adds a string to the hash.
+func (t *Hash) mixString(s string) { t.MixBytes([]byte(s)) }
 
 // MixBytes adds bytes and their number to the hash.
 func (t *Hash) MixBytes(b []byte) {
