@@ -32,11 +32,11 @@ var usual = size{fields: 40, methods: 54, files: 13}
 var ceilings = map[string]size{
 	"broker/Broker":       {28, 177, 55},
 	"group/shard":         {10, 108, 16},
-	"multiraft/Replica":   {17, 115, 16},
+	"multiraft/Replica":   {17, 114, 16},
 	"node/Core":           {24, 65, 12},
 	"ops/Cluster":         {5, 59, 15},
 	"partition/Partition": {30, 107, 17},
-	"segment/Log":         {27, 161, 29},
+	"segment/Log":         {27, 157, 28},
 	"sim/clients/Load":    {9, 28, 19},
 	"sim/settings":        {56, 12, 3},
 	"wal/Log":             {26, 92, 13},

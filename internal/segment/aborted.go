@@ -129,7 +129,7 @@ func (l *Log) abortedOf(batches []byte) (out []AbortedTxn) {
 func (l *Log) abortedBy(h record.Header, b []byte) (x AbortedTxn, ok bool) {
 	x, ok, err := abortedBy(h, b)
 	if err != nil {
-		l.noteOpaque(h, err)
+		l.times.noteOpaque(h, err)
 	}
 	return x, ok
 }

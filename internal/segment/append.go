@@ -15,7 +15,7 @@ import (
 // If the disk is full, the log stays usable. EndOffset may then lie behind some of the batches:
 // append the others again once there is space. Any other I/O error is final.
 func (l *Log) Append(batches []byte) error {
-	return l.append(batches, l.uncheckedBelow.Load(), extent.Place{}, true)
+	return l.append(batches, l.times.uncheckedBelow.Load(), extent.Place{}, true)
 }
 
 // AppendDoubtful is Append for batches that a leader may have accepted without comparing the
@@ -33,7 +33,7 @@ func (l *Log) AppendDoubtful(batches []byte) error {
 // says where, and they need not be written again. Batches of one extent must be appended in order.
 // With doubtful it treats timestamps like AppendDoubtful.
 func (l *Log) AppendPlaced(batches []byte, at extent.Place, doubtful bool) error {
-	below := l.uncheckedBelow.Load()
+	below := l.times.uncheckedBelow.Load()
 	if doubtful {
 		below = allUnchecked
 	}
@@ -95,7 +95,7 @@ func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, comm
 		}
 		var inside contents
 		if open.times {
-			inside.maxTs = l.batchMaxTsAll(batches[:n], uncheckedBelow)
+			inside.maxTs = l.times.maxTsAll(batches[:n], uncheckedBelow)
 		}
 		if open.markers {
 			inside.aborted = l.abortedOf(batches[:n])
@@ -109,21 +109,11 @@ func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, comm
 			return l.fail(err)
 		}
 		if open.times && uncheckedBelow == allUnchecked {
-			l.uncheckedBelow.Store(l.EndOffset()) // lookups must not believe these headers either
+			l.times.uncheckedBelow.Store(l.EndOffset()) // lookups must not believe these headers either
 		}
 		batches = batches[n:]
 	}
 	return nil
-}
-
-// batchMaxTsAll returns the largest timestamp of each batch.
-func (l *Log) batchMaxTsAll(batches []byte, uncheckedBelow int64) (maxTs []int64) {
-	for len(batches) > 0 {
-		h, _ := record.ParseHeader(batches) // checked before
-		maxTs = append(maxTs, l.batchMaxTs(h, batches[:h.Size()], uncheckedBelow))
-		batches = batches[h.Size():]
-	}
-	return maxTs
 }
 
 // write writes batches, which fit, behind those of s.

@@ -1,6 +1,9 @@
 package segment
 
 import (
+	"log/slog"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -13,6 +16,17 @@ import (
 // of their records, or one far in the future. A leader of this release corrects the header from the
 // records before it proposes a batch. Leaders of older releases did not, and stored batches never
 // change. So this file judges whether a header can be believed, and reads the records if it can't.
+
+// batchTimes finds the largest timestamps of one log's batches. It takes no lock of the log.
+type batchTimes struct {
+	uncheckedBelow atomic.Int64 // headers below this offset may differ from their records
+	mixed          atomic.Bool  // see Log.SetMixed
+	older          bool         // see Log.OlderRelease
+	logger         *slog.Logger
+
+	mu     sync.Mutex
+	opaque map[int64]struct{} // base offsets of the unreadable batches that were logged
+}
 
 // plausibleSpread is how far, in ms, a header's largest timestamp may lie above that of the first
 // record without the records being read.
@@ -63,23 +77,22 @@ func recordsMaxTs(h record.Header, b []byte) (maxTs int64, err error) {
 	return maxTs, err
 }
 
-// batchMaxTs returns the largest timestamp of the batch b: that of its header if it can be
-// believed, otherwise that of its records.
-func (l *Log) batchMaxTs(h record.Header, b []byte, uncheckedBelow int64) int64 {
+// maxTs returns the largest timestamp of the batch b: that of its header if it can be believed,
+// otherwise that of its records.
+func (t *batchTimes) maxTs(h record.Header, b []byte, uncheckedBelow int64) int64 {
 	if believable(h, uncheckedBelow) {
 		return h.MaxTimestamp
 	}
 	maxTs, err := recordsMaxTs(h, b)
 	if err != nil {
-		l.noteOpaque(h, err)
+		t.noteOpaque(h, err)
 	}
 	return maxTs
 }
 
-// batchMaxTsAt is batchMaxTs for the batch at a position of a segment. Errors: *DamageError,
-// *IOError.
-func (l *Log) batchMaxTsAt(s *segment, h record.Header, pos int64) (int64, error) {
-	uncheckedBelow := l.uncheckedBelow.Load()
+// maxTsAt is maxTs for the batch at a position of a segment. Errors: *DamageError, *IOError.
+func (t *batchTimes) maxTsAt(s *segment, h record.Header, pos int64) (int64, error) {
+	uncheckedBelow := t.uncheckedBelow.Load()
 	if believable(h, uncheckedBelow) {
 		return h.MaxTimestamp, nil
 	}
@@ -87,7 +100,17 @@ func (l *Log) batchMaxTsAt(s *segment, h record.Header, pos int64) (int64, error
 	if err != nil {
 		return record.NoTimestamp, err
 	}
-	return l.batchMaxTs(h, b, uncheckedBelow), nil
+	return t.maxTs(h, b, uncheckedBelow), nil
+}
+
+// maxTsAll returns the largest timestamp of each batch.
+func (t *batchTimes) maxTsAll(batches []byte, uncheckedBelow int64) (maxTs []int64) {
+	for len(batches) > 0 {
+		h, _ := record.ParseHeader(batches) // checked before
+		maxTs = append(maxTs, t.maxTs(h, batches[:h.Size()], uncheckedBelow))
+		batches = batches[h.Size():]
+	}
+	return maxTs
 }
 
 // batchAt reads and checks the batch with the header h.
@@ -135,23 +158,23 @@ const maxOpaque = 100
 
 // noteOpaque logs, once for each batch, that its records can't be read although its CRC is right:
 // the producer has sent them so.
-func (l *Log) noteOpaque(h record.Header, err error) {
-	l.mu.Lock()
-	_, known := l.opaque[h.BaseOffset]
-	n := len(l.opaque)
+func (t *batchTimes) noteOpaque(h record.Header, err error) {
+	t.mu.Lock()
+	_, known := t.opaque[h.BaseOffset]
+	n := len(t.opaque)
 	if !known && n <= maxOpaque {
-		if l.opaque == nil {
-			l.opaque = map[int64]struct{}{}
+		if t.opaque == nil {
+			t.opaque = map[int64]struct{}{}
 		}
-		l.opaque[h.BaseOffset] = struct{}{}
+		t.opaque[h.BaseOffset] = struct{}{}
 	}
-	l.mu.Unlock()
+	t.mu.Unlock()
 	switch {
 	case known || n > maxOpaque:
 	case n == maxOpaque:
-		l.logger.Warn("more batches hold records that can't be read; no others will be logged", "offset", h.BaseOffset)
+		t.logger.Warn("more batches hold records that can't be read; no others will be logged", "offset", h.BaseOffset)
 	default:
-		l.logger.Warn("a batch holds records that can't be read, as its producer sent them; it is kept and served as it is",
+		t.logger.Warn("a batch holds records that can't be read, as its producer sent them; it is kept and served as it is",
 			"offset", h.BaseOffset, "last", h.LastOffset(), "compression", h.Codec().String(), "reason", err)
 	}
 }

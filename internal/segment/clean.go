@@ -83,11 +83,11 @@ func (c *cleaning) Verify() error {
 }
 
 func (c *cleaning) Newest(h record.Header, b []byte) int64 {
-	return c.log.batchMaxTs(h, b, c.log.uncheckedBelow.Load())
+	return c.log.times.maxTs(h, b, c.log.times.uncheckedBelow.Load())
 }
 
 func (c *cleaning) Unreadable(h record.Header, err error) int64 {
-	c.log.noteOpaque(h, err)
+	c.log.times.noteOpaque(h, err)
 	return headerTime(h)
 }
 

@@ -30,7 +30,7 @@ func confirmMaxTs(l *Log, s *segment) error {
 	pos, _, err := l.floorPos(s, maxOff)
 	if err == nil {
 		err = walk(&s.log, pos, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
-			ts, err := l.batchMaxTsAt(s, h, pos)
+			ts, err := l.times.maxTsAt(s, h, pos)
 			if err == nil && h.LastOffset() == maxOff && ts != maxTs {
 				if _, bad := s.batchAt(h, pos); damageOf(bad) != nil {
 					ts = maxTs // the header has changed, not the index

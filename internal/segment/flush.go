@@ -239,7 +239,7 @@ func (l *Log) pointLocked() recoveryPoint {
 		p.tally = s.summaryLocked().tally
 	}
 	p.abortsFrom = l.abortsFrom
-	if p.uncheckedBelow = l.uncheckedBelow.Load(); l.mixed.Load() {
+	if p.uncheckedBelow = l.times.uncheckedBelow.Load(); l.times.mixed.Load() {
 		p.uncheckedBelow = allUnchecked
 	}
 	if p.uncheckedBelow > 0 {

@@ -101,7 +101,7 @@ func TestADamagedSegmentExpires(t *testing.T) {
 	l = o.open()
 	defer closeLog(t, l)
 	l.segs[0].exactTimes = false // as if a leader of an older release had accepted its batches
-	l.uncheckedBelow.Store(l.segs[1].base)
+	l.times.uncheckedBelow.Store(l.segs[1].base)
 	day := 24 * time.Hour
 	for _, x := range []struct {
 		after time.Duration

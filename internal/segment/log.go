@@ -50,7 +50,7 @@ type Log struct {
 	closed    bool
 
 	cursors cursors
-	uncheckedTimes
+	times   batchTimes
 
 	notLinked *extent.File // the last extent that could not get another name; appendMu guards it
 }
@@ -176,7 +176,7 @@ func (l *Log) Reset(start int64) error {
 	l.pointExists = false
 	l.pointBase, l.pointSynced = -1, -1
 	l.replaced++
-	l.uncheckedBelow.Store(0)
+	l.times.uncheckedBelow.Store(0)
 	l.mu.Unlock()
 	l.cursors.clear()
 	if err := l.removeFile(summaryFile); err != nil {

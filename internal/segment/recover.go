@@ -127,7 +127,7 @@ func (r *recovery) take(s *segment, h record.Header, pos int64) {
 	if s.indexer.since < 0 {
 		s.indexer.since = 0 // the batch of the last index entry, which must not get another
 	}
-	latest, err := r.l.batchMaxTsAt(s, h, pos)
+	latest, err := r.l.times.maxTsAt(s, h, pos)
 	if err != nil {
 		latest = headerTime(h) // a reader of the records will get the error
 	}

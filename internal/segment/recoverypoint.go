@@ -22,7 +22,7 @@ type recoveryPoint struct {
 	since             int64       // as in indexer, at pos; -1: entries waited that were not in the files
 	index, times      indexExtent // the part of the index files that belongs to [0, pos)
 	epochSum          int64       // CRC-32C of leader-epoch-checkpoint; -1 if it is not known
-	uncheckedBelow    int64       // as in uncheckedTimes; -1 if an older release wrote the file, which did not know of it
+	uncheckedBelow    int64       // as in batchTimes; -1 if an older release wrote the file, which did not know of it
 	exactBelow        int64       // segments that end at or below this offset have exact time indexes: see segment.exactTimes
 	abortsFrom        int64       // as in Log. Older releases do not write it, and have no transactions.
 	tally                         // of the batches in [0, pos). Older releases do not write it.

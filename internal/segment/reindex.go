@@ -158,7 +158,7 @@ func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size
 		if err := checkEnd(&s.log, h, pos, end); err != nil {
 			return true, err
 		}
-		latest, err := l.batchMaxTsAt(s, h, pos)
+		latest, err := l.times.maxTsAt(s, h, pos)
 		if err == nil && h.LastOffset() >= checkFrom {
 			if err = crc.batch(h, pos); damageOf(err) != nil {
 				latest, err = damagedTime(l, s)

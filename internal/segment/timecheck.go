@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync/atomic"
 )
 
 // Which segments have an exact time index, one with the timestamps of the records, and how the
@@ -24,24 +23,14 @@ import (
 //   - The batches can't be corrected, because all replicas hold the same bytes. So lookups and
 //     rebuilt indexes need uncheckedBelow for as long as the batches exist.
 
-// uncheckedTimes says which batches have headers whose timestamps perhaps nobody has compared with
-// the records.
-type uncheckedTimes struct {
-	uncheckedBelow atomic.Int64 // the offset below which such batches may be
-	mixed          atomic.Bool  // see SetMixed
-	older          bool         // see OlderRelease
-
-	opaque map[int64]struct{} // base offsets of batches whose records can't be read and that were logged. Guarded by Log.mu.
-}
-
 // OlderRelease reports whether batches that were not flushed before the log was opened may come
 // from leaders of an older release, which do not compare a batch's header with its records. That is
 // so if such a release wrote the log, if SetMixed was on, or if nothing was ever flushed.
-func (l *Log) OlderRelease() bool { return l.older }
+func (l *Log) OlderRelease() bool { return l.times.older }
 
 // SetMixed sets whether batches may come from leaders of an older release. Each flush writes it
 // down, for a restart after the process was killed.
-func (l *Log) SetMixed(on bool) { l.mixed.Store(on) }
+func (l *Log) SetMixed(on bool) { l.times.mixed.Store(on) }
 
 // allUnchecked is the value of uncheckedBelow that includes every batch.
 const allUnchecked = int64(math.MaxInt64)
@@ -65,7 +54,7 @@ func (l *Log) unsure(s *segment) bool {
 }
 
 func (l *Log) unsureLocked(s *segment) bool {
-	return !s.exactTimes && s.size > 0 && s.base < l.uncheckedBelow.Load()
+	return !s.exactTimes && s.size > 0 && s.base < l.times.uncheckedBelow.Load()
 }
 
 // writtenBefore reports whether a segment was last written so long before ts that none of its
@@ -135,8 +124,8 @@ func (l *Log) exactTimesEnd() (end int64) {
 func (r *recovery) restoreUnchecked() {
 	l, p := r.l, r.point
 	byOlderRelease := r.hasPoint() && p.uncheckedBelow < 0
-	if l.older = byOlderRelease || l.uncheckedBelow.Load() == allUnchecked; l.older {
-		l.uncheckedBelow.Store(l.end)
+	if l.times.older = byOlderRelease || l.times.uncheckedBelow.Load() == allUnchecked; l.times.older {
+		l.times.uncheckedBelow.Store(l.end)
 	}
 	if r.pointState == fileUnreadable || byOlderRelease {
 		return

@@ -60,7 +60,7 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 		return offset, timestamp, epoch, err
 	}
 	err = walkSound(l, s, from, size, start, limit, holes, func(h record.Header, pos int64) (bool, error) {
-		if h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.uncheckedBelow.Load()) {
+		if h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.times.uncheckedBelow.Load()) {
 			return false, nil
 		}
 		off, t, err := l.firstRecord(s, h, pos, func(off, t int64) bool { return t >= ts && off >= start && off < limit })
@@ -159,7 +159,7 @@ func (l *Log) newestIn(s *segment, start, limit, holes int64, whole bool) (best 
 		if h.Count == 0 {
 			return false, nil
 		}
-		latest, err := l.batchMaxTsAt(s, h, pos)
+		latest, err := l.times.maxTsAt(s, h, pos)
 		if err == nil && latest > best.ts {
 			best = newest{s: s, h: h, pos: pos, ts: latest}
 		}
@@ -240,7 +240,7 @@ func (l *Log) floorTimeOnce(s *segment, ts int64) (int64, error) {
 		if exact = h.LastOffset() == off && h.MaxTimestamp == e.ts; exact || h.LastOffset() != off {
 			return h.LastOffset() >= off, nil
 		}
-		latest, err := l.batchMaxTsAt(s, h, p)
+		latest, err := l.times.maxTsAt(s, h, p)
 		exact = latest == e.ts
 		return true, err
 	})
@@ -271,7 +271,7 @@ func (l *Log) firstRecord(s *segment, h record.Header, pos int64, want func(off,
 	if err == nil || errors.Is(err, errFound) {
 		return offset, ts, nil
 	}
-	l.noteOpaque(h, err)
+	l.times.noteOpaque(h, err)
 	at := headerTime(h)
 	// The log may start in the middle of the batch.
 	for _, off := range []int64{min(next, h.LastOffset()), max(l.StartOffset(), h.BaseOffset)} {
