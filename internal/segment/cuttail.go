@@ -86,7 +86,7 @@ func (l *Log) CutTail(offset int64) error {
 			return l.fail(err)
 		}
 	}
-	if err := s.log.truncate(pos); err != nil {
+	if err := s.log.truncateAtStart(pos); err != nil {
 		return l.fail(err)
 	}
 	l.mu.Lock()

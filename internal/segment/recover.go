@@ -180,7 +180,7 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 			}
 			if bad = nil; pos == at { // nothing is missing: these bytes are no part of the log
 				size = at
-				if err := s.log.truncate(size); err != nil {
+				if err := s.log.truncateAtStart(size); err != nil {
 					return nil, err
 				}
 				s.dirty = true

@@ -49,7 +49,7 @@ func (r *recovery) cut(i int, size int64, why error) error {
 	}
 	l.logger.Info("segment log cut at its last sound batch", "file", s.log.path(), "byte", size, "offset", s.end,
 		"bytes", lostBytes, "reason", why)
-	if err := s.log.truncate(size); err != nil {
+	if err := s.log.truncateAtStart(size); err != nil {
 		return err
 	}
 	s.dirty = true

@@ -193,8 +193,14 @@ func (s *slot) write(create bool, b []byte, off int64) error {
 	return nil
 }
 
-// truncate cuts the file to n bytes, if it is longer.
-func (s *slot) truncate(n int64) error {
+// truncate cuts the file to n bytes, if it is longer. No client was sent the bytes behind them.
+func (s *slot) truncate(n int64) error { return s.truncateWith(vfs.File.Truncate, n) }
+
+// truncateAtStart is truncate for a file of an earlier process. The kernel may still be sending the
+// bytes behind n to a slow client of that process.
+func (s *slot) truncateAtStart(n int64) error { return s.truncateWith(vfs.TruncateSent, n) }
+
+func (s *slot) truncateWith(cut func(vfs.File, int64) error, n int64) error {
 	f, err := s.acquire(false)
 	if err != nil {
 		return err
@@ -204,7 +210,7 @@ func (s *slot) truncate(n int64) error {
 	if err != nil || size <= n {
 		return ioErr("stat", s.path(), err)
 	}
-	err = f.Truncate(n)
+	err = cut(f, n)
 	s.dirty.Store(true)
 	return ioErr("truncate", s.path(), err)
 }

@@ -38,3 +38,33 @@ func TestAFileIsNotReusedWhileASlowClientTakesTheLastOfIt(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// The kernel still sends the tail of a segment for a process that was killed. The next start cuts
+// the tail off, and appends again.
+func TestAStartDoesNotChangeATailThatIsBeingSent(t *testing.T) {
+	for _, damaged := range []bool{false, true} {
+		disk := vfs.NewMem(1)
+		o := opener{t: t, fs: disk, dir: "/t-0", cfg: Config{SegmentBytes: 1 << 20}, start: -1}
+		l := o.open()
+		fillLarge(t, l, 5)
+		flush(t, l)
+		end, size := l.EndOffset(), l.Size()
+		fillLarge(t, l, 10)
+		sendFirst(t, l).Release()
+		disk.Kill()
+		if damaged { // Open cuts the file
+			if err := disk.FlipBit("/t-0/"+fileName(0, logExt), size+100, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		l = o.open()
+		if err := l.CutTail(end); err != nil || l.EndOffset() != end {
+			t.Fatalf("the log ends at %d, not at %d: %v", l.EndOffset(), end, err)
+		}
+		fillLarge(t, l, 10)
+		if n := disk.Stats().SentSpoiled; n > 0 {
+			t.Errorf("damaged %v: bytes that are being sent were changed %d times", damaged, n)
+		}
+		closeLog(t, l)
+	}
+}

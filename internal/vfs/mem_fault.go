@@ -199,7 +199,7 @@ type MemStats struct {
 	BytesWritten                                       uint64
 	FailedReads, FailedWrites, FailedSyncs, FailedElse uint64 // by injected faults; a failed SyncDir is among FailedSyncs
 	NoSpace                                            uint64 // writes that failed because the disk was full
-	SentSpoiled                                        uint64 // writes that changed what the kernel was still sending to a slow client
+	SentSpoiled                                        uint64 // writes and truncations of bytes that the kernel was still sending to a slow client
 	Stalls, BitFlips                                   uint64
 	Crashes, Kills                                     uint64
 	Cut                                                CutReport // of all power cuts together

@@ -151,6 +151,9 @@ func (f *memFile) Truncate(size int64) error {
 	if err != nil {
 		return pathErr("truncate", f.name, err)
 	}
+	if f.ino.data.sending(size, f.m.time()) {
+		f.m.stats.SentSpoiled++ // the kernel fills the rest of the last page with zeros
+	}
 	f.m.used -= f.ino.data.truncate(size)
 	f.ino.mtime = f.m.time()
 	return nil
@@ -201,8 +204,23 @@ func (f *memFile) cached(off, n int64) bool {
 func (f *memFile) evict(int64) bool {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	now := f.m.time()
-	return !slices.ContainsFunc(f.ino.data.sent, func(s sent) bool { return now.Sub(s.at) <= kernelKeeps })
+	return !f.ino.data.sending(0, f.m.time())
+}
+
+// detach implements TruncateSent: slow clients get the bytes from off on from pages that are not
+// the file's any more.
+func (f *memFile) detach(off int64) error {
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	if f.dead() {
+		return pathErr("direct write", f.name, fs.ErrClosed)
+	}
+	d := f.ino.data
+	d.sent = slices.DeleteFunc(d.sent, func(s sent) bool { return s.off >= off })
+	for i := range d.sent {
+		d.sent[i].end = min(d.sent[i].end, off)
+	}
+	return nil
 }
 
 // kernelKeeps is how long the kernel may need a part of a file after it was sent, because the
@@ -218,6 +236,11 @@ type sent struct {
 func (d *fileData) noteSent(off, n int64, now time.Time) {
 	d.sent = slices.DeleteFunc(d.sent, func(s sent) bool { return now.Sub(s.at) > kernelKeeps || off <= s.off && s.end <= off+n })
 	d.sent = append(d.sent, sent{off, off + n, now})
+}
+
+// sending says whether a slow client has yet to get bytes from off on.
+func (d *fileData) sending(off int64, now time.Time) bool {
+	return slices.ContainsFunc(d.sent, func(s sent) bool { return s.end > off && now.Sub(s.at) <= kernelKeeps })
 }
 
 // spoils says whether a write of b at off changes bytes that a slow client has yet to get.

@@ -478,3 +478,24 @@ func TestWritesOverWhatIsBeingSentAreCounted(t *testing.T) {
 		}
 	}
 }
+
+// Only TruncateSent spares a slow client, and only the bytes that it cuts off may be written again.
+func TestTruncationsOfWhatIsBeingSentAreCounted(t *testing.T) {
+	m := NewMem(1)
+	f := durableFile(t, m, "/a", sectors('a', 'b', 'c'))
+	if !Cached(f, 0, 3*sectorSize) {
+		t.Fatal("not cached")
+	}
+	counted := func(err error, want uint64) {
+		t.Helper()
+		if got := m.Stats().SentSpoiled; err != nil || got != want {
+			t.Fatalf("%d changes, want %d: %v", got, want, err)
+		}
+	}
+	counted(f.Truncate(2*sectorSize), 1)
+	counted(TruncateSent(f, sectorSize), 1)
+	_, err := f.WriteAt([]byte{'x'}, sectorSize)
+	counted(err, 1)
+	_, err = f.WriteAt([]byte{'x'}, sectorSize-1)
+	counted(err, 2)
+}

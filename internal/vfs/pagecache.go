@@ -26,6 +26,19 @@ func Evict(f File, size int64) bool {
 	return !ok || e.evict(size) // else the system can't send from there
 }
 
+// TruncateSent is f.Truncate for a file of which the kernel may still be sending bytes behind size,
+// perhaps for an earlier process. The client gets the old bytes, whatever is written afterwards.
+// Truncate alone fills the rest of the new last page with zeros, and later writes go to that page.
+// Nothing else may use f meanwhile.
+func TruncateSent(f File, size int64) error {
+	if d, ok := f.(interface{ detach(off int64) error }); ok {
+		if err := d.detach(size); err != nil {
+			return err
+		}
+	}
+	return f.Truncate(size)
+}
+
 // ErrWouldBlock says that a socket takes no more bytes at the moment.
 var ErrWouldBlock = errors.New("vfs: the socket is full")
 

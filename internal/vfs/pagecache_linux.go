@@ -1,7 +1,9 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
+	"io"
 	"os"
 	"sync/atomic"
 	"unsafe"
@@ -29,6 +31,41 @@ func (f *osFile) evict(size int64) bool {
 	f.dropCache(0, size)
 	count, err := f.pages(0, size)
 	return err == nil && count == 0
+}
+
+// detach takes the page with the byte at off out of the page cache, even while a socket has it.
+// Only a direct write does that, so detach writes the page's bytes again with O_DIRECT. The file
+// may grow to the end of the page. Truncate takes the later pages out without changing them.
+//
+// The page stays if it can't be read, if the file system has no direct writes, or if the write
+// needs space that the disk lacks.
+func (f *osFile) detach(off int64) error {
+	size := os.Getpagesize()
+	page, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned, as O_DIRECT requires
+	if err != nil {
+		return os.NewSyscallError("mmap", err)
+	}
+	defer func() { _ = unix.Munmap(page) }() // fails only for a wrong address
+	off -= off % int64(size)
+	if n, err := f.ReadAt(page, off); n == 0 || err != nil && err != io.EOF {
+		return nil
+	}
+	err = f.control("direct write", func(fd int) error {
+		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
+		if err == nil {
+			_, err = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags|unix.O_DIRECT)
+		}
+		if err != nil {
+			return err
+		}
+		_, err = unix.Pwrite(fd, page, off)
+		_, restored := unix.FcntlInt(uintptr(fd), unix.F_SETFL, flags)
+		return cmp.Or(restored, err)
+	})
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		return nil
+	}
+	return err
 }
 
 // pages counts the pages with bytes of [off, off+n) that are in the page cache, with cachestat, or
