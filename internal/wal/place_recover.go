@@ -200,10 +200,37 @@ func (g *Group) checkPlaced() error {
 	return nil
 }
 
+// leftExtents returns the paths of the extents in the log's directory: those with live entries, and
+// the others. It is called after build.
+func (r *replay) leftExtents() (live, unneeded []string, err error) {
+	l := r.log
+	names, err := l.opt.FS.List(l.opt.Dir)
+	if err != nil {
+		return nil, nil, fmt.Errorf("wal: %w", err)
+	}
+	needed := map[uint32]bool{}
+	for _, g := range l.groups {
+		for _, x := range g.extents {
+			if x.last > g.w.cpIndex {
+				needed[x.Number()] = true
+			}
+		}
+	}
+	for _, name := range names {
+		path := filepath.Join(l.opt.Dir, name)
+		if number, ok := extent.ParseName(name); ok && needed[number] {
+			live = append(live, path)
+		} else if ok {
+			unneeded = append(unneeded, path)
+		}
+	}
+	return live, unneeded, nil
+}
+
 // checkRoom returns an error if the disk has no space for the copies that emptyExtents makes.
 // Without this check the start would fail while it copies, and each attempt would use up more of
-// the space that is left.
-func (l *Log) checkRoom() error {
+// the space that is left. The unneeded extents are removed before the copies are made.
+func (l *Log) checkRoom(unneeded []string) error {
 	var need int64
 	for _, g := range l.groups {
 		if g.hasPlaced() {
@@ -220,6 +247,13 @@ func (l *Log) checkRoom() error {
 			free += min(info.Allocated, l.opt.FileBytes)
 		}
 	}
+	if free >= 2*zeroChunk { // the new log file comes before the removals
+		for _, path := range unneeded {
+			if info, err := l.opt.FS.Stat(path); err == nil && info.Links == 1 {
+				free += info.Allocated
+			}
+		}
+	}
 	need += need/8 + 2*zeroChunk // the log's own bytes, and the zeros ahead of them
 	if err != nil || free >= need {
 		return nil // if the free space is not known, emptyExtents finds out
@@ -229,10 +263,14 @@ func (l *Log) checkRoom() error {
 }
 
 // emptyExtents copies the live entries that are in extents into the log, and removes the log's
-// names for all extents.
-func (l *Log) emptyExtents() error {
+// names for all extents. The new log file must be durable by then: otherwise a block whose extent
+// is gone would not count as an unfinished write.
+func (l *Log) emptyExtents(live, unneeded []string) error {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
+	for _, path := range unneeded {
+		l.noteUnremoved(l.files.discard(path))
+	}
 	for _, id := range l.Groups() {
 		g := l.groups[id]
 		if g.hasPlaced() {
@@ -245,15 +283,8 @@ func (l *Log) emptyExtents() error {
 	if err := l.syncActive(); err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
-	names, err := l.opt.FS.List(l.opt.Dir)
-	if err != nil {
-		return fmt.Errorf("wal: %w", err)
-	}
-	for _, name := range names {
-		if _, ok := extent.ParseName(name); !ok {
-			continue
-		}
-		l.noteUnremoved(l.files.discard(filepath.Join(l.opt.Dir, name)))
+	for _, path := range live {
+		l.noteUnremoved(l.files.discard(path))
 	}
 	return nil
 }

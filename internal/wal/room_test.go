@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -72,5 +74,49 @@ func TestAStartCountsOnNoMoreThanOldFilesHold(t *testing.T) {
 	}
 	if used := disk.Used() - before; used > 64<<10 {
 		t.Errorf("a failed start has used up %d KiB", used>>10)
+	}
+}
+
+// Old files wait to be written over when the node is killed, and then the disk fills. No process
+// needs these files, so they must not keep the node from starting.
+func TestAStartUsesTheSpaceOfExtentsThatAreNotNeeded(t *testing.T) {
+	for _, stillNamed := range []bool{false, true} {
+		disk := vfs.NewMem(1)
+		o := simOptions(disk)
+		o.FileBytes, o.MaxBytes = 1<<20, 32<<20
+		l := mustOpen(t, o)
+		g, err := l.Create(1, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.SetPlacer(allKept(1 << 30))
+		l.Append(Write{Group: 1, Entries: entries(2, 7, 1, 1<<20), Sync: true})
+		drain(l)
+		if err := vfs.WriteFileAtomic(disk, "/data/old.log", make([]byte, 10<<20)); err != nil {
+			t.Fatal(err)
+		}
+		if !l.Reuse("/data/old.log", time.Time{}) {
+			t.Fatal("the old file is not taken")
+		}
+		if stillNamed { // like the extent of a segment: its removal frees nothing
+			if err := disk.Link(o.Dir+"/"+slices.Max(extents(t, disk)), "/data/segment.log"); err != nil {
+				t.Fatal(err)
+			}
+		}
+		disk.Kill()
+		before := disk.Used()
+		disk.SetCapacity(before + 3<<20)
+		l, err = Open(o)
+		if stillNamed {
+			if used := disk.Used() - before; err == nil || used > 64<<10 {
+				t.Errorf("a start without space has used up %d KiB: %v", used>>10, err)
+			}
+			continue
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		checkEntries(t, l.Group(1), entries(2, 7, 1, 1<<20))
+		l.Close()
 	}
 }
