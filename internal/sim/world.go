@@ -7,6 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/faults"
+	"github.com/chronik-go/chronik/internal/wal"
 )
 
 // world is one run.
@@ -15,6 +16,9 @@ type world struct {
 	set    settings
 	hollow bool // the run has failed because it has not tested anything
 }
+
+// unheardEvery is the distance between the seeds in which leaders go unheard.
+const unheardEvery = 20
 
 func newWorld(o Options) *world {
 	draw := engine.RandStreams(o.Seed)
@@ -41,6 +45,14 @@ func newWorld(o Options) *world {
 	plan := faults.PlanFaults(draw(5), set.chaos, set.busy, o.Bench)
 	if !o.Bench && !set.busy {
 		plan = append(plan, faults.PlanChanges(draw(6), set.chaos)...)
+	}
+	if !o.Bench && !set.busy && set.replication >= 3 && o.Seed%unheardEvery == 0 {
+		// The batches that are under way to a leader fill several extents. An entry that is larger
+		// than a segment would go into none.
+		set.extent, set.segment.SegmentBytes, set.valueBytes = 1, 8<<10, 1500
+		set.maxEntry, set.maxUnapplied, set.produceBytes = 2<<10, 64<<10, 32<<10
+		set.tick, set.walLimits = 20*ms, wal.Limits{} // many elections, and a history from which the old leader can continue
+		plan = faults.PlanUnheard(draw(11), plan, set.chaos, set.tick)
 	}
 	w := newWorldOf(o, set, plan)
 	if !o.Bench && !set.busy && draw(9).IntN(3) == 0 {

@@ -328,6 +328,7 @@ func (l *Log) endExtent(g *Group) {
 // cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts
 // them off their extents. If the extent that is being written has some of them, it ends.
 func (l *Log) cutExtents(g *Group, index uint64) {
+	before := len(l.wr.extents.cuts)
 	for _, x := range slices.Backward(g.extents) {
 		if x.last < index {
 			return
@@ -340,6 +341,9 @@ func (l *Log) cutExtents(g *Group, index uint64) {
 		x.last = index - 1
 		g.mu.Unlock()
 		if size < x.Size() { // otherwise the replaced entries have no data in the extent
+			if len(l.wr.extents.cuts) > before {
+				probeCutBack.Reached()
+			}
 			l.wr.extents.cuts = append(l.wr.extents.cuts, cut{x, size})
 			l.wr.extents.abandoned = true
 		}
@@ -414,9 +418,6 @@ func (l *Log) finishExtents() error {
 		if err := x.End(); err != nil {
 			return err
 		}
-	}
-	if len(w.cuts) > 1 {
-		probeCutBack.Reached()
 	}
 	for _, c := range w.cuts {
 		probeCut.Reached()

@@ -112,7 +112,7 @@ var faults = []*fault{
 // FaultNames returns the names of the faults that a plan may have, with storm those of a storm of
 // power cuts.
 func FaultNames(storm bool) (names []string) {
-	all := slices.Concat(faults, changes)
+	all := slices.Concat(faults, changes, []*fault{unheard})
 	if storm {
 		all = powerFaults
 	}

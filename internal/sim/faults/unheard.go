@@ -1,0 +1,50 @@
+package faults
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/sim/engine"
+)
+
+// unheard makes a new leader replace entries of the old one. Other faults seldom do: after them the
+// old leader is so far behind that it gets a snapshot.
+var unheard = &fault{name: "leader unheard", strike: muteLeader}
+
+// PlanUnheard changes a plan so that leaders go unheard again and again. The other faults begin
+// after half of the time, because they keep elections from succeeding. tick is that of Raft.
+func PlanUnheard(r *rand.Rand, plan []Event, chaos, tick time.Duration) []Event {
+	plan = slices.DeleteFunc(plan, func(e Event) bool { return !e.kind.always && e.at < chaos/2 })
+	for at := engine.Between(r, 10*tick, 30*tick); at < chaos; at += engine.Between(r, 30*tick, 50*tick) {
+		plan = append(plan, Event{at, unheard, r.Uint64()})
+	}
+	return plan
+}
+
+// muteLeader cuts all links from the leader of a partition, for about as long as an election takes.
+// The node continues to append the batches of its clients, and it hears the next leader at once.
+func muteLeader(w *Nemesis, r *rand.Rand) bool {
+	leads := func(v *multiraft.Replica) bool {
+		return v.IsLeader() && v.GroupID() != metadata.MetadataGroup && !metadata.IsInternal(v.Topic())
+	}
+	leaders := slices.DeleteFunc(slices.Clone(w.Nodes), func(n *engine.Node) bool {
+		return !n.Up() || n.Process.Core == nil || !slices.ContainsFunc(n.Process.Core.RaftGroups().Replicas(), leads)
+	})
+	if len(leaders) == 0 {
+		return false
+	}
+	n := engine.Pick(r, leaders...)
+	cut := func(cut bool) {
+		w.Network.Each(func(l *engine.Link) {
+			if l.From == n {
+				w.CutLink(l, cut)
+			}
+		})
+	}
+	cut(true)
+	w.After(engine.Between(r, 15*w.Config.Tick, 22*w.Config.Tick), func() { cut(false) })
+	return true
+}
