@@ -130,7 +130,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 			if l != before {
 				return errCopied
 			}
-			res.Aborted, err = l.Aborted(req.Offset, next)
+			res.Aborted, err = p.health.Aborted(l, req.Offset, next, p.lastAbort.Load())
 			return err
 		})
 		if err != nil && res.Span.File != nil {

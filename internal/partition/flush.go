@@ -186,7 +186,7 @@ func (u *upkeep) maintain() {
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
-		oldest, unsure := l.RetentionStart(now, cfg.Segment)
+		oldest, unsure := p.health.RetentionStart(l, now, cfg.Segment)
 		if unsure >= 0 {
 			p.times.Want(unsure)
 			u.retentionAt = time.Time{} // the search goes on with the next maintenance

@@ -65,13 +65,15 @@ func (p *Partition) findTime(ctx context.Context, timestamp int64, committed boo
 	hw := p.Readable(committed)
 	epoch = -1
 	err = p.times.Lookup(ctx, func(l *segment.Log) (err error) {
-		if timestamp == TimestampMax {
-			if offset, ts, err = l.MaxTimestamp(hw); err == nil && offset >= 0 {
-				epoch = epochAt(l, offset, hw)
-			}
-			return err
+		lost := p.health.Missing(l, p.logStart.Load(), timestamp)
+		if timestamp != TimestampMax {
+			offset, ts, epoch, err = l.OffsetForTimestamp(timestamp, hw)
+		} else if offset, ts, err = l.MaxTimestamp(hw); err == nil && offset >= 0 {
+			epoch = epochAt(l, offset, hw)
 		}
-		offset, ts, epoch, err = l.OffsetForTimestamp(timestamp, hw)
+		if err == nil && lost != nil && (timestamp == TimestampMax || offset < 0 || offset >= lost.Damage.From) {
+			return lost
+		}
 		return err
 	})
 	if late := ctx.Err(); late != nil && errors.Is(err, late) {

@@ -121,8 +121,8 @@ func (p *Partition) cutTail(g *store.Generation, end int64) error {
 
 // reconcile brings the log start of st and the segments together.
 func (p *Partition) reconcile(g *store.Generation, st *state, isNew, logKnown bool) error {
-	if installed := !isNew && st.replica != p.self; installed && !g.FrontLost() {
-		// This is a snapshot that was installed just before the node stopped. It holds the leader's
+	if installed := !isNew && st.replica != p.self; installed && g.Number == st.index && !g.FrontLost() {
+		// This full copy was installed just before the node stopped. Its state holds the leader's
 		// log start as of the moment at which the snapshot was made. If the leader moved its log
 		// start after that, it may have deleted records before it could send them. The segments
 		// here then begin later than the snapshot says. The command that moved the log start is
@@ -190,7 +190,9 @@ func (p *Partition) Install(snap raftpb.Snapshot) error {
 	if err != nil {
 		return err
 	}
+	start := p.logStart.Load() // after a delta the segments begin later only if files are lost
 	g := p.store.Install(st.index, func(g *store.Generation) {
+		start = max(start, g.StartOffset())
 		p.producerSnapshots.segments = g.Segments()
 		p.health.Replaced()
 	})
@@ -205,7 +207,7 @@ func (p *Partition) Install(snap raftpb.Snapshot) error {
 	g.SetStartOffset(st.start)
 	snapshotStart := st.start
 	// The leader may have moved its log start while it sent the records: see reconcile.
-	st.start = max(st.start, g.StartOffset())
+	st.start = max(st.start, start)
 	st.replica, st.generation = p.self, g.Number
 	p.mu.Lock()
 	p.setState(st)
@@ -214,7 +216,7 @@ func (p *Partition) Install(snap raftpb.Snapshot) error {
 	p.mu.Unlock()
 	raise(&p.upkeep.savedStart, snapshotStart)
 	raise(&p.upkeep.savedEnd, st.end) // the snapshot mark is durable
-	p.logStart.Store(max(p.logStart.Load(), st.start, g.StartOffset()))
+	p.logStart.Store(st.start)
 	p.logger.Info("snapshot installed", "index", st.index, "end", st.end)
 	p.m.markDirty(p, 0)
 	p.m.enqueue(p, taskRetire|taskFlush)

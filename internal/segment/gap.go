@@ -37,3 +37,23 @@ func gapAfter(end, next, flushed, holes int64) gap {
 	}
 	return gapLost
 }
+
+// EndsInGap reports whether a segment begins in (from, to] with no batch directly in front of it.
+// If [from, to) is damaged, a file or its end may be lost there, and no index knows of its records.
+// A segment that was written before the time since, in ms, does not count: the lost records are
+// older.
+func EndsInGap(l *Log, from, to, since int64) bool {
+	segs := l.segments()
+	for _, s := range segs[segmentAt(segs, from):] {
+		if s.base > to {
+			break
+		}
+		if s.base <= from || l.writtenBefore(s, since) {
+			continue
+		}
+		if b, _ := l.Read(s.base-1, s.base, 0, nil); len(b) == 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -40,7 +40,7 @@ type Log struct {
 	epochs     epochs
 	cleaned    CleanPoint // what compaction has done
 	abortsFrom int64      // no transaction was aborted by a marker below this offset; -1: none was aborted at all
-	replaced   int        // how often Rebuild or Reset has replaced segments. A compaction stops if this changes.
+	replaced   int        // see Replaced. A compaction stops if this changes.
 	flushState
 	summaries int          // entries in summaryFile, 0 or less if it must be written anew; flushMu guards it
 	damage    *DamageError // see Damage
@@ -94,7 +94,7 @@ func (l *Log) Lost() []Lost { l.mu.RLock(); defer l.mu.RUnlock(); return l.lost 
 // they reached above the log start.
 func (l *Log) FrontLost() bool { return l.frontLost }
 
-// Replaced returns how often segments were replaced by batches that the caller provided.
+// Replaced returns how often segments were mended, or replaced by batches that the caller provided.
 func (l *Log) Replaced() int { l.mu.RLock(); defer l.mu.RUnlock(); return l.replaced }
 
 // SetConfig changes the configuration. It takes effect with the next batch.

@@ -56,6 +56,9 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if gone || !own {
 		return mendUnsure, nil
 	}
+	l.mu.Lock()
+	l.replaced++ // a rebuild may have copied the changed header
+	l.mu.Unlock()
 	if err = s.log.write(false, fix, at); err == nil {
 		err = s.log.sync()
 	}

@@ -138,6 +138,9 @@ func (r *Rebuild) Commit() error {
 	if err := r.seal(); err != nil {
 		return err
 	}
+	if err := r.confirmAgain(); err != nil {
+		return err
+	}
 	r.mendNext()
 	l := r.log
 	l.flushMu.Lock()

@@ -1,0 +1,207 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// loseFile restarts the first node without the file that holds an offset. The node leads again, and
+// no replica answers its repair. loseFile returns the first offset of the file.
+func (c *cluster) loseFile(offset int64) int64 {
+	c.t.Helper()
+	nd := c.nodes[0]
+	c.advance(10 * time.Second)
+	name, _ := nd.position(offset)
+	bases := nd.p.current().Bases(0, offset+1)
+	c.drop = nothing
+	nd.down(1, true)
+	if err := nd.fs.Remove(name); err != nil {
+		c.t.Fatal(err)
+	}
+	nd.open()
+	c.elect(0, false)
+	if len(nd.p.Damage()) == 0 {
+		c.t.Fatal("the lost file was not noticed")
+	}
+	return bases[len(bases)-1]
+}
+
+// oldThenYoung returns two replicas whose first files, up to the given one, hold two-day-old
+// records. young is the offset of the first other record.
+func oldThenYoung(t *testing.T, file int) (c *cluster, young int64) {
+	c = newCluster(t, 2, nil)
+	c.elect(0, false)
+	large := string(make([]byte, 3<<10)) // one batch in each file
+	for i := range 5 {
+		at := c.clk.Now()
+		if i < file {
+			at = at.Add(-48 * time.Hour)
+		}
+		c.send(batchSpec{ts: at.UnixMilli(), value: large})
+		c.flow()
+	}
+	return c, int64(file)
+}
+
+// The leader has lost a file with young records. Its retention must not delete them on the other
+// replica before their time, and must not keep them for ever.
+func TestALostFileMovesNoLogStart(t *testing.T) {
+	for file := range 2 {
+		c, young := oldThenYoung(t, file)
+		c.cfg.Segment.RetentionAge = 24 * time.Hour
+		c.loseFile(young)
+		pass := func(d time.Duration) int64 {
+			for range 6 {
+				c.clk.Advance(d)
+				c.settle()
+				c.flow()
+			}
+			return c.nodes[1].p.LogStart()
+		}
+		if start := pass(time.Minute); start != young {
+			t.Errorf("file %d: the other replica starts at %d, not at %d", file, start, young)
+		}
+		if start := pass(24 * time.Hour); start <= young {
+			t.Errorf("file %d: the log still starts at %d", file, start)
+		}
+	}
+}
+
+// A lookup by time must not send a consumer past the records of a lost file.
+func TestALookupByTimeSkipsNoLostFile(t *testing.T) {
+	for file := range 2 {
+		c, young := oldThenYoung(t, file)
+		now := c.clk.Now()
+		c.loseFile(young)
+		for _, ts := range []int64{now.UnixMilli(), TimestampMax} {
+			got, _, _, err := c.leader.p.ListOffset(context.Background(), ts, -1, false)
+			if !errors.Is(err, ErrDamaged) {
+				t.Errorf("file %d, time %d: offset %d, %v", file, ts, got, err)
+			}
+		}
+		if got, _, _, err := c.leader.p.ListOffset(context.Background(), 0, -1, false); file > 0 && (got != 0 || err != nil) {
+			t.Errorf("in front of the lost file: offset %d, %v", got, err)
+		}
+	}
+}
+
+// The file with an abort marker is lost. A consumer must not get the aborted record as a committed
+// one. Records in front of an earlier abort marker stay readable.
+func TestALostFileCommitsNothing(t *testing.T) {
+	x := &coordinator{number: 1}
+	c := newCluster(t, 1, func(c *cluster) { c.join = x.join })
+	c.elect(0, false)
+	p := c.leader.p
+	abort := func(producer int64, between int) (first, marker int64) {
+		b := record.NewBuilder()
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = producer, 0, 0, true
+		batch, err := b.Add(1_700_000_000_000, []byte("key"), []byte("aborted")).Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		first = p.HighWatermark()
+		p.ProduceTransactional(0, Transaction{ID: "id"}, batch, nil)
+		c.flow()
+		for range between {
+			c.write("k", make([]byte, 200))
+		}
+		marker = p.HighWatermark()
+		if _, err := c.end(Ending{ProducerID: producer, Number: 1, CoordinatorEpoch: 1}); err != nil {
+			t.Fatal(err)
+		}
+		return first, marker
+	}
+	abort(5, 0)
+	first, marker := abort(6, 20)
+	for range 40 {
+		c.write("k", make([]byte, 200))
+	}
+	c.loseFile(marker)
+	fetch := func(at int64) (FetchResult, error) {
+		return c.leader.p.Fetch(FetchRequest{Offset: at, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
+	}
+	if res, err := fetch(0); err != nil || len(res.Aborted) != 1 {
+		t.Errorf("the first transaction: %+v, %v", res.Aborted, err)
+	}
+	if res, err := fetch(first); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a consumer gets the aborted record: %+v, %v", res.Aborted, err)
+	}
+}
+
+// An offset changes in a compacted file while its repair waits for another replica. The new file
+// must not get the changed offset.
+func TestAnOffsetThatChangesDuringARepairIsNotCopied(t *testing.T) {
+	c := sparse(t)
+	nd := c.nodes[0]
+	want := nd.values()
+	c.drop = nothing
+	const damaged, changed = 37, 41 // the batch at 40 was compacted away
+	name, at := nd.position(changed)
+	if other, _ := nd.position(damaged); other != name || want[changed] == "" || want[changed-1] != "" {
+		t.Fatalf("%s, %s: %.12q, %.12q", name, other, want[changed-1], want[changed])
+	}
+	nd.damageAt(damaged)
+	c.advance(10 * time.Second)
+	if err := nd.fs.FlipBit(name, at+7, 0); err != nil {
+		t.Fatal(err)
+	}
+	c.drop = nil
+	c.advance(time.Minute)
+	nd.scrub()
+	if got := nd.values(); len(nd.p.Damage()) > 0 || got[changed] != want[changed] {
+		t.Errorf("offset %d holds %.12q; damage: %+v", changed, got[changed], nd.p.Damage())
+	}
+}
+
+// A replica returns without its first file, and catches up before it is repaired. Its log start
+// must stay, also if it is killed before the snapshot is installed.
+func TestALostFileIsNoLogStartAfterACatchUp(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		c := newCluster(t, 2, nil)
+		c.elect(0, false)
+		large := batchSpec{value: string(make([]byte, 3<<10))} // one batch in each file
+		for range 2 {
+			c.send(large)
+			c.flow()
+		}
+		c.advance(10 * time.Second)
+		f := c.nodes[1]
+		name, _ := f.position(0)
+		f.down(1, true)
+		if err := f.fs.Remove(name); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			c.send(large)
+			c.flow()
+		}
+		f.open()
+		c.drop = func(env transport.Envelope) int {
+			if q, err := catchup.DecodeRequest(env.Body); env.Kind == transport.KindDeltaRequest && err == nil && q.From == 0 {
+				return 0 // the repair takes longer than the catch-up
+			}
+			return 1
+		}
+		snap, r := c.stage(1, 0)
+		c.fetched(r)
+		if killed {
+			f.mark(snap)
+			f.crash(1, true)
+		} else if err := f.install(snap); err != nil {
+			t.Fatal(err)
+		}
+		c.drop = nil
+		c.advance(time.Minute)
+		if start := f.p.LogStart(); start != 0 {
+			t.Errorf("killed: %v: the log starts at %d, damage %+v", killed, start, f.p.Damage())
+			continue
+		}
+		c.agree()
+	}
+}
