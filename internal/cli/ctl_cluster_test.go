@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The commands that show and change where partitions are, on a cluster of three.
 func TestClusterFromTheCommandLine(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	nodes := three(t)
 	must(t, "", "topic", "create", "wide", "-r", "3", "-p", "3")

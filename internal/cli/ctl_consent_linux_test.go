@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -73,6 +74,7 @@ func TestPositionsBeyondTheEndAreRefused(t *testing.T) {
 
 // If a lookup by time fails, the command must end, and not delete or move anything.
 func TestFailedLookupByTimeDeletesNothing(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	fs := single(t)
 	must(t, "", "topic", "create", "t", "-p", "1")

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // page types the commands of a page of the manual, in the order in which the page has them.
@@ -116,6 +118,7 @@ func TestCommandsThatCloseANode(t *testing.T) {
 // The same for a cluster that grows from that node. Ports of the loopback interface stand for the
 // machines.
 func TestCommandsThatCloseACluster(t *testing.T) {
+	long.TestOrRace(t)
 	var ports []string
 	for i, first := 0, freePorts(t, 7); i < 7; i++ {
 		ports = append(ports, fmt.Sprint(first+i))

@@ -19,6 +19,14 @@ func Test(t testing.TB) {
 	}
 }
 
+// TestOrRace is Test, but the test also runs while the race detector is on.
+func TestOrRace(t testing.TB) {
+	t.Helper()
+	if !Raced {
+		Test(t)
+	}
+}
+
 // OneThread leaves a test out while the race detector is on. It is for tests that take long and run
 // on one thread, which can have no race.
 func OneThread(t testing.TB) {

@@ -106,6 +106,7 @@ func oneCluster(t *testing.T, nodes []*testNode) {
 // All partitions of a topic get all their replicas and a leader, in whichever way the topic is
 // created.
 func TestMultiPartitionInit(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
 	startAll(nodes)
@@ -421,6 +422,7 @@ func TestNewNodeFindsALeaderThatItsPeersDoNotName(t *testing.T) {
 
 // A cluster that one node has founded survives that node once two others have joined.
 func TestClusterGrownFromOneNodeSurvivesIt(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 1)
 	startAll(nodes)

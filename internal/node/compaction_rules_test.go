@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -128,6 +129,7 @@ func (r *ruled) wantLatest(topic string, most int, latest map[string]int64) {
 
 // All records younger than min.compaction.lag.ms stay.
 func TestMinCompactionLagKeepsTheYoung(t *testing.T) {
+	long.TestOrRace(t)
 	r := newRuled(t)
 	r.topic("t", smallSegments("compact"), "min.compaction.lag.ms", "3600000")
 	latest := r.put("t", 120, "a", "b", "c")
@@ -155,6 +157,7 @@ func TestMaxCompactionLagEndsTheWaiting(t *testing.T) {
 
 // A log whose dirty ratio is below min.cleanable.dirty.ratio is not compacted.
 func TestMinCleanableDirtyRatioIsWaitedFor(t *testing.T) {
+	long.TestOrRace(t)
 	r := newRuled(t)
 	r.topic("t", smallSegments("compact"))
 	var keys []string
@@ -316,6 +319,7 @@ func TestIdempotentProducerOutlivesItsCompactedRecords(t *testing.T) {
 // that it lacks any more. It catches up from the compacted segments. Then all three replicas can be
 // read at every offset, and have the latest record of each key.
 func TestReplicaAwayDuringCompactionCatchesUpByDelta(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, compacting)
 	dir := t.TempDir()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // quickConsumers is quickGroups with short intervals for the consumer protocol, too.
@@ -142,6 +143,7 @@ func TestConsumersSubscribeByRegularExpressionOnTheServer(t *testing.T) {
 // to the consumer protocol and back, one member at a time, while records are written and the
 // coordinator dies.
 func TestGroupMovesBetweenProtocolsWithLiveMembers(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for name, balancer := range map[string]kgo.GroupBalancer{"eager": kgo.RangeBalancer(), "cooperative": kgo.CooperativeStickyBalancer()} {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -181,6 +182,7 @@ func TestALateLookDoesNotBringOldConfigsBack(t *testing.T) {
 // Changed configs take effect on records, files and background work without a restart, and without
 // waiting for the next round.
 func TestDynamicConfigsAct(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	n, c := startSingle(t, map[string]string{config.ScrubRate: "0", config.CleanerBackoff: "3600000", config.ScrubInterval: "3600000",
 		config.RetentionCheck: "1000"})

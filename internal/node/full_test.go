@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -133,6 +134,7 @@ func TestLeadershipLeavesAFullNode(t *testing.T) {
 // If all nodes are full, partitions still have leaders: reads work, writes are refused, and topics
 // can be created from the reserve. Writes are accepted again when there is space.
 func TestAllNodesFullServeReads(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, disks := cramped(t)
 	c := client(t, nodes)
@@ -173,6 +175,7 @@ func TestAllNodesFullServeReads(t *testing.T) {
 // members join, read and commit, and a transaction that has begun can be ended. Only when the
 // reserve is nearly used up are they told to try again later.
 func TestGroupsAndTransactionsGoOnWhileTheDisksAreFull(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, disks := cramped(t, quickGroups)
 	c := client(t, nodes)

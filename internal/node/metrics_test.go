@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // measured returns the sum of a metric's series on a node. want are labels that a series must have,
@@ -59,6 +60,7 @@ func becomes(t *testing.T, nodes []*testNode, want float64, name string, labels 
 
 // What the metrics and /readyz say of a cluster that loses one node after the other.
 func TestMetricsTellWhatACrashDoes(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, quickGroups)
 	startAll(nodes)
@@ -176,6 +178,7 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 
 // A node whose cluster suffers says so in one line, and when it is over.
 func TestLogSaysThatPartitionsSuffer(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for _, c := range []struct {
 		health cluster.Health

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -55,6 +56,7 @@ func (f *slowFile) SyncData() error {
 // or loses it with retries=0. So a cluster that is only busy must not refuse batches. It reads the
 // connection more slowly instead.
 func TestABusyClusterKeepsTheOrderOfAPipeliningProducer(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name       string

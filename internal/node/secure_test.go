@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // Each listener has its own clients, who are told the addresses of that listener only.
@@ -60,6 +61,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 // A running cluster without certificates gets them, node by node, and then another authority. A
 // producer notices nothing.
 func TestClusterMovesToTLSUnderLoad(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	before, after := certstest.New(t, "before"), certstest.New(t, "after")
 	nodes := newTestCluster(t, 3)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/reconcile"
 )
 
@@ -87,6 +88,7 @@ func moving(t *testing.T, admin *kadm.Client, topic string) []int32 {
 // A throttled move keeps to its rate, whether the sender or the receiver is throttled. Writes do
 // not wait for it. With a higher rate it ends.
 func TestThrottledMove(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for _, side := range []string{"leader", "follower"} {
 		t.Run(side, func(t *testing.T) { testThrottledMove(t, side) })

@@ -8,10 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // Kafka's node ids begin at 0, and a cluster that is moved keeps them.
 func TestAClusterWithNodeZero(t *testing.T) {
+	long.TestOrRace(t)
 	peers := freePeers(t, 3)
 	for i := range peers {
 		peers[i].ID = int32(i)

@@ -461,7 +461,7 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 // of events.
 func TestNoOrderOfEventsStopsTheLog(t *testing.T) {
 	long.OneThread(t)
-	for seed := range long.Or[uint64](60, 300) {
+	for seed := range long.Or[uint64](20, 300) {
 		if everyCut(t, *cutFrom+seed, 60, nil); t.Failed() {
 			t.Fatalf("seed %d", *cutFrom+seed)
 		}

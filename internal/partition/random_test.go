@@ -42,7 +42,7 @@ func TestRandomCompactionDamageAndRepair(t *testing.T) {
 	if minutes > 0 {
 		first = uint64(until.Unix()) * 1000
 	}
-	for seed := first; seed < first+long.Or[uint64](4, 12) || time.Now().Before(until); seed++ {
+	for seed := first; seed < first+long.Or[uint64](2, 12) || time.Now().Before(until); seed++ {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runCompacted(t, seed) }) {
 			return
 		}

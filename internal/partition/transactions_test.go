@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -334,6 +335,7 @@ func TestQuietTransactionsLeaveTheWorkersIdle(t *testing.T) {
 // accepted, no replica could read its own checkpoint any more, and the partition would be lost
 // after a power cut.
 func TestAPartitionWithManyOpenTransactionsOpensAgain(t *testing.T) {
+	long.TestOrRace(t)
 	c, x := newTransactional(t, 1)
 	for i := range int64(maxOpenTransactions - 1) {
 		x.number = i + 1

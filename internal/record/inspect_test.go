@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/batchgen"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // read returns what Records finds in a batch, for comparison with Inspect.
@@ -45,6 +46,7 @@ func TestInspectFindsWhatTheRecordsSay(t *testing.T) {
 // Records that are larger than the scanner's window are read in pieces, which may end anywhere in a
 // record.
 func TestInspectReadsLongRecords(t *testing.T) {
+	long.TestOrRace(t)
 	rng := rand.New(rand.NewPCG(3, 4))
 	noise := make([]byte, 300<<10)
 	for i := range noise {

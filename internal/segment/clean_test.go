@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -331,6 +332,7 @@ func TestCompactedFileOfAnEmptiedLogIsRemoved(t *testing.T) {
 
 // Readers can continue while passes replace the files that they read.
 func TestReadersGoOnThroughASwap(t *testing.T) {
+	long.TestOrRace(t)
 	o := onDisk(t, Config{SegmentBytes: 2000, IndexIntervalBytes: 200})
 	l, err := Open(NewFiles(vfs.OS{}, 16), clock.System{}, o.dir, o.cfg, 0, 0, quiet)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // Each start cuts off what lies behind the checkpoint, and applies the entries again. The live
 // batches, which compaction has not removed, must be there.
 func TestInterruptedCatchUpsLoseNothing(t *testing.T) {
-	for seed := range uint64(300) {
+	for seed := range long.Or[uint64](60, 300) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed, false) }) {
 			return
 		}

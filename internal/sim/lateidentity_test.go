@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
@@ -12,6 +13,7 @@ import (
 // given it up and begun to write with another epoch. The late request fences this epoch. The writer
 // then has to get a new one, as Kafka's clients do, and all clients end.
 func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
+	long.TestOrRace(t)
 	s := newTrial(t, 3)
 	s.w.Config.Current = true // so that there are transactions
 	for _, slow := range [][2]int32{{1, 2}, {2, 3}, {3, 1}} {

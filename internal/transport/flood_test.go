@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // closedSoon fails unless the server closes a connection on which nothing is sent any more.
@@ -21,6 +23,7 @@ func closedSoon(t *testing.T, nc net.Conn) {
 // Clients that are no peers can use a limited number of connections for a limited time, however
 // many and however slow they are. The peers are not affected.
 func TestStrangersAtThePeerPortAreBounded(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	quick := func(c *Config, _ *recorder) {
 		c.DialTimeout, c.IdleTimeout, c.MaxConnectionsPerAddr = 300*time.Millisecond, 300*time.Millisecond, 10

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // http2Conn supports only the part of HTTP/2 that keepalive needs. With it a test can probe more
@@ -120,6 +122,7 @@ func (v vanishing) Write(b []byte) (int, error) {
 // This is the other end of a half-open connection. A node whose peer has lost its power notices by
 // its own probes. A peer of an older release answers only those of gRPC.
 func TestAPeerThatVanishesIsNoticed(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) string{
 		"this release": func(t *testing.T) string {

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -59,6 +60,7 @@ func TestCarryingIdleGroupsCostsLittle(t *testing.T) {
 // TestTwoHundredRestartsLeaveABoundedLog: each Open begins a new file, after a clean stop or a
 // crash, with or without writes. The old files must be freed all the same.
 func TestTwoHundredRestartsLeaveABoundedLog(t *testing.T) {
+	long.TestOrRace(t)
 	for _, busy := range []bool{false, true} {
 		disk := vfs.NewMem(1)
 		o, _ := memOptions(disk)

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/leaktest"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -229,6 +230,7 @@ func TestStartedLogFinishesEveryWrite(t *testing.T) {
 }
 
 func TestBoundedDiskOneHotAndAThousandIdleGroups(t *testing.T) {
+	long.TestOrRace(t)
 	o := testOptions(t)
 	o.FileBytes, o.MaxBytes = 256<<10, 2<<20
 	var hints []string

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -103,6 +104,7 @@ func fillTo(t *testing.T, dir string, freeMiB int64) (name string) {
 // server must refuse writes with KAFKA_STORAGE_ERROR and a line in the log, serve reads, lose
 // nothing that it has acknowledged, and accept writes again when there is space.
 func TestRealDiskFull(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	disk := smallDisk(t, 700)
 	args := alone(t, filepath.Join(disk, "data"), "--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB")

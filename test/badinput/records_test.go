@@ -192,6 +192,7 @@ func bomb(t *testing.T, codec record.Codec) []byte {
 // TestBombIsNotInflated sends a batch that grows a thousandfold to a topic for which the leader
 // decompresses it.
 func TestBombIsNotInflated(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newTarget(t)
 	s.createRecompressed(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
@@ -56,6 +57,7 @@ func TestChaos(t *testing.T) {
 	minutes := setting(t, envMinutes, 0)
 	total := &tally{drawn: map[string]int{}, fired: map[string]int{}}
 	if minutes == 0 {
+		long.Test(t)
 		runEpisode(t, 0, 0, 2*time.Second, total) // of three nodes
 		total.mustHaveFired(t, minutes)
 		return

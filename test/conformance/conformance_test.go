@@ -166,6 +166,11 @@ func answersAre(t *testing.T, c *cluster, script []api, dir string, allowed []al
 			if err != nil {
 				t.Fatal(err)
 			}
+			// A plain go test plays only the latest version. DeleteGroups is an exception: its
+			// first version deletes the group without a name, and the later ones must not find it.
+			if some && a.key != kmsg.DeleteGroups.Int16() {
+				a.min = long.Or(a.max, a.min)
+			}
 			answers, err := a.play(c, some)
 			if err != nil {
 				t.Fatal(err)

@@ -8,4 +8,4 @@ bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${K
 for how in TERM "KILL -check"; do
   HOW=$how bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${KAFKA_BROKERS%%,*}" -pids "$KAFKA_PIDS" -outage $HOW'
 done
-CHRONIK_CONFORMANCE=all go test ./test/conformance -count=1 -timeout 15m
+CHRONIK_LONG=1 CHRONIK_CONFORMANCE=all go test ./test/conformance -count=1 -timeout 15m

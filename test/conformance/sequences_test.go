@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // What random clients do one after the other must be answered as Kafka answers it, except for the
 // differences in allowed_sequences.go. CHRONIK_SEQUENCES names a directory with other sequences.
 func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	dir := os.Getenv("CHRONIK_SEQUENCES")
 	if dir == "" {

@@ -46,6 +46,7 @@ func (c *cluster) run(nodes ...*harness.Node) {
 // The page about backups, from the copy to the restored cluster: from all copies, and from two of
 // three.
 func TestBackupIsRestored(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := start(t)
 	c.fill()
@@ -193,6 +194,7 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 // The rehearsal on one machine, as it stands in the manual: what was written before is there after
 // it.
 func TestRehearsal(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	ports, err := freeport.Run(9)
 	if err != nil {

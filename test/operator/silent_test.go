@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -26,6 +27,7 @@ func (c *cluster) hang(n *harness.Node) {
 // Every command works while a node hangs, even if it is the first node in --brokers. A consumer
 // goes on, although this node was its coordinator.
 func TestCommandsWorkWhileANodeHangs(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := start(t)
 	c.must(`chronik topic create orders -p 3 -r 3
@@ -125,6 +127,7 @@ func TestDrainNamesWhatIsLost(t *testing.T) {
 // The node that leads the cluster's metadata hangs. Others take over, and decide what was asked for
 // meanwhile.
 func TestTopicsAreCreatedWhileTheMetadatasLeaderHangs(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := start(t)
 	c.must("chronik topic create before -r 3 && seq 100 | chronik produce before && chronik consume before -g before -n 100")

@@ -13,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
 // The program in docs/transactions.md writes one invoice for each order, while its topic is
 // missing, nodes die, and processes join and are killed.
 func TestTheProgramWithTransactionsWritesEachInvoiceOnce(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), bound)
 	defer cancel()

@@ -84,6 +84,7 @@ func TestSimulation(t *testing.T) {
 	c := sim.Campaign{From: from, Seeds: count, Brief: short, Failures: 5, Out: &out}
 	if short {
 		c.For = 5 * time.Minute
+		c.Jobs, c.Worker = 2, worker(t, "alive") // go test starts this package last, and it runs alone
 	}
 	total := c.Run()
 	if !total.Sound() {
