@@ -232,6 +232,8 @@ func (c *comparison) fail(column, row string, err error) {
 	c.logf("%s: FAILED: %v", column, err)
 }
 
+var writeCaching = map[string]*string{"write.caching": kadm.StringPtr("true")}
+
 // turn is a system in one of its modes.
 type turn struct {
 	column  string
@@ -248,7 +250,10 @@ func (c *comparison) columnsOf(r row) []turn {
 		if s.column != jet || r.nats {
 			out = append(out, turn{column: s.column, system: s})
 		}
-		if s.column == theirs && r.flushed {
+		if s.column == ours && r.bothModes {
+			out = append(out, turn{column: cached, system: s, configs: writeCaching})
+		}
+		if s.column == theirs && r.bothModes {
 			out = append(out, turn{column: flushed, system: s, configs: map[string]*string{"flush.messages": kadm.StringPtr("1")}})
 		}
 	}

@@ -98,6 +98,7 @@ func main() {
 	flag.StringVar(&p.plot, "plot", "", "an SVG file for the plot of growth")
 	flag.BoolVar(&p.tls, "tls", false, "encrypt all connections, also those between the servers; clients log in by SCRAM-SHA-512")
 	flag.BoolVar(&p.oneAddress, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
+	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
 	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures; the other systems get a sixth of it")
 	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; what would take longer is not begun")
 	o.register(flag.CommandLine)
@@ -131,7 +132,7 @@ func usage() {
 type program struct {
 	brokers, pids, dir, server, serverFlags, rows, plot string
 	nodes                                               int
-	tls, oneAddress                                     bool
+	tls, oneAddress, caching                            bool
 	warmUp, limit                                       time.Duration
 	set                                                 map[string]string // all flags that were given
 }
@@ -149,6 +150,9 @@ func (p *program) run(ctx context.Context, names []string) error {
 		todo = append(todo, r)
 	}
 	b := &bench{printf: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
+	if p.caching {
+		b.topicConfigs = writeCaching
+	}
 	if p.brokers != "" {
 		b.brokers = strings.Split(p.brokers, ",")
 		for _, pid := range strings.Split(p.pids, ",") {

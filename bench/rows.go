@@ -10,7 +10,7 @@ type row struct {
 	name      string
 	title     string
 	arguments []string // flags, then the workload
-	flushed   bool     // Kafka is measured with flush.messages=1 too
+	bothModes bool     // Chronik is measured with write.caching too, and Kafka with flush.messages=1
 	nats      bool     // NATS JetStream does the same job
 	once      bool     // it takes too long to be measured in every round
 	fresh     bool     // it needs a cluster for itself
@@ -32,7 +32,7 @@ func line(name, title, arguments string) row {
 	return row{name: name, title: title, arguments: strings.Fields(arguments)}
 }
 
-func (r row) withFlushed() row { r.flushed = true; return r }
+func (r row) inBothModes() row { r.bothModes = true; return r }
 func (r row) withNATS() row    { r.nats = true; return r }
 func (r row) onlyOnce() row    { r.once = true; return r }
 func (r row) onFresh() row     { r.fresh = true; return r }
@@ -40,16 +40,16 @@ func (r row) onlyOurs() row    { r.alone = true; return r }
 
 // rows is the table.
 var rows = []row{
-	line("produce", "1 KB, 6 partitions, full speed", "produce").withFlushed().withNATS(),
-	line("produce-30s", "the same for 30 seconds", "-duration 30s produce").withFlushed().onlyOnce(),
-	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").withFlushed(),
-	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce"),
-	line("produce-1000p", "1 KB, 1,000 partitions", "-partitions 1000 produce"),
+	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS(),
+	line("produce-30s", "the same for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),
+	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").inBothModes(),
+	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce").inBothModes(),
+	line("produce-1000p", "1 KB, 1,000 partitions", "-partitions 1000 produce").inBothModes(),
 	line("lz4", "1 KB of text, lz4", "-codec lz4 -text produce"),
 	line("connections", "200 producers, a connection each", "-producers 200 produce"),
-	line("latency-20k", "20,000 rec/s, linger 5 ms", "-rate 20000 -linger 5ms latency").withFlushed(),
-	line("latency", "2,000 rec/s, linger 0", "latency").withFlushed().withNATS(),
-	line("e2e", "2,000 rec/s, produce to consume", "e2e").withFlushed(),
+	line("latency-20k", "20,000 rec/s, linger 5 ms", "-rate 20000 -linger 5ms latency").inBothModes(),
+	line("latency", "2,000 rec/s, linger 0", "latency").inBothModes().withNATS(),
+	line("e2e", "2,000 rec/s, produce to consume", "e2e").inBothModes(),
 	line("fetch-min", "20,000 rec/s, produce to consume, `fetch.min.bytes` 1 MB", "-rate 20000 -linger 5ms -fetch-min-bytes 1000000 e2e"),
 	line("consume", "read from the beginning, cached", "consume").withNATS(),
 	line("consume-1000p", "the same, 1,000 partitions", "-partitions 1000 -preload 500 consume"),

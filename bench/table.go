@@ -15,12 +15,18 @@ type results map[string][][]figure
 // The columns of the table, in its order.
 const (
 	ours    = "Chronik"
+	cached  = "Chronik, `write.caching`"
 	theirs  = "Kafka"
 	flushed = "Kafka, `flush.messages=1`"
 	jet     = "NATS JetStream"
 )
 
-var columns = []string{ours, theirs, flushed, jet}
+var columns = []string{ours, cached, theirs, flushed, jet}
+
+// ratios are the columns that divide one system by another. The last two compare like with like.
+var ratios = []struct{ head, ours, theirs string }{
+	{"÷ Kafka", ours, theirs}, {"both cached", cached, theirs}, {"both synced", ours, flushed},
+}
 
 // writeTable writes rows as Markdown. Columns of systems that were not measured are left out.
 func writeTable(w io.Writer, rows []row, all map[string]results) {
@@ -31,11 +37,11 @@ func writeTable(w io.Writer, rows []row, all map[string]results) {
 		}
 	}
 	head := append([]string{"workload"}, shown...)
-	var against []string
-	for _, c := range []string{theirs, flushed} {
-		if slices.Contains(shown, c) && slices.Contains(shown, ours) {
-			against = append(against, c)
-			head = append(head, "÷ "+c)
+	var pairs [][2]string
+	for _, c := range ratios {
+		if slices.Contains(shown, c.ours) && slices.Contains(shown, c.theirs) {
+			pairs = append(pairs, [2]string{c.ours, c.theirs})
+			head = append(head, c.head)
 		}
 	}
 	fmt.Fprintf(w, "| %s |\n|%s\n", strings.Join(head, " | "), strings.Repeat("---|", len(head)))
@@ -48,8 +54,8 @@ func writeTable(w io.Writer, rows []row, all map[string]results) {
 		for _, c := range shown {
 			cells = append(cells, cell(res[c]))
 		}
-		for _, c := range against {
-			cells = append(cells, ratio(res[ours], res[c]))
+		for _, c := range pairs {
+			cells = append(cells, ratio(res[c[0]], res[c[1]]))
 		}
 		fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | "))
 	}

@@ -100,7 +100,8 @@ func brokerDefs() []*Def {
 		}
 	}
 	for _, d := range defs {
-		if k, ok := kafka[d.Name]; ok && d.Inert { // accept what Kafka accepts: it does no harm
+		if k, ok := kafka[d.Name]; ok && (d.Inert || strings.HasPrefix(d.Name, "log.flush.")) {
+			// Accept all that Kafka accepts. A value that the topic config refuses is passed over.
 			d.ReadOnly, d.Min, d.Max, d.OneOf = !k.dynamic, k.Min, k.Max, k.OneOf
 		}
 	}

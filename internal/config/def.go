@@ -111,6 +111,9 @@ type Def struct {
 	ForAll bool
 	// Internal marks a config that is accepted but never listed.
 	Internal bool
+	// Extra marks a topic config that Kafka lacks. It is listed only if it is set or asked for by
+	// name, so that tools can copy the list to Kafka.
+	Extra bool
 	// Secret marks a config whose value is never shown.
 	Secret bool
 	// Security marks a config that would protect listeners. A value that asks for protection is

@@ -132,7 +132,7 @@ var inertReasons = map[string]string{
 
 	"broker.heartbeat.": noRoles, "broker.session.": noRoles, "controller.": noRoles, "initial.broker.": noRoles, "metadata.": noRoles,
 	"process.roles": noRoles, "server.max.": noRoles, "inter.broker.": noRoles, "internal.metadata.": noRoles, "early.start.": noRoles,
-	"num.replica.": byRaft, "replica.": byRaft, "unclean.": "a replica that lacks an acknowledged record is never elected",
+	"num.replica.": byRaft, "replica.": byRaft, "unclean.": byRaft,
 	"controlled.shutdown.": "a node that stops always hands over its leaderships",
 
 	"background.threads": noPools, "num.io.threads": noPools, "num.network.threads": noPools, "num.recovery.threads.": noPools,
@@ -142,7 +142,7 @@ var inertReasons = map[string]string{
 
 	"alter.config.policy.": noClasses, "config.providers": noClasses, "create.topic.policy.": noClasses, "group.consumer.assignor.": noClasses,
 	"kafka.metrics.": metrics, "metric": metrics, "telemetry.": metrics,
-	"log.flush.":              "every acknowledged record has been fsynced by a majority",
+	"log.flush.":              "the write-ahead log has the checkpoints",
 	"cordoned.":               "a node has one data directory",
 	"log.dir.failure.":        "a node has one data directory, and stops if that fails",
 	"group.consumer.":         "a new assignment is computed at once",

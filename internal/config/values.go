@@ -47,6 +47,12 @@ func (v Values) Int(name string) int64 {
 	return n
 }
 
+// Bool returns a Boolean.
+func (v Values) Bool(name string) bool {
+	b, _ := parseBool(v.String(name))
+	return b
+}
+
 // Float returns a Double.
 func (v Values) Float(name string) float64 {
 	f, _ := strconv.ParseFloat(v.String(name), 64)

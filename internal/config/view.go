@@ -134,7 +134,7 @@ func (l Layers) DescribeClusterDefault(names []string) []Entry {
 func (l Layers) describe(t *Table, set map[string]string, names []string) []Entry {
 	var out []Entry
 	for _, d := range t.Defs() {
-		if d.Internal || !wanted(names, d.Name) {
+		if _, isSet := set[d.Name]; d.Internal || !wanted(names, d.Name) || d.Extra && !isSet && names == nil {
 			continue
 		}
 		out = append(out, l.entry(d, set))

@@ -3,6 +3,7 @@ package multiraft
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -70,6 +71,20 @@ type Translator interface {
 	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. 0 stands
 	// for an unknown version.
 	SnapshotFor(version uint32, data []byte) ([]byte, error)
+}
+
+// Cacher says which entries of a StateMachine may be acknowledged before they are synced
+// (caching.go). The shard calls it.
+type Cacher interface {
+	// SyncWithin returns how long an entry may stay unsynced, 0 if it must be synced before it is
+	// acknowledged.
+	SyncWithin(data []byte) time.Duration
+	// UncleanElections says whether a leader may be elected without voters that are away, although
+	// only they may still have acknowledged entries.
+	UncleanElections() bool
+	// MayHaveLost says that this replica leads term, perhaps without entries that were
+	// acknowledged. All earlier entries are applied, and LeaderReady follows at once.
+	MayHaveLost(term uint64)
 }
 
 // Proposal is what a caller wants in the log of a Raft group.

@@ -19,6 +19,7 @@ import (
 //   - Its log was damaged when the replica was registered (shard.start), or is found damaged later
 //     (Quarantine).
 //   - Its log has lost entries that the replica has acknowledged (hasLostEntries).
+//   - Its log has committed entries that the other replicas have lost (caching.diverges).
 //   - The log refuses its writes (logRefused).
 //   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
 
@@ -26,7 +27,7 @@ import (
 // replaced.
 type DamagedError struct {
 	Group  uint64
-	File   string // empty: the log has lost its end
+	File   string // empty: the log is sound, but a leader has shown it to be wrong
 	Offset int64
 	Reason string
 }
@@ -34,7 +35,7 @@ type DamagedError struct {
 // Error implements error.
 func (e *DamagedError) Error() string {
 	if e.File == "" {
-		return fmt.Sprintf("the log of group %d has lost its end (%s): this replica takes no part until it is replaced under a new replica id", e.Group, e.Reason)
+		return fmt.Sprintf("the log of group %d contradicts its leader (%s): this replica takes no part until it is replaced under a new replica id", e.Group, e.Reason)
 	}
 	return fmt.Sprintf("the log of group %d is damaged at %s offset %d (%s): this replica takes no part until it is replaced under a new replica id",
 		e.Group, e.File, e.Offset, e.Reason)

@@ -56,7 +56,7 @@ func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
 func (r *Replica) tellCommit(responses []raftpb.Message) {
 	for i := range responses {
 		m := &responses[i]
-		if m.Type != raftpb.MsgVoteResp && m.Type != raftpb.MsgPreVoteResp || !m.Reject {
+		if !isVote(m) || !m.Reject {
 			continue
 		}
 		if r.votes() {

@@ -144,6 +144,7 @@ type RegisterOptions struct {
 	// them. Messages from others are dropped.
 	Members []Member
 	SM      StateMachine
+	Cacher  Cacher // nil: all entries are synced before they are acknowledged
 	// Campaign makes the replica campaign at once. It is set for the preferred leader, so that a
 	// new Raft group, or one whose replicas have all restarted, has a leader without waiting for a
 	// timeout. If there is a leader, the pre-vote fails.

@@ -51,6 +51,7 @@ type Registration struct {
 	Log       uint64 // the id of the replica's log
 	Members   []multiraft.Member
 	SM        multiraft.StateMachine
+	Cacher    multiraft.Cacher
 	Campaign  bool
 	Unfit     bool
 }
@@ -244,7 +245,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	}
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: Members(part), SM: p,
-		Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
+		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())

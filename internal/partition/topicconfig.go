@@ -52,6 +52,11 @@ type TopicConfig struct {
 	// LeaderThrottled and FollowerThrottled are leader. and
 	// follower.replication.throttled.replicas.
 	LeaderThrottled, FollowerThrottled throttle.Replicas
+	// SyncWithin is how long a replica may leave acknowledged records unsynced (write.caching,
+	// flush.ms). 0: they are synced first.
+	SyncWithin time.Duration
+	// UncleanElections is unclean.leader.election.enable.
+	UncleanElections bool
 	// Segment holds segment.* and retention.*.
 	Segment segment.Config
 }
@@ -88,6 +93,8 @@ func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 		ProducerCheck:        config.Milliseconds(layers.BrokerNumber(config.ProducerExpiryCheck)),
 		LeaderThrottled:      throttle.ParseReplicas(v.String("leader.replication.throttled.replicas")),
 		FollowerThrottled:    throttle.ParseReplicas(v.String("follower.replication.throttled.replicas")),
+		SyncWithin:           syncWithin(v),
+		UncleanElections:     v.Bool("unclean.leader.election.enable"),
 		Segment:              newSegmentConfig(v),
 	}
 	if v.String("message.timestamp.type") == "LogAppendTime" {
@@ -100,6 +107,16 @@ func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 		c.Recompress, c.Compression = true, codec
 	}
 	return c
+}
+
+func syncWithin(v config.Values) time.Duration {
+	switch {
+	case !v.Bool("write.caching") || v.Int("flush.messages") == 1:
+		return 0
+	case v.Int("flush.ms") == math.MaxInt64: // Kafka's default
+		return 100 * time.Millisecond
+	}
+	return min(v.Duration("flush.ms"), time.Second)
 }
 
 func newCompaction(v config.Values) Compaction {

@@ -4,6 +4,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/faults"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -51,6 +52,10 @@ func (w *world) GroupLog(p *engine.Process, partition int32, l coord.Log) coord.
 // Logged implements Observer. It counts events that only the nodes' logs tell.
 func (w *world) Logged(p *engine.Process, line *engine.LogLine) {
 	switch line.Message {
+	case partition.MayHaveLost:
+		if offset, _ := line.Attr("offset"); w.mayBeLostFrom < 0 || offset.Int64() < w.mayBeLostFrom {
+			w.mayBeLostFrom = offset.Int64()
+		}
 	case "groups loaded":
 		index, _ := line.Attr("partition")
 		groups, _ := line.Attr("groups")

@@ -15,6 +15,9 @@ type world struct {
 	*faults.Nemesis
 	set    settings
 	hollow bool // the run has failed because it has not tested anything
+	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
+	// lost. A test sets it to -1 first.
+	mayBeLostFrom int64
 }
 
 // unheardEvery is the distance between the seeds in which leaders go unheard.

@@ -17,6 +17,7 @@ type background struct {
 	mu         sync.Mutex
 	wake       *sync.Cond
 	due        bool // there may be work other than reads
+	flushDue   bool // cached writes are to be synced
 	stopped    bool
 	reads      []*prefetch
 	reserveErr error // as Stats.SpaceErr
@@ -56,6 +57,20 @@ func (l *Log) wakeBackground() {
 	b.mu.Unlock()
 }
 
+func (b *background) wakeForFlush() {
+	b.mu.Lock()
+	b.due, b.flushDue = true, true
+	b.wake.Signal()
+	b.mu.Unlock()
+}
+
+func (b *background) takeFlush() (due bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	due, b.flushDue = b.flushDue && !b.stopped, false
+	return due
+}
+
 func (l *Log) runBackground() {
 	defer l.wg.Done()
 	b := &l.back
@@ -92,13 +107,17 @@ func (b *background) isStopped() bool {
 	return b.stopped
 }
 
-// StepBackground does one piece of the work that writes should not wait for: it reads entries
-// ahead, recycles a file, makes the next file, or writes a chunk of zeros. It returns true if there
-// is more to do.
+// StepBackground does one piece of the work that writes should not wait for: it syncs cached
+// writes, reads entries ahead, recycles a file, makes the next file, or writes a chunk of zeros. It
+// returns true if there is more to do.
 func (l *Log) StepBackground() (more bool) {
 	b := &l.back
 	b.stepMu.Lock()
 	defer b.stepMu.Unlock()
+	if b.takeFlush() {
+		l.wr.flusher.flush(l)
+		return true
+	}
 	if p := b.takeRead(); p != nil {
 		p.run(l)
 		return true

@@ -16,7 +16,8 @@
 //     item (Group.stage).
 //  2. Step takes all queued items, and writes their records in one or more blocks (take, commit).
 //     Before, it writes the data of busy groups to files of their own (placeEntries, place.go).
-//  3. If one of the items asks for that, Step syncs the file (syncActive).
+//  3. If one of the items asks for that, Step syncs the file (syncActive). Cached writes are synced
+//     later, by StepBackground (caching.go).
 //  4. Step records where the groups' entries are in the files (publish), and calls each Done.
 //  5. If the log is near its size limit, Step frees the oldest files (reclaim).
 //

@@ -227,12 +227,24 @@ func parseDir(dir []byte, f frame, into []record) ([]record, error) {
 
 const hardStateSize = 24
 
-func encodeHardState(hs raftpb.HardState) []byte {
-	b := make([]byte, hardStateSize)
+// encodeHardState appends the mark of cached writes, unless that is 0.
+func encodeHardState(hs raftpb.HardState, mark uint64) []byte {
+	b := make([]byte, hardStateSize, hardStateSize+8)
+	if mark != 0 {
+		b = le.AppendUint64(b, mark)
+	}
 	le.PutUint64(b[0:], hs.Term)
 	le.PutUint64(b[8:], hs.Vote)
 	le.PutUint64(b[16:], hs.Commit)
 	return b
+}
+
+// decodeMark returns the mark behind a hard state.
+func decodeMark(b []byte) uint64 {
+	if len(b) < hardStateSize+8 {
+		return 0
+	}
+	return le.Uint64(b[hardStateSize:])
 }
 
 func decodeHardState(b []byte) (raftpb.HardState, bool) {

@@ -18,7 +18,7 @@ func FuzzBlock(f *testing.F) {
 	var dir []byte
 	for _, r := range []record{
 		{kind: KindEntry, bodyLen: 5, group: 7, seq: 1, index: 2, term: 1},
-		{kind: KindCheckpoint, group: 7, seq: 2, index: 2, term: 1, inline: encodeHardState(raftpb.HardState{Term: 3, Vote: 2, Commit: 1})},
+		{kind: KindCheckpoint, group: 7, seq: 2, index: 2, term: 1, inline: encodeHardState(raftpb.HardState{Term: 3, Vote: 2, Commit: 1}, 0)},
 	} {
 		dir = appendRecord(dir, &r)
 	}
@@ -49,7 +49,7 @@ func FuzzBlock(f *testing.F) {
 		for i := range recs {
 			again = appendRecord(again, &recs[i])
 			bodies += uint64(recs[i].bodyLen)
-			if hs, ok := decodeHardState(recs[i].inline); ok && !bytes.Equal(encodeHardState(hs), recs[i].inline[:hardStateSize]) {
+			if hs, ok := decodeHardState(recs[i].inline); ok && !bytes.Equal(encodeHardState(hs, 0), recs[i].inline[:hardStateSize]) {
 				t.Fatalf("hard state %+v", hs)
 			}
 		}

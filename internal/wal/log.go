@@ -63,6 +63,7 @@ type pending struct {
 	idleDue bool      // Step is to end the extents of groups that write nothing (endIdleExtents)
 	sealDue bool      // Step is to write a block which states that the last writes are durable (armSeal)
 	stepDue bool      // the log has failed, and Step is to pass that on although the queue may be empty
+	marked  marked
 }
 
 // tombstone stands for a removed group until no file has records of it any more. That is when the
@@ -79,12 +80,14 @@ type item struct {
 	g       *Group     // nil if there is nothing to write: err is set, or a later checkpoint exists
 	tomb    *tombstone // of KindRemove
 	hs      raftpb.HardState
+	mark    uint64 // written with hs: see caching.go
 	hasHS   bool
 	cp      *Checkpoint
 	damage  *Damage
 	entries []raftpb.Entry
 	writeNo uint64 // number of the write among the staged writes of the group
 	sync    bool
+	within  time.Duration // Write.SyncWithin
 	done    func(error)
 	err     error
 
@@ -162,7 +165,7 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 // Its Done gets the error from Step, in order with the other writes. After Close, Done is called at
 // once with ErrClosed.
 func (l *Log) Append(w Write) {
-	it := &item{kind: KindEntry, group: w.Group, entries: w.Entries, cp: w.Install, sync: w.Sync, done: w.Done}
+	it := &item{kind: KindEntry, group: w.Group, entries: w.Entries, cp: w.Install, sync: w.Sync, within: w.SyncWithin, done: w.Done}
 	if !raft.IsEmptyHardState(w.HardState) {
 		it.hs, it.hasHS = w.HardState, true
 	}
@@ -185,6 +188,9 @@ func (l *Log) Append(w Write) {
 		it.g = nil
 	}
 	g := it.g
+	if g != nil && it.mark != 0 && it.sync {
+		l.marked.add(l, g)
+	}
 	l.enqueue(it, bytes)
 	l.mu.Unlock()
 	if g != nil && len(w.Entries) > 0 {
@@ -349,6 +355,7 @@ func (l *Log) runWriter() {
 func (l *Log) Close() error {
 	l.closing.Do(func() {
 		l.mu.Lock()
+		l.marked.close(l)
 		l.closed = true
 		l.wake.Broadcast()
 		l.mu.Unlock()
@@ -358,7 +365,7 @@ func (l *Log) Close() error {
 		}
 		l.stepMu.Lock()
 		defer l.stepMu.Unlock()
-		for _, t := range []clock.Timer{l.sealer, l.idler} {
+		for _, t := range []clock.Timer{l.sealer, l.idler, l.wr.flusher.timer} {
 			if t != nil {
 				t.Stop()
 			}

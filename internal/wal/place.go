@@ -165,7 +165,9 @@ func (l *Log) placeEntries(items []*item) error {
 			return err
 		}
 		l.stats.placed.Add(uint64(n))
-		w.unsynced = append(w.unsynced, x.Unsynced())
+		if f := x.Unsynced(); !slices.Contains(w.unsynced, f) { // cached writes may have added it
+			w.unsynced = append(w.unsynced, f)
+		}
 	}
 	return nil
 }

@@ -215,7 +215,8 @@ func (c *carried) capture(l *Log) *item {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	cp := g.cp
-	it := &item{kind: KindFullBegin, group: g.id, g: g, hs: g.hs, hasHS: true, cp: &cp, damage: g.damage, sync: true}
+	it := &item{kind: KindFullBegin, group: g.id, g: g, cp: &cp, damage: g.damage, sync: true}
+	it.addHardState(g)
 	if g.damage == nil {
 		first, tf := cp.Index+1, g.tailFirst()
 		if first < tf {

@@ -1,6 +1,10 @@
 package wal
 
-import "go.etcd.io/raft/v3/raftpb"
+import (
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
 
 // Checkpoint ties the applied state of a Raft group to a Raft index. Everything up to Index is
 // durable, either elsewhere (in segments that were synced) or in State itself. So a restart begins
@@ -29,6 +33,10 @@ type Write struct {
 	// this write has been handed to the kernel and all earlier writes of the Raft group are done.
 	// That is enough for a commit index.
 	Sync bool
+	// SyncWithin, if it is set and Sync is not, makes this a cached write: Done may be called
+	// before the write is durable, and a sync begins within this time. The caller may acknowledge
+	// the entries at Done if it obeys Group.Forgot after each Open.
+	SyncWithin time.Duration
 	// Done, if set, is called once, by Step, in the order of the Raft group's Append calls. It must
 	// not block. The errors are those of Append, and the failure that stopped the log
 	// (Options.OnFatal).

@@ -55,6 +55,7 @@ type Rules struct {
 	Retention     time.Duration // offsets.retention.minutes, though not in minutes
 	Balanced      bool          // partitions move by themselves, too
 	Scripted      bool          // a Script writes, and there are no other clients
+	Forgets       bool          // all replicas may lose cached records (write.caching)
 }
 
 // viewOf identifies a replica in one process of its node.
@@ -439,7 +440,7 @@ func (w *Model) checkLeaderWatermark(g *raftGroup, node int32, term uint64, hw i
 		i--
 	}
 	for k := range g.readHW[:i] {
-		if e := &g.readHW[k]; e.term < term && e.hw > hw {
+		if e := &g.readHW[k]; e.term < term && e.hw > hw && !w.Rules.Forgets {
 			w.Fail("%s: node %d serves term %d with high watermark %d; in term %d it was %d", g.name, node, term, hw, e.term, e.hw)
 			return
 		}

@@ -1,0 +1,214 @@
+package multiraft
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// A Cacher's replicas may acknowledge entries before they are on disk, and then forget them in a
+// power cut. Raft alone would lose a committed entry if one replica forgets it and votes for a
+// candidate without it. These rules prevent that (rule 24 of docs/raft.md):
+//
+//  1. A replica knows that it may have forgotten entries of a term, and starts in a later one
+//     (wal.Group.Forgot). So the old leader, which counts on those entries, steps down. It
+//     campaigns again at once.
+//  2. The replica's vote is doubtful for a candidate without an entry of a later term. Such a
+//     candidate may lack forgotten entries, whereas the leader of a later term had them all.
+//  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log.
+//  4. While a member's node is away, entries are synced, so that the next election does not need
+//     it.
+//
+// Entries are therefore lost only if all replicas that had them have forgotten them.
+
+// uncleanAfter is for how many election timeouts a candidate with doubtful votes waits for the
+// other voters. Then it warns, and goes on without them if the Cacher allows that.
+const uncleanAfter = 10
+
+// caching is a replica's part in this. Only the shard uses it.
+type caching struct {
+	sm Cacher // nil: all entries are synced
+
+	preVotes, votes ballots
+	waitingSince    uint64 // the tick, plus 1, of the first doubtful vote since the last leader; 0: none
+	warned          bool
+	lossyTerm       uint64 // the term of the last election that Cacher.MayHaveLost is about
+}
+
+// ballots are the grants of one election.
+type ballots struct {
+	term     uint64
+	granted  []uint64
+	doubtful []raftpb.Message
+	counted  bool // raft was given the doubtful ones
+}
+
+// within returns wal.Write.SyncWithin for entries, 0 if they must be synced.
+func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
+	if c.sm == nil {
+		return 0
+	}
+	for i := range entries {
+		e := &entries[i]
+		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+			return 0
+		}
+		// The entries come from one topic, so they have the same time or none.
+		if d = c.sm.SyncWithin(e.Data); d == 0 {
+			return 0
+		}
+	}
+	for _, m := range r.Members() {
+		if m.Replica != r.id && r.shard.peers[m.Node] != leadership.Alive {
+			return 0
+		}
+	}
+	return d
+}
+
+// tell adds the term that this replica may have forgotten to its responses, as their RejectHint. A
+// vote that is granted travels as a refusal, so that a node of an earlier release does not count
+// it.
+func (c *caching) tell(r *Replica, responses []raftpb.Message) {
+	for i := range responses {
+		switch m := &responses[i]; {
+		case m.Reject:
+		case isVote(m):
+			m.RejectHint = r.log.Forgot()
+			m.Reject = m.RejectHint != 0
+		case m.Type == raftpb.MsgAppResp && m.Index == 0 && r.view.Load().leader == 0:
+			m.RejectHint = r.log.Forgot() // raft's answer to the leader of an earlier term
+		}
+	}
+}
+
+func isVote(m *raftpb.Message) bool {
+	return m.Type == raftpb.MsgVoteResp || m.Type == raftpb.MsgPreVoteResp
+}
+
+// vote gives raft a vote or pre-vote, unless it is doubtful and does not count yet.
+func (c *caching) vote(r *Replica, m raftpb.Message) {
+	forgot := m.RejectHint
+	if m.Reject && forgot == 0 {
+		r.step(m)
+		return
+	}
+	m.Reject, m.RejectHint = false, 0
+	t := &c.votes
+	if m.Type == raftpb.MsgPreVoteResp {
+		t = &c.preVotes
+	}
+	if m.Term < t.term {
+		return
+	}
+	if m.Term > t.term {
+		*t = ballots{term: m.Term}
+	}
+	if !slices.Contains(t.granted, m.From) {
+		t.granted = append(t.granted, m.From)
+	}
+	t.doubtful = slices.DeleteFunc(t.doubtful, func(d raftpb.Message) bool { return d.From == m.From })
+	leaderless := func() bool { return r.rn.BasicStatus().Lead == 0 }
+	open := leaderless()
+	if last, _ := r.log.Term(r.log.LastIndex()); forgot != 0 && last <= forgot {
+		t.doubtful = append(t.doubtful, m)
+	} else {
+		r.step(m)
+	}
+	if len(t.doubtful) > 0 && leaderless() && c.doubtfulCount(r, t) {
+		t.counted = true
+		for _, d := range t.doubtful {
+			r.step(d)
+		}
+	}
+	if open && t.counted && !leaderless() {
+		if n := len(r.confs.last().Voters); len(t.granted) < n || len(t.doubtful) > n/2 {
+			c.lossyTerm = t.term
+		}
+	}
+}
+
+// doubtfulCount says whether the doubtful votes of an election count.
+func (c *caching) doubtfulCount(r *Replica, t *ballots) bool {
+	cs := r.confs.last()
+	var absent []int32
+	for _, id := range slices.Concat(cs.Voters, cs.VotersOutgoing) {
+		if node, _ := r.nodeOf(id); !slices.Contains(t.granted, id) && !slices.Contains(absent, node) {
+			absent = append(absent, node)
+		}
+	}
+	if len(absent) == 0 {
+		return true
+	}
+	if c.waitingSince == 0 {
+		c.waitingSince = r.tickCount + 1
+	}
+	if r.tickCount < c.waitingSince+uncleanAfter*uint64(r.svc.cfg.ElectionTicks) {
+		return false
+	}
+	unclean := c.sm != nil && c.sm.UncleanElections()
+	if !c.warned && !unclean {
+		c.warned = true
+		r.logger.Warn("no leader: replicas may have lost cached records in a crash, so the election needs all replicas. "+
+			"Start their nodes, or set unclean.leader.election.enable=true on the topic to give up the records that only they have",
+			"waiting_for_nodes", absent)
+	}
+	return unclean
+}
+
+// leaderReady is called before the replica begins to serve as the leader of term.
+func (c *caching) leaderReady(term uint64) {
+	if c.sm != nil && c.lossyTerm == term {
+		c.sm.MayHaveLost(term)
+	}
+}
+
+// leaderKnown ends the wait for voters.
+func (c *caching) leaderKnown() { c.waitingSince, c.warned = 0, false }
+
+// answered gives raft a follower's answer to an append or a heartbeat.
+func (c *caching) answered(r *Replica, m raftpb.Message) {
+	if m.Type == raftpb.MsgAppResp && !m.Reject && m.Index > r.log.LastIndex() {
+		return // the follower has committed entries that this leader has lost: see diverges
+	}
+	st := r.view.Load()
+	r.step(m)
+	if st.isLeader && m.Term > st.term && !m.Reject && m.RejectHint != 0 {
+		// As in a transfer, the others vote although they have just heard of a leader.
+		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: m.From, To: r.id, Term: m.Term})
+	}
+}
+
+// diverges fences the replica, and returns true, if a leader's message shows that the leader lacks
+// entries which are committed here. All voters of its election had forgotten them, and this replica
+// was a learner then, or was not waited for. Raft would not notice, and the replicas would differ.
+func (c *caching) diverges(r *Replica, m *raftpb.Message) bool {
+	commit := r.hard.Commit
+	index, term := m.Index, m.LogTerm // of the leader's last entry up to commit that m names
+	switch {
+	case m.Term < r.hard.Term:
+		return false
+	case m.Type == raftpb.MsgSnap && m.Snapshot != nil:
+		index, term = m.Snapshot.Metadata.Index, m.Snapshot.Metadata.Term
+	case m.Type != raftpb.MsgApp:
+		return false
+	}
+	if index > commit {
+		return false
+	}
+	if n := min(commit-index, uint64(len(m.Entries))); n > 0 {
+		index, term = m.Entries[n-1].Index, m.Entries[n-1].Term
+	}
+	if own, err := r.log.Term(commit); err != nil || term <= own {
+		return false
+	}
+	reason := fmt.Sprintf("the entries up to %d are committed here, but the leader of term %d has another entry %d: the other replicas have lost cached records", commit, m.Term, index)
+	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
+	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
+	return true
+}

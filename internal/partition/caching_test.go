@@ -1,0 +1,47 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+func TestOnlyPlainRecordsOfTopicsWithWriteCachingAreCached(t *testing.T) {
+	batch := func(transactional bool) []byte {
+		b := record.NewBuilder()
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 7, 0, 0, transactional
+		b.Add(1, nil, []byte("value"))
+		data, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return data
+	}
+	plain, on := slices.Concat(batch(false), batch(false)), map[string]string{"write.caching": "true"}
+	for _, test := range []struct {
+		name     string
+		set      map[string]string
+		internal bool
+		data     []byte
+		want     time.Duration
+	}{
+		{"the default", nil, false, plain, 0},
+		{"write.caching", on, false, plain, 100 * time.Millisecond},
+		{"flush.ms", map[string]string{"write.caching": "true", "flush.ms": "20"}, false, plain, 20 * time.Millisecond},
+		{"a long flush.ms", map[string]string{"write.caching": "true", "flush.ms": "60000"}, false, plain, time.Second},
+		{"flush.ms=0", map[string]string{"write.caching": "true", "flush.ms": "0"}, false, plain, 0},
+		{"flush.messages=1", map[string]string{"write.caching": "true", "flush.messages": "1"}, false, plain, 0},
+		{"an internal topic", on, true, plain, 0},
+		{"a transaction's batch behind others", on, false, slices.Concat(plain, batch(true)), 0},
+		{"a command", on, false, command{kind: commandLogStart, arg: 1}.encode(1), 0},
+	} {
+		p := &Partition{m: &Manager{cfg: ManagerConfig{Configs: func(string) TopicConfig { return NewTopicConfig(test.set, config.Layers{}) }}}}
+		p.internal = test.internal
+		if got := (cacher{p}).SyncWithin(test.data); got != test.want || (cacher{p}).UncleanElections() {
+			t.Errorf("%s: synced within %v, want %v; unclean elections: %v", test.name, got, test.want, cacher{p}.UncleanElections())
+		}
+	}
+}

@@ -1,0 +1,149 @@
+package sim
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/sim/engine"
+)
+
+// startCaching starts a cluster with the topic t, which has write.caching.
+func (w *walk) startCaching(nodes int, partitions int32, replicas int16, configs ...string) {
+	w.Script = newScript(nodes, w.seed, func(s *settings) {
+		s.racks, s.retention, s.extent = true, 7*24*time.Hour, engine.Pick[int64](w.r, 1, math.MaxInt64)
+		s.limits.FlushInterval = engine.Pick(w.r, 30*ms, 2*time.Second)
+		s.segment.SegmentBytes = engine.Pick[int64](w.r, 2<<10, 64<<10)
+	})
+	w.w.Config.Current = true
+	w.must(w.Run(time.Second))
+	w.asClient(func(c *clients.Client) {
+		for {
+			if code, err := c.CreateWith("t", partitions, replicas, append(configs, "write.caching", "true")); err == nil && code == nil {
+				return
+			}
+			c.Sleep(50 * ms)
+		}
+	})
+}
+
+// One machine at a time loses power, and with it records that it has acknowledged. Meanwhile other
+// nodes are killed, links fail and partitions move. No client may lose a record.
+func TestRandomPowerCutsOfOneNodeLoseNoCachedRecord(t *testing.T) {
+	walks(t, long.Or[uint64](1, 6), func(w *walk) {
+		w.startCaching(3+w.r.IntN(2), 2, 3)
+		var n *clients.Numbered
+		w.asClient(func(c *clients.Client) { n = c.NewNumbered("t", "only life", 2, 3) })
+		n.Start(true)
+		for range long.Or(4, 10) {
+			w.heal()
+			w.must(w.Run(time.Second + time.Duration(w.r.IntN(2000))*ms)) // the survivors of the last cut sync
+			a, b := w.node(), w.node()
+			switch w.r.IntN(4) {
+			case 0:
+				w.move("t", w.r.Int32N(2), w.draw(3))
+			case 1, 2:
+				pair := w.draw(2)
+				w.breakLink(pair[0], pair[1]) // a replica may fall behind
+			}
+			w.must(w.Run(time.Duration(w.r.IntN(300)) * ms))
+			w.say("the power of node %d fails", a.ID)
+			if w.Power(a.ID); a != b && w.r.IntN(2) == 0 {
+				w.say("node %d is killed", b.ID)
+				w.Kill(b.ID)
+			}
+			w.must(w.Start(a.ID))
+			w.must(w.Run(time.Duration(w.r.IntN(2000)) * ms))
+		}
+		w.heal()
+		n.Stopped = true
+		if !w.w.Run(5*time.Minute, n.Ended) {
+			w.t.Fatalf("these clients do not come to their end: %q (%v)%s", n.Open(), w.w.Failed, w.w.Describe())
+		}
+		broken, _ := n.Judge()
+		for _, b := range broken {
+			w.t.Error(b)
+		}
+	})
+}
+
+// All machines lose power, again and again. Only the records of the last moments may be lost, the
+// new leader says from which offset on, and the replicas stay equal.
+func TestRandomPowerCutsOfAllLoseOnlyTheLastCachedRecords(t *testing.T) {
+	const atRisk = 150 * ms // the default of flush.ms, and the time that a sync takes
+	walks(t, long.Or[uint64](1, 6), func(w *walk) {
+		replicas := engine.Pick[int16](w.r, 3, 3, 3, 1)
+		w.startCaching(3, 1, replicas)
+		w.w.Model.Rules.Forgets = true
+		lost := 0
+		for round := range 8 {
+			type ack struct {
+				offset int64
+				value  string
+				at     time.Time
+			}
+			var acks []ack
+			leader, _, err := w.Leader("t")
+			w.must(err)
+			w.must(w.Run(500 * ms)) // the nodes know that the others are alive
+			w.w.NewClient(func(c *clients.Client) {
+				k := c.Dial(leader)
+				defer k.Close()
+				for i := 0; ; i++ {
+					a, b := ack{value: fmt.Sprint("round ", round, " record ", i, strings.Repeat(".", c.Rand.IntN(300)))}, record.NewBuilder()
+					b.ProducerID, b.ProducerEpoch, b.BaseSequence = int64(100+round), 0, int32(i)
+					b.Add(epochTime(w.Script), nil, []byte(a.value))
+					if _, err := fmt.Sscanf(write(k, "t", b), "offset %d", &a.offset); err != nil {
+						return
+					}
+					a.at = w.w.Clock.Now()
+					acks = append(acks, a)
+				}
+			})
+			w.must(w.Run(time.Duration(200+w.r.IntN(300)) * ms))
+			cut := w.w.Clock.Now()
+			for _, n := range w.w.Nodes {
+				w.Power(n.ID)
+			}
+			w.w.mayBeLostFrom = -1
+			w.startAll()
+			leader, _, err = w.Leader("t")
+			w.must(err)
+			w.must(w.Equal("t"))
+			read := func(n *engine.Node, from int64) []byte {
+				p := w.replica(n, "t")
+				if p == nil || from >= p.HighWatermark() {
+					return nil
+				}
+				raw, err := checks.ReadReplica(p, from, p.HighWatermark())
+				w.must(err)
+				return raw
+			}
+			for _, n := range w.w.Nodes {
+				if w.replica(n, "t") != nil && !bytes.Equal(read(n, 0), read(w.w.Nodes[leader-1], 0)) {
+					w.t.Fatalf("round %d: node %d has other bytes than the leader", round, n.ID)
+				}
+			}
+			for _, a := range acks {
+				raw := read(w.w.Nodes[leader-1], a.offset)
+				if h, err := record.ParseHeader(raw); err == nil && bytes.Contains(raw[:h.Size()], []byte(a.value)) {
+					continue
+				}
+				lost++
+				if from := w.w.mayBeLostFrom; raw != nil || cut.Sub(a.at) > atRisk || from < 0 || from > a.offset {
+					w.t.Fatalf("round %d: offset %d is lost, acknowledged %v before the cut; reported from %d", round, a.offset, cut.Sub(a.at), from)
+				}
+			}
+		}
+		if lost == 0 {
+			w.t.Error("no record was lost: nothing was cached")
+		}
+	})
+}
