@@ -82,8 +82,10 @@ walks: ## clusters whose operator moves, removes and cancels at random, with and
 chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repeats a schedule
 	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
 
-compaction: ## random compaction, damage and repair of three replicas for MINUTES
-	CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run TestRandomCompactionDamageAndRepair -count=1 -timeout 0
+compaction: MINUTES = 60
+compaction: FROM =
+compaction: ## random compaction, damage and repair of three replicas for MINUTES, with new seeds or those from FROM on
+	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run TestRandomCompactionDamageAndRepair -count=1 -timeout 0
 
 cluster: ## real processes, leaders killed -9 CYCLES times under load
 	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m

@@ -26,7 +26,7 @@ import (
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
 //
 // CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones for so
-// long.
+// long, or those from the seed CHRONIK_COMPACTION_FROM on.
 func TestRandomCompactionDamageAndRepair(t *testing.T) {
 	long.OneThread(t)
 	if s := os.Getenv("CHRONIK_COMPACTION_SEED"); s != "" {
@@ -39,7 +39,9 @@ func TestRandomCompactionDamageAndRepair(t *testing.T) {
 	}
 	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
 	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute)
-	if minutes > 0 {
+	if from, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACTION_FROM"), 10, 64); err == nil {
+		first = from
+	} else if minutes > 0 {
 		first = uint64(until.Unix()) * 1000
 	}
 	for seed := first; seed < first+long.Or[uint64](2, 12) || time.Now().Before(until); seed++ {
