@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/broker/proxy"
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/txn"
 )
@@ -20,7 +21,7 @@ import (
 // coordinator knows of a transaction of that producer. It returns false if one does, and an error
 // if not all coordinators could be asked.
 func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer partition.ProducerState) (ended bool, err error) {
-	before, err := b.transactionLeaders()
+	before, err := b.transactionLeaders(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -33,7 +34,7 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 		return false, err
 	}
 	resp := answer.(*kmsg.ListTransactionsResponse)
-	after, err := b.transactionLeaders()
+	after, err := b.transactionLeaders(ctx)
 	switch {
 	case err != nil:
 		return false, err
@@ -53,17 +54,30 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 }
 
 // transactionLeaders returns the leaders of all partitions of __transaction_state, or an error if
-// one has none.
-func (b *Broker) transactionLeaders() (map[uint64]proxy.Leader, error) {
+// one has none. Quorums confirm the metadata and each leader. This node's own knowledge may be old,
+// and a former coordinator lists no transactions and reports no error.
+func (b *Broker) transactionLeaders(ctx context.Context) (map[uint64]proxy.Leader, error) {
+	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
+	defer cancel()
+	img, err := b.cfg.Controller.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
 	leaders := map[uint64]proxy.Leader{}
-	if t := b.cfg.Cluster.Image().Topics.At(txn.Topic); t != nil {
-		for _, p := range t.Partitions {
-			node, epoch := b.cfg.Cluster.Leader(p.Group)
-			if node < 0 {
-				return nil, fmt.Errorf("%w: %s-%d has no leader", txn.ErrNotAvailable, txn.Topic, p.Index)
-			}
-			leaders[p.Group] = proxy.Leader{Node: node, Epoch: epoch}
+	t := img.Topics.At(txn.Topic)
+	if t == nil {
+		return leaders, nil
+	}
+	rc := &RequestContext{Key: int16(kmsg.ListOffsets), Version: 4, Mode: ListenerConfig{OneAddress: true}}
+	topic := &kmsg.ListOffsetsRequestTopic{Topic: t.Name}
+	for _, p := range t.Partitions {
+		node, epoch := b.cfg.Cluster.Leader(p.Group)
+		ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: p.Index, CurrentLeaderEpoch: epoch, Timestamp: partition.TimestampLatest}
+		var end kmsg.ListOffsetsResponseTopicPartition
+		if node < 0 || b.listOffset(ctx, rc, ownPermit, img, topic, ask, 0, &end) != nil {
+			return nil, fmt.Errorf("%w: %s-%d has no confirmed leader", txn.ErrNotAvailable, txn.Topic, p.Index)
 		}
+		leaders[p.Group] = proxy.Leader{Node: node, Epoch: epoch}
 	}
 	return leaders, nil
 }
