@@ -49,7 +49,7 @@ func (op *fetchOp) run(ctx context.Context) {
 	var remote <-chan struct{}
 	if op.remote != nil {
 		var end func()
-		remote, end = op.remote.longPoll(ctx, wait, max(op.minBytes, 1))
+		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
 		defer end()
 	}
 	until := op.rc.Received.Add(wait)

@@ -11,10 +11,14 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // remoteFetch fetches the partitions for which this node does not answer, in one-address mode. It
 // asks their leaders, each node with one request.
+//
+// Scarce memory goes to the first partition with records, and not to the fastest node. Clients and
+// sessions put the partitions first that got no records, so every partition gets its turn.
 type remoteFetch struct {
 	op    *fetchOp
 	nodes []int32
@@ -31,8 +35,12 @@ const peerFetchVersion = 16
 const remoteGrace = 5 * time.Second
 
 // latePeer is how long a fetch keeps the records of one node while it waits for another node, if
-// other fetches wait for memory. The calls that are left then end as they would after remoteGrace.
+// other fetches wait for memory.
 const latePeer = 500 * time.Millisecond
+
+// peerFetchBytes bounds the records that a node is asked for. Its answer must fit into a message
+// between nodes, together with the lists of partitions and of aborted transactions.
+const peerFetchBytes = transport.MaxBodyBytes / 2
 
 func (rf *remoteFetch) add(node int32, i int) {
 	if rf.parts == nil {
@@ -49,25 +57,67 @@ func (rf *remoteFetch) askAll(ctx context.Context) {
 	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
 	// would stop all fetches, and two nodes could wait for each other's memory.
 	rf.op.b.fetchHeld.Release(rf.op.reserve(ctx))
-	arrived, end := rf.longPoll(ctx, 0, 0)
+	if node, first := rf.collect(ctx, rf.nodes); first < rf.firstHeld() {
+		rf.collect(ctx, []int32{node}) // The late nodes had no records before those of this node.
+	}
+}
+
+// collect asks nodes for their records, and waits for the answers. It holds no scarce memory for a
+// late node, which may wait for this node's memory itself. It gives up either the late nodes or the
+// records, whichever come later in the request. first is the first read whose records it has given
+// up, or len(op.reads). node has sent these records.
+func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, first int) {
+	arrived, end := rf.longPoll(ctx, nodes, 0, 0)
 	defer end()
-	b, left := rf.op.b, len(rf.nodes)
-	for left > 1 || left == 1 && rf.op.holdsRemote() {
+	b, left := rf.op.b, slices.Clone(nodes)
+	first = len(rf.op.reads)
+	for len(left) > 1 || len(left) == 1 && rf.op.holdsRemote() {
 		late, stop := clock.After(b.cfg.Clock, latePeer)
-		for left > 0 && clock.Select(b.cfg.Clock, arrived, late) == 0 {
-			rf.takeArrived()
-			left--
+		for len(left) > 0 && clock.Select(b.cfg.Clock, arrived, late) == 0 {
+			at := slices.Index(left, rf.takeArrived())
+			left = slices.Delete(left, at, at+1)
 		}
 		stop()
-		if rf.op.holdsRemote() && b.fetchHeld.Waiting() > 0 {
-			end() // The late nodes may wait for this node's memory themselves.
+		if len(left) == 0 || !rf.op.holdsRemote() || b.fetchHeld.Waiting() == 0 {
+			continue
+		}
+		held := rf.firstHeld()
+		if held < rf.parts[left[0]][0] { // The nodes are in the order of their first partitions.
+			end()
 			break
 		}
+		if held < first {
+			has := func(n int32) bool { return slices.Contains(rf.parts[n], held) }
+			node, first = rf.nodes[slices.IndexFunc(rf.nodes, has)], held
+		}
+		b.fetchHeld.Release(int64(rf.giveUp()))
 	}
 	for range left {
 		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after remoteGrace
 		rf.takeArrived()
 	}
+	return node, first
+}
+
+// firstHeld returns the first read that holds records of another node, or len(op.reads).
+func (rf *remoteFetch) firstHeld() int {
+	for i := range rf.op.reads {
+		if r := &rf.op.reads[i]; r.local == nil && r.held > 0 {
+			return i
+		}
+	}
+	return len(rf.op.reads)
+}
+
+// giveUp drops the records of other nodes. The caller must use or release their bytes.
+func (rf *remoteFetch) giveUp() (bytes int) {
+	for i := range rf.op.reads {
+		if r := &rf.op.reads[i]; r.local == nil && r.held > 0 {
+			bytes += r.held
+			r.held, r.res.Records, r.res.Aborted, r.res.More = 0, nil, nil, true
+		}
+	}
+	return bytes
 }
 
 // peerAnswer is the answer of a node to a long poll.
@@ -77,15 +127,15 @@ type peerAnswer struct {
 	err  error
 }
 
-// longPoll sends a long poll to every node. arrived receives once for each answer, which
+// longPoll sends a long poll to each node. arrived receives once for each answer, which
 // takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
-func (rf *remoteFetch) longPoll(ctx context.Context, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
+func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
 	clk := rf.op.b.cfg.Clock
 	ctx, cancel := clock.WithTimeout(ctx, clk, wait+remoteGrace)
-	rf.answers = make(chan peerAnswer, len(rf.nodes))
-	signal := make(chan struct{}, len(rf.nodes)) // beside answers, because clock.Select takes no other type of channel
+	rf.answers = make(chan peerAnswer, len(nodes))
+	signal := make(chan struct{}, len(nodes)) // beside answers, because clock.Select takes no other type of channel
 	g := clock.Group{Clock: clk}
-	for _, node := range rf.nodes {
+	for _, node := range nodes {
 		req, may := rf.request(node, wait, minBytes)
 		g.Go(func() {
 			resp, err := rf.ask(ctx, may, node, req)
@@ -96,10 +146,11 @@ func (rf *remoteFetch) longPoll(ctx context.Context, wait time.Duration, minByte
 	return signal, func() { cancel(); g.Wait() }
 }
 
-// takeArrived takes an answer that has arrived.
-func (rf *remoteFetch) takeArrived() {
+// takeArrived takes an answer that has arrived, and returns its node.
+func (rf *remoteFetch) takeArrived() int32 {
 	a := <-rf.answers
 	rf.take(a.node, a.resp, a.err)
+	return a.node
 }
 
 // request returns the request for a node. It must run on the goroutine of the fetch, which changes
@@ -108,7 +159,7 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (km
 	op := rf.op
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(peerFetchVersion)
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait/time.Millisecond), int32(minBytes), int32(op.maxBytes)
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait/time.Millisecond), int32(minBytes), int32(min(op.maxBytes, peerFetchBytes))
 	req.IsolationLevel, req.SessionEpoch = op.req.IsolationLevel, epochNoSession
 	if op.starved {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
@@ -182,12 +233,18 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 // taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
 // fetch's first batch is kept whatever its size (KIP-74).
 func (rf *remoteFetch) hold(node int32) {
-	op, size := rf.op, 0
+	op, size, at := rf.op, 0, 0 // at is the node's first read with records
 	for _, i := range rf.parts[node] {
 		op.drop(&op.reads[i])
+		if size == 0 {
+			at = i
+		}
 		size += len(op.reads[i].res.Records)
 	}
 	free := int(op.b.fetchHeld.AcquireFree(int64(size)))
+	if free < size && at < rf.firstHeld() {
+		free += rf.giveUp()
+	}
 	short, first := free < size, free > 0 && !op.holdsRemote()
 	for _, i := range rf.parts[node] {
 		r := &op.reads[i]

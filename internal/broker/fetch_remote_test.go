@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/quota"
@@ -170,4 +172,85 @@ func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
 		t.Error("the local fetch has no records")
 	}
 	until(t, "given back", func() bool { return held.InUse() == limit-minFetchBytes })
+}
+
+// slow holds back the calls to one node until open is closed.
+type slow struct {
+	Forwarder
+	node int32
+	open chan struct{}
+}
+
+func (s slow) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
+	if node == s.node {
+		select {
+		case <-s.open:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return s.Forwarder.Call(ctx, node, method, body)
+}
+
+// Clients and sessions put the partitions first that got no records. So no partition starves as
+// long as scarce memory goes to the first partition with records, however slow its node is.
+func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
+	const limit, others = 12 << 20, 12<<20 - minFetchBytes
+	for name, tc := range map[string]struct{ late, idle bool }{
+		"its node answers second":       {},
+		"its node is late":              {late: true},
+		"a late node before it is idle": {late: true, idle: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			open := make(chan struct{})
+			f := newFleet(t, 3, stoppedClock, func(_ int32, c *Config) {
+				c.FetchHeldBytes, c.Forwarder = limit, slow{c.Forwarder, 3, open}
+			})
+			topic, n := f.topic("t", 3), f.nodes[1]
+			fillPart(t, f, topic, 1, 1, minFetchBytes*2/3)
+			want := 1
+			if !tc.idle {
+				fillPart(t, f, topic, 2, 1, minFetchBytes*2/3)
+				want = 0
+			}
+			n.hosted = func(string, int32) bool { return false }
+			held := n.b.fetchHeld
+			held.Add(others)
+			c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
+			req.Topics[0].Partitions = req.Topics[0].Partitions[1:]
+			slices.Reverse(req.Topics[0].Partitions) // those of the nodes 3 and 2
+			corr := c.send(12, req)
+			until(t, "the records of node 2 are held", func() bool {
+				used := held.InUse()
+				return others < used && used < limit
+			})
+			if tc.late {
+				go held.Acquire(t.Context(), limit, time.Hour, nil)
+				until(t, "another claim waits", func() bool { return held.Waiting() == 1 })
+				n.b.cfg.Clock.(*clock.Sim).Advance(latePeer)
+				until(t, "the records are given up", func() bool { return held.InUse() == others })
+			}
+			close(open)
+			if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[want] == 0 {
+				t.Errorf("bytes of the partitions: %d", got)
+			}
+			until(t, "given back", func() bool { return held.InUse() == others })
+		})
+	}
+}
+
+// A response may be larger than a message between nodes. A consumer that is far behind would get an
+// error for the same request again and again.
+func TestAForwardedFetchFitsIntoAMessageBetweenNodes(t *testing.T) {
+	long.Test(t)
+	f := newFleet(t, 2, stoppedClock)
+	topic := f.topic("t", 1, 2)
+	fillPart(t, f, topic, 0, 68, 1_000_000)
+	f.nodes[1].hosted = func(string, int32) bool { return false }
+	req := fetchReq(topic, 0, 0)
+	req.MaxBytes, req.Topics[0].Partitions[0].PartitionMaxBytes = 100<<20, 100<<20
+	p := firstFetched(t, ask[*kmsg.FetchResponse](f.nodes[1].dial(t, "one"), 12, req))
+	if p.ErrorCode != 0 || len(p.RecordBatches) == 0 {
+		t.Errorf("error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
+	}
 }

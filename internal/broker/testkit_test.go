@@ -368,7 +368,11 @@ func (n *fleetNode) Call(ctx context.Context, node int32, method uint16, body []
 	if unknown {
 		return nil, &transport.RemoteError{}
 	}
-	return n.f.nodes[node].b.HandleCall(ctx, n.id, method, slices.Clone(body))
+	answer, err := n.f.nodes[node].b.HandleCall(ctx, n.id, method, slices.Clone(body))
+	if len(answer) > transport.MaxBodyBytes {
+		return nil, &transport.RemoteError{Message: transport.ErrTooLarge.Error()}
+	}
+	return answer, err
 }
 func (n *fleetNode) Forward(node int32, method uint16, body []byte, done func([]byte, error)) {
 	deliver := func() { n.f.nodes[node].b.HandleForward(n.id, method, slices.Clone(body), done) }
