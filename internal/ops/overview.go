@@ -45,6 +45,8 @@ type Overview struct {
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
 	// silent has the nodes that are up and have failed to describe their disks.
 	silent []int32
+	// noConfigs has the nodes that are up and have failed to describe their configs.
+	noConfigs []int32
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -365,12 +367,19 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 				ConfigNames: []string{config.Drain, config.PartitionBalance, config.NodeVersion}})
 		}
 	}
-	for _, shard := range s.Client.RequestSharded(ctx, req) {
+	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))
+}
+
+// addNodeConfigs takes the nodes' answers to DescribeConfigs.
+func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
+	answered := map[string]bool{}
+	for _, shard := range shards {
 		resp, ok := shard.Resp.(*kmsg.DescribeConfigsResponse)
 		if shard.Err != nil || !ok {
 			continue
 		}
 		for _, r := range resp.Resources {
+			answered[r.ResourceName] = !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode))
 			for _, c := range r.Configs {
 				if c.Value == nil {
 					continue
@@ -389,6 +398,11 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 					}
 				}
 			}
+		}
+	}
+	for _, n := range o.nodes {
+		if n.Up && !answered[fmt.Sprint(n.ID)] {
+			o.noConfigs = append(o.noConfigs, n.ID)
 		}
 	}
 }

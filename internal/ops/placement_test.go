@@ -1,13 +1,16 @@
 package ops
 
 import (
+	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -32,6 +35,27 @@ func TestNoNodeIsStoppableWhileADiskIsUnknown(t *testing.T) {
 		}
 		if found := o.Report().Findings; (len(found) == 0) != tc.stoppable {
 			t.Errorf("%s: findings %v", name, found)
+		}
+	}
+}
+
+// A node that does not describe its configs may be drained, and may run any version.
+func TestUndescribedConfigsAreNotJudged(t *testing.T) {
+	answer := func(node string, code int16, version *string) kgo.ResponseShard {
+		return kgo.ResponseShard{Resp: &kmsg.DescribeConfigsResponse{
+			Resources: []kmsg.DescribeConfigsResponseResource{{ResourceName: node, ErrorCode: code,
+				Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: config.NodeVersion, Value: version}}}}}}
+	}
+	for want, shards := range map[string][]kgo.ResponseShard{
+		"configs of nodes 2 were not judged": {{Err: io.EOF}, answer("2", kerr.RequestTimedOut.Code, nil)},
+		"different versions":                 {answer("2", 0, nil)}, // an earlier release
+	} {
+		for _, shard := range shards {
+			o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}}}
+			o.addNodeConfigs([]kgo.ResponseShard{answer("1", 0, kmsg.StringPtr("1.0")), shard})
+			if found := o.Report().Findings; len(found) != 1 || !strings.Contains(fmt.Sprint(found), want) {
+				t.Errorf("findings %v, want %q", found, want)
+			}
 		}
 	}
 }

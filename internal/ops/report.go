@@ -266,9 +266,13 @@ func (o *Overview) judgeRacks(j *judge) {
 }
 
 func (o *Overview) judgeVersions(j *judge) {
+	if len(o.noConfigs) > 0 {
+		j.note(remedy{advice: "Look at the logs of these nodes.", step: ShowNodes},
+			"the versions and configs of nodes %s were not judged: the nodes do not describe them", List(o.noConfigs))
+	}
 	var versions []string
 	for _, n := range o.nodes {
-		if n.Up && !slices.Contains(versions, n.Version) {
+		if n.Up && !slices.Contains(o.noConfigs, n.ID) && !slices.Contains(versions, n.Version) {
 			versions = append(versions, n.Version)
 		}
 	}
