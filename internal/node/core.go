@@ -76,6 +76,8 @@ type CoreConfig struct {
 	Older func(member func(node int32) bool) bool
 	// Current is that of controller.Config.
 	Current func(nodes []int32) (others []int32)
+	// Callers is that of reconcile.Config.
+	Callers func() config.Peers
 	// Tune changes the configuration of the parts beyond what Config can set. The simulator makes
 	// everything small with it.
 	Tune *Tuning

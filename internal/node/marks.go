@@ -48,6 +48,7 @@ func (p *peers) marks(peer int32) (own, known string) {
 // node's data directory is an old copy. The node then stops.
 func (p *peers) verify(peer transport.PeerInfo) error {
 	p.node.releases.Observe(peer)
+	p.callers.observe(peer)
 	m := p.node.marks.Load()
 	if m == nil {
 		return nil

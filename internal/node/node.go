@@ -237,7 +237,7 @@ func (n *Node) openLog() (err error) {
 }
 
 func (n *Node) openPeers() (err error) {
-	n.peers = &peers{node: n}
+	n.peers = &peers{node: n, configured: map[int32]string{}}
 	clusterID := func() string { return n.formation.Identity().ClusterID }
 	tc := transport.Config{
 		NodeID: n.cfg.ID(), ClusterID: clusterID, ClusterVersion: n.clusterVersion, Dir: n.id.Dir, Listen: n.cfg.RaftAddr, Advertise: n.cfg.PeerAddr(),
@@ -246,15 +246,11 @@ func (n *Node) openPeers() (err error) {
 		MaxConnections: config.PeerConnections, MaxConnectionsPerAddr: config.PeerConnectionsPerAddr,
 	}
 	var members []bootstrap.Peer
-	configured := map[int32]string{}
 	for _, p := range n.cfg.Members() {
 		members = append(members, bootstrap.Peer{Node: p.ID, Addr: p.Addr})
-		configured[p.ID] = p.Addr
+		n.peers.configured[p.ID] = p.Addr
 	}
-	// The metadata says where nodes are. If a majority comes back at other addresses, as after a
-	// backup was restored on new machines, nobody can write the new ones there before the nodes
-	// have found each other by --peers.
-	tc.OtherAddr = func(node int32) string { return configured[node] }
+	tc.OtherAddr = n.peers.otherAddr
 	n.formation, err = bootstrap.New(bootstrap.Options{FS: n.fs, Dir: n.cfg.DataDir, Identity: n.id, Peers: members,
 		Hello: n.peers.ask, Clock: clock.System{}, Logger: n.log})
 	if err != nil {
@@ -309,6 +305,7 @@ func (n *Node) run() error {
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, Peers: n.client, Logger: n.log, Audit: n.audit,
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: func(c *Core) { n.core.Store(c) },
+		Callers: n.peers.callers.all,
 	}
 	if n.tokens != nil {
 		core.Tokens = n.tokens.Check

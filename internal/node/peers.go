@@ -13,7 +13,9 @@ import (
 // open, messages are dropped, and Raft sends them again. Only a Hello is answered then, by which
 // nodes find each other before they form a cluster.
 type peers struct {
-	node *Node
+	node       *Node
+	callers    callers
+	configured map[int32]string // the addresses of --peers, by node
 }
 
 var errStarting = errors.New("the node is still starting")

@@ -113,6 +113,29 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 // followInterval is how long a node's image may stand still behind that of another node.
 const followInterval = 5 * time.Second
 
+// connectToCallers connects to callers that img lacks and that have later metadata, and reports
+// whether there are any. They have joined while this node was away. All nodes of img may be gone,
+// and the callers may need this node's vote.
+func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
+	cfg := &r.cfg
+	if cfg.Callers == nil {
+		return false
+	}
+	for _, p := range cfg.Callers() {
+		if img.Nodes[p.ID] != nil || cfg.ImageIndex(p.ID) <= img.Index {
+			continue
+		}
+		some = true
+		if slices.Contains(cfg.Peers.Peers(), p.ID) {
+			continue
+		}
+		if err := cfg.Peers.AddPeer(p.ID, p.Addr); err != nil {
+			cfg.Logger.Warn("a node can't be reached by the address that it has announced", "node", p.ID, "addr", p.Addr, "error", err)
+		}
+	}
+	return some
+}
+
 // followMetadata reads the present metadata whenever the node's image has stood still behind that
 // of another node, until ctx ends. A node that was cut off drops the messages of a leader that has
 // joined meanwhile. The answers to the read name that leader (Learned).
@@ -121,7 +144,7 @@ func (r *Reconciler) followMetadata(ctx context.Context) {
 	for {
 		img := cfg.Metadata.Image()
 		ahead := func(n *metadata.Node) bool { return cfg.ImageIndex(n.ID) > img.Index }
-		behind := slices.ContainsFunc(nodesOf(img), ahead)
+		behind := r.connectToCallers(img) || slices.ContainsFunc(nodesOf(img), ahead)
 		if clock.Sleep(ctx, cfg.Clock, followInterval) != nil {
 			return
 		}

@@ -81,8 +81,8 @@ type Config struct {
 
 	// Listen is the address that the server listens on, "host:port". Port 0 chooses a free port.
 	Listen string
-	// Advertise is the address at which other nodes reach this one. It is only logged, and may be
-	// empty.
+	// Advertise is the address at which other nodes reach this one. Peers get it as
+	// PeerInfo.Addr. It may be empty.
 	Advertise string
 
 	// Hello returns the Founding and Payload that this node sends in a first contact; the transport
@@ -163,6 +163,8 @@ type PeerInfo struct {
 	// Mark is the latest mark of the peer's data directory, and Known the latest one of this node's
 	// directory that the peer knows. Both are opaque to the transport, and empty in a Hello.
 	Mark, Known string
+	// Addr is the peer's Config.Advertise. It is empty in a Hello, and from earlier releases.
+	Addr string
 	// Checked says that the peer has accepted the marks that Config.Marks returned for it.
 	Checked bool
 	// Founding and Payload are exchanged by Hello only.
@@ -226,6 +228,7 @@ func (c Config) withDefaults() Config {
 // to returns the PeerInfo that this node sends to a peer with a stream or a call.
 func (c *Config) to(peer int32) PeerInfo {
 	p := c.self()
+	p.Addr = c.Advertise
 	if c.Marks != nil {
 		p.Mark, p.Known = c.Marks(peer)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"strconv"
 	"sync"
 	"time"
@@ -28,7 +29,11 @@ const (
 	mdMinVersion = "chronik-min-version"
 	mdMark       = "chronik-mark"
 	mdKnown      = "chronik-known"
+	mdAddr       = "chronik-addr" // escaped, because a header takes printable ASCII only
 )
+
+// maxAddrBytes bounds the address that a peer announces.
+const maxAddrBytes = 300
 
 // Status codes of refusals, as the caller's link understands them.
 const (
@@ -50,6 +55,9 @@ func (p PeerInfo) headers() metadata.MD {
 	}
 	if p.Known != "" {
 		md.Set(mdKnown, p.Known)
+	}
+	if p.Addr != "" {
+		md.Set(mdAddr, url.PathEscape(p.Addr))
 	}
 	return md
 }
@@ -91,6 +99,9 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 	}
 	if v := md.Get(mdKnown); len(v) == 1 {
 		p.Known = v[0]
+	}
+	if v := md.Get(mdAddr); len(v) == 1 && len(v[0]) <= maxAddrBytes {
+		p.Addr, _ = url.PathUnescape(v[0]) // an unreadable address counts as none
 	}
 	version, err := mdInt32(md, mdVersion)
 	if err != nil {

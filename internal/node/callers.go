@@ -1,0 +1,84 @@
+package node
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// maxCallers is how many callers a node remembers.
+const maxCallers = 1024
+
+// callers has the addresses that other nodes have announced when they connected. The metadata may
+// lack such an address for good: a node gets later metadata only from a leader, and an election
+// may need a connection to that address. It is safe for concurrent use.
+type callers struct {
+	mu   sync.Mutex
+	byID map[int32]caller
+}
+
+type caller struct {
+	dir   uuid.UUID
+	addr  string
+	tried bool // the last turn has gone to addr
+}
+
+// observe remembers the address of a peer. Peers of earlier releases announce none.
+func (c *callers) observe(peer transport.PeerInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if old := c.byID[peer.NodeID]; peer.Addr == "" || old.addr == peer.Addr && old.dir == peer.Dir {
+		return
+	}
+	if c.byID == nil || len(c.byID) >= maxCallers {
+		c.byID = map[int32]caller{} // running peers announce their addresses again with each call
+	}
+	c.byID[peer.NodeID] = caller{dir: peer.Dir, addr: peer.Addr}
+}
+
+// all lists the callers by id.
+func (c *callers) all() (out config.Peers) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(c.byID)) {
+		out = append(out, config.Peer{ID: id, Addr: c.byID[id].addr})
+	}
+	return out
+}
+
+// turn returns a node's announcement at every second call. The other turns are for --peers.
+func (c *callers) turn(node int32) (_ caller, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	x, ok := c.byID[node]
+	if ok {
+		x.tried = !x.tried
+		c.byID[node] = x
+	}
+	return x, x.tried
+}
+
+// otherAddr returns another address of a node that can't be reached at its registered one: see
+// transport.Config.OtherAddr. The announced address and that of --peers take turns.
+//
+// The metadata say where nodes are. A node can't register a new address before a majority of the
+// nodes has found each other, and that majority may need the node.
+func (p *peers) otherAddr(node int32) string {
+	c := p.node.core.Load()
+	if x, ok := p.callers.turn(node); ok && c != nil {
+		img := c.metadata.Image()
+		n := img.Nodes[node]
+		// Another directory stands for the node only if it has later metadata. The id was given
+		// anew then.
+		moved := n != nil && n.Dir == x.dir && n.RaftAddr != x.addr
+		if moved || c.view.ImageIndex(node) > img.Index {
+			return x.addr
+		}
+	}
+	return p.configured[node]
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+)
+
+// One of three nodes is lost, and another one restarts at a new address. The cluster can register
+// that address only after the third node has reached it.
+func TestANodeThatTheMajorityNeedsChangesItsAddress(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	addr := freePeers(t, 1)[0].Addr
+	startAll(nodes)
+	stopAll(nodes[1:])
+	moved := nodes[1]
+	moved.cfg.RaftAddr, moved.cfg.Peers[1].Addr = addr, addr
+	moved.start()
+	if at := moved.image().Nodes[2].RaftAddr; at != addr {
+		t.Errorf("node 2 is registered at %s, not at %s", at, addr)
+	}
+}
+
+// Nodes 4 and 5 join while node 3 is away. Then the other founders are lost. The three remaining
+// nodes are a majority, but node 3 knows no address of the others.
+func TestAReturningNodeFindsAMajorityThatItDoesNotKnow(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	free := freePeers(t, 2)
+	startAll(nodes)
+	away := nodes[2]
+	away.stop()
+	up := slices.Clone(nodes[:2])
+	for i, p := range free {
+		n := newTestNode(t, int32(4+i), func(cfg *config.Node) {
+			cfg.Peers, cfg.RaftAddr = slices.Clone(away.cfg.Peers), p.Addr
+		})
+		n.start()
+		up = append(up, n)
+	}
+	eventually(t, func() error { return votersOfMetadata(t, up, 1, 2, 3, 4, 5) })
+	eventually(t, func() error {
+		leader := leaderOf(t, up, metadata.MetadataTopic, 0)
+		r, _ := leader.core.Load().raft.Group(metadata.MetadataGroup)
+		joint := make(chan error, 1)
+		r.Configuration(func(c multiraft.Configuration, err error) {
+			if err == nil && len(c.Outgoing) > 0 {
+				err = errors.New("the configuration is joint")
+			}
+			joint <- err
+		})
+		return <-joint
+	})
+	createTopics(t, client(t, up), 1, 1, "later")
+	eventually(t, func() error { return allLed(up, "later") }) // all have the new configuration
+	stopAll(nodes)
+	away.start()
+}
