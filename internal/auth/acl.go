@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// Resource is what an ACL is about: one resource, or all whose names match a pattern.
+// Resource is the target of an ACL: one resource, or all whose names match a pattern.
 type Resource struct {
 	Type    ResourceType
 	Name    string
@@ -46,14 +46,14 @@ func (a ACL) String() string {
 	return s
 }
 
-// Limits of what an ACL may hold, in bytes.
+// Limits on the fields of an ACL, in bytes.
 const (
 	maxResourceName = 249 * 4 // topics have up to 249 characters; groups may have longer names
 	maxPrincipal    = 1 << 10
 )
 
-// Check says what is wrong with an ACL that is to be created. Kafka accepts hosts that are no
-// addresses. Such an ACL would never apply, so it is refused here.
+// Check validates an ACL before it is created. Kafka accepts hosts that are not addresses. Such an
+// ACL would never apply, so it is refused here.
 func (a ACL) Check() error {
 	switch r := a.Resource; {
 	case r.Type < Topic || r.Type > UserResource:
@@ -91,7 +91,7 @@ func hostOf(s string) netip.Addr {
 	return a.Unmap()
 }
 
-// Compare orders ACLs by resource, then by who, and then by what.
+// Compare orders ACLs by resource, then by principal and host, then by operation and permission.
 func (a ACL) Compare(b ACL) int {
 	return cmp.Or(
 		cmp.Compare(a.Resource.Type, b.Resource.Type), strings.Compare(a.Resource.Name, b.Resource.Name), cmp.Compare(a.Resource.Pattern, b.Resource.Pattern),

@@ -14,20 +14,20 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Attempt is what a client wants. The audit log has a field for each part, whatever the decision is
-// about.
+// Attempt is a client's login or request. The audit log has a field for each part, in every kind of
+// decision.
 type Attempt struct {
-	// Principal is who the client is. If a login was refused, it is who the client claimed to be,
-	// as far as that is known.
+	// Principal is the client's identity. If a login was refused, it is the identity that the
+	// client claimed, as far as that is known.
 	Principal Principal
 	Host      netip.Addr
 	// Operation is the name of an Operation, or Login.
 	Operation string
-	// Resource is the kind of what the client wants to use, and Name its name.
+	// Resource is the type of the resource that the client wants to use, and Name its name.
 	Resource, Name string
 }
 
-// Login is the Operation of a client that has yet to prove who it is. The Resource is then one of
+// Login is the Operation of a client that has yet to authenticate. The Resource is then one of
 // these.
 const (
 	Login      = "Login"
@@ -50,7 +50,7 @@ type Audit struct {
 	minutes [len(decisions)]auditMinute
 }
 
-// decision says what was decided about an attempt. It is an index of decisions.
+// decision is the outcome of an attempt. It is an index of decisions.
 type decision int
 
 const (
@@ -78,7 +78,7 @@ var decisions = [...]struct {
 
 const (
 	auditInterval = time.Minute
-	// maxAuditName and maxAuditReason bound what a client can write into a line, in bytes.
+	// maxAuditName and maxAuditReason bound the text that a client can write into a line, in bytes.
 	maxAuditName   = 256
 	maxAuditReason = 512
 	// maxSums bounds the lines of a minute that say how much was left out of it.
@@ -99,8 +99,8 @@ type auditClient struct {
 	repeated, omitted int
 }
 
-// auditLine tells apart what has a line of its own. why is empty if the reason follows from the
-// attempt.
+// auditLine is the key of an attempt that gets a line of its own. why is empty if the reason
+// follows from the attempt.
 type auditLine struct {
 	Attempt
 	why string
@@ -145,7 +145,7 @@ func (a *Audit) Refused(what Attempt, trial bool, reason func() string) {
 	a.decided(d, auditLine{Attempt: what}, reason)
 }
 
-// LoginRefused logs that a client could not prove who it is.
+// LoginRefused logs that a client failed to authenticate.
 func (a *Audit) LoginRefused(what Attempt, why string) {
 	what.Operation, why = Login, clipTo(why, maxAuditReason)
 	a.decided(loginRefused, auditLine{what, why}, func() string { return why })
@@ -209,7 +209,7 @@ func (a *Audit) admit(d decision, line auditLine) bool {
 	return true
 }
 
-// turn ends the minute of a decision, and logs what was left out of it.
+// turn ends the minute of a decision, and logs the counts of the lines that it omitted.
 func (a *Audit) turn(d decision) {
 	a.mu.Lock()
 	m := a.minutes[d]
@@ -236,7 +236,8 @@ func (a *Audit) turn(d decision) {
 	}
 }
 
-// Flush logs what was left out so far, before the node ends. The log may be used after it.
+// Flush logs the counts of the lines omitted so far, before the node ends. The log may be used
+// after it.
 func (a *Audit) Flush() {
 	for d := range decisions {
 		a.turn(decision(d))

@@ -6,17 +6,16 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Connection is what a listener knows about a client's connection before the first request.
+// Connection describes a client's connection as its listener knows it before the first request.
 type Connection struct {
-	// Listener is the name of the listener, and Protocol what it speaks. An empty Protocol stands
-	// for config.Plaintext.
+	// Listener is the name of the listener, and Protocol its security protocol. An empty Protocol
+	// stands for config.Plaintext.
 	Listener string
 	Protocol config.Protocol
 	// Certificate is the name in the client's certificate, which the listener has verified. It is
 	// empty if the client has presented none.
 	Certificate string
-	// User is the user who has logged in to the console. On other connections users log in by
-	// requests.
+	// User is the user logged in to the console. On other connections users log in by requests.
 	User string
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.

@@ -1,4 +1,4 @@
-// Package auth decides who a client is and what it may do: credentials of users, the SASL
+// Package auth authenticates and authorizes clients. It has the credentials of users, the SASL
 // mechanisms that check them, and access control lists (ACLs) as Kafka's StandardAuthorizer applies
 // them (KIP-11, KIP-290, KIP-801).
 //

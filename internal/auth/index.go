@@ -34,7 +34,7 @@ type run struct {
 	by   map[Principal]grants
 }
 
-// grants is what the ACLs of a pattern say to one principal.
+// grants holds the verdicts of a pattern's ACLs for one principal.
 type grants struct {
 	everywhere verdict
 	from       map[netip.Addr]verdict // for single hosts
@@ -47,9 +47,9 @@ type verdict struct {
 
 func (v verdict) and(w verdict) verdict { return verdict{v.allow | w.allow, v.deny | w.deny} }
 
-// granted returns the operations that an ACL concerns. What is allowed to read, write, delete or
-// alter a resource may also describe it, and what may alter its configs may describe them. A denial
-// implies nothing.
+// granted returns the operations that an ACL concerns. A principal that is allowed to read, write,
+// delete or alter a resource may also describe it, and one that may alter its configs may describe
+// them. A denial implies nothing.
 func (a ACL) granted() Operations {
 	switch {
 	case a.Operation == All:
@@ -109,7 +109,7 @@ func (s *ACLs) List(f Filter) []ACL {
 }
 
 // With returns the set without the ACLs in remove and with those in add: s if that changes nothing,
-// and nil if none is left. Only the runs that change are built anew.
+// and nil if none is left. Only the runs that change are rebuilt.
 func (s *ACLs) With(add, remove []ACL) *ACLs {
 	type edit struct{ add, remove []ACL }
 	edits := map[Resource]edit{}
@@ -255,7 +255,7 @@ func newRun(acls []ACL) *run {
 	return r
 }
 
-// of returns what the rules say to a principal at a host.
+// of returns the verdict of the rules for a principal at a host.
 func (r rules) of(p Principal, host netip.Addr) verdict {
 	var v verdict
 	for _, who := range [...]Principal{p, Everyone} {
@@ -271,7 +271,8 @@ func (r rules) of(p Principal, host netip.Addr) verdict {
 	return v
 }
 
-// find returns what all ACLs say about a resource, and whether one covers it, whoever it is for.
+// find returns the verdict of all ACLs on a resource, and whether an ACL for any principal covers
+// it.
 func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v verdict, covered bool) {
 	s.each(kind, name, func(r rules) {
 		v, covered = v.and(r.of(p, host)), true

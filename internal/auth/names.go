@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Principal names who makes a request, as TYPE:NAME. The type is User for everyone whom Chronik
-// knows.
+// Principal names the sender of a request, as TYPE:NAME. The type is User for every principal that
+// Chronik knows.
 type Principal string
 
 const (
@@ -63,7 +63,7 @@ const (
 // Wildcard is the literal name that stands for every name, and the host that stands for every host.
 const Wildcard = "*"
 
-// Operation is what a client wants to do, numbered as in Kafka's protocol.
+// Operation is an action that a client requests, numbered as in Kafka's protocol.
 type Operation int8
 
 // The operations. AnyOperation occurs in filters only, and All in ACLs only.
@@ -85,7 +85,7 @@ const (
 	TwoPhaseCommit  Operation = 15
 )
 
-// Permission is what an ACL does, numbered as in Kafka's protocol.
+// Permission says whether an ACL allows or denies. It is numbered as in Kafka's protocol.
 type Permission int8
 
 // The permissions. AnyPermission occurs in filters only.

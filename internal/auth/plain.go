@@ -10,8 +10,8 @@ import (
 var errPlain = errors.New("malformed PLAIN token: it has three parts with zero bytes between them")
 
 // CheckPlain checks the token of the mechanism PLAIN (RFC 4616) against the credentials of the
-// users, and returns who it is. It takes milliseconds of CPU time, for unknown users too. The error
-// matches ErrCredentials if the token was understood and is refused.
+// users, and returns the user's name. It takes milliseconds of CPU time, for unknown users too. The
+// error matches ErrCredentials if the token was understood and is refused.
 func CheckPlain(token []byte, users *Users) (user string, err error) {
 	as, user, password, ok := splitPlain(token)
 	if !ok {
@@ -26,7 +26,7 @@ func CheckPlain(token []byte, users *Users) (user string, err error) {
 	return user, nil
 }
 
-// PlainUser returns who a token of PLAIN claims to be from, empty if it does not say so.
+// PlainUser returns the user that a token of PLAIN claims, or "" if it names none.
 func PlainUser(token []byte) string {
 	_, user, _, _ := splitPlain(token)
 	return user

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Policy decides what clients may do. It never changes, so that answers may be kept for as long as
-// the policy is in force.
+// Policy decides which operations clients may perform. It never changes, so that answers may be
+// kept for as long as the policy is in force.
 type Policy struct {
 	ACLs *ACLs
 	// Super users may do everything.
@@ -34,7 +34,7 @@ func ParseSuperUsers(list string) map[Principal]bool {
 //
 //   - all of them if it is a super user,
 //   - otherwise those that an ACL allows and none denies,
-//   - or, if no ACL covers the resource at all, what AllowUncovered says.
+//   - or, if no ACL covers the resource at all, everything if AllowUncovered is set.
 func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name string) Operations {
 	if p.Super[who] {
 		return allOperations
@@ -57,8 +57,8 @@ func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind Reso
 const anyName = "hardcode"
 
 // AllowedOnAny says whether a principal may do something to at least one resource of a type, which
-// need not exist. Kafka asks this for the producer ids of those who may write to some topic. The
-// rules are those of its Authorizer.authorizeByResourceType:
+// need not exist. Kafka asks this for the producer ids of principals that may write to some topic.
+// The rules are those of its Authorizer.authorizeByResourceType:
 //
 //   - A denial for all names counts before everything.
 //   - A permission for one name counts unless that name, or a prefix of it, is denied.
@@ -81,8 +81,8 @@ func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind
 	return false
 }
 
-// explicit says whether an ACL names the operation, or all operations, with this permission: what
-// only follows from another operation does not count.
+// explicit says whether an ACL names the operation, or all operations, with this permission: an
+// operation that is only implied by another does not count.
 func (r rules) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
 	return r.runOf(who).explicit(who, host, op, permission) ||
 		r.runOf(Everyone).explicit(Everyone, host, op, permission)

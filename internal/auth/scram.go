@@ -35,8 +35,8 @@ const (
 )
 
 const (
-	// MinIterations and MaxIterations bound what a credential may cost to check. franz-go and
-	// kafkajs refuse fewer.
+	// MinIterations and MaxIterations bound the cost of checking a credential. franz-go and kafkajs
+	// refuse fewer.
 	MinIterations = 4096
 	MaxIterations = 16384
 	// SaltBytes is the length of the salts that Chronik makes.
@@ -149,13 +149,13 @@ func NewSCRAM(m Mechanism, users func() *Users) *SCRAM {
 	return &SCRAM{mechanism: m, users: users, nonce: rand.Text}
 }
 
-// User returns who the client says it is, empty before it has said so. Only Step says whether that
-// is true.
+// User returns the name that the client claims, or "" before it has sent one. Only Step says
+// whether the claim is true.
 func (s *SCRAM) User() string { return s.user }
 
 // Step takes a message of the client and returns the answer. user is set with the last one, when
-// the client has proved who it is. The error matches ErrCredentials if the client was understood
-// and is refused.
+// the client has authenticated. The error matches ErrCredentials if the client was understood and
+// is refused.
 func (s *SCRAM) Step(message []byte) (answer []byte, user string, err error) {
 	if len(message) > maxSCRAM {
 		return nil, "", fmt.Errorf("%w: %d bytes", errSCRAM, len(message))

@@ -17,15 +17,15 @@ import (
 	"github.com/chronik-go/chronik/internal/cow"
 )
 
-// Credential checks a user's password without holding it (RFC 5802). Whoever steals one can guess
-// passwords, but can't log in with it.
+// Credential checks a user's password without holding it (RFC 5802). An attacker with a stolen
+// credential can guess passwords, but can't log in with it.
 type Credential struct {
 	Salt                 []byte
 	StoredKey, ServerKey []byte
 	Iterations           int
 }
 
-// Valid says what is wrong with a credential of a mechanism.
+// Valid returns an error if the credential is invalid for a mechanism.
 func (c *Credential) Valid(m Mechanism) error {
 	switch {
 	case !m.Valid():
@@ -45,7 +45,7 @@ const (
 	maxUser = maxPrincipal - len("User:")
 )
 
-// CheckUserName says what is wrong with the name of a user.
+// CheckUserName returns an error if a user name is invalid.
 func CheckUserName(name string) error {
 	switch {
 	case name == "":
@@ -58,10 +58,10 @@ func CheckUserName(name string) error {
 	return nil
 }
 
-// Users are the users of a cluster, who have a credential for each mechanism that they may use. The
+// Users are the users of a cluster. Each has a credential for each mechanism that it may use. The
 // set never changes. The nil set is empty.
 type Users struct {
-	// Secret makes the salts that users get who do not exist. All nodes must make the same ones.
+	// Secret makes the salts for unknown users. All nodes must make the same ones.
 	Secret []byte
 	by     cow.Map[string, map[Mechanism]*Credential]
 	forms  map[form]int // how many credentials look like this

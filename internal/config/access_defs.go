@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Broker configs that decide who may do what. Kafka has all of them but the first, which switches
-// ACLs on for the whole cluster at run time.
+// Broker configs for authorization. Kafka has all of them but the first, which switches ACLs on for
+// the whole cluster at run time.
 const (
 	AuthorizerMode     = "authorizer.mode"
 	AuthorizerClass    = "authorizer.class.name"

@@ -10,8 +10,8 @@ import (
 )
 
 // adopt sets the settings that Kafka's broker configs stand for, unless they were given themselves.
-// What an operator should know goes into notes, and what must keep the node from starting into
-// problems. hostname is os.Hostname.
+// Information for the operator goes into notes, and errors that must keep the node from starting go
+// into problems. hostname is os.Hostname.
 func (n *Node) adopt(hostname func() (string, error)) {
 	n.adoptListeners(hostname)
 	n.takeName("log.dirs", "log.dir")

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// OpKind is what an incremental change does, numbered as in IncrementalAlterConfigs (KIP-339).
+// OpKind is the kind of an incremental change, numbered as in IncrementalAlterConfigs (KIP-339).
 type OpKind int8
 
 // The kinds of incremental changes.
@@ -25,8 +25,8 @@ type Op struct {
 	Value *string // nil only for OpDelete
 }
 
-// AlterTopic applies ops to what is set on a topic and returns the result, which is valid, as a new
-// map. Appending and subtracting start from the value in force, as in Kafka. The error matches
+// AlterTopic applies ops to the configs set on a topic and returns the result, which is valid, as a
+// new map. Appending and subtracting start from the value in force, as in Kafka. The error matches
 // ErrNullValue (a bad request), or ErrUnknownName or ErrInvalidValue (a bad config).
 func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, error) {
 	next, err := alter(Topics, set, ops, func(d *Def) string { return l.entry(d, set).Value })
@@ -36,8 +36,8 @@ func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	return next, ValidateTopic(next, l)
 }
 
-// AlterBroker applies ops to what is set at run time on a broker or for all brokers, as AlterTopic
-// does. base has the values in force of lists. The error may also match ErrReadOnly.
+// AlterBroker applies ops to the configs set at run time on a broker or for all brokers, as
+// AlterTopic does. base has the values in force of lists. The error may also match ErrReadOnly.
 func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]string, error) {
 	next, err := alter(Brokers, set, ops, func(d *Def) string { return base.entry(d, nil).Value })
 	if err != nil {
@@ -52,7 +52,7 @@ func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]strin
 			return nil, err
 		}
 	}
-	for _, op := range ops { // only what changes: another version may have stored the rest
+	for _, op := range ops { // only the changed configs: another version may have stored the rest
 		if value, ok := next[op.Name]; ok {
 			if err := Brokers.Validate(op.Name, value); err != nil {
 				return nil, err

@@ -2,7 +2,7 @@ package config
 
 import "math"
 
-// Broker configs about who leads partitions, and where they are.
+// Broker configs for the balance of leaders and replicas.
 const (
 	// LeaderRebalance and LeaderCheck are Kafka's.
 	LeaderRebalance = "auto.leader.rebalance.enable"

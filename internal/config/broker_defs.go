@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Broker configs that Kafka does not have: how fast and how often the node reads back what is on
-// its disk, to find damage.
+// Broker configs that Kafka does not have: how fast and how often the node reads back its stored
+// data, to find damage.
 const (
 	ScrubRate     = "log.scrub.bytes.per.second"
 	ScrubInterval = "log.scrub.interval.ms"

@@ -6,15 +6,15 @@ import (
 	"slices"
 )
 
-// This file has what a check of the configuration needs that does not start a node.
+// This file has the functions for checking a configuration without starting a node.
 
-// Reject adds a problem for Validate to report. The flag is empty for what belongs to none.
+// Reject adds a problem for Validate to report. The flag is empty if the problem concerns no flag.
 func (n *Node) Reject(flag, text string) {
 	n.problems = append(n.problems, Problem{Flag: flag, Text: text})
 }
 
-// Unread returns the error of Load together with what was wrong with the rest. Settings are not
-// checked against each other then, because those of the file are missing.
+// Unread returns the error of Load together with the problems of the other settings. Settings are
+// not checked against each other then, because those of the file are missing.
 func (n *Node) Unread(err error) error {
 	if len(n.problems) == 0 {
 		return err

@@ -59,11 +59,11 @@ var (
 	ErrNullValue = errors.New("null config value")
 )
 
-// Error says what is wrong with one config. It matches one of this package's Err values.
+// Error describes one invalid config. It matches one of this package's Err values.
 type Error struct {
 	Name   string
 	Value  string
-	Reason string // the message; says what to do where that is known
+	Reason string // the message; includes the remedy if one is known
 	kind   error
 }
 
@@ -81,7 +81,7 @@ type Synonym struct {
 	Factor int64
 }
 
-// Def defines one config: what clients are told about it, and which values it accepts.
+// Def defines one config: its description for clients, and the values that it accepts.
 type Def struct {
 	Name string
 	Type Type

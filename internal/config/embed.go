@@ -8,8 +8,8 @@ import (
 // This file is for programs that embed a node: they have no flags, and set the same things in other
 // places.
 
-// Set sets what the flag of this name, without its dashes, sets. Validate reports bad names and
-// values.
+// Set has the effect of the flag of this name, given without its dashes. Validate reports bad names
+// and values.
 func (n *Node) Set(flag, value string) {
 	for _, s := range settings() {
 		if s.name == flag {
@@ -25,8 +25,7 @@ func IsFlag(name string) bool {
 	return slices.ContainsFunc(settings(), func(s setting) bool { return s.name == name })
 }
 
-// KafkaName returns the broker config with which SetKafka sets what a flag would set, or "" if
-// there is none.
+// KafkaName returns the broker config that stands for a flag in SetKafka, or "" if there is none.
 func KafkaName(flag string) string {
 	for _, name := range asFlags {
 		if ownFlags[name] == flag {

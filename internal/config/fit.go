@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Machine is what the process may use of the machine that it runs on. Zero means unknown: no limit
-// is adapted to it.
+// Machine describes the resources that the process may use. Zero means unknown: no limit is adapted
+// to it.
 type Machine struct {
 	Memory int64 // bytes: the machine's, or its control group's if that is less
 	Files  int64 // open descriptors (RLIMIT_NOFILE)
@@ -20,15 +20,15 @@ const (
 	everydayMemory = 80 << 20
 	// MinMemory is the least memory that a node runs with.
 	MinMemory = 256 << 20
-	// leastInflateMemory is enough to decompress what client libraries send at their usual levels:
-	// zstd with windows of up to 8 MiB, lz4 with blocks of 4 MiB.
+	// leastInflateMemory is enough to decompress the batches that client libraries send at their
+	// usual levels: zstd with windows of up to 8 MiB, lz4 with blocks of 4 MiB.
 	leastInflateMemory = 20 << 20
-	// connectionMemory is what an idle connection takes: two stacks, a read buffer, its queue.
+	// connectionMemory is the memory of an idle connection: two stacks, a read buffer, its queue.
 	connectionMemory = 40 << 10
 	// LeastFrameBytes is the smallest limit for requests that a node chooses by itself. It has room
 	// for the largest batch and the rest of its request.
 	LeastFrameBytes = MaxBatchBytes + 1<<20
-	// leastPeerBytes is what replication needs, however little memory there is.
+	// leastPeerBytes is the minimum for replication, even if memory is scarce.
 	leastPeerBytes = 4 << 20
 
 	// baseFiles are listeners, locks, the event queue, directories being synced, profiles.
@@ -37,7 +37,7 @@ const (
 	AdminConnections       = 128
 	PeerConnections        = 256
 	PeerConnectionsPerAddr = 64
-	// codeMemory is what the program's code and constants take.
+	// codeMemory is the size of the program's code and constants.
 	codeMemory = 20 << 20
 	// leastConnections is how few connections a node may be reduced to.
 	leastConnections = 64
@@ -47,8 +47,8 @@ const (
 	leastExtents, mostExtents = 32, 4096
 )
 
-// Fit reduces the limits that were not given to what the memory and the file descriptors of the
-// process allow. Where the given limits do not fit, it adds a problem, which Validate reports: call
+// Fit reduces the limits that were not given until they fit the memory and the file descriptors of
+// the process. Where the given limits do not fit, it adds a problem, which Validate reports: call
 // Validate after it. Each of the notes is a line for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
 	return append(n.fitMemory(m.Memory), n.fitFiles(m.Files)...)
@@ -114,7 +114,7 @@ func (n *Node) fitPerAddr() {
 	}
 }
 
-// memoryNeeded returns the sum of all limits on memory, and what it consists of.
+// memoryNeeded returns the sum of all limits on memory, and a list of its parts.
 func (n *Node) memoryNeeded() (total int64, parts string) {
 	l := &n.Limits
 	var text []string
@@ -135,14 +135,14 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 }
 
 // MemoryGoal returns the number of bytes that the garbage collector should keep the process below.
-// It is the sum of what everyday work needs and of held, the memory that compaction's keys and
+// It is the sum of the memory for everyday work and of held, the memory that compaction's keys and
 // idempotent producers take at the moment. It leaves room for as much garbage as there are live
 // bytes, which grow with partitions, groups and connections: with less the collector would run all
-// the time. It is at most nine tenths of what the process may use, because freed memory counts
+// the time. It is at most nine tenths of the process's memory limit, because freed memory counts
 // until it is returned to the system, less the program's own code, which the collector does not
 // count.
 func (n *Node) MemoryGoal(held, live int64) int64 {
-	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+held, everydayMemory+live*5/2) // half of live for what is not the heap's
+	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+held, everydayMemory+live*5/2) // half of live for memory outside the heap
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
 	}
@@ -205,9 +205,9 @@ func (n *Node) fitFiles(files int64) (notes []string) {
 	return notes
 }
 
-// useSpareFiles has more segment files stay open if the process may have them and --max-open-files
-// is not set. Whoever opens one beyond the limit has to close another first, and to sync it if it
-// has new records.
+// useSpareFiles keeps more segment files open if the process may have them and --max-open-files is
+// not set. A log that opens a file beyond the limit has to close another first, and to sync it if
+// it has new records.
 func (n *Node) useSpareFiles(files int64) {
 	if n.given["max-open-files"] {
 		return
@@ -218,7 +218,7 @@ func (n *Node) useSpareFiles(files int64) {
 	l.MaxOpenFiles = min(l.MaxOpenFiles+int(max(spare, 0)), max(l.MaxOpenFiles, mostOpenFiles))
 }
 
-// filesNeeded returns the most file descriptors that a node uses, and what for.
+// filesNeeded returns the most file descriptors that a node uses, and a list of their uses.
 func (n *Node) filesNeeded() (total int64, parts string) {
 	l := &n.Limits
 	segments := int64(l.MaxOpenFiles) * 5 / 4 // a quarter more is open while all of them have unflushed data

@@ -9,8 +9,8 @@ import (
 )
 
 // Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for share
-// groups and streams groups have no effect. What is not set on a group has the value of the broker
-// config behind it.
+// groups and streams groups have no effect. A config that is not set on a group has the value of
+// the broker config behind it.
 var Groups = newTable("group", groupDefs())
 
 func groupDefs() []*Def {
@@ -42,7 +42,7 @@ func (l Layers) DescribeGroup(set map[string]string, names []string) []Entry {
 	return l.describe(Groups, set, names)
 }
 
-// AlterGroup applies ops to what is set on a group, as AlterTopic does.
+// AlterGroup applies ops to the configs set on a group, as AlterTopic does.
 func AlterGroup(set map[string]string, ops []Op, l Layers) (map[string]string, error) {
 	next, err := alter(Groups, set, ops, func(d *Def) string { return l.entry(d, set).Value })
 	if err != nil {

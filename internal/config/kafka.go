@@ -70,7 +70,7 @@ func (d *Def) parseValid(valid string) {
 	}
 }
 
-// The documentation of what would protect a listener.
+// The documentation of the configs that would protect a listener.
 const (
 	refusedDoc = "Refused: it would protect nothing. Users and permissions are set up in another way."
 	refusedSSL = "Refused: a node's certificates are set with `--certs-dir`."
@@ -183,7 +183,7 @@ func ofSecurity(name string) bool {
 	switch name {
 	case AuthorizerMode, AuthorizerClass, SuperUsers, AllowWithoutACL, SASLMechanisms, MaxReauthenticated,
 		OAuthKeys, OAuthIssuer, OAuthAudience, OAuthUserClaim, OAuthSkew, OAuthRefresh, OAuthBackoff, OAuthMaxBackoff:
-		return false // these do what they say
+		return false // these take effect
 	}
 	if rest, ok := strings.CutPrefix(name, "listener.name."); ok {
 		return strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.") || strings.Contains(rest, "principal.builder")

@@ -63,8 +63,8 @@ func (n *Node) Listeners() []Listener {
 	return out
 }
 
-// listeners reads KafkaAddr, and completes it with what other settings say. It returns an error for
-// each listener that can't be read.
+// listeners reads KafkaAddr, and completes it from other settings. It returns an error for each
+// listener that can't be read.
 func (n *Node) listeners() (out []Listener, errs []error) {
 	advertised := n.AdvertisedKafkaAddr
 	for _, text := range strings.Split(n.kafkaAddr(), ",") {
@@ -119,7 +119,7 @@ func parseListener(text string) (l Listener, err error) {
 	}
 	l.Name = string(l.Protocol)
 	switch {
-	case l.Protocol == SASLSSL: // a name and a password say who the client is
+	case l.Protocol == SASLSSL: // a name and a password identify the client
 		l.ClientAuth = ClientAuthNone
 	case l.Protocol.TLS():
 		l.ClientAuth = ClientAuthRequired

@@ -78,7 +78,7 @@ func (n *Node) apply(s setting, value, origin string) {
 	}
 }
 
-// understood keeps what a size means that others count differently, for Sizes.
+// understood records for Sizes how a size with an ambiguous unit was read.
 func (n *Node) understood(name, typed string) {
 	if said := SayBytes(typed); said != "" {
 		n.sizes = append(n.sizes, name+": "+said)
@@ -111,7 +111,7 @@ func (n *Node) setBroker(name, value string) {
 var asFlags = []string{"num.partitions", "default.replication.factor", "auto.create.topics.enable", "broker.rack", "socket.request.max.bytes", "max.connections", "max.connections.per.ip"}
 
 // SetKafka sets a broker config by Kafka's name, for programs that embed a node and have no flags.
-// A config in asFlags sets what its flag would set. Validate reports bad names and values.
+// A config in asFlags has the effect of its flag. Validate reports bad names and values.
 func (n *Node) SetKafka(name, value string) {
 	if slices.Contains(asFlags, name) {
 		for _, s := range settings() {
@@ -299,8 +299,8 @@ func parseFile(raw string) (out, kafka map[string]string, err error) {
 	return out, kafka, nil
 }
 
-// unknownKeys returns a line for each key that is no setting, if that is what go-toml complains
-// about.
+// unknownKeys returns a line for each key that is no setting, if err is go-toml's error for such
+// keys.
 func unknownKeys(err error) (texts []string) {
 	var strict *toml.StrictMissingError
 	if errors.As(err, &strict) {

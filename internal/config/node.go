@@ -37,8 +37,8 @@ const (
 	DefaultElectionTimeout       = time.Second
 	defaultHeartbeatInterval     = 300 * time.Millisecond
 
-	// MaxPartitionsPerTopic bounds one topic, and so what a single request can make a cluster
-	// build.
+	// MaxPartitionsPerTopic bounds one topic, and so the number of partitions that a single request
+	// can make a cluster build.
 	MaxPartitionsPerTopic = 10000
 	// autoReplication is the replication factor of topics created without one, if the cluster has
 	// as many nodes.
@@ -88,7 +88,7 @@ func parsePeers(s string) (Peers, error) {
 	return peers, nil
 }
 
-// Limits bound what a node uses. Sizes are in bytes.
+// Limits bound the resources of a node. Sizes are in bytes.
 type Limits struct {
 	// MaxFrameBytes is the largest Kafka request, checked before anything is allocated.
 	MaxFrameBytes int64
@@ -115,7 +115,7 @@ type Limits struct {
 	CleanerMemory int64
 	// GroupMemory bounds the members and offsets of the consumer groups that the node coordinates.
 	GroupMemory int64
-	// ProducerMemory bounds what all partitions remember about idempotent producers.
+	// ProducerMemory bounds the state of idempotent producers in all partitions.
 	ProducerMemory int64
 	// PeerMemory bounds the messages that wait for one peer, and the responses to its requests.
 	PeerMemory int64
@@ -161,7 +161,7 @@ type Node struct {
 	// CertsDir is the directory of the node's certificates (package certs). If empty, connections
 	// are not encrypted.
 	CertsDir string
-	// PeerTLS protects the connections between nodes. PeerSecurity says what an empty one means.
+	// PeerTLS protects the connections between nodes. PeerSecurity resolves an empty value.
 	PeerTLS string
 	// PeerNames are the names in nodes' certificates, for authorities that can't put the node's id
 	// into them. Addr is the name.
@@ -172,7 +172,7 @@ type Node struct {
 	// AdminAddr is the address that serves metrics, health and readiness over HTTP. If empty, they
 	// are not served.
 	AdminAddr string
-	// MetricsAccess says who may read the metrics. MetricsFor says what an empty one means.
+	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
 	// ConsoleAccess names the clients that may use the console. ConsoleFor returns the default.
 	ConsoleAccess string
@@ -184,13 +184,13 @@ type Node struct {
 	AutoCreateTopics bool
 	// NumPartitions is the number of partitions of a topic created without one.
 	NumPartitions int32
-	// ReplicationFactor is that of a topic created without one. Replication says what 0 means.
+	// ReplicationFactor is that of a topic created without one. Replication resolves 0.
 	ReplicationFactor int16
 	// BootstrapUserFile names a file with the cluster's first administrators, one NAME:PASSWORD a
 	// line. It is read while the cluster never had any.
 	BootstrapUserFile string
-	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. What is set at run
-	// time counts before them.
+	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. Configs set at run
+	// time take precedence.
 	Kafka map[string]string
 	// AuditLog is a file for refusals, logins, and changes that affect other clients. If it is
 	// empty, the node's log has the refusals and changes.
@@ -275,8 +275,8 @@ func (n *Node) Replication(nodes int) int16 {
 }
 
 // Static returns the broker configs that this node was started with, by Kafka's names, for
-// Layers.Static. It contains what was given, what identifies the node, and the replication factor,
-// which depends on the size of the cluster.
+// Layers.Static. It contains the given configs, those that identify the node, and the replication
+// factor, which depends on the size of the cluster.
 func (n *Node) Static() map[string]string {
 	var listeners, advertised, protocols []string
 	for _, l := range n.Listeners() {
@@ -332,7 +332,8 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, port, nil
 }
 
-// wildcard reports whether host stands for every address of a machine. Nobody can connect to that.
+// wildcard reports whether host stands for every address of a machine. A client can't connect to
+// such an address.
 func wildcard(host string) bool {
 	if host == "" || host == "*" {
 		return true

@@ -52,8 +52,8 @@ var keysAddress = &rule{accepts: "an address such as https://login.example.com/k
 
 var claim = &rule{accepts: "the name of a claim", holds: func(value string) bool { return strings.TrimSpace(value) != "" }}
 
-// oauth finds out whether OAUTHBEARER has been set up by half: a token must never be accepted
-// whoever issued it, for whomever.
+// oauth reports an incomplete setup of OAUTHBEARER: a token must never be accepted without a check
+// of its issuer and audience.
 func (v *validator) oauth() {
 	l := Layers{Static: v.n.Kafka}
 	var missing []string

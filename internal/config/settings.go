@@ -13,14 +13,14 @@ import (
 // all of one name.
 type setting struct {
 	name   string // of the flag and of the file's key
-	kind   string // what a value looks like, for the help; "" for a switch
+	kind   string // the form of a value, for the help; "" for a switch
 	usage  string
 	limits string // the accepted numbers, for the reference; "" if the setting has no such limits
 	set    func(n *Node, value string) error
 	get    func(n *Node) string
 	// join returns the value of a flag that is given again; nil if the last one counts.
 	join  func(before, value string) string
-	check func(n *Node) string // says what is wrong with the value in force, or ""; nil accepts every value that set can read
+	check func(n *Node) string // returns the problem with the value in force, or ""; nil accepts every value that set can read
 }
 
 // env is the setting's variable: CHRONIK_NODE_ID for node-id.
@@ -237,8 +237,8 @@ func checkRange(v, least, most int64) string {
 }
 
 // setKafka takes one name=value; a variable may hold several, separated by semicolons or lines. No
-// name has a colon: what has one belongs to the value before, because super.users has semicolons
-// too.
+// name has a colon: a part with a colon belongs to the value before, because super.users has
+// semicolons too.
 func setKafka(n *Node, v string) error {
 	last := ""
 	for _, part := range strings.FieldsFunc(v, func(r rune) bool { return r == ';' || r == '\n' }) {
@@ -251,7 +251,7 @@ func setKafka(n *Node, v string) error {
 			continue
 		}
 		if !ok {
-			// What follows the name may be a secret.
+			// The text after the name may be a secret.
 			name, _, _ := strings.Cut(strings.TrimSpace(strings.ReplaceAll(part, ":", " ")), " ")
 			return fmt.Errorf("%s is not name=value", clip(name))
 		}

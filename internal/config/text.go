@@ -78,7 +78,7 @@ func (u *unmarker) skipMark() {
 		mark  string
 		order binary.ByteOrder
 	}{{"\xef\xbb\xbf", nil}, {"\xff\xfe", binary.LittleEndian}, {"\xfe\xff", binary.BigEndian}} {
-		for n := 1; ; n++ { // a byte at a time: what a person types may be shorter than a mark
+		for n := 1; ; n++ { // a byte at a time: typed input may be shorter than a mark
 			got, err := u.in.Peek(n)
 			if err != nil || got[n-1] != m.mark[n-1] {
 				break
@@ -92,7 +92,7 @@ func (u *unmarker) skipMark() {
 	}
 }
 
-// decode decodes one character, and what else has arrived.
+// decode decodes one character, and any others that have arrived.
 func (u *unmarker) decode() error {
 	u.out = u.out[:0]
 	for len(u.out) == 0 || u.in.Buffered() >= 4 && len(u.out) < 32<<10 {

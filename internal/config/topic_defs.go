@@ -9,8 +9,8 @@ import (
 )
 
 // MaxBatchBytes is the largest value of max.message.bytes. A batch is one raft entry, so it must
-// fit into one write of the log, into one message between nodes, and into what a Raft group may
-// have uncommitted.
+// fit into one write of the log, into one message between nodes, and into a Raft group's limit on
+// uncommitted bytes.
 const MaxBatchBytes = 16 << 20
 
 // DiskReserve is how many bytes of its disk a node keeps free: it refuses clients' writes while

@@ -20,8 +20,8 @@ var byteUnits = []struct {
 	bytes int64
 }{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}}
 
-// byteFactors has the units of sizes, in lower case. They mean what they mean to GNU's tools: 1KB
-// is 1000 bytes, and 1K, like 1KiB, is 1024.
+// byteFactors has the units of sizes, in lower case. They mean the same as in GNU's tools: 1KB is
+// 1000 bytes, and 1K, like 1KiB, is 1024.
 var byteFactors = map[string]int64{
 	"": 1, "b": 1, "byte": 1, "bytes": 1,
 	"kb": 1e3, "mb": 1e6, "gb": 1e9, "tb": 1e12,
@@ -84,9 +84,8 @@ func FormatBytes(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// SayBytes returns what a size that was typed means, for units that others count differently: "1GB
-// is 1000000000 bytes, and 1GiB would be 1073741824". It returns "" where there is nothing to say,
-// and for what is no size.
+// SayBytes explains a typed size whose unit is ambiguous: "1GB is 1000000000 bytes, and 1GiB would
+// be 1073741824". It returns "" for other units, and for text that is not a size.
 func SayBytes(typed string) string {
 	typed = strings.TrimSpace(typed)
 	n, err := ParseBytes(typed)
@@ -157,8 +156,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	return sum, nil
 }
 
-// unit is what a config counts, as its name says: one of timeUnits, or bytes if it is 0. counts is
-// false for other numbers.
+// unit returns the unit that a config's name implies: one of timeUnits, or bytes if it is 0. counts
+// is false for other numbers.
 func (d *Def) unit() (unit time.Duration, counts bool) {
 	if d.Type != Int && d.Type != Short && d.Type != Long {
 		return 0, false
@@ -180,8 +179,8 @@ func (d *Def) unit() (unit time.Duration, counts bool) {
 
 // FromTyped returns a value that a person typed as Kafka takes it: 7d for a config in milliseconds
 // becomes 604800000, 1GB for one in bytes 1000000000, and ZSTD becomes zstd. A plain number means
-// what it means to Kafka, whatever the config counts. What can't be read is returned as it is, with
-// an error that says what to write.
+// the same as in Kafka, in every config. An unreadable value is returned as it is, with an error
+// that gives the expected form.
 func (d *Def) FromTyped(value string) (string, error) {
 	if unit, counts := d.unit(); counts {
 		return d.fromUnits(value, unit)

@@ -9,10 +9,10 @@ import (
 
 // Problem is one thing wrong with a node's configuration.
 type Problem struct {
-	// Flag is the flag to change, without dashes: "raft-addr". It is empty for what belongs to
-	// none.
+	// Flag is the flag to change, without dashes: "raft-addr". It is empty if the problem concerns
+	// no flag.
 	Flag string
-	// Text says what is wrong and what to do.
+	// Text gives the problem and its remedy.
 	Text string
 }
 
@@ -201,7 +201,7 @@ func (v *validator) kafka() {
 	}
 }
 
-// certificates checks what belongs to certs-dir.
+// certificates checks the settings related to certs-dir.
 func (v *validator) certificates() {
 	n := v.n
 	switch {

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Values are the values in force of the configs of one topic or group: what is set on it, else what
-// the broker configs behind it say, else the defaults. A value that is not valid, because another
-// version of Chronik has stored it, is passed over for the next one behind it.
+// Values are the values in force of the configs of one topic or group: its own settings, else the
+// broker configs behind them, else the defaults. A value that is not valid, because another version
+// of Chronik has stored it, is passed over for the next one behind it.
 //
 // The methods return zero for a name that does not exist and for a config that has no value.
 type Values struct {
@@ -43,7 +43,7 @@ func (v Values) String(name string) string {
 
 // Int returns a Short, Int or Long.
 func (v Values) Int(name string) int64 {
-	n, _ := strconv.ParseInt(v.String(name), 10, 64) // String returns only what parses, or ""
+	n, _ := strconv.ParseInt(v.String(name), 10, 64) // String returns a value that parses, or ""
 	return n
 }
 

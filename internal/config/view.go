@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Layers are the broker configs, by Kafka's names, that count for what is not set on a topic or
-// group. Behind them are the built-in defaults. The maps are only read, and any of them may be nil.
+// Layers are the broker configs, by Kafka's names, that supply the values that are not set on a
+// topic or group. Behind them are the built-in defaults. The maps are only read, and any of them
+// may be nil.
 type Layers struct {
 	Broker  map[string]string // set at run time on this broker
 	Cluster map[string]string // set at run time for all brokers
@@ -35,7 +36,7 @@ type Entry struct {
 	Synonyms []Candidate
 }
 
-// resolve returns all values of a config, the best first. set holds what is set on the topic or
+// resolve returns all values of a config, the best first. set holds the configs set on the topic or
 // group, and is nil for a broker.
 func (l Layers) resolve(d *Def, set map[string]string) []Candidate {
 	var out []Candidate
@@ -116,7 +117,7 @@ func (l Layers) DescribeTopic(set map[string]string, names []string) []Entry {
 // DescribeBroker returns a broker's configs, as DescribeTopic does.
 func (l Layers) DescribeBroker(names []string) []Entry { return l.describe(Brokers, nil, names) }
 
-// DescribeClusterDefault returns what has been set at run time for all brokers. Kafka describes the
+// DescribeClusterDefault returns the configs set at run time for all brokers. Kafka describes the
 // broker with an empty name so.
 func (l Layers) DescribeClusterDefault(names []string) []Entry {
 	var out []Entry

@@ -76,7 +76,7 @@ func (n *Node) AdminAddr() string {
 	return n.admin.Addr()
 }
 
-// identities tells the admin address who its clients are.
+// identities identifies the clients of the admin address.
 type identities struct{ n *Node }
 
 // ByCertificate implements admin.Identities.

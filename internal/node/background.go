@@ -94,7 +94,8 @@ func (c *Core) newThrottle() *throttle.Replication {
 // gossipRefresh is the time after which peers are told everything again.
 const gossipRefresh = 5 * time.Second
 
-// gossip tells peers what this node leads: each change at once, and everything at intervals.
+// gossip tells peers which partitions this node leads: each change at once, and everything at
+// intervals.
 func (c *Core) gossip() {
 	refresh, stop := clock.After(c.env.Clock, gossipRefresh)
 	for {

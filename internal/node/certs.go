@@ -72,8 +72,8 @@ func (n *Node) ReloadCertificates() {
 	}
 }
 
-// warnOfAddresses names what is open, and the hosts that the certificates do not name: clients
-// would refuse them.
+// warnOfAddresses warns of unprotected listeners, and of hosts that the certificates do not name:
+// clients would refuse them.
 func (n *Node) warnOfAddresses() {
 	for _, l := range n.cfg.Listeners() {
 		if !l.Protocol.TLS() {
@@ -120,7 +120,7 @@ func (n *Node) securePeers(s *certs.Store) error {
 	return nil
 }
 
-// peerListener is what the audit log calls the port for other nodes.
+// peerListener is the audit log's name for the port for other nodes.
 const peerListener = "peer"
 
 // refusedCertificate logs a client or a node that has shown no certificate, or one that was

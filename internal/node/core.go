@@ -47,8 +47,8 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// CoreConfig is what a core runs on. The caller opens and closes all of it. Functions and pointers
-// may be nil unless they say otherwise.
+// CoreConfig holds the dependencies of a core. The caller opens and closes all of it. Functions and
+// pointers may be nil unless they say otherwise.
 type CoreConfig struct {
 	// Config has been validated.
 	Config *config.Node
@@ -65,11 +65,11 @@ type CoreConfig struct {
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Fail stops the node. It must not block, and must not be nil.
 	Fail func(error)
-	// Stage is called with what the core is waiting for, while it starts.
+	// Stage is called during the start with a description of each wait.
 	Stage func(waitingFor string)
 	// CleanerMemory is called when much has changed in the memory that stays in use for long: the
-	// sum of what compaction needs for keys and partitions need for idempotent producers. It must
-	// not block.
+	// sum of compaction's memory for keys and the partitions' memory for idempotent producers. It
+	// must not block.
 	CleanerMemory func(bytes int64)
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.
@@ -230,8 +230,8 @@ func (c *Core) Start() {
 	}
 }
 
-// Close stops what Start began, in reverse. The node has handed its leaderships over by then, and
-// serves no clients.
+// Close stops the parts that Start started, in reverse order. The node has handed its leaderships
+// over by then, and serves no clients.
 func (c *Core) Close() error {
 	c.cancel()
 	c.broker.Close()

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// This file has what programs do with a node of their own process that others do as Kafka's
-// clients, or with signals.
+// This file has the methods for a program that embeds a node. They stand in for Kafka requests and
+// signals.
 
 // CreateTopics creates topics, and returns once each of their partitions has a leader that all
 // nodes know. The node is ready.

@@ -9,17 +9,18 @@ import (
 )
 
 const (
-	// healthAge is for how long a judgement about all partitions is used again. Everybody may ask
+	// healthAge is for how long a judgement about all partitions is used again. Any client may ask
 	// for /readyz, and a scrape asks for several of its figures.
 	healthAge = time.Second
 	// listedPartitions is how many partitions /readyz and /healthz name at most.
 	listedPartitions = 20
 	// watchInterval is how often the node looks whether its log should say that partitions suffer.
-	// It says what two looks have found, because elections and new topics are over by then.
+	// It logs a state only after two checks in a row have found it, because elections and new
+	// topics are over by then.
 	watchInterval = 5 * time.Second
 )
 
-// What a log line says of the partitions of the cluster.
+// The log messages about the partitions of the cluster.
 const (
 	allSound    = "all partitions have a leader and their replicas again"
 	someLack    = "partitions lack a replica: the next failure may stop them"
@@ -70,7 +71,7 @@ func (n *Node) suffering(names bool) string {
 }
 
 // watchPartitions logs when partitions of the cluster begin to suffer, and when that is over, until
-// the node closes. That is one line for all of them, whatever the reason was.
+// the node closes. That is one line for all of them, regardless of the cause.
 func (n *Node) watchPartitions(c *Core) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// Core is a transport.Handler: it gives each part what other nodes send to it.
+// Core is a transport.Handler: it gives each part the messages that other nodes send to it.
 
 // HandleEnvelopes implements transport.Handler.
 func (c *Core) HandleEnvelopes(from int32, envs []transport.Envelope) {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// lagAge is for how long the lag of groups is used again, whoever asks.
+	// lagAge is how long the lag of groups is cached for all callers.
 	lagAge = 5 * time.Second
 	// lagWait bounds how long a scrape waits for the other leaders.
 	lagWait = 2 * time.Second
@@ -69,7 +69,7 @@ func (c *Core) findLags() groupLags {
 	return groupLags{lags, left}
 }
 
-// registerGroups registers what is known of the consumer groups that this node coordinates.
+// registerGroups registers the metrics of the consumer groups that this node coordinates.
 func (c *Core) registerGroups(reg prometheus.Registerer) {
 	var last remembered[groupLags]
 	lags := func() groupLags { return last.get(c.env.Clock, lagAge, c.findLags) }

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// metrics registers values that are read when somebody asks for them.
+// metrics registers values that are read at each scrape.
 type metrics struct {
 	reg       prometheus.Registerer
 	subsystem string // part of each name after "chronik_"; may be empty
@@ -70,7 +70,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.
 	c.registerGroups(reg)
 }
 
-// registerTransactions registers what the transactions of the ids do that this node coordinates.
+// registerTransactions registers the metrics of the transactional ids that this node coordinates.
 func (c *Core) registerTransactions(m metrics) {
 	of := func(value func(txn.Stats) float64) func() float64 {
 		return func() float64 { return value(c.transactions.Stats()) }
@@ -174,7 +174,7 @@ func (c *Core) registerDisk(m metrics) {
 	m.gauge("log_syncs", "The same as chronik_log_syncs_total, by its earlier name.", syncs)
 }
 
-// registerDamage registers what the scrubber has read, and what damage was found and repaired.
+// registerDamage registers the metrics of the scrubber, and of damage found and repaired.
 func (c *Core) registerDamage(m metrics) {
 	scrubbed := func(value func(scrub.Stats) int64) func() float64 {
 		return func() float64 { return float64(value(c.scrubber.Stats())) }

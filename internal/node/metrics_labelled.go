@@ -7,7 +7,7 @@ import (
 )
 
 // labelled are metrics with a series for each of many things, such as topics. Only those that exist
-// at a scrape have one. Who collects them bounds their number, because clients choose how many
+// at a scrape have one. The collect function bounds their number, because clients choose how many
 // topics and groups there are.
 type labelled struct {
 	all     []labelledMetric
@@ -53,7 +53,7 @@ func (c *Core) registerTopics(reg prometheus.Registerer) {
 	reg.MustRegister(l)
 }
 
-// registerBuild registers what this program was built from.
+// registerBuild registers the version, revision and Go release of this build.
 func registerBuild(reg prometheus.Registerer) {
 	b := version.This()
 	metrics{reg: reg, labels: prometheus.Labels{"version": b.Version, "revision": b.Commit, "goversion": b.Go}}.gauge(

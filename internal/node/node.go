@@ -44,7 +44,7 @@ const (
 	topicsName = "topics"
 )
 
-// Options are what Open needs. Only Config is required.
+// Options configure Open. Only Config is required.
 type Options struct {
 	// Config has been validated.
 	Config *config.Node
@@ -188,7 +188,7 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 }
 
 // foreignDir returns an error if a directory has files that are not a node's. It runs before the
-// directory is locked, so that no lock file is left among somebody else's files.
+// directory is locked, so that no lock file is left among another program's files.
 //
 // bootstrap.Open decides, but is asked only if there is no lock file and a name that is unknown
 // here. Then it writes nothing: it finds either an identity or foreign files.
@@ -369,8 +369,8 @@ func (n *Node) drain(ctx context.Context, c *Core) {
 }
 
 // Close hands leaderships over, answers the requests under way, writes everything to disk, and
-// closes the parts in reverse. ctx bounds the handing over and the requests. What was acknowledged
-// is on disk in any case. Close may be called again.
+// closes the parts in reverse. ctx bounds the handing over and the requests. Acknowledged records
+// are on disk in any case. Close may be called again.
 func (n *Node) Close(ctx context.Context) error {
 	var errs []error
 	n.closeOnce.Do(func() {

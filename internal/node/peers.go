@@ -67,7 +67,7 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 	c.HandleForward(from, method, body, reply)
 }
 
-// hello returns what this node says of its cluster in a Hello, and in the answer to one.
+// hello returns this node's description of its cluster for a Hello, and for the answer to one.
 func (p *peers) hello(transport.PeerInfo) transport.PeerInfo {
 	in := p.node.formation.Answer()
 	info := transport.PeerInfo{ClusterID: in.ClusterID}

@@ -8,7 +8,7 @@ import (
 )
 
 // remembered keeps a figure that costs a look at every partition. Several metrics are parts of one
-// such figure, and anybody may ask for them at any time.
+// such figure, and any client may ask for them at any time.
 type remembered[T any] struct {
 	mu    sync.Mutex // held while the figure is found
 	known bool

@@ -11,7 +11,7 @@ import (
 // status is how far a node has come. It starts, serves clients once it is ready, and may fail at
 // any time.
 type status struct {
-	stage    atomic.Pointer[string] // what the node waits for while it starts
+	stage    atomic.Pointer[string] // the current wait of a starting node
 	ready    chan struct{}          // closed once the node serves clients
 	failed   chan struct{}          // closed when the node can't go on
 	failOnce sync.Once
@@ -20,8 +20,8 @@ type status struct {
 
 func (n *Node) waitingFor(what string) { n.stage.Store(&what) }
 
-// readiness returns nil if the node serves clients, and otherwise an error that says what it is
-// waiting for. It answers /readyz.
+// readiness returns nil if the node serves clients, and otherwise an error that gives the reason.
+// It answers /readyz.
 func (n *Node) readiness() error {
 	// A failure comes first, because the node may have been ready before it.
 	if err := n.Err(); err != nil {
@@ -38,7 +38,7 @@ func (n *Node) readiness() error {
 	}
 }
 
-// Waiting says what a node that is not ready waits for, and what stands in its way.
+// Waiting describes the current wait of a node that is not ready, and its obstacles.
 func (n *Node) Waiting() string {
 	what, obstacles := *n.stage.Load(), ""
 	if n.formation.Identity().Member() {

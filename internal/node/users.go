@@ -79,8 +79,8 @@ func pause(ctx context.Context, d time.Duration) {
 	<-ctx.Done()
 }
 
-// warnOfOldPasswords names the users in --bootstrap-user-file who can't log in with the password
-// there. The file creates users once, so a change of it has no effect.
+// warnOfOldPasswords names the users in --bootstrap-user-file whose password there is not valid.
+// The file creates users once, so a change of it has no effect.
 func (n *Node) warnOfOldPasswords(logins []login, users *auth.Users) {
 	for _, l := range logins {
 		if n.ctx.Err() == nil && auth.CheckPassword(l.name, l.password, users) != nil {

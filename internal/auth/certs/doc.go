@@ -6,10 +6,10 @@
 //	node.crt  the node's own certificate, followed by intermediate ones if there are any
 //	node.key  its private key
 //
-// A Store reads them, and again when they change. Every handshake uses what the Store has at that
-// moment, so a replaced certificate needs no restart.
+// A Store reads them, and again when they change. Every handshake uses the Store's current
+// certificates, so a replaced certificate needs no restart.
 //
-// A node's certificate has the node's id as a URI name (nodeURI). Peers are known by it, whatever
-// their addresses are. A client's certificate has no such name and so opens no connection between
+// A node's certificate has the node's id as a URI name (nodeURI). Peers are known by it, regardless
+// of their addresses. A client's certificate has no such name and so opens no connection between
 // nodes, although the same authority has issued it.
 package certs

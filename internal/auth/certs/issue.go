@@ -45,8 +45,8 @@ func NewAuthority(name string, valid time.Duration) (PEM, error) {
 	return sign(t, t, key, key)
 }
 
-// ReadAuthority reads what NewAuthority has made. The first certificate counts if there are
-// several.
+// ReadAuthority reads the certificate and key that NewAuthority made. The first certificate counts
+// if there are several.
 func ReadAuthority(p PEM) (*Authority, error) {
 	cs, err := parseCertificates(p.Certificate)
 	if err != nil {

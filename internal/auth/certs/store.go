@@ -34,7 +34,8 @@ const (
 	warnAgain   = 24 * time.Hour
 )
 
-// Pair is what a node has at a moment: its own certificate, and the authorities that it accepts.
+// Pair is one version of a node's TLS files: its own certificate, and the authorities that it
+// accepts.
 type Pair struct {
 	Certificate tls.Certificate
 	Roots       *x509.CertPool
@@ -78,7 +79,7 @@ func Open(dir string, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Current returns what is in use.
+// Current returns the Pair in use.
 func (s *Store) Current() *Pair { return s.current.Load() }
 
 // OnChange has fn called after the certificates have changed. It must be called before Watch and
@@ -162,8 +163,8 @@ func parseCertificates(text []byte) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// Reload reads the files again if they have changed. If they can't be used, what was in use stays,
-// and the error says why.
+// Reload reads the files again if they have changed. If they can't be used, the current Pair stays
+// in use, and the error says why.
 func (s *Store) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

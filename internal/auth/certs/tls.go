@@ -112,7 +112,7 @@ func verify(roots *x509.CertPool, c *x509.Certificate, chain []*x509.Certificate
 // asks for that.
 const badRecord = "tls: bad record MAC"
 
-// Explain adds to an error of a TLS handshake what a person can do about it.
+// Explain adds a remedy to the error of a TLS handshake.
 func Explain(err error) error {
 	var invalid x509.CertificateInvalidError
 	var unknown x509.UnknownAuthorityError

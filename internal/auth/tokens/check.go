@@ -2,7 +2,7 @@
 // are JSON Web Tokens (RFC 7519) that an identity provider has signed. The node loads the
 // provider's public keys (RFC 7517) from a file or over HTTPS.
 //
-// Errors say what an operator can mend. Clients must not be told them.
+// Errors name the causes that an operator can mend. Clients must not be told them.
 package tokens
 
 import (
@@ -66,7 +66,7 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (user
 	return user, claims.Expiry.Time(), nil
 }
 
-// verify returns what the provider has signed.
+// verify returns the token's payload if the provider has signed it.
 func (v *Verifier) verify(ctx context.Context, signed *jose.JSONWebSignature) ([]byte, error) {
 	if payload, _ := v.keys.Load().verify(signed); payload != nil {
 		return payload, nil

@@ -19,7 +19,7 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 )
 
-// Config is what a Verifier needs. It has been validated by package config.
+// Config configures a Verifier. It has been validated by package config.
 type Config struct {
 	// URL has the provider's keys: file:///path or https://host/path.
 	URL string
@@ -112,8 +112,8 @@ func (v *Verifier) Run(ctx context.Context) {
 	}
 }
 
-// reload loads the keys, unless that was done or tried less than pause ago. Others who call it
-// meanwhile wait for the same keys. If there is an error, the keys that the node has remain in use.
+// reload loads the keys, unless that was done or tried less than pause ago. Concurrent callers wait
+// for the same keys. If there is an error, the keys that the node has remain in use.
 func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	select {
 	case v.loading <- struct{}{}:
