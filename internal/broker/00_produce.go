@@ -39,8 +39,8 @@ import (
 //
 // The first stage gives each batch to its partition, or to the ordered stream to the node that
 // leads it, and waits where there is no capacity for the batch. The second stage waits for the
-// outcomes, and sends again what did not get through (resend.go). When the request's timeout is
-// over, the outcome of a batch is unknown (error 7).
+// outcomes, and sends again the batches that did not get through (resend.go). When the request's
+// timeout is over, the outcome of a batch is unknown (error 7).
 //
 // The batches of a connection to one partition are on a route (proxy.Routes), which keeps them in
 // order: if one fails, those behind it wait or fail too.
@@ -248,7 +248,7 @@ func (c *produceCall) takeTurn(ctx context.Context, i int) bool {
 }
 
 // settledLater says whether the same request has an earlier batch for the partition of batch i.
-// That one is settled in the second stage, which begins after this one, so that waiting for it
+// That batch is settled in the second stage, which begins after this one, so that waiting for it
 // would never end.
 func (c *produceCall) settledLater(i int) bool {
 	for j := range c.slots[:i] {
@@ -487,7 +487,8 @@ func (c *produceCall) leaveRoutes() {
 			continue
 		}
 		if s.outcome.BreaksRoute {
-			// What follows on the route fails too, and so does what its producer has already sent.
+			// Later batches on the route fail too, and so do those that its producer has already
+			// sent.
 			c.routes().RecordGap(s.part.Group, s.sequence)
 			c.routes().Fail(s.part.Group)
 		} else {

@@ -26,10 +26,10 @@ import (
 // v13  topic ids (KIP-516)
 // v15  replica state; v16 new leaders in errors (KIP-951); v17, v18 fields for followers
 //
-// A fetch takes no Raft step: a replica answers with what it knows to be committed. A follower
-// answers too, if the client has not had the time to learn of a leader change, if the client is in
-// the follower's rack (nearest.go), and in one-address mode if its replica can serve the offset
-// (nearest.go). Otherwise, in that mode, this node forwards the fetch to the leader.
+// A fetch takes no Raft step: a replica answers with records that it knows to be committed. A
+// follower answers too, if the client has not had the time to learn of a leader change, if the
+// client is in the follower's rack (nearest.go), and in one-address mode if its replica can serve
+// the offset (nearest.go). Otherwise, in that mode, this node forwards the fetch to the leader.
 //
 // fetch_poll.go explains when a fetch is answered at once and when it waits.
 
@@ -42,7 +42,7 @@ func init() {
 	})
 }
 
-// fetchRead is what was read from one partition.
+// fetchRead is the result of reading one partition.
 type fetchRead struct {
 	part      *fetchPart
 	local     Partition // nil if this node does not answer for the partition
@@ -87,8 +87,8 @@ type fetchOp struct {
 }
 
 const (
-	// minFetchBytes is what a fetch may read when other fetches hold nearly all memory: one buffer
-	// full.
+	// minFetchBytes is the amount that a fetch may read when other fetches hold nearly all memory:
+	// one buffer full.
 	minFetchBytes = fetchBuffer
 	// fetchShare is the part of all memory that one fetch may hold: a quarter.
 	fetchShare = 4
@@ -216,8 +216,8 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 	}
 }
 
-// read reads every local partition, again if it has read them before, and takes what other nodes
-// have sent.
+// read reads every local partition, again if it has read them before, and takes the answers of
+// other nodes.
 func (op *fetchOp) read(ctx context.Context) {
 	op.free(false)
 	op.checkAgain(ctx)

@@ -65,7 +65,7 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 			rp := &rt.Partitions[j]
 			k := partKey{topic: rt.Topic, index: rp.Partition}
 			if answered[k] {
-				continue // what is asked twice is answered once
+				continue // a partition that is named twice is answered once
 			}
 			answered[k] = true
 			ot.Partitions = append(ot.Partitions, kmsg.NewListOffsetsResponseTopicPartition())

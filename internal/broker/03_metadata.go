@@ -108,7 +108,7 @@ func (b *Broker) refuseMetadata(rc *RequestContext, req *kmsg.MetadataRequest, a
 		out.Partitions = []kmsg.MetadataResponseTopicPartition{}
 		name := ""
 		if byID := img.TopicsByID.At(rt.TopicID); byID != nil {
-			// Who knows the id has learnt it when it was allowed to. The name may be new.
+			// A client that knows the id learnt it while it had permission. The name may be new.
 			name, out.Topic, out.TopicID = byID.Name, nil, rt.TopicID
 		} else if rt.Topic == nil || rt.TopicID != ([16]byte{}) {
 			return false
@@ -160,7 +160,7 @@ func askedOnce(img *metadata.Image, req *kmsg.MetadataRequest, all bool) (asked 
 		rt := &req.Topics[i]
 		k := keyOfTopic(rt.Topic, rt.TopicID)
 		if seen[k] {
-			continue // what is asked twice is answered once
+			continue // a topic that is named twice is answered once
 		}
 		seen[k] = true
 		t := img.TopicsByID.At(rt.TopicID)

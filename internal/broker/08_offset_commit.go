@@ -66,7 +66,7 @@ func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetC
 	return out
 }
 
-// commitOffsets commits what the client may commit.
+// commitOffsets commits the offsets that the client may commit.
 func (b *Broker) commitOffsets(ctx context.Context, rc *RequestContext, may permit, img *metadata.Image, req *kmsg.OffsetCommitRequest) (*kmsg.OffsetCommitResponse, error) {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
 	if answer != nil {

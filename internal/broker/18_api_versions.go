@@ -78,8 +78,8 @@ func handleApiVersions(b *Broker, _ context.Context, rc *RequestContext, req kms
 	return resp, nil
 }
 
-// checkClient checks what a client says about its software, and about the node and the cluster that
-// it expects.
+// checkClient checks a client's statements about its software, and about the node and the cluster
+// that it expects.
 func (b *Broker) checkClient(rc *RequestContext, req *kmsg.ApiVersionsRequest) error {
 	if rc.Version >= 3 && !(softwareName(req.ClientSoftwareName) && softwareName(req.ClientSoftwareVersion)) {
 		return kerr.InvalidRequest

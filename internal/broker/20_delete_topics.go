@@ -57,7 +57,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		t := &topics[i]
 		k := keyOfTopic(t.Topic, t.TopicID)
 		if dup[i] && answered[k] {
-			continue // what is named twice is refused once
+			continue // a topic that is named twice is refused once
 		}
 		answered[k] = true
 		out := kmsg.NewDeleteTopicsResponseTopic()
@@ -135,7 +135,7 @@ func internalTopic(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) bool {
 	return known != nil && known.Internal
 }
 
-// checkDelete refuses requests that are not valid, whatever topics exist.
+// checkDelete refuses requests that are invalid regardless of which topics exist.
 func checkDelete(t *kmsg.DeleteTopicsRequestTopic, duplicate, disabled bool, version int16) error {
 	byID := t.TopicID != [16]byte{}
 	switch {

@@ -22,9 +22,9 @@ import (
 // v3  types and documentation
 // v4  flexible
 //
-// Only a broker itself knows its configs. The broker "" stands for what was set at run time for all
-// brokers. A null or empty list of names means all configs, and names that do not exist are left
-// out. A group has configs even if it does not exist.
+// Only a broker itself knows its configs. The broker "" stands for the configs set at run time for
+// all brokers. A null or empty list of names means all configs, and names that do not exist are
+// left out. A group has configs even if it does not exist.
 
 func init() {
 	serve(api{

@@ -15,7 +15,7 @@ import (
 // ListPartitionReassignments (key 46), 0. KIP-455.
 //
 // Every node answers, from its image of the metadata. A replica that is replaced by another on the
-// same node is not listed. What the request names twice is listed twice, as in Kafka.
+// same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
 
 func init() {
 	serve(api{

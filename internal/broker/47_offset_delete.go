@@ -48,7 +48,7 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *RequestContext, r km
 	return resp, err
 }
 
-// deleteOffsets deletes what the client may delete.
+// deleteOffsets deletes the offsets that the client may delete.
 func (b *Broker) deleteOffsets(ctx context.Context, rc *RequestContext, may permit, req *kmsg.OffsetDeleteRequest) (*kmsg.OffsetDeleteResponse, error) {
 	answer, err := b.fromCoordinator(ctx, rc, may, req.Group, b.cfg.RequestTimeout, req)
 	if answer != nil {

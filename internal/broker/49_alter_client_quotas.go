@@ -87,7 +87,7 @@ func quotaRank(kind string) int {
 	return len(parts)
 }
 
-// quotaChanges reads what is asked for an entity, and adds the entity to seen.
+// quotaChanges reads the changes requested for an entity, and adds the entity to seen.
 func quotaChanges(in *kmsg.AlterClientQuotasRequestEntry, seen map[quota.Entity]bool) ([]quota.Change, error) {
 	e, err := quotaEntity(in.Entity)
 	if err != nil {

@@ -16,9 +16,9 @@ import (
 
 // DescribeProducers (key 61), 0. KIP-664.
 //
-// Every replica answers from what it has applied, as in Kafka. In one-address mode this node asks
-// the leader. The timestamp is the largest in the producer's last batch, or -1 if an earlier
-// release of Chronik applied that batch.
+// Every replica answers from its applied state, as in Kafka. In one-address mode this node asks the
+// leader. The timestamp is the largest in the producer's last batch, or -1 if an earlier release of
+// Chronik applied that batch.
 
 func init() {
 	serve(api{

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// A request is authorised once, on the node that the client is connected to. What that node asks of
-// others on the client's behalf is not checked again, because nodes trust each other.
+// A request is authorised once, on the node that the client is connected to. That node's requests
+// to others on the client's behalf are not checked again, because nodes trust each other.
 
 // need is a permission that an API asks for: an operation on resources of a type. The API's handler
 // checks it for each resource that a request names.
@@ -31,10 +31,10 @@ func (a *api) checkAccess(p *auth.Policy) error {
 	return nil
 }
 
-// free is the access of an API that everyone may use who may connect.
+// free is the access of an API that every connected client may use.
 var free = []need{}
 
-// caller is who makes the requests of a connection.
+// caller is the client that makes the requests of a connection.
 type caller struct {
 	principal auth.Principal
 	host      netip.Addr
@@ -62,8 +62,8 @@ type resource struct {
 // up each time.
 const maxKept = 512
 
-// operations returns what the caller may do to a resource. For a resource that is used again and
-// again this costs one lookup, however many ACLs there are.
+// operations returns the operations that the caller may perform on a resource. For a resource that
+// is used again and again this costs one lookup, however many ACLs there are.
 func (c *caller) operations(p *auth.Policy, kind auth.ResourceType, name string) auth.Operations {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -118,8 +118,8 @@ func (s settings) superUsers() map[auth.Principal]bool {
 	return auth.ParseSuperUsers(s.super + ";" + s.static)
 }
 
-// Super says whether somebody is a super user, of the cluster or on this node. It does not matter
-// whether ACLs apply.
+// Super says whether a principal is a super user, of the cluster or on this node. It does not
+// matter whether ACLs apply.
 func (b *Broker) Super(p auth.Principal) bool {
 	return b.accessSettings(b.cfg.Cluster.Image()).superUsers()[p]
 }
@@ -183,7 +183,8 @@ func (b *Broker) logDecision(rc *RequestContext, allowed bool, op auth.Operation
 	}
 }
 
-// sees is may without a line in the log, for lists that leave out what the client may not see.
+// sees is may without a line in the log, for lists that leave out the resources that the client may
+// not see.
 func (b *Broker) sees(rc *RequestContext, op auth.Operation, kind auth.ResourceType, name string) bool {
 	p := rc.policy
 	return p == nil || p.Trial || rc.who.operations(p, kind, name).Has(op)
@@ -208,7 +209,7 @@ func (b *Broker) topicsSeenBy(rc *RequestContext) func(topic string) bool {
 	}
 }
 
-// loggedOut says whether the client has logged in as a user who was deleted since.
+// loggedOut says whether the client has logged in as a user that was deleted since.
 func (b *Broker) loggedOut(rc *RequestContext) bool {
 	return rc.who != nil && rc.who.user != "" && !b.cfg.Cluster.Image().Users.Has(rc.who.user)
 }
@@ -228,8 +229,8 @@ func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (permit, e
 	return permit{}, kerr.ClusterAuthorizationFailed
 }
 
-// mayProduceIdempotently says whether the client may get a producer id: everyone may who may write
-// to some topic (KIP-679).
+// mayProduceIdempotently says whether the client may get a producer id: permission to write to any
+// topic is enough (KIP-679).
 func (b *Broker) mayProduceIdempotently(rc *RequestContext) bool {
 	p := rc.policy
 	return p == nil || b.sees(rc, auth.IdempotentWrite, auth.Cluster, auth.ClusterName) || p.AllowedOnAny(rc.who.principal, rc.who.host, auth.Write, auth.Topic) ||
@@ -329,9 +330,9 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (settings, error
 	return b.accessSettings(&next), nil
 }
 
-// checkLockOut refuses a change of the configs that say who may do what by a client that is no
-// super user itself while ACLs are enforced, because it could make itself one, and one after which
-// the client could not take the change back.
+// checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,
+// it refuses any change by a client that is not a super user, because the client could make itself
+// one. It also refuses a change that the client could not take back afterwards.
 func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.who == nil {
 		return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// This file has what the APIs of ACLs and users share. ACLs can be described and changed while they
-// are enforced or on trial.
+// This file has the code that the APIs of ACLs and users share. ACLs can be described and changed
+// while they are enforced or on trial.
 
 // errNoAuthorizer refuses every ACL that should be created or deleted while ACLs are off.
 var errNoAuthorizer = coded(kerr.SecurityDisabled, "No Authorizer is configured.")

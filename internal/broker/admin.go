@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// This file has what the APIs share that change the cluster's metadata.
+// This file has the shared code of the APIs that change the cluster's metadata.
 
 // maxAdminWait bounds an admin request, even if the client allows more time.
 const maxAdminWait = 5 * time.Minute

@@ -39,7 +39,7 @@ func (b *Broker) checkAnswerSize(rc *RequestContext, n int64) error {
 	return nil
 }
 
-// releaseAbove releases what was reserved beyond n bytes.
+// releaseAbove releases the memory reserved beyond n bytes.
 func (b *Broker) releaseAbove(rc *RequestContext, n int64) {
 	if over := rc.held - n; over > 0 {
 		rc.held = n

@@ -11,8 +11,8 @@ import (
 )
 
 // Handler answers one request on the connection's writer goroutine. It may wait, bounded by ctx and
-// by what the request says. It returns nil, nil when the request gets no answer, and an error only
-// to close the connection.
+// by the request's own timeout. It returns nil, nil when the request gets no answer, and an error
+// only to close the connection.
 type Handler func(b *Broker, ctx context.Context, rc *RequestContext, req kmsg.Request) (kmsg.Response, error)
 
 // Starter is the first stage of an API whose requests must take effect in order. It runs on the

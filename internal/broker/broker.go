@@ -33,7 +33,7 @@ type ListenerConfig struct {
 	Port       int32 // 0 means the port that the listener is bound to
 }
 
-// Config has what a Broker needs. Partitions, Controller, Cluster and Forwarder are required.
+// Config configures a Broker. Partitions, Controller, Cluster and Forwarder are required.
 type Config struct {
 	Partitions Partitions
 	Controller Controller
@@ -41,7 +41,7 @@ type Config struct {
 	Forwarder  Forwarder
 	Clock      clock.Clock
 	Logger     *slog.Logger
-	// Audit takes what clients may not do; by default it writes to Logger.
+	// Audit takes the refusals of clients; by default it writes to Logger.
 	Audit *auth.Audit
 	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
 	// Nil disables the mechanism.
@@ -112,7 +112,7 @@ type Config struct {
 	// (current.go).
 	PermissionAge time.Duration
 	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests,
-	// before it tells clients who leads; default 5 s.
+	// before it tells clients the new leader; default 5 s.
 	LeaderChangeAge time.Duration
 	// LeaderWait is how long produced batches wait for the next leader of their partition; default
 	// 3 s.
@@ -123,7 +123,7 @@ type Config struct {
 	ProduceBytes, ForwardBytes int
 }
 
-// RequestContext is what a handler knows about a request besides its body.
+// RequestContext is a handler's information about a request besides its body.
 type RequestContext struct {
 	Key, Version int16
 	ClientID     *string
@@ -137,8 +137,8 @@ type RequestContext struct {
 	FromPeer bool
 	// Received is when the last byte of the request arrived.
 	Received time.Time
-	// who makes the request, and policy says what is allowed. They are nil if another node asks,
-	// and policy is nil while ACLs are off.
+	// who is the client that makes the request, and policy holds the permissions. They are nil if
+	// another node asks, and policy is nil while ACLs are off.
 	who    *caller
 	policy *auth.Policy
 
@@ -147,7 +147,7 @@ type RequestContext struct {
 	held       int64  // bytes of Broker.answers that the answer holds
 
 	timed bool          // the client has a quota for the time of its requests
-	busy  time.Duration // what the request has taken of a processor, if timed
+	busy  time.Duration // the request's processor time, if timed
 	wait  time.Duration // how long the client must wait, because it has used up a quota
 
 	unanswered bool // the connection ends without an answer (leaveUnanswered)

@@ -18,7 +18,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// This file has what the APIs share that describe or change configs of topics, brokers and groups.
+// This file has the shared code of the APIs that describe or change configs of topics, brokers and
+// groups.
 
 // staticConfigs is implemented by a Cluster that knows the configs this node was started with, by
 // their names in Kafka (config.Node.Static). With another Cluster no config has SourceStatic.

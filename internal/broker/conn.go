@@ -47,18 +47,18 @@ type conn struct {
 	isNew  quota.Limit  // the quota for new connections from the client's address; zero once this connection is counted
 }
 
-// What server.Login, server.Begin and server.Finish describe.
+// The function types that server.Login, server.Begin and server.Finish describe.
 type (
 	loginFunc  = func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 	beginFunc  = func(ctx context.Context, key, version int16, rest []byte) (finish finishFunc, quick bool, err error)
 	finishFunc = func(ctx context.Context) (parts []payload.Part, release func(), err error)
 )
 
-// Connect starts a connection; it implements server.Handler. begin is called on one goroutine. What
-// it returns is called in the same order, on that goroutine or on another.
+// Connect starts a connection; it implements server.Handler. begin is called on one goroutine. The
+// functions that it returns are called in the same order, on that goroutine or on another.
 //
-// login is not nil on a SASL listener: it takes what the client sends until it has logged in. hold
-// is called before each frame is read, and waits while the client has used up a quota.
+// login is not nil on a SASL listener: it takes the client's frames until the client has logged in.
+// hold is called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{
 		Connection: client, b: b, id: b.connIDs.Add(1), mode: b.listenerMode(client.Listener),
@@ -172,7 +172,7 @@ type call struct {
 	rc     RequestContext
 	req    kmsg.Request
 	handle Handler                                      // nil if the API has a Starter
-	second func(context.Context) (kmsg.Response, error) // what the Starter returned
+	second func(context.Context) (kmsg.Response, error) // the Starter's second stage
 	size   int64                                        // bytes held of Broker.decoded
 	quick  bool                                         // the second stage waits for nothing
 }
@@ -247,7 +247,7 @@ type walked struct {
 }
 
 const (
-	// elementBytes is about what an element of an array takes once it is decoded.
+	// elementBytes is the approximate size of an element of an array once it is decoded.
 	elementBytes = 200
 	// decodedMin is the size from which requests and answers count. Smaller ones are bounded by the
 	// number of requests in flight.
@@ -333,8 +333,8 @@ func (e *encoded) free() {
 	}
 }
 
-// encode returns what follows the correlation id of a response. release must be called when it has
-// been sent.
+// encode returns the bytes after the correlation id of a response. release must be called when it
+// has been sent.
 func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
 	e, ok := buffers.Get().(*encoded)
 	if !ok {
@@ -372,8 +372,8 @@ type drainState struct {
 // Drain makes long polls answer at once, because the server stops. It may be called twice.
 func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
 
-// Close waits for the batches that other nodes have forwarded, and for what the broker does by
-// itself. Partitions must be closed after it.
+// Close waits for the batches that other nodes have forwarded, and for the broker's background
+// work. Partitions must be closed after it.
 func (b *Broker) Close() {
 	b.current.close()
 	b.txnCalls.close()

@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// The console makes ordinary requests of Kafka's protocol for the person who uses it. They have no
+// The console makes ordinary requests of Kafka's protocol for the person using it. They have no
 // socket: the node that serves the page answers them itself, or sends them to the node that they
 // are for. Either node checks the person's permissions.
 
@@ -52,9 +52,9 @@ func consoleEndpoint(n *metadata.Node) metadata.Endpoint {
 	return metadata.Endpoint{Listener: ConsoleListener, Host: fmt.Sprintf("%d@%s", n.ID, e.Host), Port: cmp.Or(e.Port, 1)}
 }
 
-// AnswerConsole has a node answer a request of the person in as, who is a user that has logged in,
-// the owner of a certificate, or anonymous. The request has the form of Kafka's protocol, without
-// its size, and so has the answer.
+// AnswerConsole has a node answer a request of the person in as: a user that has logged in, the
+// owner of a certificate, or anonymous. The request has the form of Kafka's protocol, without its
+// size, and so has the answer.
 func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error) {
 	as.Listener = ConsoleListener
 	if node == b.cfg.Cluster.NodeID() {

@@ -12,7 +12,7 @@ import (
 
 // A node that is cut off from the others does not hear that a permission was taken away. So it
 // decides requests only while it knows that its metadata is recent: it asks the leader of the
-// metadata group, which has a majority confirm that it leads. Whatever was decided before the
+// metadata group, which has a majority confirm that it leads. Every decision from before the
 // question is in the metadata then, and counts on every node Config.PermissionAge later at the
 // latest. This holds without any message from the node that makes a change.
 //

@@ -51,7 +51,7 @@ type Partition interface {
 	Barrier(done func(error))
 	// Fetch reads committed batches from the local log, without a Raft step. The records are in
 	// req.Buf if its capacity is large enough, otherwise in new memory. They belong to the caller,
-	// who may change the memory and use it again.
+	// which may change the memory and use it again.
 	Fetch(req FetchRequest) (FetchResult, error)
 	// ListOffset answers ListOffsets for one timestamp, which may be a special one. It returns -1,
 	// -1, -1 and no error if there is no such offset. With committed the log ends at the last
@@ -102,7 +102,7 @@ type Quorum interface {
 	Progress(done func(term uint64, all []multiraft.Progress, err error))
 }
 
-// Cluster is what this node knows about the cluster.
+// Cluster is this node's view of the cluster.
 type Cluster interface {
 	// NodeID returns the id of this node.
 	NodeID() int32
@@ -112,9 +112,9 @@ type Cluster interface {
 	// that is unknown.
 	ImageIndex(node int32) uint64
 	// Leader returns the last known leader of a Raft group and its epoch, which is the Raft term.
-	// It knows them from the local replica, or from what leaders tell other nodes. node is -1 if no
-	// leader is known. The epoch never goes back and is never the term of a mere candidate
-	// (docs/raft.md, rule 23).
+	// It knows them from the local replica, or from the gossip of leaders. node is -1 if no leader
+	// is known. The epoch never goes back and is never the term of a mere candidate (docs/raft.md,
+	// rule 23).
 	Leader(raftGroup uint64) (node int32, epoch int32)
 	// Live says whether this node can reach a node, as far as it knows. It is true for this node.
 	Live(node int32) bool

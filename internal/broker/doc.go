@@ -13,8 +13,8 @@
 // package knows Kafka's error codes (errors.go).
 //
 // An API's file has everything that is particular to the API: its versions, the shape of its
-// requests, its rules and its handler. To add an API, add such a file and its test. What several
-// APIs use is in
+// requests, its rules and its handler. To add an API, add such a file and its test. Code that
+// several APIs use is in
 //   - shared.go: topics, partitions, leaders and errors;
 //   - admin.go: requests that change the cluster's metadata;
 //   - configs.go: configs of topics, brokers and groups;
@@ -23,8 +23,8 @@
 //     from them;
 //   - answers.go: the memory of large answers.
 //
-// To read the package, begin with api.go, which says what an API is, and conn.go, which takes a
-// request through both stages. 12_heartbeat.go is a small API. The two large ones have more files:
+// To read the package, begin with api.go, which defines an API, and conn.go, which takes a request
+// through both stages. 12_heartbeat.go is a small API. The two large ones have more files:
 // resend.go belongs to Produce, and fetch_*.go and nearest.go belong to Fetch.
 //
 // Three packages below have no API in them:

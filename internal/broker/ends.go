@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// PartitionEnd is a partition, and what was found out about it.
+// PartitionEnd is a partition with the offsets that were found for it.
 type PartitionEnd struct {
 	Topic     string
 	Partition int32
@@ -71,7 +71,7 @@ func (b *Broker) askEnds(ctx context.Context, img *metadata.Image, node int32, t
 	}
 	answer, err := b.askPeer(ctx, ownPermit, node, req)
 	if err != nil {
-		return // what is known of the local replicas remains
+		return // the offsets of the local replicas remain
 	}
 	for _, t := range answer.(*kmsg.OffsetForLeaderEpochResponse).Topics {
 		ends := topics[t.Topic]

@@ -108,7 +108,7 @@ func (op *fetchOp) awaited(r *fetchRead) int64 {
 	return r.local.Readable(op.committed)
 }
 
-// judge decides what the last read means for the wait, by the rules at the top of this file.
+// judge decides how the last read affects the wait, by the rules at the top of this file.
 func (op *fetchOp) judge() {
 	op.urgent, op.repeats = false, false
 	anyExists := false // some partition exists, and can be waited for

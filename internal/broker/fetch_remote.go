@@ -221,7 +221,7 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 				end = p.LastStableOffset
 			}
 			r.res.More = fetchedEnd(r.res.Records) < end && len(r.res.Records) > 0
-			if rf.op.starved { // A node sends its first batch whatever the limit.
+			if rf.op.starved { // A node sends its first batch even if it exceeds the limit.
 				r.res.Records, r.res.Aborted = nil, nil
 			}
 		}
@@ -231,7 +231,7 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 
 // hold counts the records of a node, instead of those that it sent before. Other fetches may have
 // taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
-// fetch's first batch is kept whatever its size (KIP-74).
+// fetch's first batch is kept regardless of its size (KIP-74).
 func (rf *remoteFetch) hold(node int32) {
 	op, size, at := rf.op, 0, 0 // at is the node's first read with records
 	for _, i := range rf.parts[node] {
@@ -262,7 +262,7 @@ func (rf *remoteFetch) hold(node int32) {
 	op.b.fetchHeld.Release(int64(free)) // negative for a first batch that did not fit
 }
 
-// fitRemote cuts the records of another node to what is left of the response's limit. Each node was
+// fitRemote cuts the records of another node to the rest of the response's limit. Each node was
 // told the full limit.
 func (op *fetchOp) fitRemote(r *fetchRead) {
 	left := max(op.wanted-op.bytes, 0)

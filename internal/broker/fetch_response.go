@@ -30,8 +30,8 @@ const fetchPooledMax = 8 << 20
 const fetchPooledParts = 4
 
 // hold counts the memory of the records that were read. It returns the records, which it may have
-// copied to memory of their own size. If the read needed a larger buffer, that one goes to the pool
-// later.
+// copied to memory of their own size. If the read needed a larger buffer, that buffer goes to the
+// pool later.
 func (op *fetchOp) hold(r *fetchRead, records []byte) []byte {
 	if r.buf != nil {
 		op.buffers++

@@ -28,7 +28,7 @@ const (
 // Kafka's min.incremental.fetch.session.eviction.ms.
 const sessionIdle = 2 * time.Minute
 
-// fetchPart is one partition of a fetch, with what its session remembers of the last answer.
+// fetchPart is one partition of a fetch, with its session's record of the last answer.
 type fetchPart struct {
 	partKey
 	offset           int64
@@ -82,7 +82,7 @@ func newSessionCache(clk clock.Clock, sessions, parts int, m *metrics) *sessionC
 	return &sessionCache{clk: clk, maxSessions: sessions, maxParts: parts, metrics: m, byID: map[int32]*session{}}
 }
 
-// plan is what one fetch should read.
+// plan lists the partitions that one fetch should read.
 type plan struct {
 	parts       []fetchPart // copies
 	session     *session    // nil if there is none
@@ -215,7 +215,7 @@ func nextEpoch(e int32) int32 {
 	return e + 1
 }
 
-// answered remembers what the answer said, and moves partitions with records behind the others.
+// answered records the answer in the session, and moves partitions with records behind the others.
 func (s *session) answered(reads []fetchRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,7 +227,7 @@ func (s *session) answered(reads []fetchRead) {
 			continue
 		}
 		if p.reported = r.toReport(); r.err != nil {
-			p.hw, p.logStart = -1, -1 // the next answer includes the partition whatever it says
+			p.hw, p.logStart = -1, -1 // the next answer includes the partition even if nothing has changed
 			continue
 		}
 		p.hw, p.logStart = r.res.HighWatermark, r.res.LogStart

@@ -20,8 +20,8 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// This file has what the APIs of consumer groups share: they find the coordinator of a group, and
-// wait for it.
+// This file has the code that the APIs of consumer groups share: they find the coordinator of a
+// group, and wait for it.
 
 // InternalTopic returns how an internal topic is to be created. ok is false while the cluster has
 // too few nodes for the replicas.
@@ -209,8 +209,8 @@ func (b *Broker) fromLeader(ctx context.Context, rc *RequestContext, may permit,
 	}
 }
 
-// memberRequest is fromCoordinator for the requests of a group's members, who need to read the
-// group.
+// memberRequest is fromCoordinator for the requests of a group's members, which need permission to
+// read the group.
 func (b *Broker) memberRequest(ctx context.Context, rc *RequestContext, id string, bound time.Duration, req kmsg.Request) (answer kmsg.Response, err error) {
 	may := b.permit(rc, auth.Read, auth.Group, id)
 	if !may.given {

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// complaintInterval is how often one kind of refusal is logged at most. Clients repeat what was
-	// refused, and choose how often.
+	// complaintInterval is how often one kind of refusal is logged at most. Clients repeat refused
+	// requests, and choose how often.
 	complaintInterval = 10 * time.Second
-	// loggedNames and loggedName bound what a line has of the names that clients send.
+	// loggedNames and loggedName bound the number and length of the names from clients in a line.
 	loggedNames = 10
 	loggedName  = 200
 	// maxLoggedValue bounds the bytes of a config's value.
@@ -77,7 +77,7 @@ func (b *Broker) missingForTransaction(rc *RequestContext, id, topic string, par
 		"id", shortName(id), "client", shortName(clientID(rc)), "host", clientHost(rc))
 }
 
-// changedTopics logs what a client has done to topics, in one line.
+// changedTopics logs a client's change of topics, in one line.
 func (b *Broker) changedTopics(rc *RequestContext, what string, names []string) {
 	if len(names) == 0 {
 		return

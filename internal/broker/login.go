@@ -32,7 +32,7 @@ const (
 	// maxLoginFrames bounds how often a client may try the patience of this node. Logging in takes
 	// four frames at most.
 	maxLoginFrames = 16
-	// loginDelay is how long a refused client waits for the answer, whatever the reason was, so
+	// loginDelay is how long a refused client waits for the answer after any kind of refusal, so
 	// that guessing passwords takes time and the time says nothing.
 	loginDelay = 100 * time.Millisecond
 	// minBetweenLogins is the shortest time between two logins on one connection.
@@ -48,7 +48,7 @@ type loginState struct {
 	frames    int
 	mechanism string // empty before SaslHandshake
 	bare      bool   // tokens come without a request around them
-	claimed   string // who the client says it is; empty if it has not said so
+	claimed   string // the name that the client claims; empty if it has sent none
 	scram     *auth.SCRAM
 	badToken  bool // the client has been told that its token is refused
 }
@@ -201,7 +201,7 @@ func (c *conn) attempt() auth.Attempt {
 }
 
 // logRefusal logs why a client could not log in, or may not go on without logging in again. The
-// error may say what a stranger must not know; the client is not told it.
+// error may have details that a stranger must not know; the client is not told it.
 func (c *conn) logRefusal(ctx context.Context, claimed string, why error) {
 	if ctx.Err() != nil || errors.Is(why, errBadToken) {
 		return // the node stops, or the log has the reason
@@ -214,7 +214,7 @@ func (c *conn) logRefusal(ctx context.Context, claimed string, why error) {
 }
 
 // invalidToken is the answer to a token that is refused (RFC 7628, section 3.2.2). It is the same
-// whatever is wrong with the token.
+// for every fault of the token.
 const invalidToken = `{"status":"invalid_token"}`
 
 // bearer takes a message of OAUTHBEARER, and returns when the token expires. A bad token is

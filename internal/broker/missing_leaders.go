@@ -132,7 +132,7 @@ func (l *missingLeaders) wait(img *metadata.Image, raftGroups []uint64, now time
 	return waitFor, until
 }
 
-// existing returns what is remembered of Raft groups that still exist.
+// existing returns the entries of Raft groups that still exist.
 func (l *missingLeaders) existing(img *metadata.Image) map[uint64]missingLeader {
 	out := map[uint64]missingLeader{}
 	for g, v := range l.m {

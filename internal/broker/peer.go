@@ -24,7 +24,7 @@ func (b *Broker) askPeer(ctx context.Context, may permit, node int32, req kmsg.R
 	return b.ask(ctx, may, node, nil, req)
 }
 
-// askPeerAs is askPeer for an API whose answer depends on who the client is.
+// askPeerAs is askPeer for an API whose answer depends on the client's identity.
 func (b *Broker) askPeerAs(ctx context.Context, rc *RequestContext, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
 	client := &proxy.Client{ID: clientID(rc), Host: clientHost(rc)}
 	if req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && rc.who != nil && b.HidesTopics() && b.cfg.Cluster.Image().Secured() {
@@ -128,7 +128,7 @@ func (b *Broker) produceForwarded(f *proxy.Batch, followsFailure bool, done func
 		notLeader("an earlier batch of the same connection failed")
 		return
 	}
-	// A batch for an earlier term may have been overtaken by what its client sent since.
+	// A batch for an earlier term may have been overtaken by batches that its client sent since.
 	if st := p.Status(); !st.IsLeader || int32(st.Term) != f.Epoch {
 		notLeader(fmt.Sprintf("the batch was forwarded to the leader of epoch %d, which does not lead any more", f.Epoch))
 		return

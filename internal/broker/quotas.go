@@ -19,7 +19,7 @@ import (
 // Quotas hold for each node, and a request counts on the one that the client is connected to.
 
 // pause is the time until which a connection is not read. It has the reading of the monotonic
-// clock: somebody may set the other one back by an hour.
+// clock: an operator may set the wall clock back by an hour.
 type pause struct{ until atomic.Pointer[time.Time] }
 
 func (p *pause) extend(to time.Time) {
@@ -108,13 +108,13 @@ func (rc *RequestContext) owes(k quota.Kind) time.Duration {
 	return rc.conn.b.budgets.Wait(rc.conn.b.cfg.Clock.Now(), k, l)
 }
 
-// mostRequestDelay bounds what a client waits because of the time that its requests have taken, as
-// in Kafka.
+// mostRequestDelay bounds how long a client waits because of the time that its requests have taken,
+// as in Kafka.
 const mostRequestDelay = time.Second
 
 // begin returns when work for a request begins, and work counts it, if the client has a quota for
-// that. What a request waits for is no work, and neither is what other nodes and other goroutines
-// do for it.
+// that. Waiting does not count, and neither does the work of other nodes and other goroutines for
+// the request.
 func (rc *RequestContext) begin() (t time.Time) {
 	if rc.timed {
 		t = rc.conn.b.cfg.Clock.Now()
@@ -135,7 +135,7 @@ func (rc *RequestContext) rest(since time.Time) {
 	}
 }
 
-// spendTime counts what a request has taken of a processor.
+// spendTime counts a request's processor time.
 func (rc *RequestContext) spendTime() {
 	if l := rc.limit(quota.RequestTime); rc.timed && l.Rate > 0 {
 		b := rc.conn.b
@@ -168,8 +168,8 @@ func (rc *RequestContext) mayMutate(strict int16) error {
 	return nil
 }
 
-// limitFetch bounds the bytes of a fetch by what the client has left. If that is nothing, it gets
-// an answer without records.
+// limitFetch bounds the bytes of a fetch by the client's remaining quota. If none remains, the
+// client gets an answer without records.
 func (op *fetchOp) limitFetch() {
 	l := op.rc.limit(quota.FetchRate)
 	if l.Rate == 0 {

@@ -63,7 +63,7 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 	for _, i := range todo {
 		s := &c.slots[i]
 		s.to.Node, s.to.Epoch = c.b.cfg.Cluster.Leader(s.part.Group)
-		s.incarnation = c.b.incarnations.Next() // the leader's node refuses what follows on the broken route
+		s.incarnation = c.b.incarnations.Next() // the leader's node refuses later batches on the broken route
 		s.records = bytes.Clone(s.records)      // the old ones may still be on their way to a follower, in an entry that was not committed
 		copy(s.records, s.header[:])
 		c.send(ctx, i, true)

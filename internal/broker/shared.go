@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// This file has what many APIs use.
+// This file has the code that many APIs use.
 
 // findTopic returns a topic by its id, or by its name in versions without topic ids.
 func findTopic(img *metadata.Image, byID bool, name string, id [16]byte) (*metadata.Topic, *kerr.Error) {
@@ -144,7 +144,7 @@ const (
 	operationsNotAsked = math.MinInt32
 )
 
-// topicKey identifies a topic as a request names it, to find what is named twice.
+// topicKey identifies a topic as a request names it, to find topics that are named twice.
 type topicKey struct {
 	name string
 	id   [16]byte
@@ -263,7 +263,7 @@ func (b *Broker) adminController(img *metadata.Image, mode ListenerConfig) int32
 	return -1
 }
 
-// unique returns ids without repetitions: what is asked twice is answered once.
+// unique returns ids without repetitions: an id that is named twice is answered once.
 func unique(ids []string) []string {
 	seen := make(map[string]bool, len(ids))
 	out := make([]string, 0, len(ids))

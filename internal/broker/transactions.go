@@ -207,8 +207,8 @@ func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(e
 	}
 }
 
-// confirmDeleted returns nil if the cluster's current metadata has no such partition. What this
-// node knows may be old.
+// confirmDeleted returns nil if the cluster's current metadata has no such partition. This node's
+// image may be old.
 func (b *Broker) confirmDeleted(p txn.Partition) error {
 	ctx, cancel := clock.WithTimeout(b.txnCalls.ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()

@@ -54,7 +54,7 @@ type Pass interface {
 	// Step continues by about this many bytes. The pass has ended when done is true or an error is
 	// returned.
 	Step(bytes int64) (done bool, err error)
-	// Progress returns what has been done so far.
+	// Progress returns the work done so far.
 	Progress() compact.Progress
 	// Abort ends the pass early.
 	Abort()

@@ -75,7 +75,7 @@ func (v *View) Step() (more bool) {
 // HandleGossip takes a KindLeaders body from a peer.
 //
 // The first gossip from a peer since it connected has everything sent to it once more. The peer may
-// have been starting when it was told before: then it can be reached, but drops what it receives.
+// have been starting when it was told before: then it can be reached, but drops incoming messages.
 // Every node's first Step tells all its peers something, so this is noticed.
 func (v *View) HandleGossip(from int32, body []byte) error {
 	index, leads, err := decodeGossip(body)

@@ -9,7 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// Observer is what the judgement about partitions needs to know of the other nodes. A View does.
+// Observer provides the facts about other nodes that the judgement of partitions needs. A View is
+// one.
 type Observer interface {
 	// Leader is View.Leader.
 	Leader(raftGroup uint64) (node, epoch int32)
@@ -76,7 +77,7 @@ type Suffering struct {
 	Missing []int32
 }
 
-// String says in a line what a partition lacks.
+// String describes a partition's missing leader or replicas in one line.
 func (s Suffering) String() string {
 	text := fmt.Sprintf("%s-%d: no leader", s.Topic, s.Partition)
 	if s.Leader >= 0 {
@@ -180,8 +181,8 @@ func lacksReplica(o Observer, img *metadata.Image, p *metadata.Partition) bool {
 	return false
 }
 
-// snapshot is an Observer that asks once who is alive, because there are many partitions and few
-// nodes.
+// snapshot is an Observer that asks once which nodes are alive, because there are many partitions
+// and few nodes.
 type snapshot struct {
 	Observer
 	live map[int32]bool

@@ -14,8 +14,8 @@ import (
 )
 
 // Leaders know which replicas lack records (multiraft.Config.OnLag), and nodes tell each other, so
-// that every node can say which replicas are in sync. Each node sends the whole list of what lags
-// behind it, because it is empty nearly always.
+// that every node can say which replicas are in sync. Each node sends the whole list of the
+// replicas that lag behind it, because it is empty nearly always.
 
 const (
 	// lagPause is the time between two lists, since thousands of partitions may catch up at the
@@ -34,7 +34,7 @@ func (v *View) ObserveLag(r *multiraft.Replica, nodes []int32) {
 	v.setLag(r.GroupID(), nodes)
 }
 
-// setLag records who lags behind this node. mu is held.
+// setLag records which replicas lag behind this node. mu is held.
 func (v *View) setLag(raftGroup uint64, nodes []int32) {
 	own := v.lagging[v.self]
 	if len(nodes) == 0 && own[raftGroup] == nil {
@@ -68,7 +68,7 @@ func (v *View) Lags(raftGroup uint64, node int32) bool {
 	return ok && slices.Contains(v.lagging[l.node][raftGroup], node)
 }
 
-// RunLag tells the peers who lags behind this node, until ctx ends.
+// RunLag tells the peers which replicas lag behind this node, until ctx ends.
 func (v *View) RunLag(ctx context.Context) {
 	for {
 		if _, err := clock.Recv(v.clk, ctx, v.lagWake); err != nil {
@@ -102,8 +102,8 @@ func (v *View) HandleLag(from int32, body []byte) error {
 	return nil
 }
 
-// encodeLag encodes who lags: the version, and the number of Raft groups, then for each, by
-// ascending id: its id, the number of nodes, and those. All but the version are uvarints.
+// encodeLag encodes the lagging replicas: the version, and the number of Raft groups, then for
+// each, by ascending id: its id, the number of nodes, and those. All but the version are uvarints.
 func encodeLag(lagging map[uint64][]int32) []byte {
 	groups := slices.Sorted(maps.Keys(lagging))
 	groups = groups[:min(len(groups), maxLagging)]

@@ -30,8 +30,8 @@ func (r *Releases) Unproven(nodes []int32) (out []int32) {
 	return out
 }
 
-// Observe takes what a peer says when it connects. It returns nil always: no peer is refused for
-// its release.
+// Observe takes the information that a peer sends when it connects. It returns nil always: no peer
+// is refused for its release.
 func (r *Releases) Observe(peer transport.PeerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,7 +13,7 @@ const ReportMethod uint16 = 0x0302
 // varint of milliseconds since 1970.
 const TimeMethod uint16 = 0x0303
 
-// Report is what a node tells the controller of itself, for the balance of the cluster.
+// Report is a node's description of itself to the controller, for the balance of the cluster.
 type Report struct {
 	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.
 	DiskSize, DiskFree uint64
@@ -48,7 +48,7 @@ func (r *Report) Encode() []byte {
 
 var errReport = errors.New("a node's report does not decode")
 
-// DecodeReport decodes what Encode has returned. A later version may have more at the end.
+// DecodeReport decodes the output of Encode. A later version may have more at the end.
 func DecodeReport(b []byte) (*Report, error) {
 	if len(b) == 0 || b[0] < reportVersion {
 		return nil, errReport

@@ -1,7 +1,7 @@
-// Package cluster is what a node observes of the other nodes: who leads what, who can be reached,
-// how far each node's metadata has come, and which release it runs. Nodes learn this from their
-// Raft groups and from each other by gossip, so it may be out of date. It tells clients which node
-// to ask. Decisions are the Raft groups' own.
+// Package cluster holds a node's observations of the other nodes: the leader of each Raft group,
+// which nodes can be reached, how far each node's metadata has come, and which release it runs.
+// Nodes learn this from their Raft groups and from each other by gossip, so it may be out of date.
+// It tells clients which node to ask. Decisions are the Raft groups' own.
 package cluster
 
 import (
@@ -33,7 +33,8 @@ type Sender interface {
 // While a Raft group has no leader, its last one is named for up to successorWait, because an
 // election is shorter than that. After it, no leader is named, since a Raft group that has lost its
 // majority gets none. A local replica notices that a leadership has ended, and so does a node that
-// receives the complete list of what another node leads (see Refresh). The epoch stays.
+// receives the complete list of the Raft groups that another node leads (see Refresh). The epoch
+// stays.
 type View struct {
 	self   int32
 	images metadata.Source
@@ -52,7 +53,7 @@ type View struct {
 	// lagging has, by leader, the nodes whose replicas lack records, by Raft group.
 	lagging map[int32]map[uint64][]int32
 
-	// What this node tells its peers.
+	// The state that this node tells its peers.
 	leading   map[uint64]uint64 // the Raft groups that this node leads and serves, with their terms
 	unsent    map[uint64]uint64 // the part of leading that peers have not been told yet
 	sentIndex uint64            // this node's metadata index as peers were last told
@@ -225,7 +226,7 @@ func (v *View) PeerHangs(node int32, hangs bool) {
 	}
 }
 
-// notify wakes everybody who waits for a change of the View.
+// notify wakes every goroutine that waits for a change of the View.
 func (v *View) notify() {
 	close(v.changed)
 	v.changed = make(chan struct{})

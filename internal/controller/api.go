@@ -54,7 +54,8 @@ type TopicResult struct {
 	Err error
 }
 
-// ResourceType says what a configuration belongs to, numbered as in Kafka's protocol.
+// ResourceType is the kind of resource that a configuration belongs to, numbered as in Kafka's
+// protocol.
 type ResourceType int8
 
 // The resources that have configurations.
@@ -86,7 +87,7 @@ func (r Resource) String() string {
 	return fmt.Sprintf("resource %q of type %d", r.Name, r.Type)
 }
 
-// ConfigChange is what to do with one resource.
+// ConfigChange is the change requested for one resource.
 type ConfigChange struct {
 	Resource Resource
 	Ops      []config.Op

@@ -16,10 +16,10 @@ import (
 )
 
 // movesAtOnce is how many partitions get new replicas at a time. A node fills few at a time anyway,
-// and what waits can't be planned anew.
+// and a waiting move can't be planned again.
 const movesAtOnce = 16
 
-// balancing is what the leader remembers between two calls of Balance.
+// balancing is the leader's state between two calls of Balance.
 type balancing struct {
 	live    []int32
 	since   time.Time            // since when these nodes can be reached
@@ -59,7 +59,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	if !slices.Equal(leaving, b.leaving) {
 		b.leaving, b.rested = leaving, time.Time{}
 	}
-	// Who orders moves has something in mind, such as removing a node that is still there.
+	// An operator that orders moves has a goal, such as removing a node that is still there.
 	ordered := now.Sub(time.Unix(0, c.orderedAt.Load())) < c.cfg.ManualMovePause
 	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
 	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
@@ -106,7 +106,7 @@ func (c *Controller) leaving(img *metadata.Image, live []int32, now time.Time, a
 	return out
 }
 
-// tellStuck logs what can't leave a node, when that changes.
+// tellStuck logs the partitions that can't leave a node, when their list changes.
 func (c *Controller) tellStuck(stuck []string) {
 	text := ""
 	if len(stuck) > 0 {
@@ -128,8 +128,8 @@ func (c *Controller) reassignOwn(ctx context.Context, img *metadata.Image, all [
 	})
 }
 
-// decideOwn carries out what this node has planned from img, as the leader. Unlike a client's
-// request, it is not sent to the next leader, which plans by itself.
+// decideOwn carries out a request that this node has planned from img, as the leader. Unlike a
+// client's request, it is not sent to the next leader, which plans by itself.
 func (c *Controller) decideOwn(ctx context.Context, img *metadata.Image, a *controllerpb.Ask) (*controllerpb.Answer, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()

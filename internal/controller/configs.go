@@ -48,8 +48,8 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
 
-// configUpdate decides one resource: what is set and what is removed, as a difference to what is
-// set now.
+// configUpdate decides one resource: the configs to set and to remove, as a difference to the
+// current ones.
 func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Change) (*controllerpb.ConfigUpdate, *Error) {
 	res := Resource{Type: ResourceType(ch.Type), Name: ch.Resource}
 	u := &controllerpb.ConfigUpdate{}

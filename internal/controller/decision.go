@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// decision is what has been decided of a request. Its items are decided in order, in one round, or
-// in several if there are many. It is used by one goroutine at a time.
+// decision holds the results decided so far for a request. The request's items are decided in
+// order, in one round, or in several if there are many. It is used by one goroutine at a time.
 type decision struct {
 	id  uuid.UUID
 	ask *controllerpb.Ask
@@ -103,14 +103,14 @@ func (d *decision) findDups(key func(i int) string) {
 	}
 }
 
-// rollback drops what was decided since the last commit.
+// rollback drops the items decided since the last commit.
 func (d *decision) rollback() {
 	clear(d.ans.Items[d.committed:d.next])
 	d.next = d.committed
 }
 
-// commit marks what was decided as applied: the image of index contains it. It reports whether all
-// items are decided.
+// commit marks the decided items as applied: the image of index contains them. It reports whether
+// all items are decided.
 func (d *decision) commit(index uint64) bool {
 	d.committed = d.next
 	d.ans.Index = index

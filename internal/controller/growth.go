@@ -33,7 +33,7 @@ func Voters(nodes int) int {
 	return nodes
 }
 
-// growth is what the leader remembers between two calls of Grow, which alone uses it.
+// growth is the leader's state between two calls of Grow, which alone uses it.
 type growth struct {
 	away map[int32]time.Time // since when nodes can't be reached
 }
@@ -47,7 +47,7 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 		return nil
 	}
 	img := c.machine.Image()
-	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // what is drained gets nothing new
+	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // a node that is drained gets nothing new
 	if nodes := c.growth.voters(img, live, c.cfg.Clock.Now()); nodes != nil {
 		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}})
 		if err != nil {
@@ -134,8 +134,8 @@ func inNewRack(chosen, from []*metadata.Node) (best int) {
 	return best
 }
 
-// moreReplicas returns what gives each partition of a topic want replicas, as far as there are
-// nodes for them. Those that it has stay.
+// moreReplicas returns the reassignments that give each partition of a topic want replicas, as far
+// as there are nodes for them. Those that it has stay.
 func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (moves []Reassignment) {
 	t := img.Topics.At(topic)
 	if t == nil {

@@ -39,7 +39,7 @@ const (
 
 // lastAnswers has this node's answers to requests whose earlier attempts may still arrive, the
 // oldest first. The image marks only the items that have changed something. A late attempt would
-// decide the other items anew, and could delete a topic that was created after the answer.
+// decide the other items again, and could delete a topic that was created after the answer.
 type lastAnswers []lastAnswer
 
 type lastAnswer struct {

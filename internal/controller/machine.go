@@ -36,7 +36,7 @@ type Checkpointer interface {
 	CheckpointSynced(index, term uint64, state []byte, done func(error))
 }
 
-// MachineConfig is what a StateMachine needs. Zero selects the default of a limit.
+// MachineConfig configures a StateMachine. Zero selects the default of a limit.
 type MachineConfig struct {
 	Logger *slog.Logger
 	// Clock is the clock of Await. Nil selects the system's.

@@ -29,7 +29,7 @@ type spot struct {
 	live bool // it can be reached
 	// drains says that the node is to hold nothing, and gets a replica only if there is no other.
 	drains bool
-	// What the node holds in all, and of the topic that is being placed.
+	// The node's replicas and leaderships in all, and of the topic that is being placed.
 	replicas, leaders           int
 	topicReplicas, topicLeaders int
 }

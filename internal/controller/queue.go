@@ -96,7 +96,7 @@ type pending struct {
 //  2. The request is decided from the image, which has everything that was committed before. If
 //     nothing has to change, it is answered.
 //  3. The commands of all requests go into the log as one batch. The requests are answered once the
-//     log has said what became of it.
+//     log has reported the batch's outcome.
 //
 // Step returns whether more is ready now. It never blocks, and is called by one thread at a time.
 func (c *Controller) Step() (more bool) {
@@ -142,8 +142,8 @@ func (c *Controller) confirm() (more bool) {
 }
 
 // complete answers the requests of a batch or read that the log has answered. It puts back into the
-// queue what must be decided again, because the image has changed in between, and what has items
-// left to decide.
+// queue the requests that must be decided again, because the image has changed in between, and
+// those that have items left to decide.
 func (c *Controller) complete(p *pending) {
 	img := c.machine.Image()
 	var again []*request

@@ -109,7 +109,7 @@ func (r *round) olderNode() *Error {
 	return r.refuseOlder("users, ACLs and quotas")
 }
 
-// refuseOlder refuses what a node may not know because it runs an older release.
+// refuseOlder refuses a feature that a node may not know because it runs an older release.
 func (r *round) refuseOlder(what string) *Error {
 	if r.c.cfg.Current == nil {
 		return nil

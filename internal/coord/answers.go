@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// A node that is cut off does not know at once that another one coordinates in its place. What it
-// has in memory is then out of date, and "it is done already", "fenced" or "unknown" may be wrong.
-// So a State is reached through Ask only, and its answers leave the shard once a quorum has
-// confirmed, after the request came, that this node still coordinates:
+// A node that is cut off does not know at once that another one coordinates in its place. Its state
+// in memory is then out of date, and "it is done already", "fenced" or "unknown" may be wrong. So a
+// State is reached through Ask only, and its answers leave the shard once a quorum has confirmed,
+// after the request came, that this node still coordinates:
 //
 //   - A committed write of the shard confirms that. An answer that follows from a write of its own
 //     waits for nothing more.

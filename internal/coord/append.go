@@ -12,7 +12,7 @@ import (
 // Record is a record to be written. A nil value is a tombstone.
 type Record struct{ Key, Value []byte }
 
-// size is about what the record takes in a batch, in bytes.
+// size is the approximate size of the record in a batch, in bytes.
 func (r Record) size() int { return len(r.Key) + len(r.Value) + 32 }
 
 // compressedBytes is the size from which a batch is compressed. Large batches compress well: the
@@ -123,7 +123,7 @@ func (s *Shard) appended(began *run, base int64, err error, then func(base int64
 	}
 }
 
-// droppedError returns what a client is told of an append whose State has been dropped.
+// droppedError returns the client's error for an append whose State has been dropped.
 func droppedError(err error) error {
 	if err == nil {
 		return nil

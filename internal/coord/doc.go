@@ -3,17 +3,17 @@
 //
 // Each id that a coordinator manages (a group's, for example) belongs to one partition of the
 // topic, and the leader of that partition coordinates it. A Runtime has a Shard for each partition
-// of which this node has a replica, and does for it what every coordinator needs:
+// of which this node has a replica, and does the work for it that every coordinator needs:
 //
 //  1. When this node becomes the partition's leader, the shard creates an empty State and replays
 //     the log into it, in chunks (Runtime.Step). Requests get ErrLoading until that is done.
 //  2. Requests then run on the State one at a time, under the shard's lock (Ask). Their answers
 //     leave the shard once a quorum has confirmed that this node still coordinates.
-//  3. The State appends what must survive a change of leader (Shard.Append). An append is bound to
-//     the term whose log the State has read: if the leadership has left and returned in between,
-//     the log refuses it.
-//  4. If the outcome of an append is unknown, only the log can tell what it holds. The shard drops
-//     the State and replays the log into a new one.
+//  3. The State appends the records that must survive a change of leader (Shard.Append). An append
+//     is bound to the term whose log the State has read: if the leadership has left and returned in
+//     between, the log refuses it.
+//  4. If the outcome of an append is unknown, only the log can tell whether the append took place.
+//     The shard drops the State and replays the log into a new one.
 //  5. When the leadership ends, the State answers every request that still waits (State.Unloaded).
 //
 // Clients can change a State in their transactions (Transactional). Such a change is pending until

@@ -23,7 +23,7 @@ type load struct {
 // loadPause is how long a load waits after an error before it continues.
 const loadPause = time.Second
 
-// maxRecordBytes bounds what the records of a batch may decompress to.
+// maxRecordBytes bounds the decompressed size of a batch's records.
 const maxRecordBytes = 64 << 20
 
 // loadChunk reads and replays one chunk. It returns whether the load can continue at once.
@@ -41,8 +41,8 @@ func (s *Shard) loadChunk() (more bool) {
 			s.SetTimer(&s.retryLoad, s.loadAfter)
 			return false
 		}
-		// What earlier leaders committed is below the high watermark by the time this replica
-		// leads, and nothing else is written until the load is done.
+		// The records that earlier leaders committed are below the high watermark by the time this
+		// replica leads, and nothing else is written until the load is done.
 		l.next, l.end = s.run.log.Bounds()
 	}
 	if l.next < l.end {

@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/defaults"
 )
 
-// State is what a coordinator has in memory for one partition. A State is created for each replay
-// of the log. Its methods are called with the shard's lock held.
+// State is a coordinator's state in memory for one partition. A State is created for each replay of
+// the log. Its methods are called with the shard's lock held.
 type State interface {
 	// Replay applies a committed record. offset is the record's offset in the log, and a nil value
 	// is a tombstone. key and value are valid during the call only. If Replay returns an error, the

@@ -96,10 +96,10 @@ func (s *Shard) takeInbox() []func() {
 	return in
 }
 
-// unlock runs what is in the inbox, releases mu and sends the answers.
+// unlock runs the functions in the inbox, releases mu and sends the answers.
 //
 // It looks into the inbox again after it has released mu. Another goroutine may have posted a
-// function shortly before, when mu was still held, and then nobody else would run it.
+// function shortly before, when mu was still held, and then no other goroutine would run it.
 func (s *Shard) unlock() {
 	for {
 		for in := s.takeInbox(); len(in) > 0; in = s.takeInbox() {
@@ -156,7 +156,7 @@ func (s *Shard) ready() error {
 }
 
 // Reload drops the State and begins to replay the log into a new one. A State calls it when it does
-// not know what the log holds.
+// not know the log's contents.
 func (s *Shard) Reload() {
 	s.unload()
 	s.checkLeadership()

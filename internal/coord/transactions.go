@@ -18,7 +18,7 @@ type Transaction struct {
 //
 // A producer has one transaction at a time in a partition. Its records are pending until the log
 // has its marker. The first records may be missing, or all of them: the log may begin later, and
-// compaction removes what is out of date.
+// compaction removes outdated records.
 type Transactional interface {
 	State
 	// ReplayPending is Replay for a record of a producer's transaction.

@@ -2,7 +2,7 @@
 // log appends the data of one Raft group's entries to an extent. The partition links the same file
 // under the name of its next segment, and so need not write the records again.
 //
-// An extent has one of these states, and its methods refuse what the state does not allow:
+// An extent has one of these states, and its methods refuse calls that the state does not allow:
 //
 //	           Take             End              Release            Tidy
 //	(ready) ─────────► writing ─────► ended ──────────────► released ─────► the log's name is gone

@@ -99,7 +99,7 @@ func (f *File) Write(early bool) (n int64, err error) {
 		return 0, fmt.Errorf("write %s at %d: %w", f.name, from, err)
 	}
 	if early {
-		_ = f.f.StartWriteback(from, n) // a hint; the sync returns what goes wrong
+		_ = f.f.StartWriteback(from, n) // a hint; the sync returns any error
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -220,7 +220,7 @@ func (f *File) Open() (err error) {
 // Close ends Open.
 func (f *File) Close() {
 	if f.f != nil {
-		_ = f.f.Close() // what was written to it has been synced
+		_ = f.f.Close() // its data has been synced
 		f.f = nil
 	}
 }

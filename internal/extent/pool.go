@@ -49,7 +49,7 @@ const (
 // ErrAllTaken says that as many extents are open as the limit allows.
 var ErrAllTaken = errors.New("all extents are taken")
 
-// Config is what a Pool needs.
+// Config configures a Pool.
 type Config struct {
 	FS    vfs.FS
 	Dir   string // the log's
@@ -65,8 +65,8 @@ type Config struct {
 	FreeSpace  int64 // no old file waits while the disk has less free space
 }
 
-// Pool makes the extents of a log, and removes what the log has released. It is safe for concurrent
-// use.
+// Pool makes the extents of a log, and removes those that the log has released. It is safe for
+// concurrent use.
 type Pool struct {
 	cfg Config
 

@@ -305,7 +305,7 @@ func (c *classicGroup) readSubscriptions() {
 	c.subscribed = topics
 }
 
-// checkDeleteOffsets returns an error if no offsets of the group can be deleted, of whatever topic.
+// checkDeleteOffsets returns an error if the group's offsets can't be deleted for any topic.
 func (c *classicGroup) checkDeleteOffsets() error {
 	if c.state != Empty && c.protocolType != consumerProtocol {
 		return ErrNonEmptyGroup

@@ -260,7 +260,7 @@ func (s *shard) answerJoin(g *group, m *member, done func(JoinResult, error)) {
 	})
 }
 
-// result returns what a member is told of the present generation. If the leader is a static member
+// result returns a member's description of the present generation. If the leader is a static member
 // that was restarted, and its new member id is not committed yet, the others are told its earlier
 // id.
 func (c *classicGroup) result(m *member) JoinResult {
@@ -274,7 +274,7 @@ func (c *classicGroup) result(m *member) JoinResult {
 	return r
 }
 
-// joinedMembers returns what a leader is told of the members.
+// joinedMembers returns the list of members that a leader gets.
 func (c *classicGroup) joinedMembers() []JoinedMember {
 	out := make([]JoinedMember, 0, len(c.order))
 	for _, o := range c.order {
@@ -314,7 +314,7 @@ func (s *shard) rejoin(g *group, m *member, req *JoinRequest, done func(JoinResu
 	s.rebalance(g)
 }
 
-// update sets what a join says of a member.
+// update updates a member from its join request.
 func (s *shard) update(g *group, m *member, req *JoinRequest) {
 	c := g.classic
 	c.count(m.protocols, -1)

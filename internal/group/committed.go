@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// Committed is what a group has committed of a partition.
+// Committed is a group's committed offset for a partition.
 type Committed struct {
 	Group, Topic string
 	Partition    int32

@@ -38,8 +38,8 @@ type consumerOp struct {
 	// change has at most one operation per member: the next operation must see the result of this
 	// one's assigned function.
 	member string
-	// run reads or changes the group. An error is the client's answer. It does not undo what run
-	// has added to the change: run either has undone that itself (Change.Try), or it is to be
+	// run reads or changes the group. An error is the client's answer. It does not undo run's
+	// additions to the change: either run has undone them itself (Change.Try), or they are to be
 	// written in any case, like a new epoch.
 	run func(ch *consumer.Change) error
 	// assigned is called after run, if run succeeded, and after the run functions of all other
@@ -59,7 +59,7 @@ func newConsumerGroup(id string) *consumerGroup {
 // inUse reports whether the group has members, or operations that are not finished.
 func (c *consumerGroup) inUse() bool { return c.state.Size() > 0 || c.writing || len(c.queue) > 0 }
 
-// env returns what the decisions of a consumer group depend on.
+// env returns the inputs of a consumer group's decisions.
 func (c *Coordinator) env() *consumer.Env {
 	set := &c.cfg.Settings
 	return &consumer.Env{Topics: c.topics(), Now: c.WallTime(), MaxSize: set.ConsumerMaxSize, MaxBytes: c.cfg.Limits.GroupBytes, FreeBytes: c.freeMemory(),
@@ -136,7 +136,7 @@ func (s *shard) runOps(g *group, w *changeWrite, ops []consumerOp) {
 type changeWrite struct {
 	change *consumer.Change
 	ops    []consumerOp
-	errs   []error // by operation: what its run returned
+	errs   []error // by operation: the result of its run
 }
 
 // writeChange writes a change of a consumer group, which is already made in memory. There are three
@@ -193,7 +193,7 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 	write(0)
 }
 
-// changeRecords returns what is written for a change. The first change of a group that was a
+// changeRecords returns the records to write for a change. The first change of a group that was a
 // classic one also removes the classic group's record. If that has members, the tombstone comes
 // last and completes the upgrade (dropConsumerGroup). In a downgrade of several batches the classic
 // group's record comes first, and only tombstones follow. So the log has all members at any time.

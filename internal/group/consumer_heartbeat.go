@@ -8,17 +8,17 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
-// session has the timeouts of a member: of its session, and of what it has to do for a rebalance.
+// session has the timeouts of a member: of its session, and of its next step in a rebalance.
 type session struct {
 	id        string
 	deadline  time.Duration     // when the session ends
 	timer     coord.Timer       // due at deadline or before
 	rebalance coord.Timer       // due when the member's rebalance timeout has passed
-	wait      wait              // what the member has to do before rebalance is due
-	since     *consumer.Current // what the member had when rebalance was set
+	wait      wait              // the step that the member must take before rebalance is due
+	since     *consumer.Current // the member's assignment when rebalance was set
 }
 
-// wait is what a member has to do within its rebalance timeout.
+// wait is the step that a member must take within its rebalance timeout.
 type wait uint8
 
 const (
@@ -163,7 +163,7 @@ func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
 }
 
 // checkConsumerTimer is called when a timer of a member is due. It removes the member if its
-// session has ended, or if it has not done in time what a rebalance needs.
+// session has ended, or if it has not taken its step of a rebalance in time.
 func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now time.Duration) {
 	c := g.consumer
 	if c == nil || c.sessions[se.id] != se {

@@ -5,7 +5,7 @@
 // coordinates the group. Package coord loads the partition, calls the group's shard for each
 // request, and drops the shard when the leadership ends.
 //
-// What a new coordinator must know is written to the partition in Kafka's record formats, and
+// State that a new coordinator must know is written to the partition in Kafka's record formats, and
 // clients are answered once it is committed. This is true for committed offsets and for a group's
 // generations. A generation is written twice: when all members have joined, and when their
 // assignment is known. Kafka writes it only the second time, and there a new coordinator can give

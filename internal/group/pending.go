@@ -72,7 +72,8 @@ func pendingSize(tp record.TopicPartition, o *offset) int {
 	return offsetSize(tp, o) + pendingOffsetBytes
 }
 
-// transaction is what a producer commits in its open transaction in the groups of a shard.
+// transaction holds the offsets that a producer commits in its open transaction in the groups of a
+// shard.
 type transaction struct {
 	// number is the transaction's, 0 if it was written before the shard was loaded.
 	number  int64

@@ -20,7 +20,8 @@ type shard struct {
 	log         *slog.Logger
 	loading     *loading // nil once loaded
 	groups      map[string]*group
-	// transactions has what producers commit in their open transactions, by producer id.
+	// transactions has the offsets that producers commit in their open transactions, by producer
+	// id.
 	transactions map[int64]*transaction
 	// unloaded: the partition was unloaded. Callbacks of this shard may still be called, and must
 	// do nothing but answer requests.
@@ -30,7 +31,7 @@ type shard struct {
 	retention    coord.Timer // calls expire: see Settings.expirePause
 }
 
-// loading is what a shard needs only while it is loading.
+// loading is the state that a shard needs only while it is loading.
 type loading struct {
 	records int
 	unknown int                  // records of kinds that this version does not know

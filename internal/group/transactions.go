@@ -19,8 +19,8 @@ const (
 // TxnCommitRequest is the request to commit offsets in a producer's transaction.
 type TxnCommitRequest struct {
 	Group string
-	// Generation is a generation or member epoch. Clients that do not say who they are, as those of
-	// versions below 3, send -1, no member and no instance. Any group accepts that.
+	// Generation is a generation or member epoch. Clients that do not identify themselves, as those
+	// of versions below 3, send -1, no member and no instance. Any group accepts that.
 	Generation int32
 	Member     string
 	Instance   *string
@@ -72,7 +72,7 @@ func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each [
 	})
 }
 
-// joinError returns what a client is told if Config.Join fails with err.
+// joinError returns the client's error if Config.Join fails with err.
 func joinError(err error) error {
 	if errors.Is(err, multiraft.ErrOverloaded) || errors.Is(err, multiraft.ErrStopped) {
 		return ErrLoading // The client tries again, without looking for the group's coordinator.

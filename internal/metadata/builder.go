@@ -12,7 +12,7 @@ import (
 )
 
 // Builder builds the next Image from a base, which readers may be using. Lookups see the changes,
-// and the base stays as it is. The caller must not change what it has given to the builder.
+// and the base stays as it is. The caller must not change values that it has given to the builder.
 //
 // A Builder is not safe for concurrent use.
 type Builder struct {
@@ -213,8 +213,8 @@ func (b *Builder) DeleteTopic(t *Topic) {
 	b.changed = true
 }
 
-// BrokerConfigs returns what is set for a node, or for all nodes (node -1). The caller must not
-// change it.
+// BrokerConfigs returns the configs set for a node, or for all nodes (node -1). The caller must not
+// change them.
 func (b *Builder) BrokerConfigs(node int32) map[string]string {
 	if c, ok := b.brokers[node]; ok {
 		return c
@@ -222,16 +222,16 @@ func (b *Builder) BrokerConfigs(node int32) map[string]string {
 	return b.base.BrokerConfigs[node]
 }
 
-// PutBrokerConfigs replaces what is set for a node, or for all nodes (node -1). An empty map
-// removes it.
+// PutBrokerConfigs replaces the configs set for a node, or for all nodes (node -1). An empty map
+// removes them.
 func (b *Builder) PutBrokerConfigs(node int32, configs map[string]string) {
 	b.brokers[node], b.changed = configs, true
 }
 
-// GroupConfigs returns what is set for a consumer group. The caller must not change it.
+// GroupConfigs returns the configs set for a consumer group. The caller must not change them.
 func (b *Builder) GroupConfigs(group string) map[string]string { return b.groupConfigs.At(group) }
 
-// PutGroupConfigs replaces what is set for a consumer group. An empty map removes it.
+// PutGroupConfigs replaces the configs set for a consumer group. An empty map removes them.
 func (b *Builder) PutGroupConfigs(group string, configs map[string]string) {
 	b.changed = true
 	if len(configs) == 0 {

@@ -96,7 +96,7 @@ type Replica struct {
 	Dir  uuid.UUID
 	// Log is the id of the replica's log in its node's write-ahead log. 0 means the id of the Raft
 	// group, which the founders of a group use. A replica that was added later has its own id, so
-	// that a node never uses what an earlier replica of the same group has left there.
+	// that a node never uses the data that an earlier replica of the same group has left there.
 	Log uint64
 }
 
@@ -136,8 +136,8 @@ type PartitionRef struct {
 // them are preferred leaders.
 type Load struct{ Replicas, Leaders int }
 
-// Image is the cluster's metadata at one index of the metadata log. The maps and what they point to
-// are read-only.
+// Image is the cluster's metadata at one index of the metadata log. The maps and the values that
+// they point to are read-only.
 type Image struct {
 	ClusterID string
 	// Index is the raft index of the last command that was applied. It only grows.
@@ -177,8 +177,8 @@ type Image struct {
 	HasFirstUsers bool
 }
 
-// Secured reports whether the image has state that decides who may do what. Nodes that do not know
-// this state must not take part in the cluster any more.
+// Secured reports whether the image has state for access control. Nodes that do not know this state
+// must not take part in the cluster any more.
 func (img *Image) Secured() bool {
 	return img.Users != nil || img.ACLs != nil || img.Quotas != nil || img.HasFirstUsers || img.BrokerConfigs[-1][config.AuthorizerMode] != ""
 }

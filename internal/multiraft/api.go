@@ -11,18 +11,19 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// StateMachine is what a Raft group replicates: a topic partition, or the cluster's metadata.
+// StateMachine is the state that a Raft group replicates: a topic partition, or the cluster's
+// metadata.
 //
 // Two goroutines call it. The replica's shard calls Prepare, Abort, LeaderReady, LeaderLost,
 // Snapshot, Stage, Receive and Translator's SnapshotFor, one at a time. The replica's applier calls
 // Apply and Install, one at a time, and Close at the end. Both run concurrently, so an
-// implementation guards what they share. Methods called by the shard must not wait for a disk, the
-// network or another Raft group.
+// implementation guards their shared state. Methods called by the shard must not wait for a disk,
+// the network or another Raft group.
 type StateMachine interface {
 	// Prepare turns the first proposals of props into the data of one log entry. It is called only
 	// while the replica leads term and has applied the term's no-op. It makes all decisions
-	// (offsets, duplicates, time), based on the applied state and on what it has prepared before in
-	// this term.
+	// (offsets, duplicates, time), based on the applied state and on the entries that it has
+	// prepared before in this term.
 	//
 	// It takes at least one proposal, and stays within maxBytes unless the first proposal alone is
 	// larger. The results are:
@@ -44,17 +45,17 @@ type StateMachine interface {
 	// LeaderReady says that this replica leads term and has applied the term's no-op: it may serve
 	// and prepare.
 	LeaderReady(term uint64)
-	// LeaderLost says that the replica no longer leads term. From now on, what was prepared and not
-	// applied must not influence a decision.
+	// LeaderLost says that the replica no longer leads term. From now on, entries that were
+	// prepared and not applied must not influence a decision.
 	LeaderLost(term uint64)
 	// Snapshot describes the applied state for a follower that needs entries which the log no
 	// longer has. It returns index and term of the last applied entry, and data for Stage and
 	// Install. It must be fast.
 	Snapshot() (index, term uint64, data []byte, err error)
-	// Stage fetches what a snapshot describes and makes it durable, without making it visible. done
-	// is called once, from any goroutine. A newer Stage replaces an older one, whose done gets an
-	// error. source is the leader's replica. Stage may complete snap.Data before it calls done with
-	// nil.
+	// Stage fetches the data that a snapshot describes and makes it durable, without making it
+	// visible. done is called once, from any goroutine. A newer Stage replaces an older one, whose
+	// done gets an error. source is the leader's replica. Stage may complete snap.Data before it
+	// calls done with nil.
 	Stage(snap *raftpb.Snapshot, source Peer, done func(error))
 	// Install makes a staged snapshot the state. By then the log has a durable checkpoint for the
 	// snapshot, so after a crash the replica starts with this state.
@@ -104,7 +105,7 @@ type Peer struct {
 	Group   uint64
 	Self    uint64 // the id of the replica that sends to the Peer
 	Replica uint64 // the id of the Peer
-	// Throttleable says that what the Peer is sent may be throttled, because this replica leads and
+	// Throttleable says that traffic to the Peer may be throttled, because this replica leads and
 	// commits entries without waiting for the Peer. It is only set in the Receive of a
 	// transport.KindDeltaRequest.
 	Throttleable bool
@@ -123,7 +124,7 @@ func NewPeer(node int32, raftGroup, self, replica uint64, s Sender) Peer {
 }
 
 // Sender sends envelopes to nodes: a transport.Client, or a simulated network. Send never blocks.
-// What can't be sent is dropped, and reported through Service.HandleDropped.
+// An envelope that can't be sent is dropped, and reported through Service.HandleDropped.
 type Sender interface {
 	Send(node int32, env transport.Envelope)
 }
@@ -131,7 +132,7 @@ type Sender interface {
 var (
 	// ErrNotLeader means that this replica does not lead, and that the proposal is not in the log.
 	ErrNotLeader = errors.New("not the leader")
-	// ErrUnknownOutcome means that nobody can tell whether the proposal is in the log.
+	// ErrUnknownOutcome means that it is not known whether the proposal is in the log.
 	ErrUnknownOutcome = errors.New("outcome unknown")
 	// ErrOverloaded means that too many proposals are queued, and that this one is not in the log.
 	ErrOverloaded = errors.New("too many bytes in flight")
@@ -142,7 +143,7 @@ var (
 	ErrFenced = errors.New("replica fenced")
 )
 
-// NotLeaderError is an ErrNotLeader that says what is known of the leader.
+// NotLeaderError is an ErrNotLeader that names the leader as far as it is known.
 type NotLeaderError struct {
 	Group      uint64
 	Term       uint64

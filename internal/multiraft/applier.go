@@ -71,7 +71,7 @@ func (a *applier) do(t *applyTask) {
 
 func (a *applier) apply(t *applyTask) {
 	r := t.r
-	// The shard gets membership changes before the response to this task, and before anybody can
+	// The shard gets membership changes before the response to this task, and before any caller can
 	// ask for a checkpoint or a snapshot at their index.
 	var noop uint64 // the term of a no-op
 	for i := range t.entries {

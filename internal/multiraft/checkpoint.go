@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// checkpoint is what Checkpoint and CheckpointSynced ask the log to record.
+// checkpoint is a request of Checkpoint or CheckpointSynced to the log.
 type checkpoint struct {
 	index, term uint64
 	state       []byte
@@ -26,7 +26,7 @@ func (r *Replica) Checkpoint(index, term uint64, state []byte) {
 
 // CheckpointSynced is Checkpoint with an fsync if done is set. done is called once, from a step of
 // the log or of the shard, and must not block. nil means that a restart begins at this checkpoint
-// or a later one, so what only older checkpoints need may be deleted.
+// or a later one, so files that only older checkpoints need may be deleted.
 func (r *Replica) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
 	cp := checkpoint{index: index, term: term, state: state, done: done}
 	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {

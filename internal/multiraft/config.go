@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// Config is what a Service needs. Limits that are 0 take their default.
+// Config configures a Service. Limits that are 0 take their default.
 type Config struct {
 	// NodeID is this node. Replicas on other nodes are reached through Sender.
 	NodeID int32
@@ -33,8 +33,8 @@ type Config struct {
 	// MaxEntryBytes bounds an entry that has several proposals. A larger proposal has an entry of
 	// its own. Default 1 MiB.
 	MaxEntryBytes int
-	// MaxUnappliedBytes bounds what the leader of a Raft group has proposed and not applied yet.
-	// Default 32 MiB.
+	// MaxUnappliedBytes bounds the bytes that the leader of a Raft group has proposed and not
+	// applied yet. Default 32 MiB.
 	MaxUnappliedBytes int64
 	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not
 	// in an entry yet. A proposal beyond it ends with ErrOverloaded. Default 128 MiB.
@@ -57,7 +57,7 @@ type Config struct {
 	// it is unknown. May be nil.
 	PeerVersion func(node int32) uint32
 
-	// Throttle bounds the bandwidth of what learners are sent. Nil throttles nothing.
+	// Throttle bounds the bandwidth towards learners. Nil throttles nothing.
 	Throttle *throttle.Replication
 
 	// OnLeader is called when a replica has a new term or leader, or has become ready to serve. It

@@ -26,7 +26,7 @@
 //   - The shard gives raft a membership change before it tells raft that the entry is applied (12).
 //     It ignores a change at or below a snapshot that raft has accepted.
 //   - A waiter names index and term. If the entry applied at that index has that term, the proposal
-//     succeeded. If it has another term, the proposal is lost. If a snapshot covers the index,
-//     nobody can tell (3).
+//     succeeded. If it has another term, the proposal is lost. If a snapshot covers the index, the
+//     outcome is unknown (3).
 //   - A panic in one Raft group fences this replica and nothing else (10).
 package multiraft

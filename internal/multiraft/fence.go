@@ -71,14 +71,14 @@ func (r *Replica) safely(f func() error) (err error) {
 	return f()
 }
 
-// fence fences the replica, logs why, and answers all who wait.
+// fence fences the replica, logs why, and answers all waiters.
 func (r *Replica) fence(err error) {
 	if r.fenced.Swap(true) {
 		return
 	}
 	r.logger.Error("replica fenced: it takes no further part in its group", "error", err, "applied", r.applied.Load())
 	r.waiters.abandon()
-	r.shard.post(event{r: r, kind: evFunc}) // wakes the shard, which refuses what is queued
+	r.shard.post(event{r: r, kind: evFunc}) // wakes the shard, which refuses the queued requests
 	if f := r.svc.cfg.OnFence; f != nil {
 		f(r, err)
 	}

@@ -6,12 +6,12 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A leader knows which voters lack records. That is what Kafka's in-sync replicas are for: tools
-// list them, and whoever wants to stop a node asks whether the others have everything. A voter lags
-// if it lacks an entry that was committed an election timeout ago. One that is down lags as soon as
-// it lacks anything, and still does when it is back, until it has caught up.
+// A leader knows which voters lack records. Kafka's in-sync replicas serve that purpose: tools list
+// them, and an operator about to stop a node checks whether the others have everything. A voter
+// lags if it lacks an entry that was committed an election timeout ago. One that is down lags as
+// soon as it lacks anything, and still does when it is back, until it has caught up.
 
-// lag is what a leader remembers of that. Only the shard uses it.
+// lag is a leader's state for finding lagging voters. Only the shard uses it.
 type lag struct {
 	term   uint64  // the leader's term for which the rest holds
 	commit uint64  // the commit index at the last look

@@ -117,8 +117,8 @@ func (s *Service) nextPulses() []int32 {
 }
 
 // longestSilence returns for how many ticks a node's pulses may be missing until it counts as
-// hanging. What overloads this node may overload the others too: after a late tick they get more
-// time.
+// hanging. The load that overloads this node may overload the others too: after a late tick they
+// get more time.
 func (s *Service) longestSilence() uint64 {
 	p, election := &s.pulses, uint64(s.cfg.ElectionTicks)
 	now := s.cfg.Clock.Now()

@@ -26,7 +26,7 @@ type Progress struct {
 	Heard, CaughtUp time.Time
 }
 
-// contact is what a leader has recorded of a follower's answers.
+// contact is a leader's record of a follower's answers.
 type contact struct {
 	heard, caughtUp time.Time
 	end             uint64 // the leader's last index at heard
@@ -34,7 +34,7 @@ type contact struct {
 
 // recordContact records the time of a follower's answer, and until when the follower had caught up:
 //   - It has everything that the leader has: until now.
-//   - It has only what the leader had at the previous answer: until that answer.
+//   - It has only the entries that the leader had at the previous answer: until that answer.
 func (r *Replica) recordContact(m raftpb.Message) {
 	if r.contacts == nil {
 		return
@@ -108,7 +108,7 @@ func (r *Replica) progress() []Progress {
 	return all
 }
 
-// Configuration is who belongs to a Raft group, as its leader has applied it.
+// Configuration lists the members of a Raft group, as its leader has applied them.
 type Configuration struct {
 	Term, Commit uint64
 	// Self is the leader's own replica id.

@@ -42,7 +42,8 @@ func (b *readBatch) done(err error) {
 }
 
 // issueReads starts a round for the queued reads, unless one is under way. It waits until the
-// term's no-op is applied, because before that the leader does not know what is committed.
+// term's no-op is applied, because before that the leader does not know which entries are
+// committed.
 func (r *Replica) issueReads() {
 	q := &r.reads
 	if len(q.queued) == 0 {

@@ -108,7 +108,7 @@ func (s *Service) Tick() {
 
 // Stepper is a shard or an applier.
 type Stepper interface {
-	// Step does what there is to do, and returns true if there is more.
+	// Step does the pending work, and returns true if there is more.
 	Step() (more bool)
 	// Ready says whether a step would have anything to do.
 	Ready() bool

@@ -70,7 +70,7 @@ func newShard(s *Service, index int) *shard {
 	return sh
 }
 
-// post adds events. If the shard has ended, those who wait for one get ErrStopped.
+// post adds events. If the shard has ended, the events' waiters get ErrStopped.
 func (sh *shard) post(evs ...event) {
 	if sh.inbox.post(evs...) {
 		return
@@ -80,7 +80,7 @@ func (sh *shard) post(evs ...event) {
 	}
 }
 
-// fail tells the caller who waits for the event, if there is one, that it won't be handled.
+// fail tells the event's waiter, if there is one, that the event won't be handled.
 func (ev *event) fail(err error) {
 	switch {
 	case ev.prop != nil:
@@ -95,7 +95,7 @@ func (ev *event) fail(err error) {
 
 func (sh *shard) tick() { sh.inbox.postTick() }
 
-// Step does what there is to do, and returns true if there is more.
+// Step does the pending work, and returns true if there is more.
 func (sh *shard) Step() (more bool) {
 	events, tick := sh.inbox.take()
 	for i := range events {

@@ -18,8 +18,7 @@ import (
 // followers term and index (KindSleep). A follower that is not at that point, or has something to
 // do, answers with KindWake instead.
 //
-// While a group sleeps, nobody notices by its heartbeats that the leader is gone. These replace
-// them:
+// While a group sleeps, no heartbeats show that the leader is gone. These replace them:
 //   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas
 //     wake that have a member of their group there, and followers of a leader there elect another
 //     one at once.
@@ -29,7 +28,7 @@ import (
 // A follower that is awake while its leader sleeps hears no heartbeats. It asks with KindWake
 // before its election timeout ends.
 
-// sleepState is what a replica remembers of sleeping. Only the shard uses it.
+// sleepState is a replica's state of sleep. Only the shard uses it.
 type sleepState struct {
 	asleep bool
 	ticks  bool   // in the shard's list of replicas that get ticks

@@ -8,11 +8,11 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// A snapshot is only a description here: index, term, configuration, and what the state machine
-// says about its state. A follower uses it in these steps:
+// A snapshot is only a description here: index, term, configuration, and the state machine's
+// summary of its state. A follower uses it in these steps:
 //
 //  1. The leader offers it in a MsgSnap (snapshotOffered).
-//  2. The state machine fetches what it lacks (Stage), and reports progress to the leader
+//  2. The state machine fetches its missing data (Stage), and reports progress to the leader
 //     meanwhile.
 //  3. The MsgSnap is given to raft, whose append makes log and state jump to the snapshot together
 //     (staged).
@@ -29,10 +29,10 @@ const snapshotTimeout = 50
 // stagingInterval is how often, in ticks, a follower reports that it is still fetching a snapshot.
 const stagingInterval = 5
 
-// raftProgress is what raft, on the leader, knows of a follower.
+// raftProgress is raft's record of a follower on the leader.
 type raftProgress = tracker.Progress
 
-// snapshotReport is what a follower reports about an attempt.
+// snapshotReport is a follower's report about an attempt.
 type snapshotReport byte
 
 const (

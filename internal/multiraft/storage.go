@@ -84,8 +84,8 @@ func (s *storage) prefetch(lo uint64) {
 		var uncached []raftpb.Entry
 		if !s.log.Cached(lo) {
 			// The cache is full of unapplied entries, which can't leave it. Perhaps they can't be
-			// committed before this follower has caught up. So what it needs is read once more,
-			// still off the shard, and kept outside of the cache.
+			// committed before this follower has caught up. So the entries that it needs are read
+			// once more, still off the shard, and kept outside of the cache.
 			uncached, _ = s.log.Entries(lo, to+1, bytes)
 		}
 		s.r.shard.post(event{r: s.r, kind: evFunc, fn: func() { s.fetched(lo, uncached) }})

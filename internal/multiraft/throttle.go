@@ -29,7 +29,7 @@ const maxAllowance = 16 << 20
 // allowanceTimeout is how many ticks a leader waits for an answer before it asks again.
 const allowanceTimeout = 10
 
-// allowance is what a leader may send to a learner.
+// allowance is the number of bytes that a leader may send to a learner.
 type allowance struct {
 	left     int64  // bytes; negative after an append that was larger
 	askAgain uint64 // tick until which the leader waits for an answer
@@ -54,8 +54,8 @@ func allowanceBody(kind byte, bytes int64) []byte {
 }
 
 // throttleAppend removes the entries from an append to a learner that exceed the budgets, and takes
-// the others out of the budgets. The first entry is sent whole even if it is larger than what is
-// left. send is false if nothing may be sent. complete is true if nothing was removed.
+// the others out of the budgets. The first entry is sent whole even if it is larger than the
+// remaining budget. send is false if nothing may be sent. complete is true if nothing was removed.
 func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete bool) {
 	t := r.svc.cfg.Throttle
 	if t == nil || m.Type != raftpb.MsgApp || len(m.Entries) == 0 {
@@ -170,7 +170,7 @@ func (r *Replica) resumeSending(waiting func(replica uint64, pr raftProgress) bo
 }
 
 // commitsWithout says whether this replica leads and entries are committed without waiting for
-// another replica: either that one is a learner, or enough other voters keep up.
+// another replica: either that replica is a learner, or enough other voters keep up.
 func (r *Replica) commitsWithout(replica uint64) bool {
 	if !r.view.Load().isLeader {
 		return false

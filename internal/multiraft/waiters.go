@@ -98,7 +98,7 @@ func (l *waiterList) applied(entries []raftpb.Entry) {
 	}
 }
 
-// covered answers the waiters after a snapshot was installed. What became of entries that the
+// covered answers the waiters after a snapshot was installed. The outcome of entries that the
 // snapshot covers is unknown. Entries above it that have an older term are lost.
 func (l *waiterList) covered(index, term uint64) {
 	for _, w := range l.take(index, term) {

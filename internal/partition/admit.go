@@ -9,8 +9,8 @@ import (
 )
 
 // admit checks a batch on its own, without the partition's state. It runs on the caller's
-// goroutine. It returns the batch to propose, whose header agrees with its records, whatever the
-// client had written there. The batch may have been prepared by another leader before, and then has
+// goroutine. It returns the batch to propose, whose header agrees with its records even if the
+// client's header did not. The batch may have been prepared by another leader before, and then has
 // an offset, a leader epoch and an append time already. t is the batch's transaction, nil for a
 // plain batch.
 func (p *Partition) admit(b []byte, cfg *TopicConfig, t *Transaction) ([]byte, record.Header, error) {
@@ -77,7 +77,7 @@ func batchError(err error) error {
 // maxRecordErrors bounds how many records an error lists.
 const maxRecordErrors = 64
 
-// rules returns what a topic's configuration requires of records: timestamps within
+// rules returns the requirements of a topic's configuration for records: timestamps within
 // message.timestamp.{before,after}.max.ms if clients set them, and keys if the topic is compacted.
 func (m *Manager) rules(cfg *TopicConfig) record.Rules {
 	r := record.Rules{Earliest: math.MinInt64, Latest: math.MaxInt64, Keys: cfg.RequireKeys, MaxFaults: maxRecordErrors}
@@ -88,8 +88,8 @@ func (m *Manager) rules(cfg *TopicConfig) record.Rules {
 	return r
 }
 
-// recordErrors lists what is wrong with records. As in Kafka it is ErrInvalidTimestamp if any of
-// the timestamps is wrong.
+// recordErrors lists the faults of records. As in Kafka it is ErrInvalidTimestamp if any of the
+// timestamps is wrong.
 func recordErrors(faults []record.Fault, rules *record.Rules) error {
 	out := &RecordErrors{Err: ErrInvalidRecord, Records: make([]RecordError, len(faults))}
 	for i, f := range faults {

@@ -19,7 +19,7 @@ import (
 // they hand over then.
 const writebackBytes = 512 << 10
 
-// Apply implements multiraft.StateMachine: it carries out what the leader decided. If it can't, the
+// Apply implements multiraft.StateMachine: it carries out the leader's decisions. If it can't, the
 // replica is fenced.
 func (p *Partition) Apply(entries []raftpb.Entry) error {
 	if fault := p.fault.Load(); fault != nil {
@@ -170,8 +170,8 @@ func (p *Partition) compare(g *store.Generation, h *record.Header, logEnd int64)
 	if h.LastOffset() < logEnd {
 		have, crc, ok := g.BatchAt(h.BaseOffset)
 		if h.LastOffset() < g.CleanPoint().Holes {
-			// The batch was fetched, ahead of the log, from a replica that had compacted it. What
-			// is left of it has the same offsets.
+			// The batch was fetched, ahead of the log, from a replica that had compacted it. Its
+			// remainder has the same offsets.
 			if !ok || have.LastOffsetDelta == h.LastOffsetDelta && have.LeaderEpoch == h.LeaderEpoch {
 				return nil
 			}

@@ -14,12 +14,12 @@ import (
 // Each replica compacts its log on its own (docs/raft.md, rule 2). Compaction changes files only:
 // not the raft log, the applied state, the high watermark or the sums that replicas compare. It is
 // limited to records that no restart applies again, and that are below the high watermark. A
-// replica that catches up from here is told what may be missing (catchup.Chunk).
+// replica that catches up from here is told which offsets may be missing (catchup.Chunk).
 
-// CleanState says what there is to compact in a partition.
+// CleanState describes the pending compaction work in a partition.
 type CleanState struct {
 	segment.Cleanable
-	// Due: a pass is worth its cost. Urgent: it is due whatever the ratio of dirty records, because
+	// Due: a pass is worth its cost. Urgent: it is due at any ratio of dirty records, because
 	// records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms.
 	Due, Urgent bool
 }
@@ -89,8 +89,9 @@ func (p *Partition) PauseCompaction() (resume func()) {
 	return func() { p.upkeep.compactionPauses.Add(-1) }
 }
 
-// CleanState says what there is to compact. ok is false if the topic is not compacted, or if the
-// partition can't be at the moment: damage is repaired first, or compaction is paused.
+// CleanState returns the pending compaction work. ok is false if the topic is not compacted, or if
+// the partition can't be compacted at the moment: damage is repaired first, or compaction is
+// paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction
 	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil || len(p.Damage()) > 0 {
@@ -214,7 +215,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 // Abort ends the compaction. Files that it has put in place stay.
 func (c *Clean) Abort() { c.job.Abort() }
 
-// Progress returns what has been done so far.
+// Progress returns the work done so far.
 func (c *Clean) Progress() compact.Progress { return c.job.Progress() }
 
 // Partition returns the partition that is compacted.

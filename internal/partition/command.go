@@ -10,7 +10,7 @@ import (
 // has its magic, 2, and a command has 0x80. Both have their length at byte 8. Big endian:
 //
 //	 0  int64   argument
-//	 8  int32   length of what follows byte 12: 12
+//	8  int32   length of the part after byte 12: 12
 //	12  int32   leader epoch
 //	16  uint8   0x80
 //	17  uint8   kind
@@ -52,8 +52,7 @@ func (c command) encode(epoch int32) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeCommand refuses what it does not know: other replicas may know the command, and would apply
-// it.
+// decodeCommand refuses an unknown command: other replicas may know it, and would apply it.
 func decodeCommand(b []byte) (command, error) {
 	if len(b) != commandSize || !isCommand(b) || binary.BigEndian.Uint32(b[8:]) != commandSize-12 || b[18] != 0 || b[19] != 0 {
 		return command{}, fmt.Errorf("%w: frame of %d bytes", errCommand, len(b))

@@ -34,7 +34,8 @@ type Limits struct {
 	// ProofInterval is how often a leader sends its followers the sums of the batches that it has
 	// applied, if there are new ones. Default 10 s.
 	ProofInterval time.Duration
-	// DeltaBytesPerSecond bounds what this node sends to followers that catch up. Default 64 MiB/s.
+	// DeltaBytesPerSecond bounds the rate at which this node sends to followers that catch up.
+	// Default 64 MiB/s.
 	DeltaBytesPerSecond int64
 	// DeltaChunkBytes is the size of one chunk of that. Default 1 MiB.
 	DeltaChunkBytes int
@@ -51,8 +52,8 @@ type Limits struct {
 	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written
 	// only once (extent.go). Default 16 MiB: every file costs something.
 	ExtentSegment int64
-	// FinishTime is how long Close flushes partitions. What is left stays in the write-ahead log.
-	// Default 3 s.
+	// FinishTime is how long Close flushes partitions. Unflushed records stay in the write-ahead
+	// log. Default 3 s.
 	FinishTime time.Duration
 	// Workers is how many goroutines run the manager's steps. Default 4.
 	Workers int

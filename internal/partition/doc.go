@@ -1,4 +1,4 @@
-// Package partition makes a topic partition out of a Raft group. It validates what producers send,
+// Package partition makes a topic partition out of a Raft group. It validates produced batches,
 // gives each record an offset, removes duplicates, appends committed batches to segments in Kafka's
 // format, and serves them to consumers.
 //
@@ -18,10 +18,10 @@
 //  1. Produce runs on the caller's goroutine. It checks the batch's form, size, CRC and every
 //     record, makes the header agree with the records (admit.go), and enqueues a proposal.
 //  2. Prepare runs on the leader's raft shard. It decides sequence, base offset, leader epoch and
-//     append time. It decides against the applied state and the overlay, which holds what this
-//     leader has prepared in its term and not applied yet.
-//  3. Apply runs on the applier of every replica, once the entry is committed. It carries out what
-//     the leader decided, and reads neither a clock nor a configuration. It appends the batches to
+//     append time. It decides against the applied state and the overlay, which holds the batches
+//     that this leader has prepared in its term and not applied yet.
+//  3. Apply runs on the applier of every replica, once the entry is committed. It carries out the
+//     leader's decisions, and reads neither a clock nor a configuration. It appends the batches to
 //     the segments, updates the producers, moves the high watermark, and wakes the fetches that
 //     wait.
 //  4. The Manager's steps (schedule.go) flush the segments in the background, the oldest changes
@@ -34,8 +34,8 @@
 //   - catchup: sends records to replicas that lack them, and fetches them
 //   - integrity: finds damaged records, repairs them, and compares replicas
 //
-// They do not import this package. Each declares an interface with what it needs of a partition
-// (parts.go).
+// They do not import this package. Each declares an interface with the methods that it needs of a
+// partition (parts.go).
 //
 // # Files
 //
@@ -58,5 +58,5 @@
 // The segments may hold more than is applied: after a restart until the entries have been applied
 // again, and while a catch-up fetches records. All of that is committed, so it is never truncated.
 // Apply compares batches that are there already, and skips them. Clients see records below the high
-// watermark only, which is the end offset of what is applied.
+// watermark only, which is the end offset of the applied batches.
 package partition

@@ -88,7 +88,7 @@ type RecordErrors struct {
 	Records []RecordError
 }
 
-// RecordError says what is wrong with one record of a batch.
+// RecordError describes the fault of one record of a batch.
 type RecordError struct {
 	Index   int32 // position within the batch, from 0
 	Message string

@@ -191,5 +191,5 @@ type stats struct {
 	toldRefused   atomic.Int64 // when a refusal was logged last, in ms since 1970
 }
 
-// producerCount is what a partition's producers add to the node's figures.
+// producerCount is the share of a partition's producers in the node's figures.
 type producerCount struct{ n, bytes int64 }

@@ -11,7 +11,7 @@ import (
 // FetchRequest asks for records from an offset on.
 type FetchRequest struct {
 	Offset int64
-	// MaxBytes bounds the answer, which has at least one batch, whatever its size.
+	// MaxBytes bounds the answer, which has at least one batch, even if that batch is larger.
 	MaxBytes int
 	// Exact leaves out the first batch too if it is larger than MaxBytes.
 	Exact bool
@@ -20,8 +20,8 @@ type FetchRequest struct {
 	// LastFetchedEpoch is the leader epoch of the client's last record, -1 if it names none
 	// (KIP-595).
 	LastFetchedEpoch int32
-	// Committed leaves out what lies above the last stable offset, and asks for the list of aborted
-	// transactions.
+	// Committed leaves out the records above the last stable offset, and asks for the list of
+	// aborted transactions.
 	Committed bool
 	// Follower allows a replica that does not lead to answer, with the records that it has applied
 	// (docs/raft.md, rule 22).

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes what is not
-// needed any more. It also keeps what compaction has to know of that.
+// upkeep flushes a partition, gives its checkpoints to the write-ahead log, and removes files that
+// are not needed any more. It also keeps the figures that compaction needs about this work.
 type upkeep struct {
 	p         *Partition
 	dirty     atomic.Bool  // something was applied since the last checkpoint
@@ -28,8 +28,8 @@ type upkeep struct {
 	retentionAt  time.Time // when retention was last looked at
 }
 
-// flush makes the segments durable up to what is applied. Only then does it give the write-ahead
-// log the checkpoint that says so (docs/raft.md, rule 7).
+// flush makes the segments durable up to the last applied entry. Only then does it give the
+// write-ahead log the checkpoint that says so (docs/raft.md, rule 7).
 func (u *upkeep) flush() {
 	p := u.p
 	r := p.raft()
@@ -42,7 +42,7 @@ func (u *upkeep) flush() {
 		return
 	}
 	u.olderEntries.note(p.mixedReleases())
-	// Cleared before the state is taken: what is applied from here on makes the partition dirty
+	// Cleared before the state is taken: an entry applied from here on makes the partition dirty
 	// again.
 	u.dirty.Store(false)
 	u.unflushed.Store(0)
@@ -79,7 +79,7 @@ func (u *upkeep) flush() {
 	u.saveWanted.Store(false)
 	// A checkpoint costs an fsync of its own only if something waits for it to be durable: files
 	// below the log start may be removed only once no restart can begin at an older log start, and
-	// segments may be compacted only below what no restart applies again.
+	// segments may be compacted only below the records that no restart applies again.
 	var durable func(error)
 	if start > u.savedStart.Load() || u.compactable(g.Log, end) {
 		durable = func(err error) {
@@ -146,7 +146,7 @@ func (u *upkeep) removeRetired() {
 	}
 }
 
-// maintain does what is due from time to time:
+// maintain does the periodic work:
 //
 //  1. Give the segments the topic's present configuration.
 //  2. If the topic is compacted, make its records ready for that: see rollOld, saveSealed and

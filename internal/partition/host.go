@@ -26,8 +26,8 @@ func (h *host) Checkpoint(log uint64) (wal.Checkpoint, bool, error) {
 	return wal.Checkpoint{}, false, nil
 }
 
-// Create implements Host. It does not wait until the record is durable: whatever the replica writes
-// later comes after it in the same file.
+// Create implements Host. It does not wait until the record is durable: all later writes of the
+// replica come after it in the same file.
 func (h *host) Create(log uint64, cp wal.Checkpoint) error {
 	_, err := h.wal.Create(log, cp, nil)
 	return err

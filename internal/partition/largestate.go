@@ -38,7 +38,7 @@ func largeState(b []byte) []byte {
 	return be.AppendUint32(out, crc32.Checksum(out, castagnoli))
 }
 
-// decodeLargeState returns what a description says. ok is false if b is something else.
+// decodeLargeState decodes the description of a large state. ok is false if b is something else.
 func decodeLargeState(b []byte) (t catchup.Target, ok bool) {
 	be := binary.BigEndian
 	if len(b) != largeStateSize || string(b[:4]) != "CL\x01\x00" || be.Uint32(b[32:]) != crc32.Checksum(b[:32], castagnoli) {

@@ -56,7 +56,7 @@ type Registration struct {
 	Unfit     bool
 }
 
-// ManagerConfig is what a Manager needs.
+// ManagerConfig configures a Manager.
 type ManagerConfig struct {
 	FS     vfs.FS
 	Dir    string // holds all partitions; made if missing
@@ -94,8 +94,8 @@ type ManagerConfig struct {
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
 	// if there is no answer for a long time. Without Join, batches of transactions are refused.
 	Join func(req JoinRequest, done func(number int64, err error))
-	// Throttle bounds what replicas that catch up are sent, and what this node's own receive. If it
-	// is nil, only Limits do.
+	// Throttle bounds the traffic to replicas that catch up, and the traffic that this node's own
+	// replicas receive. If it is nil, only Limits do.
 	Throttle *throttle.Replication
 	Limits   Limits
 }
@@ -428,7 +428,7 @@ type Health struct {
 	Found    int64 // ranges found damaged since start
 	Repaired int64 // segments rebuilt, or put right in place
 	Fetched  int64 // bytes that other replicas sent for that
-	Compared int64 // comparisons with other replicas: of the sums of what was applied, or of a range on disk
+	Compared int64 // comparisons with other replicas: of the applied sums, or of a range on disk
 	Unequal  int64 // of these, comparisons that found a difference
 }
 
@@ -468,7 +468,7 @@ func (m *Manager) Pinned(log, index uint64) {
 // Producers counts the idempotent producers that the partitions of this node know.
 type Producers struct {
 	Known     int64
-	Bytes     int64 // about what they take in memory
+	Bytes     int64 // their approximate memory
 	Limit     int64 // in bytes; above it new producers are refused
 	Forgotten int64 // producers that expired, since start
 	Refused   int64 // batches of new producers for which there was no memory, since start

@@ -24,7 +24,7 @@ type olderEntries struct {
 	expected atomic.Bool
 	mixed    atomic.Bool // an older release was in the cluster since the last call of settle
 
-	// settle alone uses these: who leads, and since when this has been known.
+	// settle alone uses these: the leader, and since when this has been known.
 	term, leader uint64
 	since        time.Time
 }

@@ -94,7 +94,7 @@ func (p *Partition) openGeneration(st *state, isNew, logKnown bool) (*store.Gene
 	}
 	durable := int64(0)
 	if logKnown && !isNew {
-		durable = st.end // a checkpoint is written after the flush of what it covers
+		durable = st.end // a checkpoint is written after the flush of the records that it covers
 	}
 	g, err := p.store.OpenLog(number, p.m.topicConfig(p.topic).Segment, st.start, durable)
 	if err == nil && logKnown && g.EndOffset() > st.end {

@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
-// Replica is what a partition needs of its member in the Raft group: *multiraft.Replica, or a
+// Replica is a partition's interface to its member in the Raft group: *multiraft.Replica, or a
 // simulator's.
 type Replica interface {
 	// Enqueue offers a proposal; see multiraft.Replica.Enqueue.
@@ -132,7 +132,8 @@ func (p *Partition) LeaderEpoch() int32 {
 // Leading returns the term in which this replica leads and serves, 0 if it does not.
 func (p *Partition) Leading() uint64 { return p.leading.Load() }
 
-// HighWatermark returns the end offset of what is committed and applied here. It never decreases.
+// HighWatermark returns the end offset of the records committed and applied here. It never
+// decreases.
 func (p *Partition) HighWatermark() int64 { return p.hw.Load() }
 
 // LastStable returns the offset up to which the outcome of all transactions is known here. It never
@@ -158,7 +159,7 @@ func (p *Partition) LastSequence(producer int64) (epoch int16, sequence int32, o
 	return q.epoch, q.batches[q.n-1].last, true
 }
 
-// ProducerState is what a partition knows of an idempotent producer.
+// ProducerState is a partition's state of an idempotent producer.
 type ProducerState struct {
 	ID           int64
 	Epoch        int16
@@ -223,7 +224,7 @@ func (p *Partition) raft() Replica {
 	return nil
 }
 
-// proposedEnd is the end offset including what is prepared. mu is held.
+// proposedEnd is the end offset including the prepared batches. mu is held.
 func (p *Partition) proposedEnd() int64 {
 	if p.ov.term != 0 && p.ov.end > p.st.end {
 		return p.ov.end
@@ -263,7 +264,8 @@ func (p *Partition) LeaderReady(term uint64) {
 	p.wakeAll()
 }
 
-// LeaderLost implements multiraft.StateMachine. It forgets what was prepared and not applied.
+// LeaderLost implements multiraft.StateMachine. It forgets the batches that were prepared and not
+// applied.
 func (p *Partition) LeaderLost(term uint64) {
 	p.mu.Lock()
 	p.lostTerm = max(p.lostTerm, term)
@@ -295,10 +297,10 @@ func (p *Partition) Close() error {
 	return p.store.Close(p.deleted.Load() || p.unfinished.Load(), p.repairer.End)
 }
 
-// storageFailed reports an error of the segments, and returns it with what was being done. It is
-// not known what a disk holds after a failure, so the node stops, and its next start applies the
-// log again from the last checkpoint (docs/raft.md, rule 11). Damaged files do not stop the node:
-// only this replica is fenced, until it is replaced.
+// storageFailed reports an error of the segments, and returns it wrapped with the operation. A
+// disk's content is unknown after a failure, so the node stops, and its next start applies the log
+// again from the last checkpoint (docs/raft.md, rule 11). Damaged files do not stop the node: only
+// this replica is fenced, until it is replaced.
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError
 	if errors.As(err, &damaged) {

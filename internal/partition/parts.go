@@ -12,11 +12,11 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// parts are what a partition delegates to packages of its own. Each of these packages declares what
-// it needs of a partition: integrityEnv and catchupEnv provide that.
+// parts are the jobs that a partition delegates to packages of its own. Each of these packages
+// declares an interface to the partition: integrityEnv and catchupEnv implement them.
 type parts struct {
 	store    *store.Store          // the files
-	health   *integrity.Health     // what is damaged, and reads around it
+	health   *integrity.Health     // the known damage, and reads around it
 	repairer *integrity.Repairer   // fetches damaged records again
 	prover   *integrity.Prover     // compares the replicas
 	times    *integrity.TimeChecks // reads the timestamps of records that an older release has written
@@ -47,8 +47,8 @@ func (p *Partition) addParts(dir string) {
 	p.waiters.init()
 }
 
-// Receive implements multiraft.StateMachine. It only sorts messages: what needs a disk is left to
-// the manager's steps.
+// Receive implements multiraft.StateMachine. It only sorts messages: work that needs a disk is left
+// to the manager's steps.
 func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	switch env.Kind {
 	case transport.KindDeltaRequest:
@@ -68,7 +68,7 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	}
 }
 
-// Damage returns what is known to be damaged here.
+// Damage returns the known damage of this replica.
 func (p *Partition) Damage() []integrity.Damage { return p.health.Damage() }
 
 // Scrub begins a pass over the partition's records on disk. One caller at a time may use it.

@@ -48,7 +48,7 @@ const (
 //	  count   uvarint  last sequence minus the first
 //	  base    uvarint  offset of the last batch minus that of this one; not for the last
 //	  append*          append time minus the time above; with flagAppendTime, else there is none
-//	ended*             number of the last transaction that ended, minus the time above; only with flagEnded, as what follows
+//	ended*             number of the last transaction that ended, minus the time above; only with flagEnded, like the next fields
 //	marker*            offset of its marker, minus that of the last batch, or 0
 //	term      uvarint  of its coordinator
 //

@@ -45,9 +45,9 @@ func sequenceAfter(seq, n int32) int32 { return (seq + n) & 0x7fffffff }
 // check returns the original of a batch that is a duplicate, nil if the batch is the next in order,
 // or an error. p is nil for an unknown producer, for which earlyBatches decides.
 //
-// A producer without batches has got its epoch from the end of a transaction, and begins at 0. What
-// it wrote in transactions that have ended is no original: some clients use the sequences of a
-// failed batch again (kafkajs), and would lose the new records.
+// A producer without batches has got its epoch from the end of a transaction, and begins at 0. A
+// batch of a transaction that has ended does not count as the original of a duplicate: some clients
+// use the sequences of a failed batch again (kafkajs), and would lose the new records.
 func (p *producer) check(epoch int16, first, last int32) (*seqBatch, error) {
 	switch {
 	case p == nil:
@@ -90,7 +90,7 @@ func (p *producer) add(epoch int16, b seqBatch, at int64) {
 	clear(p.batches[p.n:])
 }
 
-// sequenced returns what is remembered of a batch.
+// sequenced returns the fields of a batch that its producer's state keeps.
 func sequenced(h *record.Header) seqBatch {
 	b := seqBatch{first: h.BaseSequence, last: h.LastSequence(), base: h.BaseOffset, appendTime: -1}
 	if isAppendTime(h) {
@@ -120,7 +120,7 @@ type producerTable struct {
 	swept    uint64   // quiet holds no producers at or below this raft index any more
 	sweepAt  int      // the page with which sweep continues
 	sweepTo  uint64   // expired as it was when sweep began
-	found    producer // what quiet.find returned last
+	found    producer // the last result of quiet.find
 
 	openTransactions
 	forgotten int64 // producers that have expired since aging.count last reset this

@@ -32,13 +32,13 @@ const (
 	taskRemoveOld                  // remove the files below a log start that has become durable
 )
 
-// trash is what a deleted partition leaves.
+// trash holds the files that a deleted partition leaves.
 type trash struct {
 	dir  string
 	free []segment.OldFile // files in it that the write-ahead log may take
 }
 
-// schedule says what background work there is. Manager.mu guards it.
+// schedule lists the pending background work. Manager.mu guards it.
 type schedule struct {
 	cond     sync.Cond    // workers wait for work
 	ready    []*Partition // have tasks that wait for a step
@@ -435,7 +435,7 @@ func (m *Manager) Close() error {
 const finishing = 64
 
 // finish flushes partitions for the last time, those with the most to flush first, so that closing
-// them finds nothing to write. What is not flushed within Limits.FinishTime stays in the
+// them finds nothing to write. Data that is not flushed within Limits.FinishTime stays in the
 // write-ahead log, and the next start applies it again.
 func (m *Manager) finish(all []*Partition) {
 	if !m.started { // a simulator steps everything on one thread, in the order that it knows

@@ -41,7 +41,7 @@ type TopicConfig struct {
 	Levels      record.Levels
 	// RequireKeys refuses records with a null key (cleanup.policy=compact).
 	RequireKeys bool
-	// Compaction holds what cleanup.policy=compact needs.
+	// Compaction holds the settings for cleanup.policy=compact.
 	Compaction Compaction
 	// ProducerExpiry is how long a producer's sequence is remembered after its last batch
 	// (producer.id.expiration.ms).
@@ -67,19 +67,19 @@ type Compaction struct {
 	// Only: cleanup.policy is compact without delete, so that DeleteRecords is refused, as in
 	// Kafka.
 	Only bool
-	// MinDirtyRatio is min.cleanable.dirty.ratio: the log is compacted if the dirty share of what
-	// can be compacted is larger.
+	// MinDirtyRatio is min.cleanable.dirty.ratio: the log is compacted if the dirty share of its
+	// compactable part is larger.
 	MinDirtyRatio float64
 	// MinLag is min.compaction.lag.ms: younger records are not compacted. MaxLag is
-	// max.compaction.lag.ms: older ones are compacted whatever the ratio; 0 turns that off.
+	// max.compaction.lag.ms: older ones are compacted at any ratio; 0 turns that off.
 	MinLag, MaxLag time.Duration
 	// DeleteRetention is delete.retention.ms: how long a tombstone stays after the first compaction
 	// that reached it.
 	DeleteRetention time.Duration
 }
 
-// NewTopicConfig returns what partitions of a topic obey: set is what is set on the topic, and
-// layers are the broker configs behind it.
+// NewTopicConfig returns the configuration of a topic's partitions: set has the configs set on the
+// topic, and layers are the broker configs behind it.
 func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 	v := layers.Topic(set)
 	c := TopicConfig{
@@ -100,7 +100,7 @@ func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 	if v.String("message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = LogAppendTime
 	}
-	if c.Compaction.Enabled && c.Compaction.MaxLag > 0 { // what is in the active segment can't be compacted
+	if c.Compaction.Enabled && c.Compaction.MaxLag > 0 { // records in the active segment can't be compacted
 		c.Segment.SegmentAge = min(c.Segment.SegmentAge, c.Compaction.MaxLag)
 	}
 	if codec, err := record.ParseCodec(v.String("compression.type")); err == nil { // "producer" is no codec: batches stay as they are

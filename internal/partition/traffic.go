@@ -16,9 +16,9 @@ const maxCountedTopics = 1000
 // otherTopics stands for the topics without counters of their own. No topic can have this name.
 const otherTopics = "(others)"
 
-// Traffic is what was written to and read from the partitions of a topic on this node, since the
-// node's start or the topic's first record after it. What is written counts where the partition is
-// led, so that the sum over all nodes is that of the cluster.
+// Traffic counts the data written to and read from the partitions of a topic on this node, since
+// the node's start or the topic's first record after it. Writes count where the partition is led,
+// so that the sum over all nodes is that of the cluster.
 type Traffic struct {
 	Topic                          string
 	ProducedBytes, ProducedRecords int64
@@ -64,8 +64,8 @@ func (p *Partition) counters() *topicCounters {
 	return c
 }
 
-// leave is called when a partition is taken off this node. What is still written or read there
-// counts among the others.
+// leave is called when a partition is taken off this node. Later writes and reads there count among
+// the others.
 func (t *traffic) leave(p *Partition) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -26,7 +26,7 @@ import (
 // oldest open transaction, or the high watermark if none is open. It follows from the applied state
 // alone, and so never goes back.
 
-// transactions is what a partition knows of the transactions of one producer.
+// transactions is a partition's state of the transactions of one producer.
 type transactions struct {
 	open        bool
 	first       int64 // offset of the open one's first record
@@ -62,7 +62,7 @@ type openTransaction struct {
 	first    int64
 }
 
-// openTransactions are those of a partition, with what is remembered of the aborted ones.
+// openTransactions are those of a partition, with a summary of the aborted ones.
 type openTransactions struct {
 	open      []openTransaction // by first offset
 	used      bool              // there has been a transaction

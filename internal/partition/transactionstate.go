@@ -10,8 +10,8 @@ import (
 // transactionSize is the size of an encoded producer, in bytes.
 const transactionSize = 8 + 1 + 8 + 8 + 8 + 4
 
-// appendTransactions encodes what is known of the transactions of the active producers (state,
-// version 5).
+// appendTransactions encodes the state of the transactions of the active producers (state, version
+// 5).
 func (t *producerTable) appendTransactions(b []byte) []byte {
 	be := binary.BigEndian
 	b = be.AppendUint64(b, uint64(t.lastAbort))
@@ -37,7 +37,7 @@ func (t *producerTable) appendTransactions(b []byte) []byte {
 	return b
 }
 
-// decodeTransactions reads what appendTransactions writes. The active producers must be there
+// decodeTransactions reads the output of appendTransactions. The active producers must be there
 // already.
 func (t *producerTable) decodeTransactions(b []byte) (rest []byte, err error) {
 	be := binary.BigEndian

@@ -13,7 +13,7 @@ type Waiter struct {
 	places map[*waitList]*waitNode
 }
 
-// waitList is a ring of those who wait for a partition.
+// waitList is a ring of a partition's waiters.
 type waitList struct {
 	mu   sync.Mutex
 	ring waitNode
@@ -33,7 +33,7 @@ func NewWaiter() *Waiter { return &Waiter{c: make(chan struct{}, 1)} }
 func (w *Waiter) fire() {
 	select {
 	case w.c <- struct{}{}:
-	default: // it has fired before, and nobody has received that yet
+	default: // it has fired before, and that signal has not been received yet
 	}
 }
 
@@ -149,5 +149,5 @@ func (p *Partition) wakeReadable() {
 	p.waiters.wake(func(n *waitNode) bool { return n.committed && n.offset < stable || !n.committed && n.offset < hw })
 }
 
-// wakeAll fires all waiters: the leadership has changed, or what may be read.
+// wakeAll fires all waiters: the leadership or the readable range has changed.
 func (p *Partition) wakeAll() { p.waiters.wake(func(*waitNode) bool { return true }) }

@@ -52,7 +52,7 @@ func damagedMetadata(d *wal.Damage) error {
 }
 
 // beyondRepair says whether an error means that a replica must be replaced, because its log, or the
-// record of what it had applied, was damaged after it had been made durable.
+// record of its applied state, was damaged after it had been made durable.
 func beyondRepair(err error) bool {
 	var log *multiraft.DamagedError
 	var files *store.UnusableError

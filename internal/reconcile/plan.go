@@ -58,7 +58,7 @@ func sameIDs(a, b []uint64) bool {
 
 // memberGoal is the configuration that a Raft group is to have.
 type memberGoal struct {
-	// Voters are to vote, and nobody else. Without any, nothing is to be changed.
+	// Voters are to vote, and no other replica. Without any, nothing is to be changed.
 	Voters []uint64
 	// Learners are to be members without a vote.
 	Learners []uint64
@@ -83,7 +83,7 @@ type memberStep struct {
 	Kind    stepKind
 	Change  raftpb.ConfChangeV2
 	Replica uint64
-	// Why says for logs what is done or waited for.
+	// Why describes the action or the wait, for logs.
 	Why string
 }
 

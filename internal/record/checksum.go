@@ -17,7 +17,7 @@ const combineFrom = 8 << 10
 // summed. It allocates nothing.
 //
 // The batches must have been checked before. If one was damaged in memory since then, the result is
-// the sum that its bytes should have. So whoever compares it with the bytes finds the damage.
+// the sum that its bytes should have. So a reader that compares it with the bytes finds the damage.
 func Checksum(b []byte) uint32 {
 	sum, summed := uint32(0), 0 // sum is that of b[:summed]
 	for at := 0; at < len(b); {

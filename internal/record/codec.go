@@ -61,9 +61,9 @@ type Levels struct {
 // After that the reader must not be used.
 //
 // decompressor waits until the memory that it needs is free (see budget). The blocks and windows of
-// the formats bound how much that is, whatever src claims. The goroutine must not decompress
-// anything else before it has released this, or it could wait for itself. Errors are ErrTooLarge
-// and those of the codec.
+// the formats bound how much that is, regardless of the sizes that src claims. The goroutine must
+// not decompress anything else before it has released this, or it could wait for itself. Errors are
+// ErrTooLarge and those of the codec.
 func decompressor(c Codec, src []byte) (io.Reader, func(), error) {
 	need, err := memoryFor(c, src)
 	if err == nil {
@@ -155,7 +155,7 @@ type plainWriter struct{ io.Writer }
 // Close implements io.Closer.
 func (plainWriter) Close() error { return nil }
 
-// limitedBuffer collects what is written, up to limit bytes.
+// limitedBuffer collects written bytes, up to limit bytes.
 type limitedBuffer struct {
 	b     []byte
 	limit int

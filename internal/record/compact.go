@@ -17,7 +17,7 @@ type Compaction struct {
 	Horizon int64
 }
 
-// Compacted is what is left of a batch.
+// Compacted is the remainder of a batch after compaction.
 type Compacted struct {
 	// Batch is nil if no record stays, the batch itself if nothing changes, and otherwise a new
 	// batch in new memory.

@@ -5,7 +5,7 @@
 // The bytes come from the network and from disks. So every length is checked against the bytes that
 // exist before it is used, and no memory is allocated just because a header asks for it.
 //
-// Where to find what:
+// The files:
 //
 //   - header.go: the fields of a batch's header; validate.go: whether a batch is whole, and has the
 //     right CRC

@@ -46,14 +46,15 @@ const (
 	attrDefined       = 0x7f // the others have no meaning yet
 )
 
-// NoTimestamp, NoProducerID and NoSequence are what Kafka writes where there is none.
+// NoTimestamp, NoProducerID and NoSequence are Kafka's values for an absent field.
 const (
 	NoTimestamp  int64 = -1
 	NoProducerID int64 = -1
 	NoSequence   int32 = -1
 )
 
-// What is wrong with a batch. Functions wrap these errors with details; match them with errors.Is.
+// The errors of an invalid batch. Functions wrap these errors with details; match them with
+// errors.Is.
 var (
 	// ErrEmpty: no bytes at all.
 	ErrEmpty = errors.New("empty record set")
@@ -74,7 +75,7 @@ var (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// TimestampType says who set a batch's timestamps.
+// TimestampType says whether the producer or the broker set a batch's timestamps.
 type TimestampType int8
 
 // The two types of message.timestamp.type.
@@ -92,7 +93,7 @@ func (t TimestampType) String() string {
 }
 
 // Header is a batch's header. Its fields are as they are in the bytes; see the function that
-// returned it for what has been checked.
+// returned it for the checks that it has passed.
 type Header struct {
 	BaseOffset      int64
 	Length          int32 // bytes after this field: the batch's size less LogOverhead
@@ -157,7 +158,7 @@ func (h Header) DeleteHorizon() (ms int64, set bool) {
 	return h.BaseTimestamp, h.Attributes&attrDeleteHorizon != 0
 }
 
-// TimestampType returns who set the timestamps.
+// TimestampType returns whether the producer or the broker set the timestamps.
 func (h Header) TimestampType() TimestampType {
 	if h.Attributes&attrAppendTime != 0 {
 		return LogAppendTime

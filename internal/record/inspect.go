@@ -19,7 +19,7 @@ type Rules struct {
 	MaxFaults int
 }
 
-// Found is what Inspect finds in a batch's records. The header may say something else.
+// Found is the result of Inspect for a batch's records. The header may say something else.
 type Found struct {
 	// MaxTimestamp is the largest timestamp that the client has set, NoTimestamp if there is none.
 	MaxTimestamp int64
@@ -134,7 +134,7 @@ func (s *scanner) scan(h *Header, rules *Rules) (Found, error) {
 	return found, nil
 }
 
-// recordInfo is what scan needs to know of a record.
+// recordInfo holds the fields of a record that scan needs.
 type recordInfo struct {
 	time, offset int64 // relative to the batch's base timestamp and base offset
 	noKey        bool

@@ -60,7 +60,7 @@ func (b *budget) give(n int64) {
 }
 
 // resize changes the size. A waiting request that is larger than the new size gets its memory once
-// nobody else has any.
+// no other request has any.
 func (b *budget) resize(n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

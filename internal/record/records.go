@@ -80,7 +80,7 @@ func Records(batch []byte, maxBytes int, fn func(Record) error) error {
 // eachRecord calls fn with the bytes of each record, without its length.
 func eachRecord(h Header, body []byte, maxBytes int, fn func(buf *recordBuf, raw []byte) error) error {
 	if h.Count == 0 && len(body) == 0 {
-		return nil // compaction has left an empty batch: there is no stream to decompress, whatever the codec is
+		return nil // compaction has left an empty batch: no codec has a stream to decompress
 	}
 	if !h.Codec().Valid() {
 		return fmt.Errorf("%w: unknown compression codec %d", ErrInvalid, h.Codec())

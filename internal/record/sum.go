@@ -5,7 +5,7 @@ package record
 //
 // To compare ranges of logs, add the sums of their batches (mod 2⁶⁴). The order of the batches
 // counts although sums are added, because each sum covers the offset. The sum of a range is the
-// difference of the running totals at its ends, whatever the total began with.
+// difference of the running totals at its ends, regardless of the total's initial value.
 func Sum(h Header) uint64 {
 	x := mix(uint64(h.BaseOffset) + offsetSalt)
 	x = mix(x ^ lengthAndCRC(h))

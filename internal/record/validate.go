@@ -7,8 +7,8 @@ import (
 )
 
 // Check checks a batch as it is stored or replicated: format, length, CRC-32C, and that offsets do
-// not overflow. Compaction may have removed records. The batch is what b begins with; more bytes
-// may follow. Check allocates nothing unless it fails.
+// not overflow. Compaction may have removed records. b begins with the batch; more bytes may
+// follow. Check allocates nothing unless it fails.
 func Check(b []byte) (Header, error) {
 	h, err := checkFrame(b)
 	if err != nil {

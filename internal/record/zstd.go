@@ -40,7 +40,7 @@ type zstdSource struct {
 	pos  int
 	end  int  // where the frame at pos ends; the bytes behind have not been examined
 	at   int  // position of a window descriptor that is replaced, -1 if none is
-	with byte // what it is replaced with
+	with byte // its replacement
 	// widest is the largest window that the decoder sees.
 	widest uint64
 }

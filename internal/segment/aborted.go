@@ -158,10 +158,10 @@ func (l *Log) noteAbortedLocked(s *segment, txns []AbortedTxn) {
 	s.txns.list = append(s.txns.list, txns...)
 }
 
-// ensureAborted adds what a segment's list lacks of the markers from an offset on. They are read
-// from the batches if they are not known since a restart or a repair. So a client at the log's end
-// does not have to wait until all of the active segment was read. The complete list of a sealed
-// segment is written to its file at once or, if a flush is under way, by the next one.
+// ensureAborted adds the missing markers from an offset on to a segment's list. They are read from
+// the batches if they are not known since a restart or a repair. So a client at the log's end does
+// not have to wait until all of the active segment was read. The complete list of a sealed segment
+// is written to its file at once or, if a flush is under way, by the next one.
 func (l *Log) ensureAborted(s *segment, from int64) error {
 	known := func() (txnIndex, bool) {
 		l.mu.RLock()
@@ -175,7 +175,7 @@ func (l *Log) ensureAborted(s *segment, from int64) error {
 	defer l.abortsMu.Unlock()
 	x, ok := known()
 	if ok {
-		return nil // somebody else has read them meanwhile
+		return nil // another goroutine has read them meanwhile
 	}
 	pos, ends, err := l.floorPos(s, from)
 	var found []AbortedTxn

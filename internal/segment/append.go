@@ -140,7 +140,7 @@ func (l *Log) write(s *segment, batches []byte) error {
 	return err
 }
 
-// contents is what was found in the records of batches.
+// contents is the result of reading the records of batches.
 type contents struct {
 	maxTs   []int64 // the largest timestamp of each batch; nil: those in the headers are right
 	aborted []AbortedTxn
@@ -183,14 +183,14 @@ func (l *Log) note(s *segment, batches []byte, cfg Config, inside contents) erro
 	return nil
 }
 
-// toOpen says for what the records of batches must be read.
+// toOpen lists the purposes for which the records of batches must be read.
 type toOpen struct {
 	times   bool // the timestamps in the header of at least one batch can't be believed
 	markers bool // there are markers among them
 }
 
 // checkBatches checks that batches are whole batches that continue the log at offset want. It does
-// not check CRCs: whoever received the batches from a client or a peer has done so.
+// not check CRCs: the code that received the batches from a client or a peer has done so.
 func (l *Log) checkBatches(batches []byte, want, holes, uncheckedBelow int64) (open toOpen, err error) {
 	err = record.Each(batches, func(_ record.Header, b []byte) error {
 		h, err := record.CheckHeader(b)

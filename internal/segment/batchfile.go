@@ -24,7 +24,7 @@ type batchFile struct {
 	// CRC does not cover a batch's offset, so that a damaged one could otherwise be taken for the
 	// place where the log continues.
 	resyncLimit int64
-	// check finds out what else is wrong with a batch that is sound in itself; may be nil.
+	// check makes further checks of a batch that is sound in itself; may be nil.
 	check func(record.Header) error
 }
 
@@ -175,7 +175,7 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 }
 
 // uncontradicted reports whether the batch behind the one at pos, which has the header h, begins
-// where that one ends, or is damaged or missing.
+// where the batch at pos ends, or is damaged or missing.
 func (f *batchFile) uncontradicted(h record.Header, pos int64) (bool, error) {
 	follower, _, _, err := f.batch(pos+int64(h.Size()), -1, nil)
 	if damageOf(err) != nil {

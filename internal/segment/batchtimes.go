@@ -36,8 +36,8 @@ const plausibleSpread = int64(time.Hour / time.Millisecond)
 //
 //   - At or above the offset uncheckedBelow, a leader has compared the headers with the records. A
 //     header is believed unless it contradicts itself.
-//   - Below it, perhaps nobody has. A header is believed only if the batch has one record, and both
-//     timestamps in the header are equal.
+//   - Below it, that comparison may not have been made. A header is believed only if the batch has
+//     one record, and both timestamps in the header are equal.
 func believable(h record.Header, uncheckedBelow int64) bool {
 	if h.Count == 0 || h.IsControl() || h.TimestampType() == record.LogAppendTime {
 		return true

@@ -11,7 +11,7 @@ import (
 // checked remembers which bytes of a segment this process has checked: the CRC of each batch, and
 // its leader epoch. As long as they are in the page cache, they need no second look, and a fetch
 // can have the kernel send them. Once any byte has left the page cache, everything is forgotten,
-// because what comes back from the disk may be damaged.
+// because bytes that come back from the disk may be damaged.
 //
 // It knows one place in about markSpacing bytes at which a batch ends. A fetch can end there
 // without reading a header.
@@ -67,7 +67,7 @@ func (c *checked) addLocked(from, to mark) {
 	if i >= 0 && !c.list[i].gap {
 		return // it is known
 	}
-	meets := i+1 < len(c.list) && c.list[i+1].pos == to.pos // what follows was checked before
+	meets := i+1 < len(c.list) && c.list[i+1].pos == to.pos // the following bytes were checked before
 	continues := i >= 0 && c.list[i].pos == from.pos
 	switch {
 	case continues && meets:
@@ -107,8 +107,8 @@ func (c *checked) find(rel int64) (pos int64, ok bool) {
 func (c *checked) insert(i int, m ...mark) { c.list = slices.Insert(c.list, i, m...) }
 
 // until returns the last place up to which everything from pos on is known to be sound, not behind
-// maxPos and the offset maxRel. known is false if there is none. more says that what follows is
-// sound, too.
+// maxPos and the offset maxRel. known is false if there is none. more says that the following bytes
+// are sound, too.
 func (c *checked) until(pos, maxPos, maxRel int64) (end mark, more, known bool) {
 	if pos > math.MaxUint32 {
 		return mark{}, false, false

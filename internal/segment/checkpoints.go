@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// checkpoints is what the small files in a log's directory say. One that can't be used is no error:
-// recovery then reads more of the log, or trusts less of it.
+// checkpoints holds the contents of the small files in a log's directory. A file that can't be used
+// is no error: recovery then reads more of the log, or trusts less of it.
 type checkpoints struct {
 	point      recoveryPoint // recovery-point
 	pointState fileState

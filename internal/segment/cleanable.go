@@ -22,8 +22,8 @@ type Cleanable struct {
 // Ratio returns the dirty part of the whole, Kafka's cleanable ratio.
 func (c Cleanable) Ratio() float64 { return float64(c.Dirty) / float64(max(c.Dirty+c.Clean, 1)) }
 
-// Cleanable returns what can be cleaned: sealed segments that are flushed, end at or below limit,
-// and hold no record younger than minLag.
+// Cleanable returns the part of the log that can be cleaned: sealed segments that are flushed, end
+// at or below limit, and hold no record younger than minLag.
 func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Cleanable, error) {
 	l.mu.RLock()
 	segs, c, point := l.segs, l.cleaned, l.pointBase

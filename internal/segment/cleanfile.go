@@ -20,7 +20,8 @@ import (
 //  3. The file is renamed to <base>-<end>.swap, durably. From now on it counts, and the next start
 //     would complete the steps that follow (Plan).
 //  4. The segments in [base, end) and their indexes are deleted, durably; only <base>.log stays.
-//  5. The file is renamed to <base>.log, which replaces that one, and the indexes get their names.
+//  5. The file is renamed to <base>.log, which replaces the old file of that name, and the indexes
+//     get their names.
 //  6. The transaction index is written, if there is one. After a crash before that it is made when
 //     it is needed.
 //  7. The summary is written. After a crash before that the scrubber makes it.
@@ -31,7 +32,7 @@ type output struct {
 	first, last int // indexes of the segments that it replaces
 	base        int64
 	same        bool     // everything so far is equal to the segment first
-	behind      bool     // same has ended, and the file lacks a part of what was equal
+	behind      bool     // same has ended, and the file lacks a part of the equal batches
 	f           vfs.File // nil if nothing was written yet
 	size        int64
 	wrote       int64 // bytes in the file; the others are in buf
@@ -171,7 +172,7 @@ func (o *output) Drop() {
 	l := o.c.log
 	if o.f != nil {
 		_ = o.f.Close()
-		for _, ext := range segmentExts { // the indexes may not exist yet. The next start removes what can't be removed here.
+		for _, ext := range segmentExts { // the indexes may not exist yet. The next start removes files that can't be removed here.
 			_ = l.files.fs.Remove(o.tmp(l, ext))
 		}
 		o.f = nil
@@ -227,7 +228,7 @@ func (o *output) swap(holes int64) error {
 		defer c.removing(false)
 	}
 	if err := o.place(l, old, end, swap); err != nil {
-		return l.fail(syncErr(swap, err)) // final, whatever the error was: the files no longer agree with the log in memory
+		return l.fail(syncErr(swap, err)) // final after any error: the files no longer agree with the log in memory
 	}
 	l.saveTxnIndexes()
 	return l.fail(l.writeSummaries())

@@ -13,16 +13,16 @@ import (
 // one, has none.
 const cleanFile = "cleaner-checkpoint"
 
-// CleanPoint is what compaction has done to a log. It is durable before the files change that it
-// describes, so that it may say more than is true, but never less.
+// CleanPoint records the effects of compaction on a log. It is durable before the files change that
+// it describes, so that it may say more than is true, but never less.
 type CleanPoint struct {
 	// Holes is the offset below which batches may be missing between others. At or above it a gap
 	// is damage.
 	Holes int64
 	// Horizon is an offset above every tombstone that an earlier release removed too early, while
 	// another replica might still hold the deleted record. A replica whose log ends below Horizon
-	// may hold such a record. It can't fetch only what it lacks from this log, but must replace its
-	// whole log by this one (rule 13 in docs/raft.md). 0: there is no such tombstone.
+	// may hold such a record. It can't fetch only its missing records from this log, but must
+	// replace its whole log by this one (rule 13 in docs/raft.md). 0: there is no such tombstone.
 	Horizon int64
 	// Clean is Kafka's first dirty offset. Every record below it was compared with all later
 	// records below it.
@@ -50,7 +50,7 @@ func decodeCleanPoint(b []byte) (c CleanPoint, ok bool) {
 	return c, ok
 }
 
-// boundCleanPoint limits a clean point that could not be read to what the log holds: anything below
+// boundCleanPoint limits a clean point that could not be read to the log's range: anything below
 // its end may be missing, but no gap is allowed above.
 func (l *Log) boundCleanPoint() {
 	if l.cleaned.Holes == math.MaxInt64 {
@@ -58,8 +58,8 @@ func (l *Log) boundCleanPoint() {
 	}
 }
 
-// setCleanPoint makes c durable, and then uses it. The caller holds flushMu, so that nobody else
-// changes names in the directory.
+// setCleanPoint makes c durable, and then uses it. The caller holds flushMu, so that no other
+// goroutine changes names in the directory.
 func (l *Log) setCleanPoint(c CleanPoint) error {
 	was := l.CleanPoint()
 	if c == was {
@@ -80,7 +80,7 @@ func (l *Log) setCleanPoint(c CleanPoint) error {
 	return l.addSummaries(holesSummary(c.Holes))
 }
 
-// CleanPoint returns what compaction has done to the log, and to those that it was filled from.
+// CleanPoint returns the effects of compaction on the log, and on the logs that it was filled from.
 func (l *Log) CleanPoint() CleanPoint {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -22,7 +22,7 @@ var (
 // checkpoint goes beyond offset before a flush has made the new content durable. Only a recovery
 // point beyond offset must be replaced first.
 //
-// Damage in what stays is no obstacle: it is found when it is read, like any other.
+// Damage in the part that stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
 	s, pos, ok, err := l.cutAt(offset)
 	if err != nil || !ok {
@@ -138,8 +138,8 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	if err != nil && damageOf(err) == nil {
 		return nil, 0, false, err
 	}
-	// Something is damaged before offset, or there. What is in front of the first sound batch from
-	// offset on stays.
+	// Something is damaged before offset, or there. The bytes in front of the first sound batch
+	// from offset on stay.
 	l.mu.RLock()
 	s = l.segs[segmentAt(l.segs, offset)]
 	l.mu.RUnlock()

@@ -3,7 +3,7 @@
 //
 // A log is a sequence of segments. Each has a .log file of whole batches, a sparse offset index
 // (.index) and a time index (.timeindex); where transactions were aborted, also a list of them
-// (.txnindex). What Raft has committed is appended in order. Raft never truncates it; only recovery
+// (.txnindex). Committed batches are appended in order. Raft never truncates the log; only recovery
 // does, at the last sound batch. Old segments are deleted from the front, and compaction rewrites
 // segments without the records that newer ones replace. docs/segment-format.md describes the files.
 //
@@ -18,7 +18,7 @@
 //     one, and older releases stored it unchecked. A time index is exact if it has the timestamps
 //     of the records.
 //
-// Where to find what:
+// The files:
 //
 //   - log.go: the Log and its locks; segment.go: one segment in memory; errors.go and config.go;
 //     names.go: file names
@@ -33,16 +33,16 @@
 //   - walk.go: reads the headers of a segment's batches; batchfile.go: reads whole batches, checks
 //     their CRCs, and finds the next sound batch behind damage; batchreader.go: reads whole batches
 //     for compaction, and ends at damage
-//   - batchtimes.go, timecheck.go: what to do about batches whose headers state wrong timestamps
-//   - open.go: what happens when a log is opened; plan.go: what becomes of the files that a crash
-//     has left; checkpoints.go: what the small files say; recover*.go: where the log ends
-//   - cleanable.go: what compaction may rewrite; clean.go: the log as package compact sees it;
-//     cleanfile.go: how a compacted file replaces the old ones; cleanpoint.go: what is remembered
-//     of it
+//   - batchtimes.go, timecheck.go: the handling of batches whose headers state wrong timestamps
+//   - open.go: opening a log; plan.go: the handling of the files that a crash has left;
+//     checkpoints.go: reading the small files; recover*.go: where the log ends
+//   - cleanable.go: the segments that compaction may rewrite; clean.go: the log as package compact
+//     sees it; cleanfile.go: how a compacted file replaces the old ones; cleanpoint.go: the stored
+//     state of compaction
 //   - aborted.go: which transactions were aborted; txnindex.go: the files that say so
 //   - scrub.go: reads everything again and looks for damage; rebuild.go: replaces a damaged segment
 //   - confirm.go: checks bytes without a checksum before they decide anything
 //   - badpage.go: reads that the disk refuses
-//   - verify*.go: what the offline check reports about a directory
+//   - verify*.go: the offline check of a directory
 //   - files.go, slot.go: the open files of all logs, of which only so many are open at a time
 package segment

@@ -84,9 +84,9 @@ func (e epochs) check(h record.Header) error {
 	return nil
 }
 
-// checkOrder reports a batch whose leader epoch is lower than that of a batch before it. For what
-// follows the last known epoch this is all that can be checked, because the CRC does not cover the
-// epoch.
+// checkOrder reports a batch whose leader epoch is lower than that of a batch before it. For
+// batches after the last known epoch this is all that can be checked, because the CRC does not
+// cover the epoch.
 func (e epochs) checkOrder(h record.Header) error {
 	if len(e) == 0 {
 		return nil

@@ -15,7 +15,7 @@ var ErrClosed = errors.New("segment: log is closed")
 // OffsetError says that an offset lies outside a log.
 type OffsetError struct {
 	Offset     int64
-	Start, End int64 // what the log holds: [Start, End)
+	Start, End int64 // the log's range: [Start, End)
 }
 
 func (e *OffsetError) Error() string {
@@ -96,8 +96,8 @@ func syncErr(file string, err error) error {
 }
 
 // DiskFull reports whether a write has failed because the disk is full. Nothing written before it
-// is lost, so that it may be repeated. A failed sync is not among these errors, whatever its cause:
-// see syncErr.
+// is lost, so that it may be repeated. A failed sync is not among these errors, regardless of its
+// cause: see syncErr.
 func DiskFull(err error) bool {
 	var e *IOError
 	return errors.Is(err, syscall.ENOSPC) && errors.As(err, &e)

@@ -13,13 +13,13 @@ import (
 // closes the least recently used first. A file in use stays open until it is released, so that the
 // bound can be exceeded by as many files as are in use at one moment.
 //
-// A .log file with bytes that are not on disk yet must be synced before it may be closed, and
-// whoever opens another file should not wait for that. So there are two bounds:
+// A .log file with bytes that are not on disk yet must be synced before it may be closed, and a
+// caller that opens another file should not wait for that. So there are two bounds:
 //
 //  1. Above maxOpen, clean files are closed. Dirty ones stay open until a Flush of their logs has
 //     synced them.
-//  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by whoever opens
-//     another one. That also slows down the appends that make files dirty.
+//  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by the caller that
+//     opens another one. That also slows down the appends that make files dirty.
 //
 // Files is safe for concurrent use.
 type Files struct {
@@ -35,7 +35,7 @@ type Files struct {
 	mu     sync.Mutex
 	ready  sync.Cond // a slot is no longer busy
 	open   int
-	clean  slot  // ring of the open files that nobody uses; next is the most recently used, prev the least
+	clean  slot  // ring of the open, unused files; next is the most recently used, prev the least
 	dirty  slot  // the same for files that must be synced before they are closed
 	failed error // the error of a sync before closing a file: from then on nothing may be taken for durable
 }
@@ -68,7 +68,7 @@ func (f *Files) SetLimits(x Limits) {
 }
 
 // SetRoom sets a function that is asked before bytes are written that no client waits for: copies
-// of segments, and what is fetched from another replica. They must not take the space that
+// of segments, and batches fetched from another replica. They must not take the space that
 // committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
 // which may leave more space to others. Call SetRoom before the first log is opened.
 func (f *Files) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
@@ -103,7 +103,7 @@ type victim struct {
 	sync bool // the slot is busy until it is done
 }
 
-// takeLocked takes the file from a slot that nobody uses.
+// takeLocked takes the file from an unused slot.
 func (s *slot) takeLocked() victim {
 	v := victim{s, s.file, s.mustSync()}
 	s.unlink()
@@ -113,8 +113,8 @@ func (s *slot) takeLocked() victim {
 	return v
 }
 
-// evictLocked takes the least recently used of the files that nobody uses: clean ones down to
-// maxOpen, dirty ones down to hardMax.
+// evictLocked takes the least recently used of the idle files: clean ones down to maxOpen, dirty
+// ones down to hardMax.
 func (f *Files) evictLocked() []victim {
 	var out []victim
 	for f.open > f.maxOpen && f.clean.prev != &f.clean {
@@ -127,9 +127,9 @@ func (f *Files) evictLocked() []victim {
 }
 
 // closeVictims closes files. The caller does not hold the lock. A dirty .log file is synced first,
-// because vfs does not promise that a later sync through another descriptor covers what was written
-// through this one, or reports that it failed. Whoever acquires the file meanwhile waits, so that a
-// Flush can't return before the bytes are on disk or the failure is known.
+// because vfs does not promise that a later sync through another descriptor covers the bytes
+// written through this one, or reports that it failed. A caller that acquires the file meanwhile
+// waits, so that a Flush can't return before the bytes are on disk or the failure is known.
 func (f *Files) closeVictims(victims []victim) {
 	for _, v := range victims {
 		var err error

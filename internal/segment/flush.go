@@ -24,8 +24,8 @@ import (
 // unsynced bytes (files.go).
 
 const (
-	// spillEntries is how many index entries wait in memory: 64 stand for 256 KiB of log, which is
-	// what recovery has to walk again after the process was killed.
+	// spillEntries is how many index entries wait in memory: 64 stand for 256 KiB of log, which
+	// recovery has to walk again after the process was killed.
 	spillEntries = 64
 	// indexSyncBytes is how much a segment grows between two syncs of its index. After a power cut
 	// at most this much is walked again to rebuild it.
@@ -34,8 +34,8 @@ const (
 	writebackBytes = 256 << 10
 )
 
-// flushState is what is known to be on disk, and what the next flush has to write. Log.mu guards
-// it.
+// flushState records the part of the log that is known to be on disk, and the work for the next
+// flush. Log.mu guards it.
 type flushState struct {
 	flushed      int64 // everything below this offset is on disk
 	newNames     bool  // names in the directory have changed since it was last synced
@@ -75,8 +75,8 @@ func (l *Log) spill(s *segment) error {
 	return nil
 }
 
-// Writeback asks the kernel to begin writing what was appended, so that the next Flush finds little
-// to do. It is cheap and promises nothing; call it as often as appending.
+// Writeback asks the kernel to begin writing the appended bytes, so that the next Flush finds
+// little to do. It is cheap and promises nothing; call it as often as appending.
 func (l *Log) Writeback() {
 	l.mu.Lock()
 	s := l.activeLocked()
@@ -103,7 +103,7 @@ func writeAhead(f vfs.File, b []byte, off int64) error {
 	if _, err := f.WriteAt(b, off); err != nil {
 		return err
 	}
-	_ = f.StartWriteback(off, int64(len(b))) // a hint; the sync returns what goes wrong
+	_ = f.StartWriteback(off, int64(len(b))) // a hint; the sync returns any error
 	return nil
 }
 
@@ -142,7 +142,7 @@ func (l *Log) flushAll() error {
 	return l.fail(l.flush(true))
 }
 
-// flushWork is what one flush has to make durable.
+// flushWork lists the data that one flush has to make durable.
 type flushWork struct {
 	end        int64         // everything below it is on disk afterwards
 	segments   []segmentWork // those with something to sync
@@ -151,7 +151,7 @@ type flushWork struct {
 	newPoint   bool          // recovery-point has to be created
 	syncPoint  bool          // recovery-point has to be synced: the active file was reused, and may have old records of another log behind the point
 	syncParent bool          // the parent directory has to be synced
-	point      recoveryPoint // what holds once all of this is done
+	point      recoveryPoint // valid once all of this is done
 }
 
 // segmentWork is a segment with bytes to sync, as it was when the flush began.
@@ -163,8 +163,8 @@ type segmentWork struct {
 	indexSize, timesSize int64
 }
 
-// flush makes durable what was appended before the call. all includes the active segment's index,
-// even if it is not due. The caller holds flushMu, and appendMu if all is set.
+// flush makes the batches durable that were appended before the call. all includes the active
+// segment's index, even if it is not due. The caller holds flushMu, and appendMu if all is set.
 func (l *Log) flush(all bool) error {
 	w, clean := l.beginFlush(all)
 	if clean && !all {
@@ -188,7 +188,7 @@ func (l *Log) flush(all bool) error {
 	return nil
 }
 
-// beginFlush takes what there is to flush. clean reports that nothing is due.
+// beginFlush collects the work of a flush. clean reports that nothing is due.
 func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -248,8 +248,8 @@ func (l *Log) pointLocked() recoveryPoint {
 	return p
 }
 
-// writeOut does what a flush has to do. The order matters: the recovery point must never say more
-// than what is on disk.
+// writeOut does the work of a flush. The order matters: the recovery point must never cover bytes
+// that are not on disk.
 func (l *Log) writeOut(w *flushWork) error {
 	for _, s := range w.segments {
 		if err := l.syncSegment(s, &w.point); err != nil {

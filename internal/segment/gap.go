@@ -1,13 +1,13 @@
 package segment
 
-// What it means that offsets are missing, within a segment or at its end. Only compaction leaves
-// gaps, and only below CleanPoint.Holes.
+// The meaning of missing offsets, within a segment or at its end. Only compaction leaves gaps, and
+// only below CleanPoint.Holes.
 
 // mayFollow reports whether a batch may begin at base where want is the next offset. Below holes,
 // batches may be missing before it.
 func mayFollow(base, want, holes int64) bool { return base == want || base > want && base <= holes }
 
-// gap is what lies between the last batch of a segment and the next segment.
+// gap classifies the missing offsets between the last batch of a segment and the next segment.
 type gap uint8
 
 const (
@@ -23,7 +23,7 @@ const missingAtEnd = "batches are missing at the segment's end"
 // gapAfter judges a segment whose last batch ends at end while the next segment begins at next.
 // Everything below flushed was on disk.
 //
-// Compaction rewrites only what was flushed. So a gap that begins at or above flushed is taken for
+// Compaction rewrites only flushed segments. So a gap that begins at or above flushed is taken for
 // the work of a power cut, even below holes: a follower sets holes before it fetches batches from a
 // compacted log.
 func gapAfter(end, next, flushed, holes int64) gap {

@@ -101,15 +101,14 @@ func (x *indexCheck) batch(h record.Header, b []byte, pos, base int64) error {
 	return nil
 }
 
-// holdsLatest reports whether the largest timestamp of a batch's records is ts, whatever its header
-// says.
+// holdsLatest reports whether the largest timestamp of a batch's records is ts, regardless of its
+// header.
 func holdsLatest(h record.Header, b []byte, ts int64) bool {
 	maxTs, _ := recordsMaxTs(h, b)
 	return maxTs == ts
 }
 
-// finish returns what is wrong with the indexes of a segment that was read to its end, nil if
-// nothing.
+// finish returns the fault in the indexes of a segment that was read to its end, or nil.
 func (x *indexCheck) finish() error {
 	if x.bad == nil && x.on && x.begun && x.sealed && (len(x.entries) > 0 || len(x.times) > 0) {
 		return errors.New("index points beyond the segment's last batch")
@@ -154,9 +153,9 @@ func (o *offlineIndex) batch(h record.Header, b []byte, pos int64) {
 	}
 }
 
-// finish returns what is wrong with the indexes of a sealed segment, nil if nothing. It must not be
-// used for the segment that was written last: a power cut may leave more or less of its indexes
-// than of its batches.
+// finish returns the fault in the indexes of a sealed segment, or nil. It must not be used for the
+// segment that was written last: a power cut may leave more or less of its indexes than of its
+// batches.
 func (o *offlineIndex) finish() error {
 	if o.err != nil {
 		return o.err
@@ -170,7 +169,7 @@ func (o *offlineIndex) finish() error {
 	return o.finishTxns()
 }
 
-// finishTxns returns what is wrong with the transaction index, nil if nothing or if there is none.
+// finishTxns returns the fault in the transaction index, or nil if the index is sound or absent.
 func (o *offlineIndex) finishTxns() error {
 	if o.none {
 		return nil

@@ -28,21 +28,21 @@ type Log struct {
 	dir    string
 	logger *slog.Logger
 
-	flushMu  sync.Mutex // held by whoever syncs, deletes or replaces files
-	appendMu sync.Mutex // held by whoever writes .log and index files
-	abortsMu sync.Mutex // held by whoever reads a segment's batches for their markers; taken before the others
+	flushMu  sync.Mutex // held while syncing, deleting or replacing files
+	appendMu sync.Mutex // held while writing .log and index files
+	abortsMu sync.Mutex // held while reading a segment's batches for their markers; taken before the others
 
-	mu         sync.RWMutex // guards what follows, down to closed
+	mu         sync.RWMutex // guards the fields below, down to closed
 	cfg        Config
 	segs       []*segment // ascending, copied when changed; empty until the first Append to an empty directory
 	start, end int64      // the offsets that may be read: [start, end)
 	bytes      int64      // of all .log files
 	epochs     epochs
-	cleaned    CleanPoint // what compaction has done
+	cleaned    CleanPoint // the effects of compaction
 	abortsFrom int64      // no transaction was aborted by a marker below this offset; -1: none was aborted at all
 	replaced   int        // see Replaced. A compaction stops if this changes.
 	flushState
-	summaries int          // entries in summaryFile, 0 or less if it must be written anew; flushMu guards it
+	summaries int          // entries in summaryFile, 0 or less if it must be rewritten; flushMu guards it
 	damage    *DamageError // see Damage
 	lost      []Lost       // see Lost
 	frontLost bool         // see FrontLost
@@ -84,7 +84,7 @@ func (l *Log) Bases(from, end int64) (bases []int64) {
 	return bases
 }
 
-// Damage returns the first damage that Open found in what had been flushed, nil if there is none.
+// Damage returns the first damage that Open found in flushed data, nil if there is none.
 func (l *Log) Damage() *DamageError { l.mu.RLock(); defer l.mu.RUnlock(); return l.damage }
 
 // Lost returns the ranges that Open found damaged or missing below its argument durable, ascending.
@@ -227,7 +227,7 @@ func (l *Log) Close() error {
 	return err
 }
 
-// Settle makes durable what Close would, so that Close finds nothing to write. The log stays open.
+// Settle flushes the same data as Close, so that Close finds nothing to write. The log stays open.
 func (l *Log) Settle() error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -282,7 +282,7 @@ func (l *Log) segments() []*segment {
 	return l.segs
 }
 
-// view returns what a lookup needs, as it is at one moment.
+// view returns a consistent snapshot of the state that a lookup needs.
 func (l *Log) view() (segs []*segment, start, end, holes int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

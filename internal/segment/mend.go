@@ -9,10 +9,10 @@ import (
 // The CRC of a batch does not cover its offset and its leader epoch. If one of them changes on the
 // disk, the batch still passes the CRC check, and in a compacted log even the wrong offset may look
 // right. But the sum over the segment's headers no longer matches the one that was counted when the
-// batches were appended. If one field of one header has changed, the two sums tell what it was
-// (record.WithSum), and no other replica is needed.
+// batches were appended. If one field of one header has changed, the two sums tell its original
+// value (record.WithSum), and no other replica is needed.
 
-// mended is what mend has found.
+// mended is the outcome of mend.
 type mended uint8
 
 const (

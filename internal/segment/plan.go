@@ -11,10 +11,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Plan is what opening a log does with the files in its directory before it reads a batch. It
-// completes or removes what a crash has interrupted: compactions, replacements of files, and
-// deletions. The names of the files and the log start decide it alone. Open executes the plan; the
-// offline tools print it.
+// Plan lists the steps that Open takes with the files in a log's directory before it reads a batch.
+// It completes or removes the work that a crash has interrupted: compactions, replacements of
+// files, and deletions. The names of the files and the log start decide it alone. Open executes the
+// plan; the offline tools print it.
 type Plan struct {
 	Segments []SegmentFile // the files that hold the log's batches, ascending by offset
 	Removed  []Leftover    // ascending by name
@@ -137,8 +137,8 @@ func (p *planner) gone(name, why string, args ...any) {
 	delete(p.current, name)
 }
 
-// dropUnfinishedCompactions removes what a compaction was writing. The segments that it read are
-// still in use.
+// dropUnfinishedCompactions removes the files that a compaction was writing. The segments that it
+// read are still in use.
 func (p *planner) dropUnfinishedCompactions() {
 	for _, name := range p.names() {
 		if strings.HasSuffix(name, cleanedExt) {
@@ -255,7 +255,8 @@ func (p *planner) findSegments() {
 
 // dropBelow removes the segments that lie entirely below the log start, oldest first. RemoveBelow
 // had removed them before the power failed, but each deletion survives a power cut or not by
-// itself. What has come back may have gaps, which must not be taken for the end of the log.
+// itself. The segments that have come back may have gaps, which must not be taken for the end of
+// the log.
 func (p *planner) dropBelow(logStart int64) {
 	for len(p.plan.Segments) > 1 && p.plan.Segments[1].Base <= logStart {
 		for _, ext := range segmentExts {

@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ProducerEntry is one producer's state in a producer snapshot: what is known of its last batch
+// ProducerEntry is one producer's state in a producer snapshot, which describes its last batch
 // (Kafka's ProducerStateManager).
 type ProducerEntry struct {
 	ProducerID       int64
@@ -24,7 +24,7 @@ type ProducerEntry struct {
 const (
 	snapshotExt        = ".snapshot"
 	snapshotVersion    = 1
-	snapshotHeader     = 2 + 4 + 4 // version, CRC-32C of what follows it, count
+	snapshotHeader     = 2 + 4 + 4 // version, CRC-32C of the rest, count
 	snapshotEntry      = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 	maxProducerEntries = 16 << 20
 )

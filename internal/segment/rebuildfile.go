@@ -16,7 +16,7 @@ import (
 //
 //  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next
 //     start removes them.
-//  2. What describes the old segments is changed or removed, durably: the clean point, the
+//  2. The data that describe the old segments are changed or removed, durably: the clean point, the
 //     summaries, the leader epochs.
 //  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
 //     a compaction, else to <base>-<end>.repaired. From now on the new files count. The steps that
@@ -112,14 +112,15 @@ func (r *Rebuild) Abort() {
 		if x.f != nil {
 			_ = x.f.Close()
 		}
-		_ = r.log.files.fs.Remove(x.tmp) // the next start removes what can't be removed here
+		_ = r.log.files.fs.Remove(x.tmp) // the next start removes files that can't be removed here
 	}
 	r.files = nil
 }
 
 // Commit replaces the old segments by the new files, durably and all at once. If the new files hold
-// only a part of what was missing in front of the log, an empty segment stands for the rest. Errors
-// are ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not complete.
+// only a part of the range that was missing in front of the log, an empty segment stands for the
+// rest. Errors are ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not
+// complete.
 func (r *Rebuild) Commit() error {
 	defer r.Abort()
 	if !r.Full() {
@@ -259,7 +260,7 @@ func (r *Rebuild) install() error {
 		}
 	}
 	if err != nil {
-		return l.fail(syncErr(l.file(counts), err)) // final, whatever the error was: the files no longer agree with the log in memory
+		return l.fail(syncErr(l.file(counts), err)) // final after any error: the files no longer agree with the log in memory
 	}
 	return nil
 }

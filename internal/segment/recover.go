@@ -95,8 +95,8 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		return nil, err
 	}
 	s.loaded = true
-	// Between the last index entry and the recovery point only headers are read, because what was
-	// flushed is trusted.
+	// Between the last index entry and the recovery point only headers are read, because flushed
+	// data is trusted.
 	if pos < trusted {
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
 			r.take(s, h, at)
@@ -192,8 +192,8 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 }
 
 // takeBatches takes the sound batches at the beginning of chunk, which holds the segment's bytes
-// from pos on. It returns how many bytes they have, the offset after them, and what is wrong with
-// the batch that follows. bad is nil if that batch only continues behind the chunk: the next chunk
+// from pos on. It returns how many bytes they have, the offset after them, and the fault of the
+// batch that follows. bad is nil if that batch only continues behind the chunk: the next chunk
 // begins with it.
 func (r *recovery) takeBatches(s *segment, chunk []byte, pos, size, next int64) (taken int, after int64, bad error) {
 	more := pos+int64(len(chunk)) < size

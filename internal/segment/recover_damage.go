@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// What recovery does where a batch is not sound. It depends on whether everything there is known to
-// have been on disk:
+// How recovery treats a batch that is not sound. That depends on whether everything there is known
+// to have been on disk:
 //
 //   - At or above the offset durable a power cut may have torn the file. The log is cut there
 //     (cut).
@@ -22,8 +22,8 @@ func (r *recovery) noteDamage(file string, off int64, reason string) {
 	}
 }
 
-// cut ends the log in segment i at byte size, and deletes what comes after, which was not known to
-// be on disk.
+// cut ends the log in segment i at byte size, and deletes the rest, which was not known to be on
+// disk.
 func (r *recovery) cut(i int, size int64, why error) error {
 	l := r.l
 	if err := l.syncBeforeCut(); err != nil {
@@ -87,7 +87,7 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	}
 	f := r.l.batchFile(s, size, r.nextBase(s)).lenient()
 	if f.end < 0 {
-		f.resyncLimit = r.durable // everything below was on disk, and what follows comes from the Raft log
+		f.resyncLimit = r.durable // everything below was on disk, and the rest comes from the Raft log
 	}
 	h, at, _, ok, err := f.resync(pos, next, nil)
 	if err != nil {
@@ -131,7 +131,7 @@ func (r *recovery) nextBase(s *segment) int64 {
 	return -1
 }
 
-// reachDurable makes the log continue at the offset durable, if what was found ends below it.
+// reachDurable makes the log continue at the offset durable, if the batches found end below it.
 func (r *recovery) reachDurable() error {
 	l := r.l
 	if l.end >= r.durable && !r.seal {

@@ -29,9 +29,9 @@ func (r *recovery) truncateIndex(s *segment, size, timesSize int64) error {
 	return nil
 }
 
-// loadIndex cuts the index files to what is known to be right, and continues their last entries in
-// s.indexer. It returns the position from which on batches have to be indexed, and the offset
-// there, -1 if unknown. trusted is how many bytes of the segment are known to be on disk.
+// loadIndex cuts the index files to the part that is known to be right, and continues their last
+// entries in s.indexer. It returns the position from which on batches have to be indexed, and the
+// offset there, -1 if unknown. trusted is how many bytes of the segment are known to be on disk.
 func (r *recovery) loadIndex(s *segment, trusted int64) (pos, next int64, err error) {
 	p := r.point
 	if !s.hasIndex {

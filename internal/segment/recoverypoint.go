@@ -15,7 +15,8 @@ const (
 	pointBytes = 256
 )
 
-// recoveryPoint says up to where a log is on disk, and what its active segment's indexes held then.
+// recoveryPoint says up to where a log is on disk, and records the state of its active segment's
+// indexes at that time.
 type recoveryPoint struct {
 	base, pos, offset int64       // segment, byte in it, and offset up to which everything is on disk
 	maxTs, maxOff     int64       // as in indexer, at pos

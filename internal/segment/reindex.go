@@ -66,7 +66,7 @@ func (l *Log) loadSealed(s *segment) error {
 }
 
 // reindex rebuilds both indexes of a segment from the headers of its batches and then replaces the
-// old ones. why is what was wrong with those. Appends wait only while the active segment is read.
+// old ones. why is the fault of the old ones. Appends wait only while the active segment is read.
 // If the .log file itself is damaged, nothing changes and the error says where.
 func (l *Log) reindex(s *segment, why error) error {
 	state := func() (active, gone bool) {

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// ScanFunc takes what ScanFile finds at a position: the batch b with the header h or, if bad is not
-// nil, damage.
+// ScanFunc receives the result of ScanFile at a position: the batch b with the header h or, if bad
+// is not nil, damage.
 type ScanFunc func(h record.Header, b []byte, pos int64, bad *DamageError) error
 
 // ScanFile reads one segment file, batch by batch. It calls fn for each sound batch, and with bad

@@ -10,7 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// slot is one file of a log. Files opens it when it is needed and may close it when nobody uses it.
+// slot is one file of a log. Files opens it when it is needed and may close it when it is not in
+// use.
 type slot struct {
 	files *Files
 	dir   *string // of the log; all its slots share it
@@ -18,7 +19,7 @@ type slot struct {
 	ext   string  // extension; if base is -1, the whole name
 
 	// Guarded by files.mu.
-	next, prev *slot // in one of the rings of Files, if the file is open and nobody uses it
+	next, prev *slot // in one of the rings of Files, if the file is open and unused
 	file       vfs.File
 	refs       int32 // how many have acquired the file and not yet released it
 	busy       bool  // the file is being opened, or synced and closed: everyone else waits
@@ -29,8 +30,8 @@ type slot struct {
 	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
 	sent atomic.Pointer[time.Time]
 
-	// dirty: bytes were written since the last sync. Only who has acquired the slot sets it.
-	// It is set after the write, because a sync that begins during the write does not cover it.
+	// dirty: bytes were written since the last sync. Only a caller that has acquired the slot sets
+	// it. It is set after the write, because a sync that begins during the write does not cover it.
 	dirty atomic.Bool
 }
 
@@ -129,7 +130,7 @@ func (s *slot) release() {
 	f.closeVictims(victims)
 }
 
-// forget closes the file for good, because it is about to be removed or was replaced. Those who
+// forget closes the file for good, because it is about to be removed or was replaced. Callers that
 // have acquired it can still use it. It returns true if there are none.
 func (s *slot) forget() (unused bool) {
 	return s.close(true)
@@ -148,7 +149,7 @@ func (s *slot) close(forget bool) (unused bool) {
 	}
 	if forget {
 		s.gone = true
-		s.dirty.Store(false) // nobody needs these bytes on disk any more
+		s.dirty.Store(false) // these bytes need not reach the disk any more
 	}
 	var victims []victim
 	if s.file != nil && s.refs == 0 {
@@ -225,7 +226,7 @@ func (s *slot) fileSize() (int64, error) {
 	return n, ioErr("stat", s.path(), err)
 }
 
-// sync makes what was written so far durable.
+// sync makes the bytes written so far durable.
 func (s *slot) sync() error {
 	f, err := s.acquire(false)
 	if err != nil {

@@ -30,9 +30,9 @@ func (s *Span) Release() {
 // minSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
 const minSpan = 32 << 10
 
-// noteChecked notes that the batches b, which begin at a place, were found sound. replaced is what
-// Log.replaced was before that: if it has changed, they were compared with leader epochs that do
-// not count any more.
+// noteChecked notes that the batches b, which begin at a place, were found sound. replaced is the
+// value of Log.replaced before the check: if it has changed, they were compared with leader epochs
+// that do not count any more.
 func (l *Log) noteChecked(at *place, b []byte, replaced int) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -47,7 +47,7 @@ func (l *Log) noteChecked(at *place, b []byte, replaced int) {
 	}
 }
 
-// span fills out with what may be sent of the batches from at on, and returns the offset after it.
+// span fills out with the batches from at on that may be sent, and returns the offset after them.
 // It returns false if the batches must be read: because they were not checked, are not in the page
 // cache or are small, or because half of the files that may be open are being sent already, perhaps
 // to slow clients. They are also read if the place was searched in the file, because the search may

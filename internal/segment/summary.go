@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// summaryFile has a summary of each sealed segment: what the segment must hold. Below
-// CleanPoint.Holes compaction leaves gaps, so without summaries a lost file or a changed offset
-// would look like the work of compaction.
+// summaryFile has a summary of each sealed segment, which states the segment's expected contents.
+// Below CleanPoint.Holes compaction leaves gaps, so without summaries a lost file or a changed
+// offset would look like the work of compaction.
 //
 // The file begins with summaryMagic, and grows by an entry when a segment is sealed or replaced. An
 // entry replaces all earlier ones with overlapping offsets. One entry belongs to no segment: it
@@ -27,7 +27,7 @@ const (
 	maxSummaries = 1 << 30 // bytes of the file
 )
 
-// summary is what a sealed segment holds.
+// summary describes the contents of a sealed segment.
 type summary struct {
 	base, end int64 // offsets: the next segment begins at end
 	bytes     int64
@@ -72,7 +72,7 @@ func decodeSummary(b []byte) (x summary, ok bool) {
 type summaries struct {
 	list    []summary // the valid entries, ascending by offset
 	holes   int64     // as in CleanPoint
-	entries int       // in the file, -1 if it must be written anew
+	entries int       // in the file, -1 if it must be rewritten
 }
 
 // readSummaries reads the file, and leaves out entries that can't be read. Their segments are

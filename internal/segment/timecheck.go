@@ -9,7 +9,7 @@ import (
 // Which segments have an exact time index, one with the timestamps of the records, and how the
 // others get one.
 //
-// Where nobody has compared the headers of batches with their records (batchtimes.go), a segment's
+// Where the headers of batches were never compared with their records (batchtimes.go), a segment's
 // time index may be wrong. A lookup that depends on it returns an UnsureError. CheckTimes then
 // reads the segment's records and corrects the index. The recovery point says for which segments
 // that was done.
@@ -35,8 +35,8 @@ func (l *Log) SetMixed(on bool) { l.times.mixed.Store(on) }
 // allUnchecked is the value of uncheckedBelow that includes every batch.
 const allUnchecked = int64(math.MaxInt64)
 
-// UnsureError says that an answer depends on a segment whose timestamps come from headers that
-// nobody has compared with the records. Call CheckTimes for the segment, and ask again.
+// UnsureError says that an answer depends on a segment whose timestamps come from headers that were
+// never compared with the records. Call CheckTimes for the segment, and ask again.
 type UnsureError struct {
 	Base int64 // offset that the segment begins with
 }
@@ -45,7 +45,7 @@ func (e *UnsureError) Error() string {
 	return fmt.Sprintf("the times of the records from offset %d on have yet to be read", e.Base)
 }
 
-// unsure reports whether a segment's time index was made from headers that nobody has compared with
+// unsure reports whether a segment's time index was made from headers that were never compared with
 // the records.
 func (l *Log) unsure(s *segment) bool {
 	l.mu.RLock()
@@ -131,7 +131,7 @@ func (r *recovery) restoreUnchecked() {
 		return
 	}
 	for _, s := range l.segs {
-		// What comes after the point was indexed by this recovery, from the records.
+		// The batches after the point were indexed by this recovery, from the records.
 		s.exactTimes = !r.hasPoint() || s.base > p.base || min(s.end, p.offset) <= p.exactBelow || s.base >= p.uncheckedBelow
 	}
 }

@@ -199,8 +199,8 @@ func (l *Log) newTxnIndex(base int64, none bool) txnIndex {
 }
 
 // writeTxnIndexes writes the lists of sealed segments that are only in memory, and reports whether
-// there were any. Then the directory has to be synced. The caller holds flushMu, so that nobody
-// replaces segments.
+// there were any. Then the directory has to be synced. The caller holds flushMu, so that no segment
+// is replaced.
 func (l *Log) writeTxnIndexes() (wrote bool, err error) {
 	l.mu.RLock()
 	waiting := l.waitingTxnIndexesLocked()

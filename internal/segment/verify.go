@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// FileReport is what VerifyDir found in a segment's file.
+// FileReport is the result of VerifyDir for a segment's file.
 type FileReport struct {
 	SegmentFile
 	Bytes    int64 // of the sound batches, up to the end or to Torn
@@ -17,18 +17,17 @@ type FileReport struct {
 	Batches  int64
 	Lost     []Lost
 	// Torn, if not negative, is the position from which on the file holds no whole batches. Nothing
-	// there is known to have been on disk. That is what a power cut leaves: the next start cuts it
+	// there is known to have been on disk. A power cut leaves such a tail: the next start cuts it
 	// off, and the write-ahead log has the batches.
 	Torn int64
 	// Dropped says why the next start removes the file although the plan keeps it; empty if it
 	// stays.
 	Dropped string
-	// Index is what is wrong with the segment's indexes, nil if nothing. They are rebuilt when they
-	// are needed.
+	// Index is the fault in the segment's indexes, or nil. They are rebuilt when they are needed.
 	Index error
 }
 
-// DirReport is what VerifyDir found in a log's directory.
+// DirReport is the result of VerifyDir for a log's directory.
 type DirReport struct {
 	Files   []FileReport
 	Removed []Leftover
@@ -60,13 +59,13 @@ type dirCheck struct {
 	out         *DirReport
 }
 
-// VerifyDir checks every byte in a log's directory and reports what the next start will make of it.
-// It changes nothing, and the log may be in use.
+// VerifyDir checks every byte in a log's directory and reports how the next start will treat it. It
+// changes nothing, and the log may be in use.
 //
 // Everything below the offset flushed is known to have been on disk. The recovery point may say
 // more; -1 relies on that alone. start is where the log starts, -1 if that is not known.
 //
-// What compaction may have removed is no damage, and neither is what a crash leaves of a
+// Gaps that compaction may have made are not damage. Neither are a crash's leftovers of a
 // compaction, of a deletion, or of batches that were not known to be on disk.
 func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error) {
 	plan, err := ReadPlan(fsys, dir, start)
@@ -175,13 +174,13 @@ func (c *dirCheck) dropAll(format string, start int64) {
 	}
 }
 
-// noteDamageBelowStart turns damage below the log start into notes. It does no harm, because nobody
-// reads there.
+// noteDamageBelowStart turns damage below the log start into notes. It does no harm, because those
+// offsets are never read.
 func (c *dirCheck) noteDamageBelowStart() {
 	for i := range c.out.Files {
 		f := &c.out.Files[i]
 		f.Lost = slices.DeleteFunc(f.Lost, func(x Lost) bool {
-			below := min(x.To, c.flushed) <= c.out.Start // what was not flushed is in the write-ahead log
+			below := min(x.To, c.flushed) <= c.out.Start // unflushed batches are in the write-ahead log
 			if below {
 				c.note("%s is damaged at byte %d, offsets %d to %d, which lie below the log start %d", f.File, x.Offset, x.From, x.To-1, c.out.Start)
 			}
@@ -199,7 +198,7 @@ func (c *dirCheck) epoch(h record.Header) error {
 	return c.epochs.checkOrder(h)
 }
 
-// reason returns what is wrong, without the place.
+// reason returns the description of the damage, without its place.
 func reason(d *DamageError) string {
 	if d.Err != nil {
 		return d.Reason + ": " + d.Err.Error()

@@ -34,7 +34,7 @@ func (c *dirCheck) file(r *FileReport) error {
 		return err
 	}
 	f.end()
-	if len(r.Lost) == 0 && r.Torn < 0 && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of what was not flushed
+	if len(r.Lost) == 0 && r.Torn < 0 && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
 		r.Index = f.index.finish()
 	}
 	return nil

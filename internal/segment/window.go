@@ -22,7 +22,7 @@ type window struct {
 const windowBytes = 256 << 10
 
 // windowBufs holds buffers for reuse. With many small segments, buffers would otherwise be most of
-// what a pass over a log allocates.
+// the allocations of a pass over a log.
 var windowBufs = sync.Pool{New: func() any { return new([windowBytes]byte) }}
 
 // ReadAt implements io.ReaderAt.

@@ -24,7 +24,7 @@ type conn struct {
 	in       input
 	ctx      context.Context
 	cancel   context.CancelFunc
-	answers  context.Context // ends when nobody waits for answers any more
+	answers  context.Context // ends when the client does not wait for answers any more
 	begin    Begin
 	hold     func(context.Context)
 	draining atomic.Bool
@@ -318,7 +318,7 @@ func (c *conn) finish(p pending) {
 	if err != nil && !c.dead {
 		c.dead = true
 		if c.answers.Err() != nil && c.ctx.Err() == nil {
-			return // the client has closed the connection, and the reader still gets what it had sent before
+			return // the client has closed the connection, and the reader still gets the bytes that it had sent before
 		}
 		c.ended(err)
 		c.cancel()

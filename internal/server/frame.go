@@ -15,7 +15,7 @@ const (
 	// headerBytes is the size of the fields that every request has: key, version, correlation id.
 	headerBytes = 8
 	// A large frame gets memory in steps: firstBytes before any of its bytes have arrived,
-	// secondBytes after those, and then growth times what has arrived.
+	// secondBytes after those, and then growth times the bytes that have arrived.
 	firstBytes  = 64 << 10
 	secondBytes = 2 << 20
 	growth      = 8

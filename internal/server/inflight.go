@@ -33,7 +33,7 @@ func (f *inFlight) init() {
 	f.queue, f.lastDone, f.freed = f.first[:0], time.Now(), make(chan struct{}, 1)
 }
 
-// What the reader has to do with a request that it has added.
+// The reader's next step for a request that it has added.
 const (
 	leaveToWriter = iota // the writer runs, and will finish it
 	startWriter

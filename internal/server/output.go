@@ -31,7 +31,7 @@ type output struct {
 	err  error
 
 	head  [8]byte
-	parts []payload.Part // what is left of an answer, in the memory of all
+	parts []payload.Part // the rest of an answer, in the memory of all
 	all   []payload.Part // kept so that an answer allocates nothing
 	vec   net.Buffers    // the same for bufs
 	bufs  net.Buffers    // parts in memory that are being written
@@ -86,7 +86,8 @@ func (o *output) answer(corr int32, parts []payload.Part) error {
 	return o.write(size)
 }
 
-// forget drops what an answer has left in all and vec. It keeps their memory if that is little.
+// forget drops the references that an answer has left in all and vec. It keeps their memory if that
+// is little.
 func (o *output) forget() {
 	clear(o.all)
 	o.parts, o.bufs = nil, nil // empty slices would hold the memory of all and vec
@@ -99,8 +100,7 @@ func (o *output) forget() {
 // partitions.
 const keptParts = 16
 
-// write writes parts, which is what is left of an answer of size bytes, as fast as the client
-// reads.
+// write writes parts, the rest of an answer of size bytes, as fast as the client reads.
 func (o *output) write(size int) error {
 	s := o.s
 	end := time.Now().Add(s.ioTime(size))
@@ -119,9 +119,9 @@ func (o *output) write(size int) error {
 	}
 }
 
-// stalled decides what follows when a step of a write has ended with err, after n bytes. It returns
-// nil if the client may have another step, because the answer's time is not over and nobody needs
-// its memory.
+// stalled decides how to go on when a step of a write has ended with err, after n bytes. It returns
+// nil if the client may have another step, because the answer's time is not over and no other
+// connection needs its memory.
 func (o *output) stalled(n int64, end time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
@@ -135,8 +135,8 @@ func (o *output) stalled(n int64, end time.Time, err error) error {
 	return nil
 }
 
-// send writes what is left of bufs and parts until the write deadline. It may be called again after
-// an error of the deadline.
+// send writes the rest of bufs and parts until the write deadline. It may be called again after an
+// error of the deadline.
 func (o *output) send() (total int64, err error) {
 	for {
 		if len(o.bufs) > 0 {
@@ -163,11 +163,11 @@ func (o *output) send() (total int64, err error) {
 			o.vec = append(o.vec, o.parts[0].Bytes)
 			o.parts = o.parts[1:]
 		}
-		o.bufs = o.vec // WriteTo changes bufs, and clears what it has written
+		o.bufs = o.vec // WriteTo changes bufs, and clears the written buffers
 	}
 }
 
-// sendFile sends a part that is in a file, and moves the part's beginning over what was sent. The
+// sendFile sends a part that is in a file, and moves the part's beginning past the bytes sent. The
 // kernel does it if it can.
 func (o *output) sendFile(p *payload.Part) (total int64, err error) {
 	for p.Size > 0 && err == nil {

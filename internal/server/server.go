@@ -3,7 +3,7 @@
 //
 // A connection has at most two goroutines:
 //   - The reader reads one frame after another and begins its request. This first stage enqueues
-//     what must stay in order. It waits only if there is no capacity for that.
+//     the work that must stay in order. It waits only if there is no capacity for that.
 //   - The writer finishes the requests in the same order and sends their answers. This second stage
 //     may wait.
 //
@@ -41,7 +41,7 @@ import (
 
 // Finish is the second stage of a request. It is called once, after the earlier requests of the
 // connection are finished. It is called even if the connection has ended, so that the request can
-// release what it holds; ctx is done then. parts is what follows the correlation id in the
+// release its resources; ctx is done then. parts is the data after the correlation id in the
 // response: the rest of the header, and the body. It is nil if the request gets no answer. release,
 // if it is not nil, is called when the answer has been sent or dropped. An error closes the
 // connection.
@@ -49,7 +49,7 @@ type Finish = func(ctx context.Context) (parts []payload.Part, release func(), e
 
 // Begin is the first stage of a request. It is called on the reader goroutine, in the order of the
 // frames. It may wait for capacity, as long as the request's own timeout allows. During that time
-// the connection is not read, and its earlier requests are finished. rest is what follows the
+// the connection is not read, and its earlier requests are finished. rest is the data after the
 // correlation id in the frame, and belongs to the handler. quick says that Finish will not wait.
 // Then it may be called on the reader goroutine, which can't notice a disconnect during the call.
 //
@@ -61,10 +61,10 @@ type Begin = func(ctx context.Context, key, version int16, rest []byte) (finish 
 // Handler answers requests. It is safe for concurrent use. Begin and Finish are aliases of unnamed
 // types, so that internal/broker implements Handler and neither package imports the other.
 type Handler interface {
-	// Connect starts a connection. login, if it is not nil, takes what the client sends before it
-	// may make requests. begin is the first stage of its requests, and closed is called once after
-	// the last Finish. hold, if it is not nil, is called when a frame begins to arrive. It may wait
-	// until ctx ends, and the rest of the frame is read after it.
+	// Connect starts a connection. login, if it is not nil, takes the client's frames before the
+	// client may make requests. begin is the first stage of its requests, and closed is called once
+	// after the last Finish. hold, if it is not nil, is called when a frame begins to arrive. It
+	// may wait until ctx ends, and the rest of the frame is read after it.
 	Connect(client auth.Connection) (login Login, begin Begin, hold func(ctx context.Context), closed func())
 	// Drain says that the server stops. Long polls must be answered at once.
 	Drain()
@@ -92,7 +92,7 @@ type Config struct {
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // nil disables the registration of metrics
 
-	// ExplainTLS adds to the error of a handshake what can be done about it. It may be nil.
+	// ExplainTLS adds a remedy to the error of a handshake. It may be nil.
 	ExplainTLS func(error) error
 	// Refused logs that a client of a listener has shown no certificate, or one that was refused.
 	// If it is nil, Logger takes that.

@@ -83,7 +83,7 @@ func (s *Server) explain(err error) error {
 	return s.cfg.ExplainTLS(err)
 }
 
-// describe returns what the handler is told about the connection.
+// describe returns the handler's description of the connection.
 func (c *conn) describe() (auth.Connection, error) {
 	l := &c.listener.cfg
 	out := auth.Connection{Listener: l.Name, Protocol: l.Protocol, Local: c.socket.LocalAddr(), Remote: c.socket.RemoteAddr()}
@@ -165,8 +165,8 @@ func (t *ciphertext) Write(p []byte) (int, error) {
 	return t.write(p)
 }
 
-// begin sets the end of what is written next. If that is large, its records are written several at
-// a time, until finish.
+// begin sets the deadline of the next write. If that is large, its records are written several at a
+// time, until finish.
 func (t *ciphertext) begin(end time.Time, large bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

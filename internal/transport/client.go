@@ -386,7 +386,7 @@ func (o *unknownPeers) peerAdded(node int32) {
 	maps.DeleteFunc(o.seen, func(k unknownKey, _ struct{}) bool { return k.node == node })
 }
 
-// loop calls what is queued, until close.
+// loop runs the queued calls, until close.
 func (o *unknownPeers) loop() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

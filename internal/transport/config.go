@@ -106,8 +106,8 @@ type Config struct {
 
 	// Checksum returns the CRC-32C of the data of a Raft entry that is sent. It need not read all
 	// bytes if it knows their CRC from elsewhere. If they have changed in memory since then, the
-	// peer refuses the frame, and for a while the client sums what it sends to that peer itself.
-	// nil sums the bytes.
+	// peer refuses the frame, and for a while the client sums the data that it sends to that peer
+	// itself. nil sums the bytes.
 	Checksum func([]byte) uint32
 
 	Logger *slog.Logger // default slog.Default()
@@ -235,7 +235,7 @@ func (c *Config) to(peer int32) PeerInfo {
 	return p
 }
 
-// self returns what this node currently tells others about itself.
+// self returns this node's current description of itself for its peers.
 func (c *Config) self() PeerInfo {
 	p := PeerInfo{NodeID: c.NodeID, Dir: c.Dir, ClusterID: c.ClusterID(), Version: c.Version, MinVersion: c.MinVersion}
 	if c.ClusterVersion != nil {

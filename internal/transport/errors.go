@@ -61,7 +61,7 @@ func remoteCode(err error) (code uint32, message string) {
 
 // RefusedError: a peer and this node can't work together. The peer belongs to another cluster, is
 // another node than expected, or has no protocol version in common with this node. Retrying does
-// not help until someone changes the configuration.
+// not help until an operator changes the configuration.
 type RefusedError struct {
 	Node   int32  // the expected peer
 	Addr   string // its address

@@ -18,7 +18,7 @@ const (
 	KindDeltaRequest
 	// KindDeltaChunk answers a KindDeltaRequest.
 	KindDeltaChunk
-	// KindLeaders spreads what a node knows of leaders, as triples of Raft group, term and leader.
+	// KindLeaders spreads a node's knowledge of leaders, as triples of Raft group, term and leader.
 	// Group is 0.
 	KindLeaders
 	// KindFitness tells the leader of a Raft group whether the sender should not lead (multiraft).
@@ -34,7 +34,8 @@ const (
 	KindWake
 	// KindPulse says that the sending node runs. Group is 0.
 	KindPulse
-	// KindLagging says which replicas lack records of what the sender leads (cluster). Group is 0.
+	// KindLagging says which replicas lack records in the Raft groups that the sender leads
+	// (cluster). Group is 0.
 	KindLagging
 )
 
@@ -53,9 +54,9 @@ type Envelope struct {
 	Body     []byte         // for every other kind; opaque to the transport
 }
 
-// Handler receives what peers send. The transport's goroutines call its methods, one at a time for
-// each peer and stream, in the order in which the peer sent. HandleEnvelopes, HandlePeerUp and
-// HandlePeerDown must not block.
+// Handler receives the messages of peers. The transport's goroutines call its methods, one at a
+// time for each peer and stream, in the order in which the peer sent. HandleEnvelopes, HandlePeerUp
+// and HandlePeerDown must not block.
 type Handler interface {
 	// HandleEnvelopes receives the messages of a frame. The handler may use the slice until it
 	// returns. It owns the bytes that the envelopes refer to.

@@ -92,8 +92,8 @@ func newPeer(pl *pool, id int32, addr string) *peer {
 	return p
 }
 
-// run connects to the peer and sends what is in its queues until the peer is removed. before is
-// closed when the previous peer with this id has ended. run waits for that, so that the handler
+// run connects to the peer and sends the messages in its queues until the peer is removed. before
+// is closed when the previous peer with this id has ended. run waits for that, so that the handler
 // gets the last events of the previous peer before the first of this one.
 func (p *peer) run(before <-chan struct{}) {
 	defer close(p.done)

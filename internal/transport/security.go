@@ -25,8 +25,8 @@ type Security struct {
 	// belongs to.
 	Node func(tls.ConnectionState) (int32, error)
 	// Optional is for a cluster that changes to TLS, or back. Peers without TLS, or with a
-	// certificate that Node refuses, are served too: nobody knows who they are, as without TLS. The
-	// client tries TLS first.
+	// certificate that Node refuses, are served too: they are not authenticated, as without TLS.
+	// The client tries TLS first.
 	Optional bool
 	// Refused is told of peers that were refused, or that Optional has let in. It may be nil.
 	Refused func(remote net.Addr, accepted bool, why error)

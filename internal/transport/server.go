@@ -179,7 +179,7 @@ func (s *Server) Hello(ctx context.Context, req *peerpb.HelloRequest) (*peerpb.H
 	return &peerpb.HelloResponse{Self: helloInfo(&s.cfg, from)}, nil
 }
 
-// helloInfo returns what this node answers to a Hello of from.
+// helloInfo returns this node's answer to a Hello of from.
 func helloInfo(cfg *Config, from PeerInfo) *peerpb.Node {
 	var info PeerInfo
 	if cfg.Hello != nil {

@@ -5,14 +5,15 @@
 // partition coordinates it. Package coord loads the partition, calls the id's shard for each
 // request, and drops the shard when the leadership ends. The records have Kafka's format.
 //
-// A transaction goes through these states, each of which is written before anybody learns of it:
+// A transaction goes through these states, each of which is written before any client or partition
+// learns of it:
 //
 //	Empty ─┐                        ┌─ PrepareCommit ─ CompleteCommit ─┐
 //	       ├─ (partitions) Ongoing ─┤                                  ├─ and again
 //	       │                        └─ PrepareAbort ── CompleteAbort ──┤
 //	       └───────────────────────────────────────────────────────────┘
 //
-// What is decided in a Prepare state never changes. The coordinator then sends a marker to every
+// The decision of a Prepare state never changes. The coordinator then sends a marker to every
 // partition of the transaction, again and again until each has it, and a new coordinator goes on
 // with that. A partition takes each marker once, however often it comes (package partition).
 //

@@ -49,7 +49,7 @@ func (s *shard) Replay(_ int64, key, value []byte) error {
 	return nil
 }
 
-// Loaded implements coord.State. It goes on with what the coordinator before has begun.
+// Loaded implements coord.State. It continues the work that the previous coordinator has begun.
 func (s *shard) Loaded(end int64) {
 	for _, t := range s.sorted() {
 		s.entered(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// State is what a transactional id's transaction is doing. The values are Kafka's.
+// State is the phase of a transactional id's transaction. The values are Kafka's.
 type State int8
 
 // The states; see the package comment.
@@ -56,7 +56,7 @@ func comparePartitions(a, b Partition) int {
 // fences.
 const lastEpoch = math.MaxInt16 - 1
 
-// facts are what the log has of a transactional id. They are replaced, not changed.
+// facts are the logged state of a transactional id. They are replaced, not changed.
 type facts struct {
 	producer int64
 	epoch    int16 // -1: the id is new
@@ -164,8 +164,8 @@ func (f *facts) has(all []Partition) bool {
 	return true
 }
 
-// names reports whether the transaction is ongoing and has partitions with these names, whatever
-// the topics' ids.
+// names reports whether the transaction is ongoing and has partitions with these names, regardless
+// of the topics' ids.
 func (f *facts) names(all []Partition) bool {
 	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool {
 		return !slices.ContainsFunc(f.partitions, func(q Partition) bool { return q.Topic == p.Topic && q.Index == p.Index })

@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// counters count what the coordinator has done since start.
+// counters count the coordinator's transactions since start.
 type counters struct {
 	committed, aborted, timedOut atomic.Int64
 	lasted                       atomic.Int64 // ms, of all that have ended

@@ -17,9 +17,9 @@ const unlimited = 1 << 40
 
 // Mem is a disk in memory for tests and the simulator. It behaves as badly as a real disk may:
 //
-//   - It knows what is durable, for every 512-byte sector, file length and name. Crash and
-//     CrashClone cut the power: then each of these survives or not, independently of the others,
-//     unless it was synced.
+//   - It tracks the durability of every 512-byte sector, file length and name. Crash and CrashClone
+//     cut the power: then each of these survives or not, independently of the others, unless it was
+//     synced.
 //   - Kill ends the process, as kill -9 does.
 //   - Inject makes operations fail or stall, SetCapacity makes the disk full, FlipBit damages it.
 //
@@ -67,8 +67,8 @@ func (m *Mem) SetNow(now func() time.Time) {
 }
 
 // SetCapacity bounds how many bytes may be allocated, in pages of 4 KiB; 0 removes the bound. A
-// write beyond it writes what fits and fails with syscall.ENOSPC. Overwriting allocated pages
-// always works. Holes and names take no space.
+// write beyond it writes the bytes that fit and fails with syscall.ENOSPC. Overwriting allocated
+// pages always works. Holes and names take no space.
 func (m *Mem) SetCapacity(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

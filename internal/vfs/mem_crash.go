@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// PowerCut decides what survives of unsynced state when the power fails. Synced state always
+// PowerCut decides which unsynced state survives when the power fails. Synced state always
 // survives.
 type PowerCut struct {
 	seed uint64
@@ -22,11 +22,11 @@ type PowerCut struct {
 // probability differs between files: often nothing of a file survives, or everything.
 func RandomCut(seed uint64) PowerCut { return PowerCut{seed: seed, vary: true} }
 
-// LoseUnsynced keeps exactly what was synced, and what StartWriteback or the kernel had written to
-// the disk before.
+// LoseUnsynced keeps exactly the synced state, and the data that StartWriteback or the kernel had
+// written to the disk before.
 func LoseUnsynced() PowerCut { return PowerCut{} }
 
-// KeepUnsynced keeps everything as it was written, except what a failed sync has lost.
+// KeepUnsynced keeps everything as it was written, except the sectors that a failed sync has lost.
 func KeepUnsynced() PowerCut { return PowerCut{keep: 1} }
 
 // Choose lets a test decide which unsynced changes survive: those whose bits are set. Undecided
@@ -86,7 +86,7 @@ func (c PowerCut) draw(rng *rand.Rand) float64 {
 	}
 }
 
-// CutReport counts what a power cut did, so that a test can check that it had an effect.
+// CutReport counts the effects of a power cut, so that a test can check that it had an effect.
 type CutReport struct {
 	SectorsKept, SectorsLost int // unsynced sectors, including those that a failed sync had lost
 	LengthsLost              int // files whose last length did not survive
@@ -135,7 +135,7 @@ func (m *Mem) CrashCloneWith(cut PowerCut) *Mem {
 
 // Kill ends the process that uses the disk, as kill -9 does. Open files return fs.ErrClosed and
 // locks are free. Everything that was written stays, synced or not, because the kernel still has
-// it. A later power cut can remove what was not synced.
+// it. A later power cut can remove the unsynced state.
 func (m *Mem) Kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +167,7 @@ func (m *Mem) image(cut PowerCut, reuse bool) (*inode, CutReport) {
 	return c.copy(m.root), c.rep
 }
 
-// imager copies what survives a power cut.
+// imager copies the state that survives a power cut.
 type imager struct {
 	reuse bool // files that are completely synced are not copied
 	cut   PowerCut
@@ -217,8 +217,8 @@ func (c *imager) surviveNames(pending []*nameOp) {
 	}
 }
 
-// copy returns what survives of ino and everything below it. It goes through names in sorted order,
-// so that the result repeats.
+// copy returns the surviving state of ino and everything below it. It goes through names in sorted
+// order, so that the result repeats.
 func (c *imager) copy(ino *inode) *inode {
 	if n := c.done[ino]; n != nil {
 		n.links++
@@ -242,7 +242,7 @@ func (c *imager) copy(ino *inode) *inode {
 	return n
 }
 
-// copyData returns what survives of a file's content.
+// copyData returns the surviving part of a file's content.
 func (c *imager) copyData(d *fileData) *fileData {
 	keep := c.chance(c.files + c.unsettled[d])
 	truncated := d.minSize >= d.durSize || c.rng.Float64() < keep

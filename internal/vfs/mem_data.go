@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	sectorSize  = 512  // what a disk writes atomically
+	sectorSize  = 512  // the unit that a disk writes atomically
 	pageSize    = 4096 // the unit of allocation and sharing
 	pageSectors = pageSize / sectorSize
 	chunkPages  = 64
@@ -36,8 +36,8 @@ type chunk struct {
 	pages *[chunkPages]pageState
 }
 
-// fileData is the content of one file: what readers see, what is on the disk, and what may be
-// there.
+// fileData is the content of one file: the version that readers see, the version on the disk, and
+// the versions that may be there.
 //
 // In pageState.cur all bytes from size on are zero, in pageState.dur all bytes from durSize on.
 type fileData struct {
@@ -97,7 +97,8 @@ func (d *fileData) allocate(n int64, take func() bool) bool {
 	return true
 }
 
-// settled reports whether the disk holds what readers see, so that a power cut changes nothing.
+// settled reports whether the disk holds the version that readers see, so that a power cut changes
+// nothing.
 func (d *fileData) settled() bool {
 	return len(d.unsettled) == 0 && d.durSize == d.size && d.minSize == d.size
 }
@@ -343,7 +344,7 @@ func (d *fileData) failSync(rng *rand.Rand) {
 	}
 }
 
-// dropCache makes readers see what is on the disk instead of the sectors that a failed sync has
+// dropCache makes readers see the disk's content instead of the sectors that a failed sync has
 // lost.
 func (d *fileData) dropCache() {
 	for ci := range d.unsettled {

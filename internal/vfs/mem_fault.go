@@ -255,7 +255,7 @@ func (m *Mem) FlipBit(name string, off int64, bit uint) error {
 	return nil
 }
 
-// DropCaches makes readers see what is on the disk instead of the sectors that a failed sync has
+// DropCaches makes readers see the disk's content instead of the sectors that a failed sync has
 // lost. That happens when the kernel evicts the pages some time later.
 func (m *Mem) DropCaches() {
 	m.mu.Lock()

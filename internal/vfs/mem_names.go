@@ -79,7 +79,7 @@ type nameOp struct {
 	via     []*inode // the directories in the new path of a rename
 }
 
-// nameSet is what a set of operations touched.
+// nameSet holds the names and directories that a set of operations touched.
 type nameSet struct {
 	names map[nameKey]struct{}
 	dirs  map[*inode]struct{}
@@ -161,7 +161,7 @@ func commitOps(ops []*nameOp) {
 // commitDir makes every operation on names in dir durable, with those that they depend on.
 func (m *Mem) commitDir(dir *inode) {
 	needed := make([]bool, len(m.pending))
-	// Go backwards, and collect what the needed operations depend on.
+	// Go backwards, and collect the dependencies of the needed operations.
 	names, removed, via := make(map[nameKey]struct{}), make(map[*inode]struct{}), make(map[*inode]struct{})
 	for i := len(m.pending) - 1; i >= 0; i-- {
 		op := m.pending[i]

@@ -15,7 +15,7 @@ const maxIovecs = 1024
 
 func flock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
-// FreeSpace implements FS. It returns what an unprivileged process may still use.
+// FreeSpace implements FS. It returns the space that an unprivileged process may still use.
 func (OS) FreeSpace(dir string) (uint64, error) {
 	st, err := statfs(dir)
 	return st.Bavail * blockSize(&st), err

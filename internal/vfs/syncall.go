@@ -17,7 +17,7 @@ func SyncAll(files []File) error {
 	errs := make([]error, len(files))
 	var wg sync.WaitGroup
 	for i, f := range files {
-		if _, ok := f.(*osFile); !ok { // a simulated disk decides by the order of the calls what goes wrong
+		if _, ok := f.(*osFile); !ok { // a simulated disk decides by the order of the calls which one fails
 			errs[i] = f.SyncData()
 			continue
 		}

@@ -1,7 +1,7 @@
 package vfs
 
 // Unsynced is the operating system's file system, which is never asked to write anything to the
-// disk at once. What was written survives the end of the process, but not a power cut. It is for
+// disk at once. Written data survives the end of the process, but not a power cut. It is for
 // brokers whose data is thrown away: their tests would spend most of their time on fsync.
 type Unsynced struct{ OS }
 

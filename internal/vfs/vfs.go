@@ -4,7 +4,7 @@
 // Everything that uses a disk takes an FS, so that the same code runs on the operating system (OS)
 // and on a simulated disk (Mem) that loses, tears and reorders unsynced writes at a power cut.
 //
-// What is durable, for every implementation:
+// The rules of durability, for every implementation:
 //
 //   - Written bytes are durable once Sync or SyncData of that File has returned nil. That promises
 //     nothing about the file's name.
@@ -62,7 +62,7 @@ type FS interface {
 	// FreeSpace returns the bytes available to this process on the device of dir.
 	FreeSpace(dir string) (uint64, error)
 	// TotalSpace returns how many bytes of the device of dir are used or available to this process.
-	// What is reserved for others does not count.
+	// Space reserved for others does not count.
 	TotalSpace(dir string) (uint64, error)
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // The anchor is a small file beside the log that states up to where the log was durable at some
-// moment. Blocks state this as well, but each only for what comes before it. So a log that has lost
+// moment. Blocks state this as well, but each only for the bytes before it. So a log that has lost
 // its end, for example because its last file was deleted or truncated, looks like a shorter log
 // without damage. The anchor shows the difference.
 //

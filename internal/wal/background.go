@@ -183,7 +183,7 @@ func (l *Log) prepare() (more bool, err error) {
 	if ready := next.ready.Load(); ready < s.max && ready < 2*used {
 		more, err := s.zeroAhead(next)
 		var se *syncError
-		if errors.As(err, &se) { // it is not known what the disk has now: replace the file, which is empty
+		if errors.As(err, &se) { // the content on the disk is unknown now: replace the file, which is empty
 			ok, derr := s.dropNext(next)
 			if !ok {
 				l.fail(err)

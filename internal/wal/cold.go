@@ -31,7 +31,7 @@ type prefetch struct {
 // Prefetch never blocks.
 //
 // A group has only one read at a time. Prefetch reads nothing during another read, and calls done
-// at the end of that one. The caller may ask again then.
+// at the end of that read. The caller may ask again then.
 func (g *Group) Prefetch(lo, maxBytes uint64, done func()) {
 	l := g.log
 	p := &prefetch{g: g, lo: lo, maxBytes: maxBytes, done: done}

@@ -65,7 +65,7 @@ type fileSet struct {
 	list     []*file          // the log, oldest file first; the last one is the active file
 	bySeq    map[uint32]*file // list and unneeded
 	unneeded []*file          // not needed any more, but no durable block states that yet: a restart would expect them
-	freed    []*file          // may be reused or deleted, once nobody reads them
+	freed    []*file          // may be reused or deleted, once they have no readers
 	spares   []string         // names of files that are to be reused
 	nextSeq  uint32           // also numbers extents
 

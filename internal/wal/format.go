@@ -40,7 +40,7 @@ var (
 	zeroPage   = make([]byte, blockAlign)
 )
 
-// Kind says what a record means.
+// Kind is the type of a record.
 type Kind uint8
 
 // The kinds of records. Values are on disk: never change one.
@@ -274,7 +274,7 @@ func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 	return b, nil
 }
 
-// decodeBase decodes what encodeBase returns. The checkpoint's State is a copy.
+// decodeBase decodes the output of encodeBase. The checkpoint's State is a copy.
 func decodeBase(b []byte, index, term uint64) (Checkpoint, *Damage, error) {
 	cp := Checkpoint{Index: index, Term: term}
 	if len(b) < 8 {

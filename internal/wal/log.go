@@ -55,7 +55,7 @@ type Log struct {
 	closeErr error
 }
 
-// pending is what the next Step has to do. Log.mu guards it.
+// pending is the work for the next Step. Log.mu guards it.
 type pending struct {
 	queue   []*item
 	queued  int64     // payload bytes in queue
@@ -157,9 +157,9 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 	return g, nil
 }
 
-// Append queues a write. It never blocks, and the log does not bound the queue: callers bound what
-// they have outstanding, which Stats.QueuedBytes shows. w.Entries and their data must not be
-// changed afterwards.
+// Append queues a write. It never blocks, and the log does not bound the queue: callers bound their
+// outstanding writes, which Stats.QueuedBytes shows. w.Entries and their data must not be changed
+// afterwards.
 //
 // A write that the log can't accept (ErrUnknownGroup, ErrOutOfOrder, ErrDamaged) changes nothing.
 // Its Done gets the error from Step, in order with the other writes. After Close, Done is called at
@@ -350,8 +350,8 @@ func (l *Log) runWriter() {
 	}
 }
 
-// Close writes and syncs what is queued, and unlocks the directory. Later writes get ErrClosed. If
-// a failure has stopped the log, Close returns it. Close may be called again.
+// Close writes and syncs the queued writes, and unlocks the directory. Later writes get ErrClosed.
+// If a failure has stopped the log, Close returns it. Close may be called again.
 func (l *Log) Close() error {
 	l.closing.Do(func() {
 		l.mu.Lock()

@@ -45,8 +45,8 @@ type Options struct {
 	// much. The default is 4 MiB.
 	ExtentBytes int64
 	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes
-	// if it knows their CRC from elsewhere. If they have changed in memory since then, whoever
-	// reads the entry again finds that, and only its group is damaged. The default sums the bytes.
+	// if it knows their CRC from elsewhere. If they have changed in memory since then, the next
+	// read of the entry finds that, and only its group is damaged. The default sums the bytes.
 	//
 	// Entries in the log's own blocks are always summed. Recovery takes the last block for an
 	// unfinished write if a checksum in it does not match, and would drop the records of all groups
@@ -128,8 +128,8 @@ var (
 	// ErrDamaged is the outcome of writes for a damaged Raft group, which can only be removed.
 	ErrDamaged = errors.New("wal: the group is damaged")
 	// ErrNoReserve is matched by Stats.SpaceErr: the disk is too full to prepare the next file.
-	// Writes still succeed. The caller should refuse what it can refuse until Stats.SpaceErr is nil
-	// again.
+	// Writes still succeed. The caller should refuse all writes that it can refuse until
+	// Stats.SpaceErr is nil again.
 	ErrNoReserve = errors.New("wal: no space to prepare the next log file")
 )
 

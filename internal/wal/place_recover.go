@@ -21,7 +21,7 @@ var (
 	probeUnwritten = probe.New("a restart dropped a group commit of which an extent lacked data")
 )
 
-// What a restart does with extents: it copies the live entries in them to the log, and removes the
+// How a restart treats extents: it copies the live entries in them to the log, and removes the
 // log's names for them. From then on the files are the state machines' alone.
 
 // placed applies a KindPlaced record. c is the location of the record.

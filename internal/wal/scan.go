@@ -23,7 +23,7 @@ type Record struct {
 	Hard   *raftpb.HardState                     // of records that carry one
 	Check  *Checkpoint                           // of records that carry one
 	Latest map[uint64]uint64                     // of an index record: sequence numbers by Raft group
-	Bad    string                                // what is wrong; empty: nothing. A gap between blocks has Bad and no Kind
+	Bad    string                                // the fault, or empty. A gap between blocks has Bad and no Kind
 	Head   struct{ Durable, Prev, First uint64 } // the block's durable position, the log's end before this file, the oldest file needed
 }
 

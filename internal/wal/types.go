@@ -13,12 +13,13 @@ type Checkpoint struct {
 	Index     uint64
 	Term      uint64
 	ConfState raftpb.ConfState
-	// State is what the state machine needs to restart at Index. The log does not interpret it.
+	// State is the data that the state machine needs to restart at Index. The log does not
+	// interpret it.
 	State []byte
 }
 
-// Write is what one Raft group asks the log to store. The writes of a Raft group take effect in the
-// order of its Append calls.
+// Write is the data that one Raft group asks the log to store. The writes of a Raft group take
+// effect in the order of its Append calls.
 type Write struct {
 	Group uint64
 	// HardState replaces term, vote and commit index, unless it is the zero value.

@@ -1,7 +1,7 @@
 package wal
 
-// This file is the written view of a group: what a replay of the files would find. The writer
-// updates it after each group commit (publish). Recovery builds it with the same functions.
+// This file is the written view of a group: the state that a replay of the files would find. The
+// writer updates it after each group commit (publish). Recovery builds it with the same functions.
 
 // publish adds an item that has been written to the written view.
 func (g *Group) publish(it *item, locs []loc) {

@@ -13,7 +13,7 @@ import (
 // connection is not read, so that TCP holds the client back. Refusing the batch would be worse: a
 // client with several requests in flight would send it again behind those that were taken.
 //
-// A limit follows the time that batches take, because what has been taken must be answered long
+// A limit follows the time that batches take, because an accepted batch must be answered long
 // before its client gives up, on a slow disk as on a fast one. It is halved when a batch takes
 // longer than slowBatch, and grows while batches are written in less than quickBatch and others
 // wait. A batch that fails soon does not make it grow: many fail because the node is overloaded.
@@ -49,7 +49,7 @@ func NewAdaptive(clk clock.Clock, start, least, most int64) *Adaptive {
 	return a
 }
 
-// Share is what one batch holds of a key's limit. It must be released.
+// Share is the part of a key's limit that one batch holds. It must be released.
 type Share struct {
 	of  *Adaptive
 	l   *keyLimit
@@ -93,7 +93,7 @@ func (a *Adaptive) Acquire(ctx context.Context, key uint64, n int64, timeout fun
 	return Share{}, false
 }
 
-// Add takes n bytes whatever the limit, for a batch that has waited before.
+// Add takes n bytes even beyond the limit, for a batch that has waited before.
 func (a *Adaptive) Add(key uint64, n int64) Share {
 	s := a.share(key, n)
 	s.l.Add(n)

@@ -33,7 +33,7 @@ type claim struct {
 // NewLimit returns a limit of so many bytes.
 func NewLimit(clk clock.Clock, bytes int64) *Limit { return &Limit{clk: clk, limit: bytes} }
 
-// Add counts n bytes that are held already, whatever the limit.
+// Add counts n bytes that are held already, even beyond the limit.
 func (l *Limit) Add(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -51,7 +51,7 @@ func (l *Limit) TryAcquire(n int64) bool {
 	return true
 }
 
-// Release gives n bytes back, and grants them to those who wait.
+// Release gives n bytes back, and grants them to waiters.
 func (l *Limit) Release(n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// A route fails what follows a failed batch until the failure is answered. Batches that the client
-// sent before it read that answer may arrive later still:
+// A route fails the batches after a failed batch until the failure is answered. Batches that the
+// client sent before it read that answer may arrive later still:
 //
 //  1. An idempotent producer sends the batches 1 and 2. Batch 1 fails, and its error is answered.
 //  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches

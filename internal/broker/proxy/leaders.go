@@ -17,7 +17,7 @@ var NoLeader = Leader{-1, -1}
 
 // LeaderChanges remembers when this node first got a request for a partition after its leader had
 // changed. Until the change is old, this node forwards requests that belong to the new leader.
-// After that it tells the clients who leads.
+// After that it tells the clients the new leader.
 type LeaderChanges struct {
 	Clock clock.Clock
 	Age   time.Duration // from which a change is old
@@ -52,7 +52,7 @@ func (c *LeaderChanges) Old(raftGroup uint64, epoch int32) bool {
 	return now.Sub(change.since) >= c.Age
 }
 
-// Forget drops what is known of a Raft group.
+// Forget drops the entry of a Raft group.
 func (c *LeaderChanges) Forget(raftGroup uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

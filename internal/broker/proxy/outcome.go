@@ -9,16 +9,16 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// Outcome is what became of a produced batch, here or on its leader's node.
+// Outcome is the result of a produced batch, here or on its leader's node.
 type Outcome struct {
 	Err     *kerr.Error // nil if it was written
 	Message string
 	// BaseOffset, AppendTime and LogStart are -1 if the batch was not written.
 	BaseOffset, AppendTime, LogStart int64
 	Records                          []partition.RecordError // the records that Err is about
-	Leader                           Leader                  // who leads now, if Err is about that
-	// BreaksRoute says that the batch failed through no fault of its own, and that what follows it
-	// on its route must fail too.
+	Leader                           Leader                  // the current leader, if Err is about that
+	// BreaksRoute says that the batch failed through no fault of its own, and that the batches
+	// after it on its route must fail too.
 	BreaksRoute bool
 	// Final says that the client must learn of the failure, so that the batch is not sent again
 	// from here. It is not sent to other nodes.

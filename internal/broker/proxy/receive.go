@@ -62,7 +62,7 @@ func compressed(records []byte) bool {
 	return len(records) > attributesAt && record.Codec(records[attributesAt]&7) != record.None
 }
 
-// Close waits for every batch that was received. What comes afterwards is produced at once.
+// Close waits for every batch that was received. Later batches are produced at once.
 func (r *Receiver) Close() { r.queues.close() }
 
 // failures remembers the routes of other nodes on which a batch failed: batches of the same
@@ -109,15 +109,15 @@ func (f *failures) getLocked(k routeKey) (known failure, ok bool) {
 }
 
 // queues runs functions: those of one key one after the other, and those of different keys at the
-// same time. What waits is bounded by the bytes that a peer may have in flight.
+// same time. The waiting functions are bounded by the bytes that a peer may have in flight.
 type queues struct {
 	mu     sync.Mutex
-	busy   map[routeKey][]func() // what waits behind the function that runs
+	busy   map[routeKey][]func() // the functions waiting behind the function that runs
 	tasks  clock.Group
 	closed bool
 }
 
-// run calls f after what came before it in its queue: on the caller's goroutine if f is quick and
+// run calls f after the earlier functions in its queue: on the caller's goroutine if f is quick and
 // the queue is empty. Calls for one key must not be concurrent.
 func (q *queues) run(key routeKey, quick bool, f func()) {
 	q.mu.Lock()
@@ -158,7 +158,7 @@ func (q *queues) next(key routeKey) (f func()) {
 	return f
 }
 
-// close waits for everything that runs or waits. What comes afterwards runs at once.
+// close waits for everything that runs or waits. Later functions run at once.
 func (q *queues) close() {
 	q.mu.Lock()
 	q.closed = true

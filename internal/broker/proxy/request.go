@@ -1,10 +1,10 @@
-// Package proxy carries what clients ask of this node to the nodes that can answer it, and keeps
-// produced batches in order on the way.
+// Package proxy carries the requests of this node's clients to the nodes that can answer them, and
+// keeps produced batches in order on the way.
 //
 // There are two ways:
 //   - A produced batch goes to the node that leads its partition, over the ordered stream between
 //     nodes (Forward, Receiver). Routes keeps the batches of a connection in order, and Outcome is
-//     what comes back.
+//     the answer.
 //   - Any other request goes as it is to a node that answers it as if a client had connected there
 //     (Ask, DecodeAsked). It never goes a second hop.
 package proxy
@@ -28,9 +28,9 @@ const (
 	// MethodRequestAs is MethodRequest with the client's id and address before it. Consumer groups
 	// tell their members apart by these.
 	MethodRequestAs uint16 = 0x0b02
-	// MethodRequestFor is MethodRequestAs with the client's principal as well. What a consumer
-	// group tells a member depends on what that may know. It is sent only while ACLs are enforced,
-	// and then all nodes know it.
+	// MethodRequestFor is MethodRequestAs with the client's principal as well. A consumer group's
+	// answer to a member depends on the member's permissions. The method is sent only while ACLs
+	// are enforced, and then all nodes know it.
 	MethodRequestFor uint16 = 0x0b04
 	// MethodReadable asks a node which of its replicas can serve consumers.
 	MethodReadable uint16 = 0x0b03
@@ -39,8 +39,8 @@ const (
 	// and then all nodes know them.
 	MethodJoin uint16 = 0x0b05
 	MethodEnd  uint16 = 0x0b06
-	// MethodConsole is a whole Kafka request of a person who uses the console, whose permissions
-	// the node checks that answers. Nodes since transport.ConsoleVersion know it.
+	// MethodConsole is a whole Kafka request of a user of the console. The node that answers checks
+	// the user's permissions. Nodes since transport.ConsoleVersion know it.
 	MethodConsole uint16 = 0x0b07
 )
 
@@ -65,7 +65,7 @@ type Client struct {
 }
 
 // Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where
-// it does not matter who asks.
+// the client's identity does not matter.
 func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg.Request, shape *wire.Shape) (kmsg.Response, error) {
 	method, body := MethodRequest, []byte(nil)
 	if client != nil {

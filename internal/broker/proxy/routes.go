@@ -11,13 +11,14 @@ import (
 
 // Routes keeps the produced batches of one connection in order, for each partition (docs/raft.md,
 // rule 21): batches go one way, to one leader of one term, and none overtakes another. It is used
-// by both of the connection's goroutines, and by whoever completes a batch.
+// by both of the connection's goroutines, and by the goroutine that completes a batch.
 //
 // A batch fails in one of two ways:
 //   - It did not get through, because its leader is gone or has no capacity, and is certainly not
-//     in the log. It will be sent again when its request is finished. What the client sends next
+//     in the log. It will be sent again when its request is finished. The client's next request
 //     waits until then: the connection is not read.
-//   - It failed for good. What follows it fails too, until every batch on the route is answered.
+//   - It failed for good. The batches after it fail too, until every batch on the route is
+//     answered.
 //
 // Clock and Incarnations must be set.
 type Routes struct {

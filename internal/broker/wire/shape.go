@@ -9,7 +9,7 @@ import (
 )
 
 // Shape says where the fields of a request or an answer begin and end, for every version of an API.
-// It says nothing of what they mean.
+// It says nothing of their meaning.
 type Shape struct {
 	fields []field
 	tagged map[uint32]*Shape // by tag

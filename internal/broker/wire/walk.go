@@ -69,7 +69,7 @@ func ClientID(header []byte, flexible bool) (clientID *string, body []byte, err 
 
 // scanner is a walk in progress. After an error src is empty.
 type scanner struct {
-	src      []byte // what is left
+	src      []byte // the unread bytes
 	version  int16
 	flexible bool
 	elements int // how many more are allowed

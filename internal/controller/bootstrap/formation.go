@@ -19,7 +19,7 @@ import (
 
 // How a cluster forms:
 //
-//  1. Every node in --peers repeatedly asks every other node who it is. From the answers it
+//  1. Every node in --peers repeatedly asks every other node for its identity. From the answers it
 //     collects a view: the data directory of each node.
 //  2. It announces its view in its own answers.
 //  3. A node decides for a set of directories once its view is complete, and each peer has
@@ -51,7 +51,7 @@ type Peer struct {
 	Addr string // host:port of its raft listener
 }
 
-// Info is a node's answer to the question who it is.
+// Info is a node's answer to a request for its identity.
 type Info struct {
 	Node int32
 	Dir  uuid.UUID
@@ -63,7 +63,7 @@ type Info struct {
 	Set []Founder
 }
 
-// Options is what a Formation needs.
+// Options configures a Formation.
 type Options struct {
 	FS  vfs.FS
 	Dir string
@@ -71,7 +71,7 @@ type Options struct {
 	Identity *Identity
 	// Peers are those in --peers. This node may be among them.
 	Peers []Peer
-	// Hello asks a node who it is. It must return when ctx ends.
+	// Hello asks a node for its identity. It must return when ctx ends.
 	Hello  func(ctx context.Context, addr string) (Info, error)
 	Clock  clock.Clock
 	Logger *slog.Logger
@@ -118,7 +118,7 @@ func New(o Options) (*Formation, error) {
 	return f, nil
 }
 
-// Answer returns what this node answers to the question who it is.
+// Answer returns this node's answer to a request for its identity.
 func (f *Formation) Answer() Info {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -152,8 +152,8 @@ func (f *Formation) Identity() Identity {
 }
 
 // Observe processes the answer of a peer. If the error matches ErrIdentityLost or ErrPeers, the
-// node can't form a cluster until somebody changes its configuration. The answers of a peer must be
-// given to Observe one at a time, in the order of the questions.
+// node can't form a cluster until an operator changes its configuration. The answers of a peer must
+// be given to Observe one at a time, in the order of the questions.
 func (f *Formation) Observe(p Peer, in Info) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -249,7 +249,7 @@ func (f *Formation) Decide() (member bool, err error) {
 	}
 	next := f.id
 	next.ClusterID, next.Founders = ClusterID(set), set
-	// Answer needs the same lock, so nobody learns of the decision before it is written.
+	// Answer needs the same lock, so no peer learns of the decision before it is written.
 	if err := next.Save(f.o.FS, f.o.Dir); err != nil {
 		return false, err
 	}

@@ -80,12 +80,13 @@ const dirVersion = 8
 
 // KafkaGroups reports whether the cluster places consumer groups as Kafka does (coord.PartitionOf).
 // It does if releases that know this rule created the data directories of all founders. The
-// founders never change and every node knows them, so all nodes agree, whatever their releases.
+// founders never change and every node knows them, so all nodes agree, regardless of their
+// releases.
 func (id Identity) KafkaGroups() bool {
 	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, func(f Founder) bool { return f.Dir.Version() != dirVersion })
 }
 
-// OpenOptions are what Open needs.
+// OpenOptions configure Open.
 type OpenOptions struct {
 	FS   vfs.FS
 	Dir  string

@@ -61,8 +61,8 @@ func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partitio
 	return nil
 }
 
-// CheckFetch returns nil if the sender of a request may fetch offsets. id and epoch are what it
-// says of itself as a member. They are nil and below 0 if it does not say that it is one.
+// CheckFetch returns nil if the sender of a request may fetch offsets. id and epoch identify the
+// sender as a member. They are nil and below 0 if it does not say that it is one.
 func (g *Group) CheckFetch(id *string, epoch int32) error {
 	if id == nil && epoch < 0 {
 		return nil

@@ -120,7 +120,7 @@ func (ch *Change) targetEpoch(g *Group, epoch int32, now int64) {
 	ch.write(key(kindTargetEpoch, g.ID, ""), encodeEpoch(epoch, now), func() { g.targetEpoch, g.targetTime = oldEpoch, oldTime })
 }
 
-// current sets what a member has at present, or removes it if c is nil.
+// current sets a member's current assignment, or removes it if c is nil.
 func (ch *Change) current(g *Group, id string, c *Current) {
 	old := g.current[id]
 	if old == nil && c == nil {

@@ -218,8 +218,8 @@ type ClassicMember struct {
 
 // Upgrade adds the members of a classic group to an empty group:
 //
-//  1. The group epoch is the classic group's generation, and each member has what the last leader
-//     assigned to it. Its own epoch is the generation that it knows.
+//  1. The group epoch is the classic group's generation, and each member has the partitions that
+//     the last leader assigned to it. Its own epoch is the generation that it knows.
 //  2. When a member last joined, it may have reported partitions that the leader then did not
 //     assign to it. Members of a cooperative protocol give these up only after they have seen their
 //     new assignment. So the member counts as their owner until it joins again. (Kafka's
@@ -280,8 +280,8 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 	})
 }
 
-// Downgrade returns what a classic group needs to continue this group, all of whose members are
-// classic:
+// Downgrade returns the state that a classic group needs to continue this group, all of whose
+// members are classic:
 //   - The group epoch as its generation. It is higher than the generations that the members know.
 //   - The members with the partitions that they have. This includes partitions that a member must
 //     give up, because the group may become a consumer group again before the member joins.

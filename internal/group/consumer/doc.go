@@ -1,5 +1,6 @@
 // Package consumer is the state machine of one consumer group of the next generation protocol
-// (KIP-848): what its members said, the target assignment, and what each member has at present.
+// (KIP-848): its members' subscriptions, the target assignment, and each member's current
+// assignment.
 //
 // Three epochs show the progress of a group:
 //

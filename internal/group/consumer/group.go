@@ -51,7 +51,7 @@ func (g *Group) updateRow(id string) {
 	}
 }
 
-// Member is what a member says of itself. It is immutable.
+// Member is a member's description of itself. It is immutable.
 type Member struct {
 	ID                   string
 	Instance, Rack       *string
@@ -65,7 +65,7 @@ type Member struct {
 	Classic *Classic
 }
 
-// Classic has what only a member by the classic protocol says.
+// Classic has the fields that only a member of the classic protocol sends.
 type Classic struct {
 	SessionTimeout int32 // ms
 	Protocols      []Protocol
@@ -91,7 +91,7 @@ const (
 	Unreleased
 )
 
-// Current is what a member has at present. It is immutable.
+// Current is a member's current assignment. It is immutable.
 type Current struct {
 	// Epoch is the member epoch. Previous is the one before, which the member still sends if it did
 	// not get the answer with Epoch.
@@ -118,7 +118,7 @@ const (
 	leavesTemporarily = -2 // a static member that will return
 )
 
-// justJoined is what a new member has.
+// justJoined is the current assignment of a new member.
 var justJoined = &Current{Epoch: 0, Previous: -1}
 
 // New returns an empty group.
@@ -143,7 +143,7 @@ func (g *Group) Members() []string { return g.ids }
 // Member returns a member, nil if there is none with this id.
 func (g *Group) Member(id string) *Member { return g.members[id] }
 
-// Current returns what a member has at present, nil if there is no member with this id.
+// Current returns a member's current assignment, nil if there is no member with this id.
 func (g *Group) Current(id string) *Current {
 	if g.members[id] == nil {
 		return nil
@@ -197,7 +197,7 @@ func (g *Group) setTarget(id string, a Assignment, known bool) {
 	g.updateRow(id)
 }
 
-// setCurrent sets what a member has at present, or removes it if c is nil.
+// setCurrent sets a member's current assignment, or removes it if c is nil.
 func (g *Group) setCurrent(id string, c *Current) {
 	defer g.updateRow(id)
 	if old := g.current[id]; old != nil {

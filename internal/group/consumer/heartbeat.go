@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Env has what a group's decisions depend on besides the group.
+// Env has the inputs of a group's decisions besides the group.
 type Env struct {
 	Topics *Topics
 	Now    int64 // ms since 1970
@@ -27,7 +27,8 @@ type Env struct {
 	NoNewTopics bool
 }
 
-// Heartbeat is a heartbeat of a member. It also has what has changed since the last one.
+// Heartbeat is a heartbeat of a member. It also has the fields that have changed since the last
+// one.
 type Heartbeat struct {
 	Version int16
 	Group   string
@@ -119,7 +120,7 @@ func (g *Group) Heartbeat(ch *Change, env *Env, hb *Heartbeat) (a Answer, err er
 }
 
 // Begin is the first step of Heartbeat. finish is the last one. If Begin returns an error, the
-// caller undoes what it has changed.
+// caller undoes its changes.
 func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Change) (Answer, error), err error) {
 	if hb.Epoch < 0 {
 		a, err := g.leave(ch, hb)
@@ -170,8 +171,8 @@ func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
 	}
 }
 
-// admit returns the member of a heartbeat, or a new one that is not in the group yet. cur is what
-// the member had before.
+// admit returns the member of a heartbeat, or a new one that is not in the group yet. cur is the
+// member's previous assignment.
 func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Current, err error) {
 	joins := hb.Epoch == 0
 	if hb.Instance != nil {
@@ -230,8 +231,7 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 	return &m
 }
 
-// update updates what is known of a member from its heartbeat. A change of its subscription begins
-// a new epoch.
+// update updates a member from its heartbeat. A change of its subscription begins a new epoch.
 func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	m := *old
 	m.ClientID, m.ClientHost, m.Classic = hb.ClientID, hb.ClientHost, hb.Classic

@@ -3,8 +3,8 @@ package consumer
 import "slices"
 
 // reconcile moves a member towards its target, as far as that is possible now. If hasOwned is set,
-// the member has said which partitions it has: those in owned. reconcile returns what the member
-// has afterwards. If nothing changes, this is the same pointer as before.
+// the member has said which partitions it has: those in owned. reconcile returns the member's new
+// current assignment. If nothing changes, this is the same pointer as before.
 func (g *Group) reconcile(id string, owned Assignment, hasOwned bool) (*Current, error) {
 	c := g.Current(id)
 	// holds reports whether the member may still use some of the partitions.

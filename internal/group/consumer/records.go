@@ -132,7 +132,7 @@ func encodeEpoch(epoch int32, tagged int64) []byte {
 	return tag(b, 0, kbin.AppendInt64(nil, tagged))
 }
 
-// decodeEpoch decodes what encodeEpoch encodes.
+// decodeEpoch decodes the output of encodeEpoch.
 func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
 	r, err := readVersion(b)
 	if err != nil {
@@ -195,7 +195,7 @@ func decodeTarget(b []byte) (Assignment, error) {
 	return a, errors.Join(err, readTags(r, nil), complete(r))
 }
 
-// readPartitions decodes what appendPartitions encodes. since is nil unless every partition has an
+// readPartitions decodes the output of appendPartitions. since is nil unless every partition has an
 // epoch.
 func readPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 	type owned struct {

@@ -20,7 +20,7 @@ func (m *Member) encode() []byte {
 	return tag(b, 0, m.Classic.append(nil))
 }
 
-// append encodes what a classic member says, as a structure after a byte that says that it is
+// append encodes the fields of a classic member, as a structure after a byte that says that it is
 // present.
 func (c *Classic) append(b []byte) []byte {
 	b = kbin.AppendInt32(append(b, 1), c.SessionTimeout)

@@ -2,9 +2,9 @@
 //
 // A raft snapshot holds no records. A follower that the leader's log no longer reaches fetches them
 // from the leader's segments, by offset: Stager asks, and Server answers. If the follower's log
-// ends inside the leader's, it fetches only what it lacks, the delta, into its own segments. Those
-// records are committed, so they may be there before raft's log says so. Otherwise it fetches a
-// full copy into a new generation, which raft then installs.
+// ends inside the leader's, it fetches only the missing records, the delta, into its own segments.
+// Those records are committed, so they may be there before raft's log says so. Otherwise it fetches
+// a full copy into a new generation, which raft then installs.
 package catchup
 
 import (
@@ -19,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Partition is what this package needs of the partition whose records it sends or fetches.
+// Partition is this package's interface to the partition whose records it sends or fetches.
 type Partition interface {
 	// LogStart and HighWatermark bound the records that other replicas may be sent.
 	LogStart() int64
@@ -35,7 +35,7 @@ type Partition interface {
 	TakeSlot() bool
 	ReleaseSlot()
 	// StorageFailed reports a failure of the disk after which the node must stop, and returns err
-	// with what was being done.
+	// wrapped with the operation.
 	StorageFailed(op string, err error) error
 	// Schedule has the manager run a step once d has passed.
 	Schedule(s Step, d time.Duration)
@@ -53,7 +53,7 @@ const (
 	Retire
 )
 
-// Node is what the partitions of a node share.
+// Node holds the resources that the partitions of a node share.
 type Node struct {
 	FS    vfs.FS
 	Clock clock.Clock
@@ -69,7 +69,7 @@ type Node struct {
 	Sessions *atomic.Uint64
 }
 
-// Config is what Server and Stager share for one partition.
+// Config holds the dependencies that Server and Stager share for one partition.
 type Config struct {
 	Node      *Node
 	Partition Partition

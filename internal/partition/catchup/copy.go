@@ -19,7 +19,7 @@ func (s *Stager) openGeneration(a *attempt) error {
 		return err
 	}
 	// The directory in use is made durable first: a restart that found only the new one could not
-	// tell what became of the old.
+	// tell why the old one is missing.
 	if err := s.cfg.Store.SyncNames(); err != nil {
 		return s.cfg.Partition.StorageFailed("syncing the directories of", err)
 	}
@@ -51,7 +51,7 @@ func (s *Stager) openGeneration(a *attempt) error {
 }
 
 // failure wraps an error of the new generation, on which nothing depends yet: the attempt fails,
-// and the node goes on. Only a failed sync stops the node, because nobody knows what the disk holds
+// and the node goes on. Only a failed sync stops the node, because the disk's content is unknown
 // after that (docs/raft.md, rule 11).
 func (s *Stager) failure(op string, err error) error {
 	if err == nil {

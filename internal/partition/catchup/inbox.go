@@ -17,7 +17,7 @@ type Inbox struct {
 	chunks  []Chunk
 }
 
-// Open begins a session with a source, and drops what is left of the one before.
+// Open begins a session with a source, and drops the remaining chunks of the previous session.
 func (b *Inbox) Open(session uint64, source multiraft.Peer) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -17,8 +17,8 @@ var ErrMalformed = errors.New("partition: malformed delta message")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Two messages bring a follower up to what a snapshot describes (docs/raft.md, rule 13), and a
-// damaged replica the records that it lacks. Both are big endian.
+// Two messages bring a follower up to the state that a snapshot describes (docs/raft.md, rule 13),
+// and a damaged replica the records that it lacks. Both are big endian.
 //
 // Request:
 //
@@ -46,8 +46,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	52  uint32  CRC-32C of the bytes before and after
 //	56  complete record batches: all that the sender has of [from, end); or the bytes [from, end) of a state
 //
-// The first batch may begin below from, and there may be no batch at all. Two offsets say what the
-// sender's compaction has removed:
+// The first batch may begin below from, and there may be no batch at all. Two offsets describe the
+// effects of the sender's compaction:
 //
 //   - holes: below it, batches may be missing between others.
 //   - horizon: below it, tombstones may be missing. A receiver whose log ends below it may hold
@@ -81,7 +81,7 @@ type Request struct {
 	From, To int64
 	State    uint64 // raft index of the state that is wanted, 0 for records
 
-	peer     multiraft.Peer // who asks
+	peer     multiraft.Peer // the requesting replica
 	deferred bool           // the peer was told that it has to wait for a throttle
 }
 
@@ -101,7 +101,7 @@ type Chunk struct {
 	Batches                 []byte
 }
 
-// Status says what a chunk holds.
+// Status is the outcome of the request that a chunk answers.
 type Status uint8
 
 const (

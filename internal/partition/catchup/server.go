@@ -19,8 +19,8 @@ const (
 	cursorLife = 30 * time.Second
 )
 
-// Server sends records to replicas that ask for them. Any replica may: it answers with what it
-// knows to be committed.
+// Server sends records to replicas that ask for them. Any replica may: it answers with records that
+// it knows to be committed.
 type Server struct {
 	cfg *Config
 
@@ -179,7 +179,7 @@ func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 	return len(s.queue) > 0
 }
 
-// throttles says whether what a request is sent counts against leader.replication.throttled.rate.
+// throttles says whether the answer to a request counts against leader.replication.throttled.rate.
 func (s *Server) throttles(r *Request) bool {
 	return r.peer.Throttleable && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
 }
@@ -235,7 +235,7 @@ func (s *Server) resume() {
 	s.cfg.Partition.Schedule(Serve, 0)
 }
 
-// read reads what a request asks for next.
+// read reads the next chunk of a request.
 func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	size := s.cfg.Node.ChunkBytes
 	if r.KiB > 0 {
@@ -265,8 +265,8 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	if err == nil {
 		next, err = store.EndOffset(batches)
 	}
-	// This is read after the records, so that it covers whatever compaction had removed by the time
-	// they were read.
+	// This is read after the records, so that it covers all records that compaction had removed by
+	// the time they were read.
 	_ = s.cfg.Store.With(func(l *segment.Log) error {
 		at := l.CleanPoint()
 		c.Holes, c.Horizon = at.Holes, at.Horizon

@@ -23,7 +23,7 @@ var (
 	ErrNoProgress = errors.New("partition: the leader sent nothing for too long")
 )
 
-// Target is what a snapshot says of the log: the raft index that it stands for, and the offsets
+// Target is a snapshot's description of the log: the raft index that it stands for, and the offsets
 // between which records are wanted.
 type Target struct {
 	Index      uint64
@@ -84,8 +84,8 @@ type attempt struct {
 // NewStager returns a stager without an attempt.
 func NewStager(cfg *Config) *Stager { return &Stager{cfg: cfg} }
 
-// Begin fetches what a snapshot describes from source, in the place of an earlier attempt. done is
-// called once, with nil when all of it is durable here.
+// Begin fetches the data that a snapshot describes from source, in the place of an earlier attempt.
+// done is called once, with nil when all of it is durable here.
 func (s *Stager) Begin(target Target, source multiraft.Peer, done func(error)) {
 	s.Cancel(ErrSuperseded)
 	a := &attempt{target: target, source: source, done: done, lastProgress: s.cfg.Node.Clock.Now()}
@@ -250,7 +250,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	case left > 0 || !a.begun: // another chunk is here, or the attempt starts over
 		return true, nil
 	case mayAsk && s.heldBack(a, now):
-		a.lastProgress = now // what this node's throttle holds up is not the source's fault
+		a.lastProgress = now // a delay by this node's throttle is not the source's fault
 	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout:
 		return false, fmt.Errorf("%w: stuck at offset %d of %d", ErrNoProgress, a.next, a.target.End)
 	case mayAsk:
@@ -297,8 +297,8 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 }
 
 // request asks for the next chunks, and schedules a step that asks again if no answer has come.
-// Where a throttle is configured for what this replica receives, it asks for one chunk at a time,
-// even before the leader has said whether the throttle applies.
+// Where a throttle is configured for this replica's incoming traffic, it asks for one chunk at a
+// time, even before the leader has said whether the throttle applies.
 func (s *Stager) request(a *attempt, now time.Time) {
 	a.waiting, a.retryAt = true, now.Add(RetryInterval)
 	r := Request{Chunks: Window, Session: a.session, From: a.next, To: a.target.End}
@@ -326,8 +326,7 @@ func (s *Stager) throttled(a *attempt) bool {
 	return a.throttleable && (a.leaderThrottles || s.receivesThrottled())
 }
 
-// takeThrottling notes what a chunk says about throttles. If the attempt is throttled, it frees its
-// slot.
+// takeThrottling notes a chunk's throttling flags. If the attempt is throttled, it frees its slot.
 func (s *Stager) takeThrottling(a *attempt, c *Chunk) {
 	a.throttleable, a.leaderThrottles = c.Throttleable, c.Throttled
 	if !s.throttled(a) {

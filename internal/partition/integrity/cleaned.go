@@ -16,8 +16,8 @@ import (
 // The leader asks all replicas in consecutive rounds. A replica answers with the offset up to which
 // it has compacted. It answers 0 if it is fetching records from another replica, or has fetched
 // some since the round before. So there was a moment between the two rounds at which all replicas
-// had compacted up to the lowest answer. This stays true: what a replica fetches from another one
-// later was compacted up to there as well.
+// had compacted up to the lowest answer. This stays true: records that a replica fetches from
+// another one later were compacted up to there as well.
 type Cleaned struct {
 	cfg    *Config
 	health *Health
@@ -43,7 +43,7 @@ type answered struct {
 	replaced    int
 }
 
-// ByAll returns the offset below which all replicas have removed what was deleted or aborted.
+// ByAll returns the offset below which all replicas have removed the deleted and aborted records.
 func (c *Cleaned) ByAll() int64 { return c.byAll.Load() }
 
 // Ask makes the leader ask the replicas again. It is called while tombstones or markers wait for a

@@ -48,7 +48,7 @@ func (e *DamageError) Is(target error) bool {
 	return target == store.ErrStorage || target == store.ErrDamaged
 }
 
-// damageOf returns what the segments say is lost.
+// damageOf converts a range that the segments report as lost.
 func damageOf(x segment.Lost) Damage {
 	return Damage{From: x.From, To: x.To, File: x.File, Byte: x.Offset, Reason: x.Reason}
 }
@@ -72,11 +72,11 @@ func (d *Damage) severity() severity {
 	return damaged
 }
 
-// damageList holds what is known to be damaged: ranges in ascending order that do not overlap. Each
-// offset has the most serious verdict that was reported for it.
+// damageList holds the known damage: ranges in ascending order that do not overlap. Each offset has
+// the most serious verdict that was reported for it.
 type damageList []Damage
 
-// covers says whether d adds nothing to what is known.
+// covers says whether d adds nothing to the known damage.
 func (l damageList) covers(d Damage) bool { return len(l.uncovered(d)) == 0 }
 
 // uncovered returns the parts of d for which the list has no verdict that is as serious.

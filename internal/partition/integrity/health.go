@@ -37,17 +37,17 @@ func (h *Health) Unfit() bool { return h.unfit.Load() }
 // served from here.
 func (h *Health) Diverged() bool { return h.diverged.Load() }
 
-// Damage returns what is known to be damaged here.
+// Damage returns the known damage of this replica.
 func (h *Health) Damage() []Damage {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.damage)
 }
 
-// Open finds out what is damaged or missing of the records below the checkpoint, which describes a
-// log from start to end; logStart is the checkpoint's own log start, for the report. All of these
-// records had been flushed, and files are deleted only once a durable checkpoint has a log start
-// above them. A replica with damage still starts, as unfit: its raft log is complete.
+// Open finds the damaged or missing records below the checkpoint, which describes a log from start
+// to end; logStart is the checkpoint's own log start, for the report. All of these records had been
+// flushed, and files are deleted only once a durable checkpoint has a log start above them. A
+// replica with damage still starts, as unfit: its raft log is complete.
 func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 	known, err := readMark(h.cfg.Node.FS, l.Dir(), start, end)
 	if err != nil {
@@ -72,7 +72,7 @@ func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 	return nil
 }
 
-// Report adds damage that somebody found; what is known already changes nothing. Reads refuse the
+// Report adds newly found damage; damage that is known already changes nothing. Reads refuse the
 // range at once. The mark on disk and the repair follow in the background.
 func (h *Health) Report(found ...Damage) {
 	added := false
@@ -102,8 +102,8 @@ func (h *Health) Report(found ...Damage) {
 	h.cfg.Partition.Schedule(Repair, 0)
 }
 
-// changed publishes what follows from the list, which the mark on disk no longer equals. mu is
-// held.
+// changed publishes the flags that follow from the list, which the mark on disk no longer equals.
+// mu is held.
 func (h *Health) changed() {
 	h.marked = false
 	h.diverged.Store(slices.ContainsFunc(h.damage, func(d Damage) bool { return d.Diverged }))
@@ -224,8 +224,8 @@ func (h *Health) forget(from, to int64, except ...Damage) {
 	h.changed()
 }
 
-// settle replaces the rough damage within d by what reading the segments has found there. Other
-// verdicts stay, and so does rough damage outside d.
+// settle replaces the rough damage within d by the damage that reading the segments has found
+// there. Other verdicts stay, and so does rough damage outside d.
 func (h *Health) settle(d Damage, exact []Damage) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Partition is what this package needs of the partition whose records it looks after.
+// Partition is this package's interface to the partition whose records it looks after.
 type Partition interface {
 	// Leading returns the term in which this replica leads and serves, 0 if it does not.
 	Leading() uint64
@@ -38,15 +38,15 @@ type Partition interface {
 	Fenced() bool
 	// Raft returns the partition's replica in its Raft group, nil before that is registered.
 	Raft() Replica
-	// Applied calls f with the applied state, which does not change until f returns. What f changes
-	// of Sum and Origin is kept.
+	// Applied calls f with the applied state, which does not change until f returns. Changes that f
+	// makes to Sum and Origin are kept.
 	Applied(f func(at *Point))
 	// MarkDirty asks for a flush, and a checkpoint after it.
 	MarkDirty()
 	// WakeAll lets the fetches that wait look at the partition again.
 	WakeAll()
 	// StorageFailed reports a failure of the disk after which the node must stop, and returns err
-	// with what was being done.
+	// wrapped with the operation.
 	StorageFailed(op string, err error) error
 	// Schedule has the manager run a step once d has passed.
 	Schedule(s Step, d time.Duration)
@@ -72,7 +72,7 @@ const (
 	ReadTimes
 )
 
-// Node is what the partitions of a node share.
+// Node holds the resources that the partitions of a node share.
 type Node struct {
 	FS    vfs.FS
 	Clock clock.Clock
@@ -93,7 +93,7 @@ type Node struct {
 	Compared, Unequal atomic.Int64
 }
 
-// Config is what the parts of this package share for one partition.
+// Config holds the dependencies that the parts of this package share for one partition.
 type Config struct {
 	Node      *Node
 	Partition Partition

@@ -75,12 +75,13 @@ func around(list []Damage) Damage {
 	return d
 }
 
-// Marked returns what the mark in a directory of segments says is damaged, for tools. If the mark
+// Marked returns the damage that the mark in a directory of segments lists, for tools. If the mark
 // can't be read, that is all of the log.
 func Marked(disk vfs.FS, dir string) ([]Damage, error) { return readMark(disk, dir, 0, math.MaxInt64) }
 
-// readMark returns what a mark says about a log from start to end. A mark that can't be read says
-// that something is damaged, but not what: then all of the log is in doubt until it has been read.
+// readMark returns the damage that a mark lists for a log from start to end. A mark that can't be
+// read says that something is damaged, but not where: then all of the log is in doubt until it has
+// been read.
 func readMark(disk vfs.FS, dir string, start, end int64) ([]Damage, error) {
 	name := filepath.Join(dir, markName)
 	b, err := vfs.ReadFile(disk, name, maxMarkBytes)

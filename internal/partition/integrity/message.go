@@ -10,13 +10,13 @@ import (
 // ErrMalformed matches messages that a replica does not accept from another.
 var ErrMalformed = errors.New("partition: malformed proof message")
 
-// Kind says what a message means.
+// Kind is the type of a message.
 type Kind uint8
 
 const (
 	// LeaderPoints: the leader's applied sums at some raft indexes.
 	LeaderPoints Kind = iota + 1
-	// PointDiffers: a follower's applied sum differs from the leader's; Sum is what it lacks.
+	// PointDiffers: a follower's applied sum differs from the leader's; Sum is the difference.
 	PointDiffers
 	// CompareRange: the leader's sum of its records of [From, To). The follower answers with its
 	// own.
@@ -26,7 +26,8 @@ const (
 	// RangeDiffers: the leader's verdict that the follower's records of [From, To) are not those of
 	// the Raft group.
 	RangeDiffers
-	// AdoptSum: the follower's records are right, but its running sum is not. Sum is what it lacks.
+	// AdoptSum: the follower's records are right, but its running sum is not. Sum is the
+	// difference.
 	AdoptSum
 	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up
 	// to which all replicas have, To the number of the round, and Sum the leader's term.
@@ -37,10 +38,9 @@ const (
 	WantCleaned
 )
 
-// Message is what replicas tell each other about the sums of their records. Big endian: uint8
-// version, kind, number of points, and 1 if the sum can't be told; int64 from, int64 to, uint64
-// sum; for each point uint64 index, int64 end, uint64 sum, int64 origin; uint32 CRC-32C of the
-// bytes before.
+// Message is a message between replicas about the sums of their records. Big endian: uint8 version,
+// kind, number of points, and 1 if the sum can't be told; int64 from, int64 to, uint64 sum; for
+// each point uint64 index, int64 end, uint64 sum, int64 origin; uint32 CRC-32C of the bytes before.
 type Message struct {
 	Kind     Kind
 	Unable   bool // with RangeSum: the sum can't be told

@@ -18,13 +18,13 @@ const maxQuestions = 2 * maxStretches
 
 // Prover compares a partition's replicas while they run. The leader leads both comparisons:
 //
-//   - What was applied. Each replica adds up record.Sum of every batch that it applies; the sum is
-//     in checkpoints and snapshots. Now and then the leader tells the followers its sums at some
+//   - The applied batches. Each replica adds up record.Sum of every batch that it applies; the sum
+//     is in checkpoints and snapshots. Now and then the leader tells the followers its sums at some
 //     recent raft indexes, and they compare them with their own (Point).
-//   - What is on disk. As the leader's scrubber reads its segments, the leader tells the followers
-//     the sum of each stretch that was read. They read the same offsets, and answer with theirs
-//     (stretch). Compacted records are left out: replicas agree on what survives compaction, not on
-//     the bytes.
+//   - The batches on disk. As the leader's scrubber reads its segments, the leader tells the
+//     followers the sum of each stretch that was read. They read the same offsets, and answer with
+//     theirs (stretch). Compacted records are left out: replicas agree on the records that survive
+//     compaction, not on the bytes.
 //
 // Where applied sums differ, the leader compares stretches of the log until it knows which offsets
 // differ (search). A majority of all replicas, learners included, decides which one is wrong. Of
@@ -60,9 +60,9 @@ func NewProver(cfg *Config, health *Health) *Prover {
 	return &Prover{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
 }
 
-// TellFollowers has the next step tell the followers what was applied, and says whether anything
-// was since the last time. It takes no lock: the manager calls it with its own held, which others
-// take while they hold the prover's.
+// TellFollowers has the next step tell the followers the applied sums, and says whether any entry
+// was applied since the last time. It takes no lock: the manager calls it with its own held, which
+// others take while they hold the prover's.
 func (x *Prover) TellFollowers() bool {
 	if !x.applied.Swap(false) {
 		return false
@@ -218,7 +218,7 @@ func (x *Prover) takePoints(points []Point) {
 	x.cfg.Partition.Schedule(Prove, 0)
 }
 
-// Step does one piece: it answers a question, tells the followers what was applied, or moves a
+// Step does one piece: it answers a question, tells the followers the applied sums, or moves a
 // search on. It says whether it can go on at once.
 func (x *Prover) Step() (more bool) {
 	now := x.cfg.Node.Clock.Now()
@@ -294,8 +294,8 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 	return sum, next, nil
 }
 
-// compactedBelow returns the offset below which this replica's batches may not be what was applied.
-// The caller must not have acquired the store's generation.
+// compactedBelow returns the offset below which this replica's batches may differ from the applied
+// ones. The caller must not have acquired the store's generation.
 func (x *Prover) compactedBelow() (below int64) {
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
 		below = l.CleanPoint().Holes
@@ -346,8 +346,8 @@ func (x *Prover) adoptSum() {
 	x.cfg.Partition.MarkDirty()
 }
 
-// Scrubbed is told what a scrubber has read of this partition: a leader has the followers compare
-// it. The caller has acquired g.
+// Scrubbed takes the range that a scrubber has read of this partition: a leader has the followers
+// compare it. The caller has acquired g.
 func (x *Prover) Scrubbed(g *store.Generation, out *segment.Scrubbed) {
 	p := x.cfg.Partition
 	comparable := out.From < out.To && out.From >= p.LogStart() && out.To <= p.HighWatermark() && out.From >= g.CleanPoint().Holes

@@ -9,7 +9,7 @@ import (
 )
 
 // Scrub is one pass over a partition's records on disk. It reports the damage that it finds, and
-// has replicas compare what it reads.
+// has replicas compare the ranges that it reads.
 type Scrub struct {
 	cfg    *Config
 	health *Health
@@ -58,6 +58,6 @@ func (h *Health) scrubbed(out *segment.Scrubbed) {
 		h.cfg.Node.Repaired.Add(1)
 	}
 	if out.Timed || out.Summed {
-		h.cfg.Partition.MarkDirty() // the next flush writes down what was learnt of the segment
+		h.cfg.Partition.MarkDirty() // the next flush writes down the segment's new summary
 	}
 }

@@ -26,14 +26,14 @@ type stretch struct {
 	expires  time.Time
 }
 
-// search is a leader's search for the records that differ, after a follower has reported another
-// sum of what was applied.
+// search is a leader's search for the records that differ, after a follower has reported a
+// different sum of the applied batches.
 type search struct {
 	replica multiraft.Peer // whose sum differs
 	next    int64          // first offset that has not been compared
 	to      int64
 	origin  int64  // of the leader's sum
-	lacks   uint64 // what the follower's sum lacks of the leader's
+	lacks   uint64 // the leader's sum minus the follower's
 	unequal int    // stretches that differed
 	unsure  bool   // some could not be compared
 }
@@ -145,7 +145,7 @@ func (x *Prover) judge(s *stretch, peers []multiraft.Peer) {
 // once:
 //
 //  1. If everything was compared and answered, end the search.
-//  2. Skip what this replica has compacted: no two replicas hold the same bytes there.
+//  2. Skip the range that this replica has compacted: no two replicas hold the same bytes there.
 //  3. Read the next stretch, without a lock.
 //  4. Ask the followers for their sums of it.
 func (x *Prover) advanceSearch(now time.Time) (more bool) {

@@ -17,10 +17,9 @@ import (
 const timesBytes = 4 << 20
 
 // TimeChecks reads the timestamps of records in segments that an older release has written. The
-// time indexes of those segments were made from batch headers, which may not say what the records
-// do. So before such a segment decides anything, be it a lookup, retention or the lag of a
-// compaction, its records are read, once (segment.CheckTimes). The scrubber does the same on its
-// way, so that this is rare.
+// time indexes of those segments were made from batch headers, which may disagree with the records.
+// So before such a segment decides a lookup, retention or the lag of a compaction, its records are
+// read, once (segment.CheckTimes). The scrubber does the same on its way, so that this is rare.
 type TimeChecks struct {
 	cfg    *Config
 	health *Health
@@ -136,7 +135,7 @@ func (t *TimeChecks) read(c *timeCheck) (out segment.Scrubbed, err error) {
 	return out, err
 }
 
-// Close tells those who wait that the partition is closed.
+// Close tells the waiters that the partition is closed.
 func (t *TimeChecks) Close() {
 	t.mu.Lock()
 	queue := t.queue

@@ -9,12 +9,12 @@ import (
 
 // Record batches are walked and checked here before they are appended to segments.
 
-// CheckBatch checks the first batch of b, CRC included. Committed entries and what other replicas
-// send pass through it, so that neither a buffer that was reused too early nor damage in another
-// node's memory reaches the segments (docs/raft.md, rule 19).
+// CheckBatch checks the first batch of b, CRC included. Committed entries and batches from other
+// replicas pass through it, so that neither a buffer that was reused too early nor damage in
+// another node's memory reaches the segments (docs/raft.md, rule 19).
 func CheckBatch(b []byte) (record.Header, error) { return firstBatch(b, record.Check) }
 
-// CheckHeader is CheckBatch for bytes whose CRC was checked before and that nobody else has held
+// CheckHeader is CheckBatch for bytes whose CRC was checked before and that no other code has held
 // since.
 func CheckHeader(b []byte) (record.Header, error) { return firstBatch(b, record.CheckHeader) }
 
@@ -41,8 +41,8 @@ func EndOffset(b []byte) (end int64, err error) {
 var errInside = errors.New("partition: the offset lies inside a batch, or in a gap")
 
 // SkipTo returns the size of the batches below offset. It fails if offset lies inside a batch. It
-// also fails if the next batch begins above offset, unless compaction can have removed what lay
-// between, which it can if that batch begins at or below holes.
+// also fails if the next batch begins above offset, unless compaction can have removed the records
+// in between, which it can if that batch begins at or below holes.
 func SkipTo(b []byte, offset, holes int64) (n int, err error) {
 	err = record.Each(b, func(h record.Header, batch []byte) error {
 		switch {

@@ -8,15 +8,15 @@ import (
 )
 
 var (
-	// ErrStorage matches what a disk refuses that is nearly full or has failed.
+	// ErrStorage matches the refusals of a disk that is nearly full or has failed.
 	ErrStorage = errors.New("storage refuses")
-	// ErrDamaged matches what is wrong with a partition's files on this node, in part
+	// ErrDamaged matches damage to a partition's files on this node, in part
 	// (integrity.DamageError) or as a whole (UnusableError).
 	ErrDamaged = errors.New("partition data damaged")
 )
 
-// UnusableError says what in a partition's files contradicts the write-ahead log's checkpoint, so
-// that the replica can't go on. It matches ErrDamaged and multiraft.ErrFenced.
+// UnusableError says how a partition's files contradict the write-ahead log's checkpoint, so that
+// the replica can't go on. It matches ErrDamaged and multiraft.ErrFenced.
 type UnusableError struct {
 	Dir    string
 	Offset int64

@@ -26,7 +26,7 @@ func (s *Store) Staged() (number uint64, since time.Time, ok bool) {
 
 // Install returns the generation to use for an installed snapshot, nil if the store is closed. If a
 // generation is staged under the snapshot's index, it takes the place of the one in use. replaced
-// is called then, before anybody else can use the new one.
+// is called then, before any other goroutine can use the new one.
 func (s *Store) Install(index uint64, replaced func(g *Generation)) *Generation {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -79,8 +79,8 @@ func (s *Store) RemoveRetired() error {
 // called before Close has returned.
 func (s *Store) Free() []segment.OldFile { return s.free }
 
-// Close waits until nobody uses the files, calls before, and closes all generations. With discard
-// nothing is synced, because the files are about to be deleted.
+// Close waits until the files are not in use, calls before, and closes all generations. With
+// discard nothing is synced, because the files are about to be deleted.
 func (s *Store) Close(discard bool, before func()) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

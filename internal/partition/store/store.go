@@ -24,7 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Config is what a Store needs.
+// Config configures a Store.
 type Config struct {
 	FS     vfs.FS
 	Files  *segment.Files
@@ -37,9 +37,9 @@ type Config struct {
 type Generation struct {
 	*segment.Log
 	Number uint64
-	// Appending is held by whoever appends to the log or starts a new segment: the applier, a
-	// catch-up that fetches records ahead of it, and maintenance. It is taken after the store's
-	// lock.
+	// Appending is held by the goroutine that appends to the log or starts a new segment: the
+	// applier, a catch-up that fetches records ahead of it, and maintenance. It is taken after the
+	// store's lock.
 	Appending sync.Mutex
 }
 
@@ -76,7 +76,7 @@ func (s *Store) Path(number uint64) string {
 }
 
 // OpenLog opens the segments of a generation, whose directory must exist. start is the log start;
-// what lies below durable had been flushed, and is damage if it is missing.
+// the records below durable had been flushed, and missing ones count as damage.
 func (s *Store) OpenLog(number uint64, cfg segment.Config, start, durable int64) (*Generation, error) {
 	l, err := segment.Open(s.cfg.Files, s.cfg.Clock, s.Path(number), cfg, start, durable, s.cfg.Logger)
 	if err != nil {
@@ -93,9 +93,9 @@ func (s *Store) Use(g *Generation) {
 }
 
 // Acquire returns the generation in use, nil if the store is not open. The generation stays open
-// and in use until Release, which must be called in either case. Whoever has acquired it must not
-// do so again before Release: a second read lock would wait behind a writer that waits for the
-// first.
+// and in use until Release, which must be called in either case. A goroutine that has acquired it
+// must not do so again before Release: a second read lock would wait behind a writer that waits for
+// the first.
 func (s *Store) Acquire() *Generation {
 	s.mu.RLock()
 	return s.current

@@ -16,9 +16,9 @@ const EntryBytes = 24
 // A key is identified by the first 16 bytes of a SHA-256 over a secret of the process and the key.
 // If two keys had the same hash, a record of one would be taken for an older record of the other,
 // and removed. By accident that happens with a probability of n²/2¹²⁹ for n keys (10⁻²⁰ for a
-// billion). Nobody can cause it on purpose, as is possible with the MD5 that Kafka uses, because
-// the secret is not known outside the process. Only the place of an entry in the table depends on
-// the secret, so that simulations still repeat exactly.
+// billion). An attacker can't cause it on purpose, as is possible with the MD5 that Kafka uses,
+// because the secret is not known outside the process. Only the place of an entry in the table
+// depends on the secret, so that simulations still repeat exactly.
 type OffsetMap struct {
 	maxEntries int
 	entries    []offsetEntry

@@ -33,7 +33,7 @@ type Options struct {
 	Removing func(begin bool)
 }
 
-// Progress is what a pass has done so far.
+// Progress counts the work of a pass so far.
 type Progress struct {
 	Read, Written int64 // bytes
 	Before, After int64 // bytes of the segments that were processed, and of those that replace them
@@ -110,7 +110,7 @@ func (c *Pass) Abort() {
 	}
 }
 
-// Progress returns what has been done so far.
+// Progress returns the work done so far.
 func (c *Pass) Progress() Progress { return c.done }
 
 // next returns the next batch of the segment that is being read, nil at its end.
@@ -187,7 +187,7 @@ func (c *Pass) beginCopy() error {
 	return nil
 }
 
-// copyBatch copies one batch, or what is left of it.
+// copyBatch copies one batch, or its surviving records.
 func (c *Pass) copyBatch() error {
 	if c.out.Behind() {
 		return c.out.CatchUp()

@@ -6,7 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// survivors returns what is left of a batch: the batch itself, a new one, or nil; and the largest
+// survivors returns the remainder of a batch: the batch itself, a new one, or nil; and the largest
 // timestamp of the records in it.
 func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	// The last batch stays even without records, so that no reader waits for an offset before the

@@ -2,7 +2,8 @@ package compact
 
 import "github.com/chronik-go/chronik/internal/record"
 
-// What compaction does with transactions. All that have records below a pass's limit are decided:
+// How compaction treats transactions. All transactions that have records below a pass's limit are
+// decided:
 //
 //   - Records of aborted ones are removed at once, and their keys replace nothing. Records of
 //     committed ones are like any others.
@@ -13,7 +14,7 @@ import "github.com/chronik-go/chronik/internal/record"
 //   - With a marker that aborts, the transaction leaves the list of aborted ones. A client that is
 //     told of an aborted transaction leaves the producer's records out until it meets the marker.
 
-// transactions is what a pass knows of the transactions in the segment that it reads.
+// transactions is a pass's state of the transactions in the segment that it reads.
 type transactions struct {
 	ended map[int64][]Aborted // the aborted ones of each producer, ascending
 	open  map[int64]bool      // producers with a transaction whose marker comes later, perhaps in another segment: whether a batch of it is left
@@ -52,8 +53,8 @@ func (t *transactions) read(producer int64, stays bool) {
 	t.open[producer] = t.open[producer] || stays
 }
 
-// marker returns what is left of a batch that holds a transaction's marker, and its timestamp.
-// stays is that of survivors.
+// marker returns the remainder of a batch that holds a transaction's marker, and its timestamp.
+// stays has the same meaning as in survivors.
 func (c *Pass) marker(h record.Header, b []byte, stays bool) (out []byte, at int64, err error) {
 	left, read := c.txns.open[h.ProducerID]
 	delete(c.txns.open, h.ProducerID)
