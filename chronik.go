@@ -23,7 +23,8 @@ import (
 // 127.0.0.1, whose data Stop removes.
 type Config struct {
 	// DataDir is the directory that holds the data. If empty, it is a temporary directory, which
-	// Stop removes, and to which nothing is fsynced: nobody would find the data after a power cut.
+	// Stop removes, and to which nothing is fsynced: the data would not be found again after a
+	// power cut.
 	DataDir string
 	// KafkaAddr is the host:port to listen on for Kafka clients, or ssl://host:port for TLS. If
 	// empty, it is a free port of 127.0.0.1, with TLS if Settings has "certs-dir".
@@ -69,9 +70,9 @@ type Server struct {
 const stopBound = 10 * time.Second
 
 // Start starts a broker and returns once it serves clients. A node of a cluster serves them once
-// the cluster has formed. If ctx ends first, or the broker can't start, Start stops what it has
-// started, and the error says what the broker was waiting for, or what to change in c. ctx does not
-// affect the broker after Start has returned.
+// the cluster has formed. If ctx ends first, or the broker can't start, Start stops the parts that
+// it has started, and the error names the broker's last wait, or the field to change in c. ctx does
+// not affect the broker after Start has returned.
 func Start(ctx context.Context, c Config) (*Server, error) {
 	s := &Server{cfg: c}
 	if err := s.start(ctx, c); err != nil {

@@ -9,14 +9,14 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// fields names the fields of Config that do what flags of the server do.
+// fields names the fields of Config that stand for flags of the server.
 var fields = map[string]string{
 	"node-id": "NodeID", "peers": "Peers", "raft-addr": "RaftAddr", "kafka-addr": "KafkaAddr", "advertised-kafka-addr": "AdvertisedKafkaAddr",
 	"admin-addr": "AdminAddr", "data-dir": "DataDir", "auto-create-topics": "NoAutoCreateTopics", "kafka-config": "Kafka",
 	"log-level": "Logger", "log-format": "Logger",
 }
 
-// field returns the part of Config that sets what a flag of the server sets.
+// field returns the part of Config that stands for a flag of the server.
 func field(flag string) string {
 	if name, ok := fields[flag]; ok {
 		return "Config." + name
@@ -56,7 +56,7 @@ func (c Config) node() (cfg *config.Node, notes []string, err error) {
 		cfg.SetKafka(name, c.Kafka[name])
 	}
 	// The memory and the descriptors belong to the whole program. Only a memory-limit of the
-	// broker's own bounds what it may use.
+	// broker's own bounds its use of them.
 	notes = append(cfg.Fit(config.Machine{}), cfg.Sizes()...)
 	return cfg, notes, errors.Join(append(misplaced, cfg.Validate())...)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// catchup pauses the last server while -preload MB are produced, lets it go on, and measures what
-// its catch-up does to a producer of -rate records a second.
+// catchup pauses the last server while -preload MB are produced, lets it go on, and measures the
+// effect of its catch-up on a producer of -rate records a second.
 func (b *bench) catchup(ctx context.Context) error {
 	if b.preload == 0 {
 		return errors.New("needs -preload")

@@ -31,7 +31,7 @@ func (b *bench) client(opts ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(opts...)
 }
 
-// clientOptions returns what all clients have that are measured, and opts.
+// clientOptions returns the options of all measured clients, and opts.
 func (b *bench) clientOptions(opts ...kgo.Opt) ([]kgo.Opt, error) {
 	codec, err := b.codecOption()
 	if err != nil {
@@ -114,13 +114,14 @@ func payload(n int) []byte {
 	return v
 }
 
-// words are what -text puts together.
+// words are the vocabulary of -text.
 var words = strings.Fields(`the of and to in a is that for it as was with be by on not he his but at are this have from or had an they which one you were
 	all her she there would their we him been has when who will no more if out so up said what its about than into them can only other time new some could
 	these two may first then do any like my now over such our man me even most made after also did many off before must well back through years where much
 	customer order item price total status created updated address street city country payment shipped delivered returned quantity currency warehouse`)
 
-// values returns what records hold, in turn: one value, or with -text a thousand different ones.
+// values returns the values of records, in turn: one value, or with -text a thousand different
+// ones.
 func (b *bench) values() [][]byte {
 	if !b.text {
 		return [][]byte{payload(b.size)}
@@ -183,7 +184,7 @@ func (b *bench) pump(ctx context.Context, cl *kgo.Client, topic string, d time.D
 	return acked.Load(), err
 }
 
-// pumpUntil produces at full speed until over returns true, and waits for what is on its way. It
+// pumpUntil produces at full speed until over returns true, and waits for the records in flight. It
 // adds acknowledged records to acked as they come.
 func (b *bench) pumpUntil(ctx context.Context, cl *kgo.Client, topic string, over func() bool, acked *atomic.Int64, lat *distribution) error {
 	values := b.values()

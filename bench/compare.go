@@ -24,19 +24,19 @@ type comparison struct {
 	rounds  int
 	warmUp  time.Duration // for Kafka; a sixth of it for the others
 	tls     bool          // all connections are encrypted
-	limit   time.Duration // of the whole run: what would take longer is not begun
+	limit   time.Duration // of the whole run: a row that would exceed it is skipped
 	began   time.Time
 	took    map[string]time.Duration // how long a row took, by its name
 	systems []*system
 	notes   []string // systems that are left out, and why
 	failed  []string
-	show    func(disk string) error // writes the results; disk says what that can do
+	show    func(disk string) error // writes the results; disk describes the disk's speed
 	cache   *cache
 	all     map[string]results
 }
 
-// warmUpMix is what systems do before they are measured: their code has to be compiled, and their
-// files to be there.
+// warmUpMix lists the rows that systems run before they are measured: their code has to be
+// compiled, and their files to be there.
 var warmUpMix = []string{"produce", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
 
 // run measures, and writes the table to standard output, also if it is interrupted or fails.
@@ -96,7 +96,7 @@ func (c *comparison) space(speed float64) (int64, error) {
 		if err != nil {
 			return 0, err
 		}
-		// Half of what the disk writes is the write-ahead log, or waits in the page cache.
+		// Half of the disk's writes is the write-ahead log, or waits in the page cache.
 		most = max(most, int64(o.preload)*1e6*int64(o.replication)+int64(o.duration.Seconds()*speed))
 	}
 	return most + logs, nil
@@ -123,8 +123,7 @@ func (c *comparison) warms() bool {
 	return slices.ContainsFunc(c.rows, func(r row) bool { return !r.fresh })
 }
 
-// expected says how long a row takes on all systems: as long as the last time, or what its flags
-// say.
+// expected says how long a row takes on all systems: as long as the last time, or as its flags say.
 func (c *comparison) expected(r row) time.Duration {
 	if d := c.took[r.name]; d > 0 {
 		return d
@@ -207,7 +206,7 @@ func (c *comparison) measure(ctx context.Context) error {
 func (c *comparison) measureRow(ctx context.Context, r row, round int) error {
 	turns := c.columnsOf(r)
 	if round%2 == 1 {
-		slices.Reverse(turns) // nobody is always first
+		slices.Reverse(turns) // no system is always first
 	}
 	for _, t := range turns {
 		figures, err := c.turn(ctx, t, r, nil)
@@ -288,7 +287,8 @@ func (c *comparison) warm(ctx context.Context, s *system) error {
 	return nil
 }
 
-// turn runs a row on a system while all others are paused, and removes what it has written.
+// turn runs a row on a system while all others are paused, and removes the data that it has
+// written.
 func (c *comparison) turn(ctx context.Context, t turn, r row, set map[string]string) (_ []figure, err error) {
 	prepare := c.cache.fill // while warming up there is no time to wait
 	if set == nil {
@@ -323,7 +323,7 @@ func (c *comparison) turn(ctx context.Context, t turn, r row, set map[string]str
 	if err := errors.Join(b.use(cluster), prepare(ctx)); err != nil {
 		return nil, err
 	}
-	debug.FreeOSMemory() // what the client used for the run before
+	debug.FreeOSMemory() // the memory that the client used for the run before
 	run := t.system.run
 	if run == nil {
 		run = func(ctx context.Context, b *bench, name string) error { return workload(name)(b, ctx) }

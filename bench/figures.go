@@ -8,7 +8,7 @@ import (
 
 // figure is something that a workload has measured.
 type figure struct {
-	name  string // what it is, if the unit does not say it
+	name  string // its label, if the unit is not enough
 	value float64
 	unit  string
 	main  bool // compare sets it beside Kafka's

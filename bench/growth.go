@@ -52,7 +52,7 @@ func (c curve) exponent() float64 {
 	return math.Log(c.values[last]/c.values[0]) / math.Log(float64(c.sizes[last])/float64(c.sizes[0]))
 }
 
-// faster is the exponent from which on a figure counts as growing faster than what it depends on.
+// faster is the exponent from which on a figure counts as growing faster than its dimension.
 // Figures vary from run to run.
 const faster = 1.1
 
@@ -81,7 +81,7 @@ func (p *program) growth(ctx context.Context) error {
 	return c.run(ctx, p.server, strings.Fields(p.serverFlags))
 }
 
-// curves puts together what was measured at the sizes of a dimension.
+// curves puts together the measurements at the sizes of a dimension.
 func (d dimension) curves(all map[string]results) (out []curve) {
 	for _, column := range []string{ours, theirs} {
 		at := map[string]int{} // index in out, by label
@@ -111,7 +111,8 @@ func (d dimension) curves(all map[string]results) (out []curve) {
 	return out
 }
 
-// writeGrowth writes a dimension's table, and names what grows faster than the dimension.
+// writeGrowth writes a dimension's table, and names the figures that grow faster than the
+// dimension.
 func writeGrowth(d dimension, curves []curve) {
 	fmt.Printf("| %s |", d.name)
 	for _, size := range d.sizes {

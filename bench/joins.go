@@ -9,8 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// joins adds a server to a cluster with -preload MB in -partitions partitions, and measures what
-// the moves do to a producer of -rate records a second, until the new server holds its share.
+// joins adds a server to a cluster with -preload MB in -partitions partitions, and measures the
+// effect of the moves on a producer of -rate records a second, until the new server holds its
+// share.
 func (b *bench) joins(ctx context.Context) error {
 	if b.cluster == nil || b.preload == 0 {
 		return errors.New("needs -preload, and servers that the benchmark has started")

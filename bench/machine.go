@@ -86,8 +86,8 @@ func memoryInfo(name string) int64 {
 }
 
 // cache fills free memory with the pages of a sparse file, as a server's memory is after a while. A
-// virtual machine may give free pages back to its host, and then whoever needs one next pays for
-// getting it again.
+// virtual machine may give free pages back to its host, and then the process that needs one next
+// pays for getting it again.
 type cache struct {
 	f    *os.File
 	next int64 // where to read on
@@ -113,7 +113,7 @@ func (c *cache) prepare(ctx context.Context) error {
 }
 
 // fill reads until little memory is free, or until reading makes no difference because a control
-// group bounds what this process may use.
+// group bounds this process's memory.
 func (c *cache) fill(ctx context.Context) error {
 	free, total := memoryInfo("MemFree"), memoryInfo("MemTotal")
 	if c.lost = c.lost || c.full && free > total/2; c.lost {
@@ -154,8 +154,8 @@ const (
 
 // awaitQuietDisk waits until writes to dir have been made durable without a stall for a while, or
 // until quietWithin has passed. A virtual machine that gives freed pages back to its host does so
-// every two seconds, and its disk may stand still for hundreds of milliseconds meanwhile. Who syncs
-// would pay for what the run before has freed.
+// every two seconds, and its disk may stand still for hundreds of milliseconds meanwhile. A server
+// that syncs would pay for the pages that the run before has freed.
 func awaitQuietDisk(ctx context.Context, dir string) error {
 	f, err := os.CreateTemp(dir, "quiet")
 	if err != nil {

@@ -43,7 +43,7 @@ type bench struct {
 	topicConfigs map[string]*string
 	seq          int
 	created      []string // topics
-	figures      []figure // what the workload has measured
+	figures      []figure // the workload's results
 }
 
 // report prints a line about a workload, and keeps its figures for compare.
@@ -295,7 +295,7 @@ func (b *bench) usage(f func() error) (cpu time.Duration, elapsed time.Duration,
 	return now.CPU - before.CPU, elapsed, now, err
 }
 
-// measured is what run has done in measure, and what that took.
+// measured is the work that run has done in measure, and its cost.
 type measured struct {
 	done         int64
 	latency      *distribution

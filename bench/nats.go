@@ -16,7 +16,7 @@ import (
 )
 
 // nats makes clusters of NATS JetStream with the program in ./nats. It is a module of its own,
-// which is built here, so that only those who compare download it.
+// which is built here, so that only a comparison downloads it.
 func nats() *system {
 	var program, port string
 	s := &system{name: "NATS", column: jet}

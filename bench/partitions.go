@@ -40,7 +40,7 @@ func (b *bench) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	time.Sleep(b.duration) // what the start left behind
+	time.Sleep(b.duration) // for the work left over from the start
 	cpu, elapsed, u, err := b.usage(func() error { time.Sleep(b.duration); return nil })
 	if err != nil {
 		return err

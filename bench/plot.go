@@ -8,8 +8,8 @@ import (
 )
 
 // The plot has a panel for each dimension. Both axes are logarithmic, and each figure is shown
-// relative to its value at the smallest size. So what grows in proportion is parallel to the dashed
-// line.
+// relative to its value at the smallest size. So a figure that grows in proportion is parallel to
+// the dashed line.
 const (
 	panelWidth, panelHeight = 340, 300
 	marginLeft, marginTop   = 54, 34

@@ -65,7 +65,7 @@ func (b *bench) readAll(ctx context.Context, topic string, n int64, read *atomic
 	return nil
 }
 
-// settle waits until the servers have finished what is left to do after writing, so that reading
+// settle waits until the servers have finished their remaining work after writing, so that reading
 // alone is measured. It waits for half a minute at most.
 func (b *bench) settle(ctx context.Context) error {
 	const busy = 0.5 // cores; Kafka's brokers need almost as much when idle

@@ -23,7 +23,7 @@ func (r row) workload() string { return r.arguments[len(r.arguments)-1] }
 // says otherwise.
 const defaultDuration = "6s"
 
-// options returns what the row's flags say, and the flags in set over them.
+// options returns the options from the row's flags, overridden by the flags in set.
 func (r row) options(set map[string]string) (options, error) {
 	return with(append([]string{"-duration", defaultDuration}, r.arguments...), set)
 }

@@ -93,8 +93,8 @@ func (s *system) signal(sig syscall.Signal) error {
 	return errors.Join(errs...)
 }
 
-// awaitDeletion waits until the files of deleted topics are gone, so that deleting them disturbs
-// nobody who is measured.
+// awaitDeletion waits until the files of deleted topics are gone, so that deleting them disturbs no
+// measurement.
 func (s *system) awaitDeletion(ctx context.Context) error {
 	for {
 		left := 0

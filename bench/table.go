@@ -82,8 +82,8 @@ func cell(rounds [][]figure) string {
 }
 
 // ratio divides the main figures of one system by those of another. It is the median of the rounds'
-// ratios: two runs of a round follow each other, and what slows the machine for longer slows both.
-// Bold ratios are those at which the first system is better.
+// ratios: two runs of a round follow each other, and a disturbance that slows the machine for
+// longer slows both. Bold ratios are those at which the first system is better.
 func ratio(a, b [][]figure) string {
 	n := min(len(a), len(b))
 	if n == 0 {

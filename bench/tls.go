@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// user is who clients log in as.
+// user is the login of all clients.
 var user = scram.Auth{User: "bench", Pass: "a long password"}
 
 // use makes a cluster the one that is measured, over TLS if it has that.

@@ -61,7 +61,7 @@ func (b *bench) transactions(ctx context.Context) error {
 }
 
 // transforms measures transactions that read records, write one for each, and commit the offsets of
-// what was read with them.
+// the input records with them.
 func (b *bench) transforms(ctx context.Context) error {
 	source, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -180,7 +180,7 @@ func (b *bench) txnFailover(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return err
 		}
-		if err := cl.EndTransaction(ctx, kgo.TryAbort); err != nil { // what the client could not end is of unknown fate: a new producer goes on
+		if err := cl.EndTransaction(ctx, kgo.TryAbort); err != nil { // the outcome of a failed end is unknown: a new producer goes on
 			cl.Close()
 			if cl, err = b.client(kgo.TransactionalID(id)); err != nil {
 				return err
@@ -213,8 +213,9 @@ func (b *bench) kill(node int32) (restart func(context.Context) error, err error
 }
 
 // committing has a client of produce commit every -commit-every. It begins the first transaction,
-// and returns what ends it when that is due and begins the next one. At last, what is on its way is
-// acknowledged and committed. Without -commit-every, there are no transactions.
+// and returns a function that ends it when that is due and begins the next one. At last, the
+// records in flight are acknowledged and committed. Without -commit-every, there are no
+// transactions.
 func (b *bench) committing(ctx context.Context, cl *kgo.Client) (next func(last bool) error, err error) {
 	if b.commitEvery == 0 {
 		return func(last bool) error {

@@ -310,7 +310,7 @@ func (b *bench) topics(ctx context.Context) error {
 		}
 	}
 	led := time.Since(began)
-	time.Sleep(3 * time.Second) // what creation left behind
+	time.Sleep(3 * time.Second) // for the work left over from the creation
 	cpu, elapsed, u, err := b.usage(func() error { time.Sleep(b.duration); return nil })
 	if err != nil {
 		return err

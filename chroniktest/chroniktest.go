@@ -90,7 +90,7 @@ func (s *Server) open(o *options) error {
 	return explain(s.brokers[0].node.CreateTopics(ctx, topics))
 }
 
-// close ends what is left of the servers. Nobody needs their data any more, so they need not stop
+// close ends the servers that still run. Their data is not needed any more, so they need not stop
 // in an orderly way.
 func (s *Server) close() {
 	s.t.Helper()
@@ -170,8 +170,8 @@ func (b *broker) terminate() error {
 	return n.Close(ctx)
 }
 
-// kill closes the node, if it runs, without any order. It returns no error: what goes wrong then is
-// what a kill is for.
+// kill closes the node, if it runs, without any order. It returns no error: failures are the
+// purpose of a kill.
 func (b *broker) kill() error {
 	n := b.node
 	b.node = nil

@@ -7,9 +7,9 @@
 //		…
 //	}
 //
-// A broker runs in the test's process, on ports of 127.0.0.1 that nobody else uses. It starts in a
-// few hundredths of a second, and ends with the test. Tests may run in parallel, each with its own.
-// The broker's log appears in the test's log if the test fails.
+// A broker runs in the test's process, on ports of 127.0.0.1 that no other program uses. It starts
+// in a few hundredths of a second, and ends with the test. Tests may run in parallel, each with its
+// own. The broker's log appears in the test's log if the test fails.
 //
 // It behaves like chronik-server, with these differences:
 //

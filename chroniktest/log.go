@@ -5,10 +5,10 @@ import (
 	"sync"
 )
 
-// keptLog is how many bytes of the log are kept at least. The end of it says what went wrong.
+// keptLog is how many bytes of the log are kept at least. Its end explains a failure.
 const keptLog = 64 << 10
 
-// tail keeps the end of what is written to it.
+// tail keeps the end of the bytes written to it.
 type tail struct {
 	mu  sync.Mutex
 	buf []byte

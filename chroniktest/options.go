@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 )
 
-// Option changes what Start starts.
+// Option changes the brokers that Start starts.
 type Option func(*options)
 
 type options struct {
@@ -58,7 +58,7 @@ var defaults = [][2]string{
 // chosen are the settings that Start chooses itself.
 var chosen = []string{"node-id", "peers", "raft-addr", "advertised-raft-addr", "kafka-addr", "advertised-kafka-addr", "admin-addr", "data-dir", "log-format"}
 
-// apply sets what Config was given.
+// apply sets the values given to Config.
 func (o *options) apply(cfg *config.Node) error {
 	for _, v := range slices.Concat(defaults, o.values) {
 		name, value := v[0], v[1]

@@ -29,8 +29,8 @@ type workload struct {
 	tally atomic.Pointer[tally] // of the present publish
 }
 
-// tally counts what was acknowledged, and how long it took: each message begins with the time when
-// it was sent.
+// tally counts the acknowledged messages and their latencies: each message begins with the time
+// when it was sent.
 type tally struct {
 	acked  atomic.Int64
 	lat    times
@@ -141,7 +141,7 @@ func (t *times) at(q float64) float64 {
 	return t.d[min(len(t.d)-1, int(q*float64(len(t.d))))].Seconds() * 1e3
 }
 
-// result is what follows "end".
+// result is the data after "end".
 type result struct {
 	Bytes    int64
 	P50, P99 float64 // ms
@@ -231,8 +231,8 @@ func (w *workload) latency(ctx context.Context) error {
 	return end(result{P50: t.lat.at(.5), P99: t.lat.at(.99)})
 }
 
-// consume reads what was produced at full speed, all streams at once, again and again for a fifth
-// of the duration.
+// consume reads the messages produced at full speed, all streams at once, again and again for a
+// fifth of the duration.
 func (w *workload) consume(ctx context.Context) error {
 	streams, remove, err := w.create(ctx)
 	defer remove()

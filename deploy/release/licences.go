@@ -16,7 +16,8 @@ import (
 // licencesFile has the licences of everything in a program that others have written.
 const licencesFile = "THIRD-PARTY-LICENSES"
 
-// licenceName matches the names of files with a licence, or with what a licence asks to pass on.
+// licenceName matches the names of files with a licence, or with notices that a licence asks to
+// pass on.
 var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
 
 // licences returns the licences of Go's standard library and of each module that has a package in

@@ -22,7 +22,7 @@ import (
 // Windows.
 var platforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64", "windows/amd64"}
 
-// release is what all parts are made from.
+// release holds the inputs of all parts.
 type release struct {
 	source  string // a clean checkout
 	out     string
@@ -35,7 +35,7 @@ type release struct {
 type program struct {
 	os, arch string
 	binary   []byte
-	licences []byte // of what others have written in it
+	licences []byte // of its third-party code
 }
 
 func main() {
@@ -102,8 +102,8 @@ func run(out string, wanted []string) error {
 }
 
 // checkout clones the current commit. Files that are not committed, and the place of the
-// repository, have no influence on what is built from it, and Go finds the commit in a clone, which
-// it does not in a linked worktree.
+// repository, have no influence on the build, and Go finds the commit in a clone, which it does not
+// in a linked worktree.
 func (r *release) checkout() error {
 	top, err := output("", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
@@ -181,7 +181,7 @@ func output(dir, name string, args ...string) (string, error) {
 	return outputOf(cmd)
 }
 
-// outputOf returns what the command prints. Its error has what it printed as an error.
+// outputOf returns the command's standard output. Its error includes the standard error.
 func outputOf(cmd *exec.Cmd) (string, error) {
 	out, err := cmd.Output()
 	if failed := (*exec.ExitError)(nil); errors.As(err, &failed) {

@@ -13,12 +13,12 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// Access says who may read something.
+// Access says which clients may read something.
 type Access int
 
 // The values of Access.
 const (
-	// Everyone need not prove who they are.
+	// Everyone need not authenticate.
 	Everyone Access = iota
 	// Users are the clients with a certificate, and the users of the cluster.
 	Users
@@ -37,7 +37,7 @@ func (a Access) local() bool { return a == AdminsOrLocal || a == UsersOrLocal }
 // admins says whether only super users have access, apart from these programs.
 func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
 
-// Identities knows who the clients are. Its methods are safe for concurrent use.
+// Identities identifies clients. Its methods are safe for concurrent use.
 type Identities interface {
 	// ByCertificate returns whose certificate this is. TLS has verified it.
 	ByCertificate(*x509.Certificate) (auth.Principal, error)
@@ -46,7 +46,7 @@ type Identities interface {
 	ByPassword(ctx context.Context, user, password string) error
 	// ByToken returns the principal of an identity provider's token, and the token's end.
 	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
-	// Super says whether somebody is a super user.
+	// Super says whether a principal is a super user.
 	Super(auth.Principal) bool
 }
 
@@ -59,7 +59,7 @@ const (
 	probeWait = 500 * time.Millisecond
 )
 
-// guard lets clients read what they may.
+// guard enforces the clients' access.
 type guard struct {
 	identities Identities
 	audit      *auth.Audit
@@ -92,7 +92,7 @@ var (
 	errBusy   = &refusal{http.StatusServiceUnavailable, "too many passwords are being checked: try again later"}
 )
 
-// only returns next for those who have access.
+// only returns next for clients that have access.
 func (g *guard) only(a Access, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -122,8 +122,8 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 	})
 }
 
-// may says whether a client has access, to answer it in full or in part. Health is asked for by
-// many who need not prove anything, so that is no attempt to log in. A wrong password is one.
+// may says whether a client has access, to answer it in full or in part. Many clients ask for
+// health without credentials, so that is no attempt to log in. A wrong password is one.
 func (g *guard) may(a Access, r *http.Request) bool {
 	if a == Everyone {
 		return !g.misled(r)
@@ -163,8 +163,8 @@ func answer(w http.ResponseWriter, err error) {
 	http.Error(w, said.text, said.status)
 }
 
-// identify returns who makes a request. If the client proves nothing, it returns an error, and who
-// the client claims to be.
+// identify returns the sender of a request. If the client proves nothing, it returns an error, and
+// the identity that the client claims.
 func (g *guard) identify(r *http.Request) (auth.Principal, error) {
 	secure := secureOf(r)
 	if secure == nil && !overLoopback(r) {

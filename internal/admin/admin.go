@@ -22,12 +22,12 @@ import (
 	"github.com/chronik-go/chronik/internal/netlimit"
 )
 
-// Config is what a Server needs.
+// Config configures a Server.
 type Config struct {
 	// Addr is the host:port to listen on. Port 0 takes a free one.
 	Addr string
-	// Ready returns nil once the node serves clients, and before that an error that says what it is
-	// waiting for.
+	// Ready returns nil once the node serves clients, and before that an error that names the
+	// node's current wait.
 	Ready func() error
 	// Healthy returns nil unless the process should be replaced.
 	Healthy func() error
@@ -40,7 +40,7 @@ type Config struct {
 	// TLS is the configuration for clients that speak TLS, and must ask for their certificates.
 	// Others are served too. It may be nil.
 	TLS *tls.Config
-	// Metrics and Profiles say who may read them. Health and readiness are open to all.
+	// Metrics and Profiles say which clients may read them. Health and readiness are open to all.
 	Metrics, Profiles Access
 	// Console serves all other paths, nil for none. ConsoleAccess has the clients that may use it:
 	// Everyone, Users, or AdminsOrLocal for users and programs on the node's machine.

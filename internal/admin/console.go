@@ -16,7 +16,7 @@ type Console interface {
 	ServeConsole(w http.ResponseWriter, r *http.Request, v *Visitor)
 }
 
-// Proofs are ways in which visitors prove who they are.
+// Proofs are ways in which visitors authenticate.
 type Proofs struct{ Certificates, Passwords, Tokens bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.

@@ -18,7 +18,7 @@ type either struct {
 	begun  bool
 }
 
-// secureConfig is what the connections of a listener share.
+// secureConfig is the configuration that the connections of a listener share.
 type secureConfig struct {
 	tls *tls.Config
 	// failed is told why a handshake has failed.

@@ -65,13 +65,13 @@ type Partition struct {
 	Bytes, Rate int64
 }
 
-// State is what a plan is made from. Partitions in the same order give the same plan.
+// State is the input of a plan. Partitions in the same order give the same plan.
 type State struct {
 	Nodes      []Node
 	Partitions []Partition
 }
 
-// Goal is what a move is for.
+// Goal is the purpose of a move.
 type Goal string
 
 // The goals of moves.
@@ -96,7 +96,7 @@ type Move struct {
 	Copies bool
 }
 
-// Plan is what to do next.
+// Plan lists the next moves.
 type Plan struct {
 	Moves []Move
 	// Stuck are partitions of leaving nodes for which there is no other node, in words.

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Explain says in lines why a partition is where it is: what speaks for the nodes that hold it, and
+// Explain says in lines why a partition is where it is: the reasons for the nodes that hold it, and
 // against the others.
 func Explain(s State, topic string, index int32) []string {
 	p := newPlanner(s, 0)
@@ -40,7 +40,7 @@ func Explain(s State, topic string, index int32) []string {
 	return out
 }
 
-// describe says what a node has, for comparison.
+// describe states a node's load, for comparison.
 func (n *load) describe(part *Partition) string {
 	text := fmt.Sprintf("; %d replicas, %d of %s", n.replicas, n.topics[part.Topic], part.Topic)
 	if n.Rack != "" {

@@ -18,7 +18,7 @@ type planner struct {
 	racks  int // with nodes that may hold replicas
 }
 
-// load is what a node has after the moves that are planned.
+// load is a node's share after the moves that are planned.
 type load struct {
 	Node
 	replicas, leaders int

@@ -21,8 +21,8 @@ type RecordHeader struct {
 	Value []byte // nil is null
 }
 
-// Content is what a client is to send: the records, and the producer that they belong to. ID, Epoch
-// and Sequence are -1 if the producer is not idempotent.
+// Content is the data that a client is to send: the records, and the producer that they belong to.
+// ID, Epoch and Sequence are -1 if the producer is not idempotent.
 type Content struct {
 	Records  []Record
 	ID       int64
@@ -35,8 +35,8 @@ func Plain(records ...Record) Content {
 	return Content{Records: records, ID: -1, Epoch: -1, Sequence: -1}
 }
 
-// header is the header of a batch, with whatever a client puts there. seal adds the right length
-// and CRC.
+// header is the header of a batch, with any values that a client may put there. seal adds the right
+// length and CRC.
 type header struct {
 	base            int64
 	leaderEpoch     int32

@@ -11,7 +11,7 @@ import (
 type Shape struct {
 	Name string
 	// Sound is true if Apache Kafka accepts it with the default topic configuration, and consumers
-	// then read what was sent.
+	// then read the records as they were sent.
 	Sound bool
 	// Refused is true if Kafka refuses it. If neither is true, brokers are free to decide.
 	Refused bool
@@ -98,7 +98,7 @@ func list() (all []Shape) {
 	return all
 }
 
-// fate is what Apache Kafka does with a shape.
+// fate is Apache Kafka's treatment of a shape.
 type fate int
 
 const (
@@ -152,7 +152,7 @@ func codecForms(add adder) {
 	add(sound, "zstd with a frame to skip", packed(zstded, followed(zstdOf(20, true), 0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 7)))
 }
 
-// brokenStreams adds batches whose bytes are not what the codec says.
+// brokenStreams adds batches whose bytes do not match their codec.
 func brokenStreams(add adder) {
 	for _, c := range []struct {
 		name  string

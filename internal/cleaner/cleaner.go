@@ -32,7 +32,7 @@ type Settings struct {
 	// MapBytes is log.cleaner.dedupe.buffer.size, the memory for keys. A log with more keys takes
 	// several passes.
 	MapBytes int64
-	// StepBytes is log.cleaner.io.buffer.size, about what one step reads or writes.
+	// StepBytes is log.cleaner.io.buffer.size, about the bytes that one step reads or writes.
 	StepBytes int64
 	// Backoff is log.cleaner.backoff.ms, the pause after a round that changed nothing.
 	Backoff time.Duration
@@ -60,7 +60,7 @@ type Pass interface {
 	Abort()
 }
 
-// Config is what a Cleaner needs.
+// Config configures a Cleaner.
 type Config struct {
 	Partitions func() []Partition
 	Settings   func() Settings
@@ -112,7 +112,7 @@ type stats struct {
 	dirtiest                                                              atomic.Int64 // in millionths
 }
 
-// Stats is what has been done since start.
+// Stats counts the work done since start.
 type Stats struct {
 	Passes, Failed      int64 // over a partition
 	Read, Written       int64 // bytes
@@ -285,7 +285,7 @@ func (c *Cleaner) continuePass(set Settings, now time.Time) {
 	}
 }
 
-// count takes what the pass has done since the last call into the statistics and out of the rate.
+// count takes the pass's work since the last call into the statistics and out of the rate.
 func (c *Cleaner) count(p compact.Progress) {
 	last, s := c.progress, &c.stats
 	read, written := p.Read-last.Read, p.Written-last.Written

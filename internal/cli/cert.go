@@ -163,7 +163,7 @@ func certRevokeCommand() *cobra.Command {
 	return cmd
 }
 
-// issue writes the files of a node or a client: what the authority issues, and the authority's
+// issue writes the files of a node or a client: its certificate and key, and the authority's
 // certificate.
 func issue(cmd *cobra.Command, ca, out, base string, make func(*certs.Authority) (certs.PEM, error)) error {
 	p, err := readAuthority(ca)

@@ -192,8 +192,8 @@ func awaitReady(ctx context.Context, o upOptions) error {
 	return nil
 }
 
-// probeReady asks a node whether it is ready. If it answers, says is the first line of that: what
-// the node waits for.
+// probeReady asks a node whether it is ready. If it answers, says is the first line of the answer,
+// which names the node's current wait.
 func probeReady(ctx context.Context, client *http.Client, url string) (ready bool, says string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

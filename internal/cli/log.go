@@ -61,8 +61,8 @@ func logCommand() *cobra.Command {
 	return cmd
 }
 
-// warnRunning prints a warning if a server uses the directory: what it is writing at the moment may
-// look damaged.
+// warnRunning prints a warning if a server uses the directory: files that it is writing at the
+// moment may look damaged.
 func warnRunning(dir string, out io.Writer) {
 	for range 4 {
 		if (vfs.OS{}).Locked(filepath.Join(dir, "LOCK")) {
@@ -84,7 +84,7 @@ type dumpOptions struct {
 	out     io.Writer
 }
 
-// dump prints a file or directory, whatever it is.
+// dump prints a file or directory of any kind.
 func (o *dumpOptions) dump(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -41,7 +41,7 @@ func (c *collector) adjust() {
 	debug.SetMemoryLimit(c.cfg.MemoryGoal(c.held.Load(), int64(live[0].Value.Uint64())))
 }
 
-// follow adjusts the goal to what is live until ctx ends. The function that it returns waits for
+// follow adjusts the goal to the live heap until ctx ends. The function that it returns waits for
 // that.
 func (c *collector) follow(ctx context.Context) (wait func()) {
 	done := make(chan struct{})
@@ -61,7 +61,7 @@ func (c *collector) follow(ctx context.Context) (wait func()) {
 	return func() { <-done }
 }
 
-// machine returns what this process may use.
+// machine returns the resources that this process may use.
 func machine() config.Machine {
 	return config.Machine{Memory: machineMemory(os.DirFS("/")), Files: raiseFiles()}
 }

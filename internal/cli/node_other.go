@@ -11,7 +11,7 @@ import (
 )
 
 // addNodeCommands adds the commands that run nodes or read their files as commands that say why
-// they can't: a node relies on what POSIX promises about files and sockets.
+// they can't: a node relies on POSIX's guarantees about files and sockets.
 func addNodeCommands(root *cobra.Command, code *int) {
 	refused := func(name, short string) *cobra.Command {
 		return &cobra.Command{

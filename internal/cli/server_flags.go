@@ -26,8 +26,8 @@ type serverFlags struct {
 
 const flagsHelp = "(--help lists the flags)"
 
-// parseServer reads the command line. What is wrong with it becomes a problem of the configuration,
-// so that it is reported with everything else. The error is pflag.ErrHelp.
+// parseServer reads the command line. Each mistake in it becomes a problem of the configuration, so
+// that it is reported with everything else. The error is pflag.ErrHelp.
 func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 	type bad struct{ flag, text string }
 	var wrong []bad
@@ -62,7 +62,7 @@ func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 	return f, nil
 }
 
-// without returns the arguments without an unknown flag and what is probably its value.
+// without returns the arguments without an unknown flag and its probable value.
 func without(args []string, unknown *pflag.NotExistError) (rest []string, found bool) {
 	if unknown == nil {
 		return args, false
@@ -93,7 +93,7 @@ func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error
 	return warnings, append(notes, f.cfg.Sizes()...), f.cfg.Validate()
 }
 
-// report prints what --check has found in valid settings.
+// report prints the findings of --check for valid settings.
 func (f serverFlags) report(warnings, notes []string, stdout, stderr io.Writer) {
 	for _, line := range slices.Concat(warnings, f.cfg.Notes(), f.cfg.Ineffective(), notes) {
 		fmt.Fprintln(stderr, "note: "+line)

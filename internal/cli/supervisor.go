@@ -27,7 +27,7 @@ type supervisor struct {
 // underSupervisor says whether a service manager has started the process.
 func underSupervisor() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
-// findSupervisor returns nil if nobody listens. A nil supervisor is told nothing.
+// findSupervisor returns nil if no supervisor listens. A nil supervisor is told nothing.
 func findSupervisor(log *slog.Logger) *supervisor {
 	if !underSupervisor() {
 		return nil
@@ -52,8 +52,8 @@ func (s *supervisor) tell(state ...string) {
 	}
 }
 
-// follow tells in the background what a starting server waits for, and after patience that the
-// start has succeeded. The function that it returns ends that.
+// follow reports in the background the current wait of a starting server, and after patience that
+// the start has succeeded. The function that it returns ends that.
 func (s *supervisor) follow(waitingFor func() string, patience time.Duration) (stop func()) {
 	if s == nil {
 		return func() {}

@@ -23,7 +23,7 @@ const maxCallbacksPerInstant = 1_000_000
 type Sim struct {
 	start   time.Time
 	now     atomic.Int64 // nanoseconds since start
-	driving atomic.Bool  // somebody advances the clock
+	driving atomic.Bool  // a goroutine advances the clock
 
 	mu     sync.Mutex
 	seq    uint64 // number of the next timer that is started
@@ -99,7 +99,7 @@ func (s *Sim) RunUntil(t time.Time) int {
 // Advance is RunUntil(Now + d). Advance(0) runs the callbacks that are due now.
 func (s *Sim) Advance(d time.Duration) int { return s.RunUntil(s.Now().Add(d)) }
 
-// drive makes the caller the only one that advances the clock. It panics if somebody else does
+// drive makes the caller the only one that advances the clock. It panics if another caller does
 // already.
 func (s *Sim) drive() {
 	if !s.driving.CompareAndSwap(false, true) {

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Scheduler is a Clock that also decides what runs next. The simulator has one, and runs a whole
-// cluster on one thread with it. So code that has to wait, such as a request for its outcome, uses
-// the functions below. In production they block the goroutine in a select; the simulator suspends a
-// coroutine.
+// Scheduler is a Clock that also decides which task runs next. The simulator has one, and runs a
+// whole cluster on one thread with it. So code that has to wait, such as a request for its outcome,
+// uses the functions below. In production they block the goroutine in a select; the simulator
+// suspends a coroutine.
 type Scheduler interface {
 	Clock
 	// WaitUntil returns once ready has returned true. ready must not block, and may be called any
@@ -45,8 +45,8 @@ func Recv[T any](c Clock, ctx context.Context, ch <-chan T) (v T, err error) {
 // selectMax is how many channels Select takes at most.
 const selectMax = 6
 
-// Select waits until it has received from one of the channels, and returns the index of that one.
-// It takes at most six channels. A nil channel is never ready.
+// Select waits until it has received from one of the channels, and returns that channel's index. It
+// takes at most six channels. A nil channel is never ready.
 func Select(c Clock, chans ...<-chan struct{}) (chosen int) {
 	var ch [selectMax]<-chan struct{}
 	if copy(ch[:], chans) < len(chans) {

@@ -5,8 +5,8 @@
 // ui/console.js keeps an open page up to date. With the header "Accept: application/json" a page
 // answers with its data, in the form of chronik … -o json.
 //
-// All that a page shows is asked for by Kafka's protocol, as the person who looks at it
-// (people.go). So the permissions, quotas and logs of the cluster hold here too.
+// All that a page shows is asked for by Kafka's protocol, as the person viewing it (people.go). So
+// the permissions, quotas and logs of the cluster hold here too.
 package console
 
 import (
@@ -124,13 +124,13 @@ func visitorOf(r *http.Request) *admin.Visitor {
 	return r.Context().Value(visitorKey{}).(*admin.Visitor)
 }
 
-// request is one request for a page, of a person who may use the console.
+// request is one request for a page, from a person with access to the console.
 type request struct {
 	*http.Request
 	ctx     context.Context
 	console *Console
 	visitor *admin.Visitor
-	user    string // who has logged in, empty if the connection says who it is or nobody needs to
+	user    string // the logged-in user; empty if the connection identifies the person or no login is needed
 	zone    *time.Location
 	who     *person // whose connections Cluster has
 	*ops.Cluster

@@ -15,8 +15,8 @@ import (
 )
 
 // Values of Avro and Protobuf are shown as JSON. A value has its schema with it, names one of the
-// cluster's registry, or the person gives one. What a person gives stands in the addresses of
-// pages, so it holds on every node, and can be passed on with a link.
+// cluster's registry, or the person gives one. A schema that a person gives stands in the addresses
+// of pages, so it holds on every node, and can be passed on with a link.
 
 const (
 	// maxPacked bounds a schema in an address: the header of a request has 16 KB.

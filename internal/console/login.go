@@ -90,7 +90,7 @@ func (c *Console) session(r *http.Request) (s session, ok bool) {
 	return s, uint64(time.Now().Unix()) < s.ends && !users.LoginEnded(s.ended())
 }
 
-// loggedIn returns the user who makes a request, empty without a valid login.
+// loggedIn returns the user that makes a request, empty without a valid login.
 func (c *Console) loggedIn(r *http.Request) string {
 	if s, ok := c.session(r); ok && !visitorOf(r).NoPasswords {
 		return s.user
@@ -106,7 +106,7 @@ type login struct {
 	Closed, Open string
 }
 
-// askLogin answers a visitor who has to log in first.
+// askLogin answers a visitor that has to log in first.
 func (c *Console) askLogin(w http.ResponseWriter, r *http.Request, v *admin.Visitor) {
 	to := "/"
 	if r.Method == http.MethodGet {

@@ -46,7 +46,8 @@ func pauseMoves(r *request) (string, error) {
 	return "/moves", r.Configure(r.ctx, "", config.PartitionBalance, &value)
 }
 
-// throttle limits what each node sends and receives for moves. An empty rate removes the limit.
+// throttle limits the rate at which each node sends and receives for moves. An empty rate removes
+// the limit.
 func throttle(r *request) (string, error) {
 	text := strings.TrimSpace(r.PostFormValue("rate"))
 	if text == "" {

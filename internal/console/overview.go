@@ -42,10 +42,10 @@ type overviewPage struct {
 	Partitions      int // without those of internal topics, which Report counts
 	Empty, Partial  bool
 	Broker          string
-	Refusal         problem // set in place of Report for a person who may not describe the cluster
+	Refusal         problem // set in place of Report for a person without permission to describe the cluster
 }
 
-// finding has a button if the console has a page for what is to be done.
+// finding has a button if the console has a page for its remedy.
 type finding struct {
 	ops.Finding
 	Button, To string

@@ -28,9 +28,9 @@ const (
 	maxRequest = 8 << 20
 )
 
-// people has a client of Kafka's protocol for each person who has used the console lately. The
-// client's connections end in this process, where the node answers their requests or passes them on
-// to other nodes.
+// people has a client of Kafka's protocol for each recent user of the console. The client's
+// connections end in this process, where the node answers their requests or passes them on to other
+// nodes.
 type people struct {
 	node   Node
 	ctx    context.Context

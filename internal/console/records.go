@@ -51,7 +51,7 @@ type recordsPage struct {
 	Searched   int64
 	Back       time.Time
 	Spent      bool
-	Follow     string // the address of what is written from now on, which begins at Since
+	Follow     string // the address of the records written from now on, which begin at Since
 	Since      string
 	Help       string
 	Broker     string
@@ -223,8 +223,8 @@ func before(at map[int32]int64) string {
 	return "<" + strings.Join(parts, ",")
 }
 
-// before reads the parameter from: what the function before has written, or a position as people
-// write it. An empty one stands for the end.
+// before reads the parameter from: the output of the function before, or a position as people write
+// it. An empty one stands for the end.
 func (r *request) before(topic, from string, partitions []int32) (map[int32]int64, error) {
 	out := map[int32]int64{}
 	if rest, ok := strings.CutPrefix(from, "<"); ok {
@@ -520,8 +520,8 @@ func final(err error) bool {
 	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
 }
 
-// still reports whether the person who has made a request is still logged in, or has a certificate
-// that is accepted.
+// still reports whether the person behind a request is still logged in, or has a certificate that
+// is accepted.
 func (c *Console) still(r *request) bool {
 	if r.user != "" {
 		return c.loggedIn(r.Request) == r.user
@@ -529,7 +529,7 @@ func (c *Console) still(r *request) bool {
 	return r.visitor.Valid == nil || r.visitor.Valid()
 }
 
-// as returns who makes a request, for a client of its own.
+// as returns the identity behind a request, for a client of its own.
 func (r *request) as() auth.Connection {
 	as := r.visitor.Connection
 	if r.user != "" {

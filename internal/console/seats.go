@@ -23,8 +23,8 @@ type seats struct {
 	taken map[string]int // by person
 }
 
-// take gives a person a place, until leave is called. Visitors who have not logged in are told
-// apart by their addresses.
+// take gives a person a place, until leave is called. Visitors without a login are told apart by
+// their addresses.
 func (s *seats) take(as auth.Connection) (leave func(), err error) {
 	who := cmp.Or(as.User, as.Certificate, auth.HostOf(as.Remote).String())
 	s.mu.Lock()

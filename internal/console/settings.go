@@ -76,7 +76,7 @@ func topicSettings(r *request) (view, error) {
 	for _, c := range all[0].Configs {
 		p.Settings = append(p.Settings, described(c, config.Topics))
 	}
-	slices.SortStableFunc(p.Settings, func(a, b setting) int { // what is set here comes first
+	slices.SortStableFunc(p.Settings, func(a, b setting) int { // configs set here come first
 		switch {
 		case a.Own == b.Own:
 			return 0
@@ -169,8 +169,8 @@ type editPage struct {
 	Valid string
 }
 
-// table returns the configs that a page is about: those of a topic, or of what the parameter of
-// names.
+// table returns the configs that a page is about: those of a topic, or of the resource named by the
+// parameter of.
 func (r *request) configsOf(of string) (now []ops.Config, table *config.Table, back string, err error) {
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
 		all, err := r.DescribeTopics(r.ctx, []string{topic}, true)

@@ -22,7 +22,7 @@ func aclCommand() *cobra.Command {
 	return cmd
 }
 
-// resources are the flags that name what an ACL is about.
+// resources are the flags that name the resources of an ACL.
 type resources struct {
 	topics, groups, txns []string
 	cluster              bool

@@ -11,7 +11,7 @@ import (
 )
 
 // consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
-// command only shows what it would do, until the flag is given. In a script it acts without the
+// command only shows its planned changes, until the flag is given. In a script it acts without the
 // flag, with a warning, because scripts that are older than the flag must go on working.
 type consent struct {
 	given bool // the flag was given, as true or false
@@ -51,8 +51,8 @@ func (s *session) mayAct(c *consent) bool {
 	return true
 }
 
-// mustShow reports whether a command that is often harmless has to find out first what it would
-// change: the change may lose records, or be only shown.
+// mustShow reports whether a command that is often harmless has to find out first its effects: the
+// change may lose records, or be only shown.
 func (c *consent) mustShow(s *session) bool { return c.given && !c.yes || !c.given && s.typed }
 
 // typedByHand reports whether a person typed the command: its input is a terminal, and it leads its

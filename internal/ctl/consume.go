@@ -132,7 +132,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	}
 	err = r.loop(ctx)
 	if c.group != "" {
-		// Commit what was printed, also after Ctrl-C, and leave the group, so that other members
+		// Commit the printed records, also after Ctrl-C, and leave the group, so that other members
 		// take over at once.
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
 		defer cancel()
@@ -154,7 +154,7 @@ type reader struct {
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 }
 
-// commit commits what was printed since the last time for the group.
+// commit commits the records printed since the last time for the group.
 func (r *reader) commit(ctx context.Context) error {
 	if len(r.c.uncommitted) == 0 {
 		return nil

@@ -22,7 +22,7 @@ func unescape(s string) string {
 	return out.String()
 }
 
-// unescapeFirst returns the first character of a text that is not empty, and what follows it.
+// unescapeFirst returns the first character of a text that is not empty, and the rest.
 func unescapeFirst(s string) (char, rest string) {
 	if s[0] != '\\' || len(s) == 1 {
 		return s[:1], s[1:]
@@ -47,7 +47,7 @@ func unescapeFirst(s string) (char, rest string) {
 const formatHelp = `%s and %v stand for the value, %S for its length (-1: null), %R for the same in four bytes, %k for the key, %K for its length, %t for the topic, ` +
 	`%p for the partition, %o for the offset, %T for the time in milliseconds since 1970, %h for the headers, %% for a percent sign, and \n, \r, \t and \xNN for characters`
 
-// format writes a record behind what it is given, as kcat's option -f does.
+// format appends a record to a buffer, as kcat's option -f does.
 type format []func(out []byte, r *kgo.Record) []byte
 
 // parseFormat reads a format as formatHelp describes it. null is written for a key or a value that

@@ -177,7 +177,7 @@ func groupDelete(o *options) *cobra.Command {
 	return cmd
 }
 
-// showDeleteGroups shows what would be deleted with the groups.
+// showDeleteGroups shows the offsets that would be deleted with the groups.
 func (s *session) showDeleteGroups(ctx context.Context, names []string) error {
 	groups, err := s.DescribeGroups(ctx, names)
 	if err != nil {

@@ -206,7 +206,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	return err
 }
 
-// accepted is what a topic accepts.
+// accepted holds a topic's limits on records.
 type accepted struct {
 	batchBytes int32 // the largest batch
 	keysOnly   bool  // records without a key are refused
@@ -214,8 +214,8 @@ type accepted struct {
 	keeps time.Duration
 }
 
-// accepted returns what the topic accepts. The client puts no more into a batch, because the
-// cluster would refuse it even if its records are small.
+// accepted returns the topic's limits. The client puts no more into a batch, because the cluster
+// would refuse it even if its records are small.
 func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	s, ctx, done, err := p.open(cmd, false)
 	if err != nil {
@@ -226,7 +226,7 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	all, err := s.Admin.DescribeTopicConfigs(ctx, p.topic)
 	var denied *kadm.AuthError
 	if errors.As(err, &denied) {
-		err = nil // who may write to a topic need not see its configs
+		err = nil // a topic's writer need not see its configs
 	}
 	if err != nil {
 		return takes, err
@@ -354,7 +354,7 @@ func (w *writer) show(r *kgo.Record) error {
 
 const keyHelp = "give all records one with --key, or each its own with --key-separator or --key-column"
 
-// explain adds what to do to the errors of a producer that have a common cause.
+// explain adds a remedy to the errors of a producer that have a common cause.
 func (w *writer) explain(r *kgo.Record, err error) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord) && r.Key == nil:

@@ -143,8 +143,8 @@ func untilNewline(data []byte, atEOF bool) (advance int, token []byte, err error
 	return 0, nil, nil
 }
 
-// inspect finds out from the first line whether the input is probably not what its lines would make
-// of it.
+// inspect finds out from the first line whether the input is probably not meant to be read as plain
+// lines.
 func (w *writer) inspect(line []byte) error {
 	if w.p.raw {
 		return nil

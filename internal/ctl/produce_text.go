@@ -25,7 +25,7 @@ var windowsCharacters = []rune(windows1252)
 type decoder struct {
 	in       io.Reader
 	encoding string
-	chosen   func(encoding string) // is told what encodingAuto has found
+	chosen   func(encoding string) // is told the encoding that encodingAuto has found
 
 	buf  []byte // read, and not decoded yet
 	out  []byte // decoded, and not returned yet

@@ -76,8 +76,8 @@ func passes(err error) bool {
 	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF) || kerr.IsRetriable(err)
 }
 
-// explain returns what an attempt to reach the cluster that has failed for good means, and what to
-// do.
+// explain returns the cause and the remedy after an attempt to reach the cluster has failed for
+// good.
 func (o *options) explain(err error, d *dialer) error {
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("%s refuses the user %q: is there such a user, and is the password in %s the right one?", o.brokers, o.user, o.secret)

@@ -263,7 +263,7 @@ func readPlan(file string, stdin io.Reader, topic string, partition int32, repli
 	return p, nil
 }
 
-// moves returns what moving will return once a plan is carried out.
+// moves returns the rows that moving will return once a plan is carried out.
 func (s *session) moves(ctx context.Context, p plan) ([]ops.Move, error) {
 	var rows []ops.Move
 	for _, e := range p.Partitions {

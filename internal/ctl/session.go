@@ -3,7 +3,7 @@
 // version of Chronik, and with Kafka itself.
 //
 // Every command prints a table for people, or JSON for programs (-o json), to its standard output.
-// Progress and warnings go to standard error. Errors say what to do next.
+// Progress and warnings go to standard error. Errors give the next step.
 package ctl
 
 import (

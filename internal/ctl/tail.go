@@ -18,8 +18,8 @@ import (
 // There may be no record just before the end of a partition: compaction removes records,
 // transactions end with control batches, and records can be deleted while they are read. The client
 // skips all that silently, so a reader that waited for the record before the end would wait for
-// ever. When no records have come for quietFor, the reader asks the leaders what lies between its
-// position and the end.
+// ever. When no records have come for quietFor, the reader asks the leaders for the batches between
+// its position and the end.
 
 const (
 	quietFor   = 250 * time.Millisecond

@@ -88,7 +88,7 @@ type trimRow struct {
 	Start     int64 `json:"start_offset"`
 }
 
-// trimPlan is a partition before a trim, and what the trim would do.
+// trimPlan is a partition before a trim, and the effect that the trim would have.
 type trimPlan struct {
 	trimRow
 	Before  int64 `json:"new_start_offset"`

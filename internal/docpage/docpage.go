@@ -9,8 +9,7 @@ import (
 // Command writes all of these pages.
 const Command = "make docs"
 
-// Check fails the test if the page differs from what it should be. With CHRONIK_WRITE_DOCS it
-// writes the page.
+// Check fails the test if the page differs from want. With CHRONIK_WRITE_DOCS it writes the page.
 func Check(t *testing.T, page, want string) {
 	t.Helper()
 	if os.Getenv("CHRONIK_WRITE_DOCS") != "" {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 )
 
-// Ports finds n ports that nobody listens on, below those that the kernel gives to outgoing
+// Ports finds n ports without a listener, below those that the kernel gives to outgoing
 // connections: while a server is down its peers and clients dial its port, and one of those dials
 // could otherwise take it. A port belongs to this process until it ends: go test runs packages side
 // by side, and a port whose server has been killed for a while is still taken.
@@ -23,8 +23,7 @@ func Ports(n int) ([]int, error) {
 // Run is Ports with n ports in a row.
 func Run(n int) ([]int, error) { return keep(func() ([]int, []*os.File, error) { return find(n) }) }
 
-// kept holds the claims of Ports and Run: a file that nobody knows would be closed, and its lock
-// lost.
+// kept holds the claims of Ports and Run: an unreferenced file would be closed, and its lock lost.
 var kept struct {
 	mu     sync.Mutex
 	claims []*os.File
@@ -59,7 +58,7 @@ func singles(n int) (ports []int, claims []*os.File, err error) {
 // find claims n ports in a row. They belong to this process until their files are given back or it
 // ends.
 func find(n int) (ports []int, claims []*os.File, err error) {
-	// Each user has a directory: nobody can lock the files of another.
+	// Each user has a directory: no user can lock the files of another.
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-test-ports-%d", os.Getuid()))
 	for range 1000 {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -116,7 +115,7 @@ func claim(name string) (*os.File, error) {
 }
 
 // current reports whether a file still has its name. Its last owner may have removed it between
-// open and lock, and somebody else may have locked a new file of that name since.
+// open and lock, and another process may have locked a new file of that name since.
 func current(f *os.File, name string) bool {
 	mine, err := f.Stat()
 	if err != nil {

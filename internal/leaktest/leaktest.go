@@ -10,9 +10,9 @@ import (
 	"go.uber.org/goleak"
 )
 
-// patience is how long goroutines that nobody waits for (a fake's answer, the end of a client
-// library's connection) have to end after the last test. What leaks is there for good; goleak's own
-// fraction of a second is too little on a busy machine.
+// patience is how long goroutines without an owner to wait for them (a fake's answer, the end of a
+// client library's connection) have to end after the last test. A leaked goroutine is there for
+// good; goleak's own fraction of a second is too little on a busy machine.
 const patience = 30 * time.Second
 
 // Main runs a package's tests as its TestMain, and fails if they leave goroutines behind.

@@ -29,10 +29,11 @@ const (
 // summed are the numbers that such a line has the sums of.
 var summed = [...]string{"groups", "ids"}
 
-// partitionLines is a slog.Handler that sums up what partitions log at INFO. When a node starts,
-// dies or stops, the same happens to thousands of them, and nobody reads a line for each. A few
-// lines are written as they are, a second late; more become one line with the same message and the
-// number of partitions. All other lines pass at once. At DEBUG nothing is summed up.
+// partitionLines is a slog.Handler that sums up the lines that partitions log at INFO. When a node
+// starts, dies or stops, the same happens to thousands of them, and no operator reads a line for
+// each. A few lines are written as they are, a second late; more become one line with the same
+// message and the number of partitions. All other lines pass at once. At DEBUG nothing is summed
+// up.
 type partitionLines struct {
 	slog.Handler
 	bursts    *bursts

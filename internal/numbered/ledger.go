@@ -14,7 +14,8 @@ import (
 	"sync"
 )
 
-// Stream is what one writer sends to one partition: records with the numbers 0, 1, 2 and so on.
+// Stream is the sequence that one writer sends to one partition: records with the numbers 0, 1, 2
+// and so on.
 type Stream struct {
 	Writer    string
 	Partition int32

@@ -2,7 +2,7 @@ package numbered
 
 import "fmt"
 
-// Reading is what one reader has read of a topic. Only one goroutine may use it.
+// Reading holds the records that one reader has read of a topic. Only one goroutine may use it.
 type Reading struct {
 	name      string
 	committed bool // it reads committed records only

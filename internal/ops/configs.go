@@ -252,7 +252,7 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 }
 
 // change completes a row whose value so far is in From. topicConfig is the topic config that
-// decides what the change does, and set says whether the config has a value of its own so far.
+// decides the change's effect, and set says whether the config has a value of its own so far.
 func (r *Alteration) change(e kadm.AlterConfig, topicConfig string, set bool) {
 	switch r.To = e.Value; e.Op {
 	case kadm.AppendConfig, kadm.SubtractConfig:

@@ -358,7 +358,7 @@ func PartitionName(topic string, partition int32) string {
 	return fmt.Sprintf("%s-%d", topic, partition)
 }
 
-// listNodeConfigs reads what the nodes' configs say about them.
+// listNodeConfigs reads facts about the nodes from their configs.
 func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	for _, n := range o.nodes {

@@ -41,7 +41,8 @@ type registered struct {
 	err        error // why it can't be parsed
 }
 
-// SchemaReference is a version of another schema that one needs. Name is how its text calls it.
+// SchemaReference is a version of another schema that a schema needs. Name is how its text calls
+// it.
 type SchemaReference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
@@ -124,7 +125,7 @@ func (g *Registry) parse(v *registered) (*schema.Schema, error) {
 	return v.parsed, v.err
 }
 
-// imports appends the schemas that one needs, those first that others need.
+// imports appends the schemas that v needs, those first that others need.
 func (g *Registry) imports(v *registered, out []schema.Import, seen map[*registered]bool) (_ []schema.Import, err error) {
 	for _, r := range v.References {
 		of := g.version[SchemaReference{Subject: r.Subject, Version: r.Version}]

@@ -5,17 +5,16 @@ import (
 	"time"
 )
 
-// window is how long a client may save up what it does not use, in seconds. Kafka averages rates
-// over as much.
+// window is how long a client may save up unused quota, in seconds. Kafka averages rates over as
+// much.
 const window = 10
 
-// Budgets count what clients have had of a node. They are safe for concurrent use, and read no
-// clock.
+// Budgets count the clients' use of a node. They are safe for concurrent use, and read no clock.
 //
 // Each is a token bucket that may go into debt, so that a request of any size is served. Kafka
-// measures bytes and requests by the sum over eleven seconds, which forgets what it has let pass
-// before: a client whose batches are larger than the sum allows would get ever more than its quota,
-// or nothing. For steady clients both come to the same.
+// measures bytes and requests by the sum over eleven seconds, which forgets the traffic that it has
+// let pass before: a client whose batches are larger than the sum allows would get ever more than
+// its quota, or nothing. For steady clients both come to the same.
 type Budgets struct {
 	mu    sync.Mutex
 	by    map[budgetKey]*budget
@@ -100,7 +99,7 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 	if d := now.Sub(x.at); d > 0 {
 		x.tokens, x.at = x.tokens+d.Seconds()*x.rate, now
 	}
-	if x.rate != l.Rate { // what was saved or owed is worth as many seconds as before
+	if x.rate != l.Rate { // the credit or debt is worth as many seconds as before
 		x.tokens *= l.Rate / x.rate
 		x.rate = l.Rate
 	}

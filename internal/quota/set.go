@@ -1,8 +1,9 @@
-// Package quota bounds what clients may take of a node, with Kafka's client quotas (KIP-13,
-// KIP-124, KIP-546, KIP-599, KIP-612).
+// Package quota bounds the clients' use of a node, with Kafka's client quotas (KIP-13, KIP-124,
+// KIP-546, KIP-599, KIP-612).
 //
-// A Set says who may have how much; it is part of the metadata image. Budgets count on each node
-// what clients have had there. So N nodes together allow N times a quota, as in Kafka.
+// A Set assigns limits to users, client ids and addresses; it is part of the metadata image.
+// Budgets count the clients' usage on each node. So N nodes together allow N times a quota, as in
+// Kafka.
 package quota
 
 import (
@@ -18,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cow"
 )
 
-// Kind is what a quota bounds.
+// Kind is the quantity that a quota bounds.
 type Kind uint8
 
 // The kinds of quotas.
@@ -60,13 +61,13 @@ func Named(name string) Part { return Part{Set: true, Name: name} }
 // Default is the Part for all that have no quota of their own.
 var Default = Part{Set: true}
 
-// Entity is what a quota is set for: a user, a client id, both, or an IP address.
+// Entity is the subject of a quota: a user, a client id, both, or an IP address.
 type Entity struct{ User, Client, IP Part }
 
 // maxName bounds the bytes of a name.
 const maxName = 1 << 10
 
-// Check says what is wrong with an entity.
+// Check returns an error if an entity is invalid.
 func (e Entity) Check() error {
 	switch {
 	case !e.User.Set && !e.Client.Set && !e.IP.Set:
@@ -109,8 +110,8 @@ func (c Change) String() string {
 	return fmt.Sprintf("%s: %s=%s", strings.Join(who, ","), c.Kind, value)
 }
 
-// Check says what is wrong with a change. Rates of bytes and connections are whole numbers, as in
-// Kafka.
+// Check returns an error if a change is invalid. Rates of bytes and connections are whole numbers,
+// as in Kafka.
 func (c Change) Check() error {
 	e, k, value := c.Entity, c.Kind, c.Value
 	if err := e.Check(); err != nil {
@@ -201,7 +202,7 @@ func comparePart(a, b Part) int {
 
 // Limit is the quota that holds for a client.
 type Limit struct {
-	Rate float64 // what a second allows, in the kind's unit; 0: there is no limit
+	Rate float64 // the allowance for a second, in the kind's unit; 0: there is no limit
 	// Of names the budget: clients with the same one share it. A default gives each user, client id
 	// or address a budget of its own.
 	Of Entity

@@ -21,7 +21,7 @@ const chunk = 256 << 10
 // idle is how long to wait after a step that had nothing to do.
 const idle = time.Second
 
-// Config is what a Scrubber needs.
+// Config configures a Scrubber.
 type Config struct {
 	Log        *wal.Log
 	Partitions func() []*partition.Partition
@@ -59,7 +59,7 @@ type Scrubber struct {
 	lastPass                           atomic.Int64
 }
 
-// Stats is what has been read.
+// Stats counts the scrubber's work.
 type Stats struct {
 	Bytes    int64 // since start
 	Passes   int64 // completed
@@ -122,8 +122,8 @@ func (s *Scrubber) begin(now time.Time) {
 	s.size.Store(size)
 }
 
-// read reads the next chunk. A file that can't be read is logged and skipped here: whoever writes
-// to that disk gets the error, too, and stops the node.
+// read reads the next chunk. A file that can't be read is logged and skipped here: the code that
+// writes to that disk gets the error, too, and stops the node.
 func (s *Scrubber) read() (n int64, done bool) {
 	switch {
 	case s.log != nil:

@@ -101,7 +101,7 @@ func (a *account) grow(ctx context.Context, n int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case c.granted: // even if ctx has ended too: the caller releases the bytes of a
+	case c.granted: // even if ctx has ended too: the caller releases the account's bytes
 		return nil
 	case b.closed:
 		return errClosed

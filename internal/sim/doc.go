@@ -4,8 +4,8 @@
 // everything that is left to chance, so that the same seed gives the same run, to the last message.
 //
 // In a run, clients produce, fetch and delete while power fails, processes are killed, links break
-// and disks stall. Then all faults end, and what the clients were told is compared with what the
-// replicas hold. The letters are those of docs/reliability.md: every acknowledged record is
+// and disks stall. Then all faults end, and the answers to the clients are compared with the
+// replicas' contents. The letters are those of docs/reliability.md: every acknowledged record is
 // readable at its offset (L), each offset has one value on every replica and high watermarks never
 // go back (O), idempotent producers write no duplicates (X), the cluster makes progress after the
 // faults (V), and no replica is fenced (R).
@@ -16,9 +16,9 @@
 // The packages below this one, each of which may import those before it:
 //
 //	engine   machines, network and time, and the scheduler that runs nodes on them
-//	checks   what is known of a run, and what must hold
+//	checks   the model of a run, and its invariants
 //	clients  producers, consumers, members of groups and administrators, over Kafka's requests
-//	faults   what goes wrong, and when
+//	faults   the faults and their schedule
 //
 // Only engine stands on its own. The others share their state: a Nemesis embeds the Load of
 // clients, which embeds the Model of the checks, which embeds the Cluster. So a fault can look at

@@ -17,7 +17,7 @@ import (
 // because a run replaces crypto/rand.Reader. Each line of JSON on its standard input is an order,
 // and it answers with a line of JSON on its standard output.
 
-// order is what a worker is to run.
+// order describes a run for a worker.
 type order struct {
 	Seed  uint64
 	Power bool
@@ -116,7 +116,7 @@ type worker struct {
 	c     Campaign
 	in    io.WriteCloser
 	out   *bufio.Reader
-	said  bytes.Buffer // what it has written to standard error
+	said  bytes.Buffer // its standard error
 	ended func() error
 }
 

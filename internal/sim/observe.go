@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// This file passes what happens in the cluster on to the checks and the faults.
+// This file passes the events in the cluster on to the checks and the faults.
 var _ engine.Observer = (*world)(nil)
 
 // Observe implements Observer.

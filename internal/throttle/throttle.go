@@ -1,10 +1,10 @@
 // Package throttle bounds the bandwidth of replicas that catch up, with Kafka's replication quotas
-// (KIP-73). A node has two budgets of bytes a second: leader.replication.throttled.rate for what it
-// sends, and follower.replication.throttled.rate for what it receives. The configs of a topic say
-// which replicas' traffic counts.
+// (KIP-73). A node has two budgets of bytes a second: leader.replication.throttled.rate for
+// sending, and follower.replication.throttled.rate for receiving. The configs of a topic say which
+// replicas' traffic counts.
 //
-// Nothing here waits or reads a clock. A sender asks how long to wait, and reports what it has
-// sent. Everything is safe for concurrent use.
+// Nothing here waits or reads a clock. A sender asks how long to wait, and reports the bytes that
+// it has sent. Everything is safe for concurrent use.
 package throttle
 
 import (
@@ -159,8 +159,8 @@ func (r Replicas) Has(partition, node int32) bool {
 type Replication struct {
 	// Node is this node's id.
 	Node int32
-	// Leader bounds what this node sends to replicas that catch up, Follower what it receives as
-	// one of them.
+	// Leader bounds this node's traffic to replicas that catch up, Follower the traffic that it
+	// receives as one of them.
 	Leader, Follower *Limit
 	// Replicas returns which replicas of a topic are throttled. It is called often and must be
 	// fast.
@@ -175,7 +175,7 @@ func (r *Replication) Self() int32 {
 	return r.Node
 }
 
-// Sends says whether what this node sends to a partition's replicas is taken out of Leader.
+// Sends says whether this node's traffic to a partition's replicas is taken out of Leader.
 func (r *Replication) Sends(topic string, partition int32) bool {
 	if r == nil {
 		return false
@@ -184,8 +184,8 @@ func (r *Replication) Sends(topic string, partition int32) bool {
 	return leader.Has(partition, r.Node)
 }
 
-// Receives says whether what a node receives for its replica of a partition is taken out of that
-// node's Follower.
+// Receives says whether the traffic that a node receives for its replica of a partition is taken
+// out of that node's Follower.
 func (r *Replication) Receives(topic string, partition, node int32) bool {
 	if r == nil {
 		return false

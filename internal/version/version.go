@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Build is what a binary was built from. Its JSON names are printed by chronik version -o json.
+// Build describes the origin of a binary. Its JSON names are printed by chronik version -o json.
 type Build struct {
 	Version string `json:"version"`
 	// Commit is the commit's hash, or its first 12 digits if the binary was built from a module
@@ -32,8 +32,8 @@ func This() Build {
 // and the start of their hash.
 var pseudoVersion = regexp.MustCompile(`[-.](\d{14})-([0-9a-f]{12})(\+.*)?$`)
 
-// read takes commit and date from the repository that the binary was built in. What go install has
-// built from a version of the module has no such entries, but the version tells both.
+// read takes commit and date from the repository that the binary was built in. A binary that go
+// install has built from a version of the module has no such entries, but the version tells both.
 func read(info *debug.BuildInfo) Build {
 	b := Build{Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	if info == nil {

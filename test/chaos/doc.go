@@ -1,7 +1,7 @@
 // Package chaos runs servers as processes and causes faults: of the processes, their disks, the
 // network between them, and that to their clients. Package oracle then checks that the cluster has
-// kept what it acknowledged. The test runs on Linux only, because it needs /proc, namespaces, loop
-// devices and strace.
+// kept all acknowledged records. The test runs on Linux only, because it needs /proc, namespaces,
+// loop devices and strace.
 //
 // Faults come in rounds. Each round has a fault of the machines and one of the network at the same
 // time, and every kind has its turn before any comes again. A round ends with everything healed,

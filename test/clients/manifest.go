@@ -32,7 +32,7 @@ type manifest struct {
 	Weight         int      `json:"weight"`        // slots
 	Login          string   `json:"login"`         // SASL mechanism of the run over TLS; empty for none
 	LoginClients   []string `json:"login_clients"` // clients of that run; empty for all
-	LogsInAgain    bool     `json:"logs_in_again"` // on the same connection, before the session ends (KIP-368); others connect anew
+	LogsInAgain    bool     `json:"logs_in_again"` // on the same connection, before the session ends (KIP-368); others reconnect
 }
 
 type client struct {

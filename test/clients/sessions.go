@@ -30,7 +30,7 @@ func (c *cluster) serveSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// holdTrials holds trials for those who ask for one, until ctx ends. One trial serves as many
+// holdTrials holds trials for clients that ask for one, until ctx ends. One trial serves as many
 // clients as possible: it begins when all that run have asked. running has the changes of their
 // number.
 func (c *cluster) holdTrials(ctx context.Context, running <-chan int) {
@@ -58,8 +58,9 @@ func (c *cluster) holdTrials(ctx context.Context, running <-chan int) {
 	}
 }
 
-// trial does to clients' connections what may happen to them: every node gets a new certificate and
-// is killed once, and then the time passes after which a client has to log in again.
+// trial puts clients' connections through the events that they must survive: every node gets a new
+// certificate and is killed once, and then the time passes after which a client has to log in
+// again.
 func (c *cluster) trial(ctx context.Context) error {
 	if err := c.replaceCertificates(ctx); err != nil {
 		return err

@@ -19,7 +19,7 @@ type row struct {
 	client, version string
 	ok, cases       int
 	login           string   // the mechanism and the cases of the run over TLS, or ""
-	notes           []string // what the client does not support
+	notes           []string // features that the client does not support
 	failures        []string
 	skipped         string // why it was skipped, or ""
 }
@@ -131,7 +131,7 @@ func (r row) note() string {
 	return strings.Join(r.notes, "; ")
 }
 
-// withLogins adds to the rows of clients what came of their runs over TLS.
+// withLogins adds to the rows of clients the results of their runs over TLS.
 func withLogins(rows, logins []row) []row {
 	for _, l := range logins {
 		i := slices.IndexFunc(rows, func(r row) bool { return r.client == l.client })

@@ -1,6 +1,6 @@
 package conformance
 
-// allowedAccess has the intended differences in what clients may do.
+// allowedAccess has the intended differences in clients' permissions.
 var allowedAccess = []allowance{
 	{keys: []int16{0, 10, 33, 37, 44, 45, 48, 68}, paths: []string{"Topics.Partitions.ErrorMessage", "Topics.ErrorMessage", "Coordinators.ErrorMessage", "Resources.ErrorMessage", "ErrorMessage"}, ours: "text",
 		reason: "Chronik says why; Kafka leaves the message null or empty."},

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// sequenceAllowance is an intended difference in the answer to a step of a sequence. What comes
-// after such a step is not compared. If the difference no longer occurs, the test fails.
+// sequenceAllowance is an intended difference in the answer to a step of a sequence. The steps
+// after such a step are not compared. If the difference no longer occurs, the test fails.
 type sequenceAllowance struct {
 	kind        string
 	sequences   []string // their names; none for every sequence

@@ -22,7 +22,7 @@ import (
 )
 
 // This file tests how a broker handles record batches of every shape (internal/batchgen): whether
-// it accepts them into topics with several configurations, and what consumers read.
+// it accepts them into topics with several configurations, and how consumers read them.
 
 // batchTopics are the topics, named after their special configuration.
 var batchTopics = []struct {

@@ -21,8 +21,8 @@ type cluster struct {
 	// Ids and other values of this cluster, which the normalized answers replace by names.
 	ids    map[[16]byte]string // topics
 	topics map[string][16]byte
-	// limited is the same cluster as a user sees it who may do little, on another listener. It is
-	// set for the script of permissions only.
+	// limited is the same cluster as a user with few permissions sees it, on another listener. It
+	// is set for the script of permissions only.
 	limited *cluster
 	// token logs in on that listener by the mechanism PLAIN. Empty: the listener asks for no login.
 	token string

@@ -11,6 +11,6 @@
 //	golden.go    the recorded answers, and the comparison
 //	allowed*.go  the intended differences
 //	outage.go    the same while one of three brokers is stopped
-//	sequence*.go what random clients do one after the other, in transactions and groups
+//	sequence*.go sequences of random clients' steps, in transactions and groups
 //	batches.go   how a broker stores record batches of every shape
 package conformance

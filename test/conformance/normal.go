@@ -90,13 +90,13 @@ func (n *normalizer) list(name string, v reflect.Value) tree {
 	if sets[name] || name == "Topics" && (n.key == 19 || n.key == 20 || n.key == 35 || n.key == 68) || name == "Partitions" && n.key == 35 {
 		sort.SliceStable(out, func(i, j int) bool { return sortKey(out[i]) < sortKey(out[j]) })
 	}
-	if n.c.token != "" && (name == "Topics" || name == "Resources") { // Kafka lists what it refuses in the order of a hash table
+	if n.c.token != "" && (name == "Topics" || name == "Resources") { // Kafka lists refused resources in the order of a hash table
 		sort.SliceStable(out, func(i, j int) bool { return identity(out[i]) < identity(out[j]) })
 	}
 	return out
 }
 
-// identity returns what a topic or another resource in an answer is called.
+// identity returns the name of a topic or another resource in an answer.
 func identity(t tree) string {
 	m, _ := t.(map[string]tree)
 	return fmt.Sprintf("%v %v %v", m["Topic"], m["TopicID"], m["ResourceName"])

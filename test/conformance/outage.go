@@ -112,7 +112,7 @@ func (c *cluster) leaderless(topic string) {
 	})
 }
 
-// unnoticed returns what shows that a running broker has not noticed the outage yet, or "".
+// unnoticed returns a sign that a running broker has not noticed the outage yet, or "".
 func (c *cluster) unnoticed() string {
 	for _, node := range c.living() {
 		req := metadataOf(false)

@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// This file has the script of what clients may do: each API is asked by a user who may do nothing
-// at first, and is then given one permission after another. The cluster has Kafka's
-// StandardAuthorizer, the super user User:ANONYMOUS, who makes the preparations, and the user
+// This file has the script of permissions: each API is asked by a user that has no permissions at
+// first, and is then given one permission after another. The cluster has Kafka's
+// StandardAuthorizer, the super user User:ANONYMOUS, which makes the preparations, and the user
 // "limited" on another listener.
 
 // The user of the script.

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// clusterAPIs tests what describes brokers, disks, the quorum and coordinators.
+// clusterAPIs tests the APIs that describe brokers, disks, the quorum and coordinators.
 func clusterAPIs() []api {
 	return []api{
 		{key: 10, min: 0, max: 6, cases: findCoordinatorCases()},

@@ -15,7 +15,7 @@ func consumerAPIs() []api {
 	}
 }
 
-// consumer is what a client knows of its membership in a consumer group.
+// consumer is a client's view of its membership in a consumer group.
 type consumer struct {
 	group string
 	node  int32

@@ -340,7 +340,7 @@ func describeGroupsCases() []testCase {
 	}
 	return []testCase{{name: "states", play: func(s *scene) {
 		m := s.join(s.name("g"), nil, true)
-		// Kafka answers its members before DescribeGroups shows what they did.
+		// Kafka answers its members before DescribeGroups shows the effect of their requests.
 		for end := time.Now().Add(patience); time.Now().Before(end); pause() {
 			if s.must(m.node, at(of(m.group), 0)).(*kmsg.DescribeGroupsResponse).Groups[0].State != "Dead" {
 				break

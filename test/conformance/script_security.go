@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// securityAPIs tests requests about what neither side has: an authorizer, quotas, credentials of
-// users, and transactions.
+// securityAPIs tests requests about features that neither side has: an authorizer, quotas,
+// credentials of users, and transactions.
 func securityAPIs() []api {
 	return []api{
 		{key: 29, min: 1, max: 3, cases: describeACLsCases()},
@@ -124,7 +124,7 @@ func describeQuotasCases() []testCase {
 	}}}
 }
 
-// alterQuotasCases sets quotas that hold for nobody who takes part in the test, and removes them.
+// alterQuotasCases sets quotas that hold for no client of the test, and removes them.
 func alterQuotasCases() []testCase {
 	type entity = []kmsg.AlterClientQuotasRequestEntryEntity
 	type ops = []kmsg.AlterClientQuotasRequestEntryOp

@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// These cases play what clients do after a lost answer, a time-out or a broken connection: they
-// send a request again, or go on with an epoch that the coordinator has raised meanwhile.
+// These cases play the reactions of clients after a lost answer, a time-out or a broken connection:
+// they send a request again, or go on with an epoch that the coordinator has raised meanwhile.
 
 // timedOut returns a producer whose transaction was aborted by its timeout.
 func (s *scene) timedOut(name, topic string) *transactor {

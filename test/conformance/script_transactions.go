@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// transactionAPIs tests the requests of transactional producers and of those who look after them.
+// transactionAPIs tests the requests of transactional producers and of their administrators.
 func transactionAPIs() []api {
 	return []api{
 		{key: 24, min: 0, max: 5, cases: addPartitionsCases()},
@@ -351,7 +351,7 @@ func transactionalProduceCases() []testCase {
 		nameless.TransactionID = nil
 		s.settle("without a transactional id", leader, s.v, nameless)
 		old := *t
-		t.init("", 4, -1, -1) // it aborts what is open
+		t.init("", 4, -1, -1) // it aborts the open transaction
 		s.stable(topic)
 		s.settle("a fenced producer", leader, s.v, old.producing(topic, "d"))
 	}}}

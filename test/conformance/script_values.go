@@ -18,9 +18,9 @@ var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1
 	"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd", "ZSTD", "CreateTime", "LogAppendTime", "createtime",
 	"*", "*,*", "0:1", "0:1,1:2", "0:1,", "0:1,0:1", "0:", ":1", "0:1:2", "a:b", "*,0:1", " 0:1 , 1:2 ", "-1:1"}
 
-// ofAccess reports whether a broker config says who may connect and do what. Kafka's authorizer and
-// login modules define what such a config accepts, and not the broker, so these are left out here.
-// script_access.go tests what they do.
+// ofAccess reports whether a broker config is about logins or permissions. Kafka's authorizer and
+// login modules define the valid values of such a config, and not the broker, so these are left out
+// here. script_access.go tests their effects.
 func ofAccess(name string) bool {
 	return slices.Contains([]string{config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL, config.SASLMechanisms, config.MaxReauthenticated}, name)
 }

@@ -17,7 +17,7 @@ type consumerPlay struct {
 	members map[string]*consumerMember
 }
 
-// consumerMember is what a client knows of its membership.
+// consumerMember is a client's view of its membership.
 type consumerMember struct {
 	consumer
 	instance *string
@@ -35,19 +35,19 @@ func consumerPlayIn(t *troupe) *consumerPlay {
 	return p
 }
 
-// drawConsumers draws what members of a consumer group do.
+// drawConsumers draws the steps of a consumer group's members.
 func drawConsumers(r *rand.Rand) []string {
 	clients := [][]string{{"a", "b"}, {"a", "b", "c"}, {"a", "static"}, {"a", "static", "static2"}}[r.IntN(4)]
 	return append((&drawing{Rand: r}).members(clients, 16), "end describes")
 }
 
-// drawMixed draws what members of both protocols do in one group.
+// drawMixed draws the steps of members of both protocols in one group.
 func drawMixed(r *rand.Rand) []string {
 	clients := [][]string{{"old", "a"}, {"a", "old"}, {"a", "old", "old2"}, {"old", "a", "b"}}[r.IntN(4)]
 	return append((&drawing{Rand: r}).members(clients, 18), "end describes", "old looks")
 }
 
-// consumer draws what a member does next by the consumer protocol.
+// consumer draws a member's next step by the consumer protocol.
 func (d *drawing) consumer(c string) {
 	if !d.joined[c] && d.IntN(8) > 0 {
 		if d.joined[c] = true; strings.Contains(c, "static") {

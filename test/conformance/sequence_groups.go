@@ -20,14 +20,14 @@ type classicPlay struct {
 	leader  string // the member that has led the group last
 }
 
-// classicMember is what a client knows of its membership.
+// classicMember is a client's view of its membership.
 type classicMember struct {
 	member
 	all []string // the members' ids, if it leads
 }
 
-// groupPartitions is what one, two and three members can share evenly. Which member would have one
-// more is a matter of taste.
+// groupPartitions is a number that one, two and three members can share evenly. Which member would
+// have one more is a matter of taste.
 const groupPartitions = 6
 
 func newClassicPlay(t *troupe) play {
@@ -59,7 +59,7 @@ func (d *drawing) say(client, does string) {
 	}
 }
 
-// members draws what members do, each of them by the protocol that its name says.
+// members draws the steps of members, each of them by the protocol that its name says.
 func (d *drawing) members(clients []string, steps int) []string {
 	d.joined = map[string]bool{}
 	for slept := 0; len(d.steps) < steps; {
@@ -82,13 +82,13 @@ func (d *drawing) members(clients []string, steps int) []string {
 
 func isClassic(client string) bool { return strings.HasPrefix(client, "old") }
 
-// drawClassic draws what members of a classic group do.
+// drawClassic draws the steps of a classic group's members.
 func drawClassic(r *rand.Rand) []string {
 	clients := [][]string{{"old1", "old2"}, {"old1", "old2", "old3"}, {"old1", "old-static"}, {"old1", "old-static", "old-static2"}}[r.IntN(4)]
 	return append((&drawing{Rand: r}).members(clients, 16), "end looks")
 }
 
-// classic draws what a member does next by the classic protocol.
+// classic draws a member's next step by the classic protocol.
 func (d *drawing) classic(c string) {
 	if !d.joined[c] && d.IntN(8) > 0 {
 		d.joined[c] = true

@@ -30,7 +30,7 @@ func newTransactionPlay(t *troupe) play {
 	return p
 }
 
-// drawTransactions draws what producers do. They begin as clients begin, and then do anything.
+// drawTransactions draws the steps of producers. They begin as clients begin, and then do anything.
 func drawTransactions(r *rand.Rand) []string {
 	clients := [][]string{{"old"}, {"new"}, {"old", "old2"}, {"new", "new2"}, {"old", "new"}}[r.IntN(5)]
 	d := &drawing{Rand: r, joined: map[string]bool{}}
@@ -40,7 +40,7 @@ func drawTransactions(r *rand.Rand) []string {
 	return append(d.steps, "end starts", "end reads 0", "end reads 1", "end reads offsets")
 }
 
-// producer draws what a producer does next.
+// producer draws a producer's next step.
 func (d *drawing) producer(c string) {
 	if !d.joined[c] {
 		d.joined[c] = true

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A sequence is what a few clients do, one step after the other: "a joins", "b leaves". The steps
-// are drawn at random, with lost answers, repeated requests, broken connections and timeouts among
-// them. Beside each step stands what its client was answered.
+// A sequence lists the actions of a few clients, one step after the other: "a joins", "b leaves".
+// The steps are drawn at random, with lost answers, repeated requests, broken connections and
+// timeouts among them. Beside each step stands the answer that its client got.
 //
-// A step names what the client does, and not the fields of its request: these follow from the
+// A step names the client's action, and not the fields of its request: these follow from the
 // answers that the client has heard. So a file of sequences can be read, and steps can be added by
 // hand.
 type sequence struct {
@@ -29,8 +29,8 @@ type step struct{ does, answer string }
 
 // A play knows the clients of one kind of sequences.
 type play interface {
-	// do has a client take a step. It returns what the client is answered, or "" if the answer
-	// comes through troupe.begin.
+	// do has a client take a step. It returns the client's answer, or "" if the answer comes
+	// through troupe.begin.
 	do(client, verb string, args []string) string
 }
 
@@ -52,7 +52,7 @@ type troupe struct {
 	// moment is long for a request and short for a timeout. Timeouts that pass in a sequence take
 	// four moments, the others minutes.
 	moment time.Duration
-	// over ends the sequence after this step, because what follows depends on chance.
+	// over ends the sequence after this step, because the rest depends on chance.
 	over bool
 	// epochs are those that the clients of a group were told, if only their order counts.
 	epochs []int32
@@ -163,8 +163,8 @@ func (t *troupe) collect(client string, known *string) string {
 	return text()
 }
 
-// run plays a sequence and returns it with the answers. Those that it has already are what is
-// expected.
+// run plays a sequence and returns it with the answers. Those that it has already are the expected
+// ones.
 func (s *sequence) run(kind int, c *cluster, prefix string, moment time.Duration) (out sequence, err error) {
 	t := &troupe{scene: &scene{cluster: c, prefix: prefix}, moment: moment, repeat: map[string]func() string{}, held: map[string]*heldRequest{}}
 	out.name = s.name
@@ -197,7 +197,7 @@ func (s *sequence) run(kind int, c *cluster, prefix string, moment time.Duration
 		}
 		out.steps = append(out.steps, step{x.does, answer})
 		if t.over || x.answer != "" && x.answer != answer {
-			break // what follows may differ because of this
+			break // later steps may differ because of this
 		}
 	}
 	return out, nil
@@ -222,8 +222,8 @@ func (t *troupe) step(p play, words []string) string {
 }
 
 // call sends a request of a client until the answer is not a passing one. hear returns the text of
-// the answer, and changes what the client knows unless the client is deaf. The client can repeat
-// the request.
+// the answer, and changes the client's state unless the client is deaf. The client can repeat the
+// request.
 func (t *troupe) call(client string, node func() int32, req kmsg.Request, hear func(resp kmsg.Response) string) string {
 	again := func() string {
 		for end := time.Now().Add(patience); ; pause() {

@@ -94,8 +94,8 @@ func (s *sequence) on(kind int, bootstrap string, moment time.Duration) (sequenc
 	return s.run(kind, c, fmt.Sprintf("%s-%s-%d-", kinds[kind].name, s.name, time.Now().UnixNano()), moment)
 }
 
-// A file of sequences has a line with the name of each, and below it one for each step: what is
-// done, a tab, and the answer.
+// A file of sequences has a line with the name of each, and below it one for each step: the action,
+// a tab, and the answer.
 
 func saveSequences(name string, all []sequence) error {
 	var b strings.Builder

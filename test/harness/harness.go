@@ -22,8 +22,8 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 )
 
-// Build compiles chronik-server into dir and returns its path. Tests build what they run, so that
-// they can't pass with an old server.
+// Build compiles chronik-server into dir and returns its path. Tests build the server that they
+// run, so that they can't pass with an old server.
 func Build(ctx context.Context, dir string) (string, error) {
 	return BuildProgram(ctx, dir, "chronik-server")
 }
@@ -65,7 +65,7 @@ type Cluster struct {
 	// TLS is nil unless clients can log in over TLS.
 	TLS *TLS
 
-	// What New was given, for Add.
+	// The arguments of New, for Add.
 	bin, dir, peers string
 	flags           []string
 }

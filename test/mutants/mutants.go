@@ -19,7 +19,7 @@
 //
 // The keys are:
 //
-//	title     what the bug does
+//	title     the bug's effect
 //	area      the part of the system, by which make mutants LIST=1 sorts
 //	sample    yes for the few mutants that CI plants at every change
 //	catch     a package, the tests in it that must fail, and the environment that they need

@@ -32,7 +32,7 @@ type Bank struct {
 	changed chan struct{} // closed at the next commit
 }
 
-// fate is what a client was told about the end of a transfer.
+// fate is the outcome of a transfer as its client was told it.
 type fate int
 
 const (
@@ -42,7 +42,7 @@ const (
 )
 
 // transferTime bounds one transfer. After it the teller starts again with a new client, which ends
-// what the old one has left.
+// the transaction that the old one has left.
 const transferTime = 30 * time.Second
 
 // StartBank starts tellers, each with a transactional id. There must be two topics at least. The
@@ -226,7 +226,7 @@ func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) 
 				return
 			}
 			name, text, _ := strings.Cut(string(r.Value), " ")
-			amount, _ := strconv.Atoi(text) // a value that nobody wrote leaves its transfer unbalanced
+			amount, _ := strconv.Atoi(text) // a value that no teller wrote leaves its transfer unbalanced
 			seen[name] = append(seen[name], amount)
 		})
 	}
@@ -244,7 +244,7 @@ func (b *Bank) Audit(ctx context.Context) (committed, uncertain int, err error) 
 }
 
 // checkTransfers compares the amounts that a reader of committed records has seen, by transfer,
-// with what the tellers were told.
+// with the outcomes that the tellers were told.
 func checkTransfers(fates map[string]fate, seen map[string][]int) Violations {
 	var bad Violations
 	report := func(format string, args ...any) {

@@ -10,7 +10,7 @@ import (
 // thousands.
 const maxReported = 10
 
-// Violations describe what is wrong.
+// Violations describe broken invariants.
 type Violations []string
 
 // Err returns an error with all violations, or nil if there are none.
@@ -90,8 +90,8 @@ func (l *Ledger) checkPartition(a *account, log []ID) []string {
 	return append(lost, v...)
 }
 
-// Same compares what a reader has read during a test with the logs at its end. A record that was
-// read must not disappear or change.
+// Same compares the records that a reader has read during a test with the logs at its end. A record
+// that was read must not disappear or change.
 func Same(reader string, seen, logs map[TP][]ID) Violations {
 	var all Violations
 	for tp, ids := range seen {

@@ -27,7 +27,7 @@ type GroupLoad struct {
 	Identify bool
 }
 
-// Group is a consumer group whose members commit what they have consumed, and a client that fetches
+// Group is a consumer group whose members commit their consumed offsets, and a client that fetches
 // the committed offsets. It checks that committed offsets never go back, and that a member begins
 // at the committed offset when it is assigned a partition.
 //
@@ -353,8 +353,8 @@ func (g *Group) await(ctx context.Context, missing func() []string) error {
 	}
 }
 
-// Stop stops the group, fetches the committed offsets once more, and returns what was consumed, and
-// all violations.
+// Stop stops the group, fetches the committed offsets once more, and returns the consumed records,
+// and all violations.
 func (g *Group) Stop(ctx context.Context) (map[TP][]ID, Violations, error) {
 	g.cancel()
 	g.done.Wait()

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// groupLedger is what is known of a group. It is safe for concurrent use.
+// groupLedger is the known state of a group. It is safe for concurrent use.
 type groupLedger struct {
 	mu       sync.Mutex
 	seen     map[TP][]ID  // by offset; absent if it was not consumed
@@ -65,7 +65,7 @@ func (b *groupLedger) took(tp TP, offset int64, id ID, due int64, begun bool) {
 	b.tell()
 }
 
-// tell wakes those who wait for a change. The caller holds the lock.
+// tell wakes the goroutines that wait for a change. The caller holds the lock.
 func (b *groupLedger) tell() {
 	close(b.changed)
 	b.changed = make(chan struct{})
@@ -79,7 +79,8 @@ func (b *groupLedger) committed(tp TP, offset int64) {
 	b.tell()
 }
 
-// told checks fetched offsets. before is what was known to be committed when the request was sent.
+// told checks fetched offsets. before has the offsets that were known to be committed when the
+// request was sent.
 func (b *groupLedger) told(before, now map[TP]int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

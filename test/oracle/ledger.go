@@ -1,5 +1,5 @@
-// Package oracle records what a cluster has acknowledged, and checks that the cluster keeps it. It
-// shares no code with the server: it writes and reads through franz-go.
+// Package oracle records the writes that a cluster has acknowledged, and checks that the cluster
+// keeps them. It shares no code with the server: it writes and reads through franz-go.
 //
 // Writers enter every record into a Ledger before they send it, and its offset when it is
 // acknowledged. Readers identify the records that the cluster returns. Check compares both.
@@ -32,7 +32,7 @@ type ID struct {
 	Writer, Seq int32
 }
 
-// neverSent stands for a record that nobody has sent.
+// neverSent stands for a record that no writer has sent.
 var neverSent = ID{Writer: -1}
 
 func (id ID) String() string { return fmt.Sprintf("writer %d's record %d", id.Writer, id.Seq) }
@@ -43,7 +43,7 @@ const (
 	unknown = -2 // an error that doesn't say whether it was written
 )
 
-// Ledger is the record of what was sent and acknowledged. Make it with NewLedger. It is safe for
+// Ledger lists the records that were sent and acknowledged. Make it with NewLedger. It is safe for
 // concurrent use.
 type Ledger struct {
 	mu      sync.Mutex
@@ -221,8 +221,8 @@ func value(tp TP, id ID) []byte {
 	return b
 }
 
-// identify returns the ID of a record by its value. It fails if nobody has sent this value to the
-// partition.
+// identify returns the ID of a record by its value. It fails if no writer has sent this value to
+// the partition.
 func (l *Ledger) identify(tp TP, v []byte) (ID, error) {
 	f := strings.SplitN(string(v[:min(len(v), 300)]), ":", 5)
 	if len(f) < 5 || f[0] != tp.Topic || f[1] != strconv.Itoa(int(tp.Partition)) {

@@ -41,8 +41,8 @@ func (l *Ledger) StartReader(name string, brokers []string, topics map[string]in
 			r.logs[TP{topic, part}] = nil
 		}
 	}
-	// NoResetOffset: if a log ends below what was read, that is an error, and no reason to begin
-	// elsewhere.
+	// NoResetOffset: if a log ends below an offset that was read, that is an error, and no reason
+	// to begin elsewhere.
 	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(brokers...), kgo.ConsumePartitions(from), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.MetadataMinAge(50 * time.Millisecond), kgo.FetchMaxWait(500 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
 		kgo.ConnIdleTimeout(time.Minute), kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond })}, opts...)...)

@@ -13,7 +13,7 @@ import (
 // partition without a leader would fill the buffer of the client, which all partitions share.
 const maxOpen = 200
 
-// Load describes what a writer writes.
+// Load describes a writer's records.
 type Load struct {
 	Brokers    []string
 	Topic      string

@@ -224,7 +224,7 @@ func (c *check) session(ctx context.Context, rd reader, got *numbered.Reading, w
 	return false, nil
 }
 
-// commit commits what a member of a group has read. If that fails it will read some of it again.
+// commit commits the positions of a group's member. If that fails it will read some records again.
 func commit(ctx context.Context, cl *kgo.Client, got *numbered.Reading) {
 	now := cl.UncommittedOffsets()
 	if cl.CommitUncommittedOffsets(ctx) != nil {

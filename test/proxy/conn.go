@@ -64,7 +64,7 @@ func (c *conn) pump(dst, src *net.TCPConn, d direction) {
 	}
 }
 
-// take applies the rule to what was read. It returns false if the connection has ended.
+// take applies the rule to the bytes read. It returns false if the connection has ended.
 func (c *conn) take(d direction, b []byte, pieces chan<- piece) bool {
 	for {
 		r, changed := c.net.rule(d)

@@ -1,5 +1,5 @@
 // Package proxy is a network between processes, with faults. It passes TCP connections on, and has
-// rules for what happens to the bytes between any two parties, for each direction.
+// rules for the bytes between any two parties, for each direction.
 package proxy
 
 import (
@@ -13,12 +13,11 @@ import (
 	"time"
 )
 
-// Rule says what happens to the bytes that one party sends to another. The zero Rule passes them
-// on.
+// Rule says how to treat the bytes that one party sends to another. The zero Rule passes them on.
 type Rule struct {
 	// Stall holds everything back, as TCP does when the network loses all packets. When the rule
-	// ends, what was held back is passed on. New connections are accepted, and their data is held
-	// back, too.
+	// ends, the held data is passed on. New connections are accepted, and their data is held back,
+	// too.
 	Stall bool
 	// Swallow drops everything, as if the other end had forgotten the connection. When the rule
 	// ends, connections that have lost bytes are reset.
@@ -141,7 +140,7 @@ func (n *Network) change(f func()) {
 	n.changed = make(chan struct{})
 }
 
-// Counts returns the sum of what has happened between two parties, in both directions.
+// Counts returns the sum of the events between two parties, in both directions.
 func (n *Network) Counts(a, b string) Counts {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Access is what is known of who may do what. An administrator gives permissions and takes them
+// Access is the model of users' permissions. An administrator gives permissions and takes them
 // away, and notes between which times each change took effect. A change counts everywhere once it
 // has been answered and Bound has passed. So a request must be served if the user was allowed it at
 // every moment from Bound before it was sent until it was answered, and must be refused if there
@@ -23,10 +23,10 @@ type Access struct {
 	Users    []*User
 }
 
-// User is somebody whose permissions change.
+// User is a principal whose permissions change.
 type User struct {
 	Name string
-	// Password is salted, nil for a user whom nodes know by a certificate.
+	// Password is salted, nil for a user that nodes know by a certificate.
 	Password []byte
 	Exists   Switch
 	Rules    []*Rule
@@ -64,7 +64,7 @@ func (s *Switch) End(now time.Time) {
 	}
 }
 
-// On returns what the switch was last turned to.
+// On returns the switch's latest position.
 func (s *Switch) On() bool { return len(s.flips) > 0 && s.flips[len(s.flips)-1].on }
 
 // always says whether the switch was certainly on, or off, during the whole time.
@@ -93,7 +93,7 @@ func (r *Rule) covers(op auth.Operation, kind auth.ResourceType, name string) bo
 	case a.Operation == op || a.Operation == auth.All:
 		return true
 	}
-	return op == auth.Describe && a.Permission == auth.Allow // whoever may read or write may describe
+	return op == auth.Describe && a.Permission == auth.Allow // Read and Write imply Describe
 }
 
 // may returns whether the user was certainly allowed something during the whole time, and whether

@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// compactedModel is what is known of a compacted partition: the records that were written, and
-// which of them must still exist. It identifies a batch by its producer id and sequence number,
-// since compaction keeps the headers of batches, even without records.
+// compactedModel is the model of a compacted partition: the records that were written, and which of
+// them must still exist. It identifies a batch by its producer id and sequence number, since
+// compaction keeps the headers of batches, even without records.
 type compactedModel struct {
 	policy  string
 	batches map[producerSeq]*Batch

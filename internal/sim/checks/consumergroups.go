@@ -416,7 +416,7 @@ func (g *Group) ConsumerMembers(count int) (states []MemberState, ok bool) {
 	return states, len(states) == count && len(g.consumer.members) == count && owners == len(g.Partitions)
 }
 
-// isMember returns whether the log says that somebody is a member.
+// isMember returns whether the log says that id is a member.
 func (g *Group) isMember(id string) bool {
 	if g.consumer.members[id] != nil {
 		return true
@@ -458,7 +458,7 @@ func (g *Group) NoteLeaving(member string) {
 	g.NoteReleased(member, nil)
 }
 
-// CheckHeartbeat checks that the log has what a member is told.
+// CheckHeartbeat checks that the log has the answer that a member gets.
 func (g *Group) CheckHeartbeat(member string, r *kmsg.ConsumerGroupHeartbeatResponse, assigned []*Partition) {
 	n, w := g.consumer, g.w
 	writ := n.told[toldEpoch{member, r.MemberEpoch}]

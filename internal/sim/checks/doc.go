@@ -1,6 +1,6 @@
-// Package checks knows what must hold in a cluster, and finds violations. Clients tell it what they
-// send and are told, and it reads what the replicas and the coordinators of groups have in their
-// logs. Some checks run all the time, and others when the faults are over and all replicas are
+// Package checks has the invariants of a cluster, and finds violations. Clients report their
+// requests and the answers to it, and it reads the logs of the replicas and of the coordinators of
+// groups. Some checks run all the time, and others when the faults are over and all replicas are
 // equal.
 //
 // The state is in Model, which embeds the cluster. Files have one subject each: batches and
@@ -39,8 +39,9 @@
 //
 // # Permissions and quotas
 //
-//   - A guest is refused what no ACL has allowed since Bound before the request, and served what
-//     was allowed for all that time. A deleted user can't log in and is disconnected.
+//   - A guest is refused every request that no ACL has allowed since Bound before the request, and
+//     served every request that was allowed for all that time. A deleted user can't log in and is
+//     disconnected.
 //   - A client gets no more of a node than its quota: the rate, the savings, and one request for
 //     each connection beyond them. It is told to wait for exactly as long as its quota is used up.
 //   - No node ever holds a part of an alteration of quotas.

@@ -15,9 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// GroupLogs check what coordinators write to __consumer_offsets, read from there, and tell members.
-// The order of that log is the truth about groups: everything that a member is told must be in it
-// by then.
+// GroupLogs check the coordinators' writes to __consumer_offsets, their reads from it, and their
+// answers to members. The order of that log is the truth about groups: everything that a member is
+// told must be in it by then.
 type GroupLogs struct {
 	w          *Model
 	Groups     []*Group
@@ -250,7 +250,7 @@ func (l *groupLog) add(b *groupBatch) {
 }
 
 // applyKnown applies the batches that follow the known part of the log. Up to offset to it skips
-// what is missing.
+// missing batches.
 func (l *groupLog) applyKnown(to int64) {
 	for {
 		b := l.notApplied[l.next]
@@ -527,8 +527,8 @@ func (g *Group) CheckSync(number int32, member string, assignment []byte) {
 	g.w.Counts["assignments told"]++
 }
 
-// checkReplica reads a replica of a partition of __consumer_offsets, and compares it with what
-// coordinators have seen.
+// checkReplica reads a replica of a partition of __consumer_offsets, and compares it with the
+// batches that coordinators have seen.
 func (l *groupLog) checkReplica(p *partition.Partition) {
 	raw, err := ReadReplica(p, p.LogStart(), p.HighWatermark())
 	if err != nil {
@@ -543,7 +543,7 @@ func (l *groupLog) checkReplica(p *partition.Partition) {
 	}
 }
 
-// Loaded checks what a node has read when it has loaded the groups of a partition.
+// Loaded checks the records that a node has read when it has loaded the groups of a partition.
 func (s *GroupLogs) Loaded(p *engine.Process, partition int32, groups int64) {
 	l, node := s.partition(partition), p.Node.ID
 	load := s.loading(p, partition)

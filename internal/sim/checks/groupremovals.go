@@ -77,7 +77,7 @@ func (g *Group) offsetRemoved(part *Partition, at int64) {
 	g.tick++
 	o := &OffsetOp{ID: len(g.ops) + 1, part: part, removal: true, Offset: -1, generation: -1, back: g.tick, at: at, applied: true, version: g.versions(part) + 1}
 	if before := g.state[part]; before != nil {
-		o.call = before.call // it follows that one in the log
+		o.call = before.call // it follows that call in the log
 	}
 	g.ops = append(g.ops, o)
 	g.state[part], g.removed[part] = o, o.version
@@ -100,9 +100,9 @@ func (g *Group) removeClassic(at int64, b *groupBatch, hasGaps bool) {
 	g.w.Counts["classic groups removed"]++
 }
 
-// checkLoaded checks what a coordinator has read of a partition from its beginning to its end: the
-// last record of each key must be there. If records were compacted away before they were seen,
-// there may have been tombstones among them, and keys may be missing.
+// checkLoaded checks the records that a coordinator has read of a partition from its beginning to
+// its end: the last record of each key must be there. If records were compacted away before they
+// were seen, there may have been tombstones among them, and keys may be missing.
 func (l *groupLog) checkLoaded(seen map[string]int64) {
 	if seen == nil || l.logs.w.Failed != nil {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/chronik-go/chronik/internal/group"
 )
 
-// Group is what is known of a group, from its members and from its records in __consumer_offsets.
+// Group is the model of a group, from its members and from its records in __consumer_offsets.
 type Group struct {
 	w          *Model
 	Name       string
 	Partitions []*Partition // of the topics that its members subscribe to
 	Members    []Member
-	// What the log says.
+	// The group's state in the log.
 	Generation  int32
 	generations map[int32]*generation
 	statics     map[string]string        // member ids by instance id, in the last record of the classic group
@@ -27,8 +27,8 @@ type Group struct {
 	consumer    *consumerState           // the group by the consumer protocol
 	removals    []*Removal               // requests to remove offsets, oldest first
 	removed     map[*Partition]int       // version of the last removal of each partition's offset
-	// holders are the members that may use each partition, by what they were told and have answered
-	// since.
+	// holders are the members that may use each partition, according to their assignments and their
+	// answers since.
 	holders map[*Partition]string
 	// Memberless is true for a group that never has members.
 	Memberless bool
@@ -46,7 +46,7 @@ type Member interface {
 	CommitAgain(p *Partition)
 }
 
-// MemberState is what a member of a group knows of itself.
+// MemberState is a member's own view of its place in a group.
 type MemberState struct {
 	Name, ID   string
 	Generation int32
@@ -168,7 +168,7 @@ func (g *Group) CheckFetched(o *OffsetOp, offset int64, metadata string) {
 const historyTime = 5 * time.Second
 
 // checkHistory checks that the operations on each partition's offset are linearizable, each as a
-// register, from what clients were told alone. The contents of the log are not used.
+// register, from the answers to clients alone. The contents of the log are not used.
 func (g *Group) checkHistory() {
 	w := g.w
 	m := porcupine.Model{
@@ -279,8 +279,8 @@ func (l *GroupLogs) SumCommitted() (sum int64) {
 	return sum
 }
 
-// CheckGroups checks what members have seen, and what every replica of __consumer_offsets holds in
-// the end.
+// CheckGroups checks the answers that members have seen, and the final contents of every replica of
+// __consumer_offsets.
 func (w *Model) CheckGroups() {
 	for _, g := range w.GroupLogs.Groups {
 		if w.Failed == nil {

@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Model is what is known of a run: what clients were told, and what was read from the logs. A
+// Model is the record of a run: the answers to clients, and the batches read from the logs. A
 // contradiction is a violation.
 type Model struct {
 	*engine.Cluster
@@ -31,7 +31,7 @@ type Model struct {
 	ids        map[int64]bool // producer ids that clients were given
 	views      map[viewOf]*replicaView
 
-	votes     map[vote]uint64 // to whom each was given
+	votes     map[vote]uint64 // the candidate that got each
 	moves     []*Move         // reassignments that were asked for, in the order asked
 	History   History         // of topics
 	Throttles *Throttles
@@ -64,7 +64,7 @@ type viewOf struct {
 	replica uint64
 }
 
-// replicaView is what the checks have seen last of a replica.
+// replicaView is the checks' latest observation of a replica.
 type replicaView struct {
 	hw     int64
 	stable int64
@@ -72,7 +72,7 @@ type replicaView struct {
 	term   uint64
 }
 
-// raftGroup is what is known of a Raft group, whatever its topic.
+// raftGroup is the model of a Raft group of any topic.
 type raftGroup struct {
 	name string
 	// leaders are the nodes that led the group, by term.
@@ -84,7 +84,7 @@ type raftGroup struct {
 	part   *Partition // nil for topics that come and go
 }
 
-// Partition is what is known of a partition of a topic that stays.
+// Partition is the model of a partition of a topic that stays.
 type Partition struct {
 	Topic      string
 	TopicIndex int
@@ -93,15 +93,15 @@ type Partition struct {
 	AckedEnd int64
 	// batches are all that were sent, oldest first.
 	batches []*Batch
-	// stored is what is stored at each offset at which a batch begins. It never changes, and is the
-	// same on every replica.
+	// stored has the batch stored at each offset at which a batch begins. It never changes, and is
+	// the same on every replica.
 	stored map[int64]storedBatch
-	// ReadEnd is the end of what consumers have been given. Such records are committed and can't
-	// disappear.
+	// ReadEnd is the end of the records that consumers have been given. Such records are committed
+	// and can't disappear.
 	ReadEnd int64
 	// RequestedStart is the highest log start that a client has asked for.
 	RequestedStart int64
-	// Compacted is what is known of the partition's keys, nil if the topic is not compacted.
+	// Compacted is the model of the partition's keys, nil if the topic is not compacted.
 	Compacted *compactedModel
 }
 
@@ -181,7 +181,7 @@ func (w *Model) AddPartition(topic int, index int32, policy string) *Partition {
 	return p
 }
 
-// raftGroup returns what is known of a Raft group.
+// raftGroup returns the model of a Raft group.
 func (w *Model) raftGroup(id uint64, topic string, index int32) *raftGroup {
 	g := w.raftGroups[id]
 	if g == nil {
@@ -230,8 +230,8 @@ func (b *Batch) build() []byte {
 	return shape.Batch(c)
 }
 
-// shape returns the shape of a batch: a plain one for most, and another for every eighth. If nobody
-// would send the batch again it may be one that every server must refuse.
+// shape returns the shape of a batch: a plain one for most, and another for every eighth. If the
+// client would not send the batch again it may be one that every server must refuse.
 func (b *Batch) shape() batchgen.Shape {
 	n := int(b.ID / 8)
 	switch {
@@ -300,7 +300,7 @@ func (w *Model) Acknowledge(b *Batch, offset int64) {
 	}
 }
 
-// checkBatch checks a batch that was read from a log. where says who read it, for the report of a
+// checkBatch checks a batch that was read from a log. where names the reader, for the report of a
 // violation.
 func (w *Model) checkBatch(p *Partition, raw []byte, where string) (end int64, ok bool) {
 	h, err := record.Validate(raw)

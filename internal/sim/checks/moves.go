@@ -105,7 +105,7 @@ func (w *Model) checkMoved(t *metadata.Topic, p *metadata.Partition) {
 	}
 }
 
-// checkWanted compares the nodes of a partition's replicas in the end with what was asked.
+// checkWanted compares the nodes of a partition's replicas in the end with the requested moves.
 func (w *Model) checkWanted(topic string, index int32, now []int32) {
 	asked := slices.DeleteFunc(slices.Clone(w.moves), func(m *Move) bool { return m.Topic != topic || m.Index != index || m.known && !m.accepted })
 	if len(asked) == 0 {

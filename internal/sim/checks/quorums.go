@@ -31,8 +31,8 @@ func (w *Model) CheckVote(env *transport.Envelope) {
 	w.votes[v] = m.To
 }
 
-// CheckMembers compares the metadata with what has happened to every node: a node that was removed
-// is not registered and holds no replica, the others are registered, and enough of them vote on the
+// CheckMembers compares the metadata with the history of every node: a node that was removed is not
+// registered and holds no replica, the others are registered, and enough of them vote on the
 // metadata.
 func (w *Model) CheckMembers() {
 	img := w.IntactNode().Image()

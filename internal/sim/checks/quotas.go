@@ -10,15 +10,15 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Quotas is what is known of the quotas of clients, which an administrator changes, and of what
-// clients have had under them.
+// Quotas is the model of the quotas of clients, which an administrator changes, and of the clients'
+// usage under them.
 type Quotas struct {
 	w        *Model
 	Entities []*EntityQuotas
-	// Lifted is since when nobody has a quota, zero before that.
+	// Lifted is the time when the last quota was removed, zero before that.
 	Lifted time.Time
-	// Unsure are processes that have failed to send an answer. Nobody knows whether they have
-	// counted it, so what they tell clients is not checked any more.
+	// Unsure are processes that have failed to send an answer. It is unknown whether they have
+	// counted it, so their answers to clients are not checked any more.
 	Unsure map[*engine.Process]bool
 	seen   map[*engine.Process]*quota.Set // which was checked last
 	usages map[usageOf]*usage
@@ -128,8 +128,8 @@ func describeQuota(e quota.Entity, v quota.Values) string {
 // saved is how much of a quota clients may save up, in seconds, as docs/quotas.md says.
 const saved = 10
 
-// usage is what clients have had of a process under one quota. It is counted in seconds: the bytes,
-// for example, divided by the rate that the quota allows.
+// usage is the clients' use of a process under one quota. It is counted in seconds: the bytes, for
+// example, divided by the rate that the quota allows.
 type usage struct {
 	at      time.Time // by the clock of the node
 	seconds float64   // that the quota has not made up for yet
@@ -147,7 +147,7 @@ type usageOf struct {
 type Who struct{ User, Client string }
 
 // limit returns the quota that holds for a client on a process, by the order in docs/quotas.md, and
-// those who share it. The rate is 0 if there is none.
+// the entity whose clients share it. The rate is 0 if there is none.
 func limit(s *quota.Set, k quota.Kind, who Who) (rate float64, of quota.Entity) {
 	everyone := quota.Default
 	user, client := quota.Named(who.User), quota.Named(who.Client)
@@ -174,8 +174,8 @@ func (q *Quotas) Limited(p *engine.Process, k quota.Kind, who Who) bool {
 	return rate > 0
 }
 
-// Spend notes what a client has had of a process since a time at which the node may have counted
-// it. It returns how long the client has to wait for more, if that time is now.
+// Spend notes a client's use of a process since a time at which the node may have counted it. It
+// returns how long the client has to wait for more, if that time is now.
 //
 // A connection is not read while the client has to wait. So each connection may bring one request
 // that the quota does not cover.

@@ -16,8 +16,8 @@ import (
 )
 
 // Throttles check on the wire that replicas which catch up are sent no more than replication
-// throttles allow (KIP-73). They do not ask the budgets of nodes. Only learners are throttled. What
-// a leader sends counts when it confirms later that the receiver was a learner.
+// throttles allow (KIP-73). They do not ask the budgets of nodes. Only learners are throttled. A
+// leader's traffic counts when the leader confirms later that the receiver was a learner.
 type Throttles struct {
 	w       *Model
 	Used    bool // there has been a throttle in this run
@@ -27,7 +27,8 @@ type Throttles struct {
 	led map[ledTerm]time.Time
 }
 
-// budget is what one process sends as a leader, or receives as a follower, under a throttle.
+// budget counts the bytes that one process sends as a leader, or receives as a follower, under a
+// throttle.
 type budget struct {
 	p      *engine.Process
 	side   string // leader or follower
@@ -52,7 +53,7 @@ type piece struct {
 	of   *flow
 }
 
-// flow is what a leader sends to one replica, for one budget.
+// flow is a leader's traffic to one replica, for one budget.
 type flow struct {
 	leader    *engine.Process
 	group, to uint64
@@ -65,8 +66,8 @@ type ledTerm struct {
 	group, term uint64
 }
 
-// Sides are the prefixes of the configurations for what leaders send, and for what followers
-// receive.
+// Sides are the prefixes of the configurations for the sending leaders, and for the receiving
+// followers.
 var Sides = [2]string{"leader", "follower"}
 
 // Settling is how long nothing counts after a change of a throttle or of a leader, because earlier
@@ -197,8 +198,7 @@ func (t *Throttles) Observe() {
 	}
 }
 
-// learn is called when a leader has said who the learners are. What it has sent to them until then
-// counts.
+// learn is called when a leader has named its learners. Its traffic to them until then counts.
 func (t *Throttles) learn(p *engine.Process, group, term uint64, learners []uint64) {
 	now, lead := t.w.Clock.Now(), ledTerm{p, group, term}
 	if _, ok := t.led[lead]; !ok {

@@ -117,9 +117,9 @@ func (w *Model) AllStable() bool {
 	return !slices.ContainsFunc(PartitionsOf(img), func(ref metadata.PartitionRef) bool { return !stable[ref.Partition.Group] })
 }
 
-// CheckTransactions reads every replica in the end. What the markers in its log say must be what
-// its list of aborted transactions says, and the same as on the other replicas. Every transaction
-// must be there completely, or not at all.
+// CheckTransactions reads every replica in the end. The markers in its log must agree with its list
+// of aborted transactions, and with the other replicas. Every transaction must be there completely,
+// or not at all.
 func (w *Model) CheckTransactions() {
 	s := w.Transactions
 	t := w.IntactNode().Image().Topics.At(TransactionTopic)
@@ -202,7 +202,7 @@ func (s *Transactions) checkReplicas(p *Partition, m *metadata.Partition) (first
 	return first
 }
 
-// readCommitted returns what readers of committed records get from a replica.
+// readCommitted returns the batches that readers of committed records get from a replica.
 func (s *Transactions) readCommitted(p *Partition, v *partition.Partition, where string) (got []*TaggedBatch) {
 	for at := v.LogStart(); at < v.HighWatermark() && s.w.Failed == nil; {
 		res, err := v.Fetch(partition.FetchRequest{
@@ -231,8 +231,8 @@ type openInLog struct {
 	batches []*TaggedBatch
 }
 
-// byMarkers finds out which batches of a log are committed from its bytes alone, and checks what
-// the markers say about the log.
+// byMarkers finds out which batches of a log are committed from its bytes alone, and checks the
+// markers' statements about the log.
 func (s *Transactions) byMarkers(p *Partition, raw []byte, where string) (out []*TaggedBatch) {
 	w := s.w
 	open, number := map[int64]*openInLog{}, map[int64]int64{} // by producer

@@ -24,7 +24,8 @@ type Transactions struct {
 	Partitions []*Partition
 	ids        []*TransactionalID
 	all        []*Transaction // by tag, from 1 on
-	// stored is what begins at the offsets of their partitions, as far as that is known.
+	// stored has the batches that begin at the offsets of their partitions, as far as they are
+	// known.
 	stored map[placeInLog]*TaggedBatch
 }
 
@@ -37,7 +38,7 @@ func newTransactions(w *Model) *Transactions {
 	return &Transactions{w: w, stored: map[placeInLog]*TaggedBatch{}}
 }
 
-// Identity is what the cluster knows a producer by.
+// Identity identifies a producer to the cluster.
 type Identity struct {
 	ID    int64
 	Epoch int16
@@ -60,7 +61,7 @@ type TransactionalID struct {
 // Transaction is one transaction as its producer knows it.
 type Transaction struct {
 	id *TransactionalID
-	// Tag is what the transaction writes everywhere.
+	// Tag is the value that the transaction writes everywhere.
 	Tag     uint64
 	Batches []*TaggedBatch
 	// Offset is true once the tag is written as an offset of the group.
@@ -71,7 +72,7 @@ type Transaction struct {
 	shown     bool // a reader of committed records has got a part of it
 }
 
-// outcome is what is known of the end of a transaction.
+// outcome is the result of a transaction, as far as it is known.
 type outcome int
 
 const (
@@ -131,7 +132,7 @@ func (i *TransactionalID) Begin() *Transaction {
 // String names the transaction in the report of a violation.
 func (t *Transaction) String() string { return fmt.Sprintf("transaction %d of %s", t.Tag, t.id.Name) }
 
-// taggedRecord is what the key of a record says: the tag of its transaction, the number of the
+// taggedRecord is the content of a record's key: the tag of its transaction, the number of the
 // batch in it, and its own number in the batch.
 type taggedRecord struct {
 	tag          uint64

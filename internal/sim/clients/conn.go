@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Client is somebody outside of the nodes who uses the cluster.
+// Client is a user of the cluster, outside of the nodes.
 type Client struct {
 	*engine.Thread
 	w *Load
@@ -169,8 +169,8 @@ func (k *Conn) send(req kmsg.Request, heard func(kmsg.Response)) *answer {
 	return a
 }
 
-// encodeRequest returns what follows the correlation id of a request: the client id, no tags if the
-// header is flexible, and the body.
+// encodeRequest returns the bytes after the correlation id of a request: the client id, no tags if
+// the header is flexible, and the body.
 func encodeRequest(req kmsg.Request, clientID string) []byte {
 	b := make([]byte, 0, 256)
 	if clientID == "" {

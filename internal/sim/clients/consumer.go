@@ -119,7 +119,7 @@ func (c *consumer) checkFetched(rp *kmsg.FetchResponseTopicPartition, node int32
 		return
 	}
 	if w.Nodes[node-1].FlippedBits > 0 && !sound(rp.RecordBatches) {
-		// The node has not found this damage yet. Clients check what they fetch, and go to another
+		// The node has not found this damage yet. Clients check fetched batches, and go to another
 		// node.
 		w.Counts["damaged batches refused by clients"]++
 		c.disconnect()
@@ -209,8 +209,8 @@ func (c *consumer) earliest() {
 	}
 }
 
-// latest asks for the end of the log, and checks that it is not below what any client has seen
-// before.
+// latest asks for the end of the log, and checks that it is not below an offset that any client has
+// seen before.
 func (c *consumer) latest() {
 	before := max(c.part.AckedEnd, c.part.ReadEnd)
 	offset, ok := c.list(-1)

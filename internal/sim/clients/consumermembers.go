@@ -133,7 +133,7 @@ func (m *groupMember) consumerHeartbeat() bool {
 	return m.positioned
 }
 
-// send sends a heartbeat and does what the answer says.
+// send sends a heartbeat and acts on the answer.
 func (m *groupMember) send(req *kmsg.ConsumerGroupHeartbeatRequest, what string) bool {
 	w, k, id, sent := m.w, m.conn, m.id, m.w.Clock.Now()
 	var told []*checks.Partition
@@ -229,7 +229,7 @@ func (m *groupMember) loseMembership() {
 func (m *groupMember) handleConsumerCode(what string, code *kerr.Error) {
 	switch code {
 	case kerr.UnreleasedInstanceID: // until the session of the former member ends
-	case kerr.StaleMemberEpoch: // the next heartbeat says what to do
+	case kerr.StaleMemberEpoch: // the next heartbeat gets the instructions
 	case kerr.InconsistentGroupProtocol:
 		if m.w.Workload.Protocols != "mixed" {
 			m.w.Fail("%s: %s of %s: %v", m.g.Name, what, m.name, code)

@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// guard is an administrator who closes the cluster while it is in use, and then gives permissions
+// guard is an administrator that closes the cluster while it is in use, and then gives permissions
 // to guests and takes them away. All other clients are anonymous. They may do everything before,
 // and have ACLs that allow it after.
 type guard struct {
@@ -67,8 +67,7 @@ func (w *Load) pickUser(i int) *checks.User {
 }
 
 // enforce closes the cluster. An attempt that was not answered may still be carried out later, so
-// none of the steps takes back what another one does: the anonymous clients are super users until
-// they have ACLs.
+// none of the steps undoes another: the anonymous clients are super users until they have ACLs.
 func (g *guard) enforce() {
 	w := g.w
 	g.stubborn = true

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// guest is a client whose permissions change. It tries whatever it may or may not do, on
+// guest is a client whose permissions change. It tries both allowed and forbidden requests, on
 // connections that last for a while.
 type guest struct {
 	*Client

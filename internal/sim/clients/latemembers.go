@@ -21,7 +21,7 @@ func (m *groupMember) commitLate() {
 	})
 }
 
-// copy returns another client with the member's id and generation, and with what it has consumed.
+// copy returns another client with the member's id and generation, and with its consumed positions.
 func (m *groupMember) copy() *groupMember {
 	d := &groupMember{g: m.g, name: m.name, id: m.id, generation: m.generation, session: m.session, rebalance: m.rebalance}
 	d.byHeartbeat, d.instance, d.version = m.byHeartbeat, m.instance, m.version

@@ -22,7 +22,7 @@ type Load struct {
 	quotaAdmin *quotaAdmin // nil if there are no quotas
 }
 
-// Workload is which clients there are, and what they do.
+// Workload describes the clients and their activity.
 type Workload struct {
 	Topics      []int    // partitions of each topic that stays
 	Compacted   []string // cleanup.policy of each, "" for delete

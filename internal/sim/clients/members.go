@@ -137,7 +137,7 @@ func (m *groupMember) hangUp() {
 	}
 }
 
-// participate is what a member does from its first join to its end. After healing it does not end.
+// participate runs a member from its first join to its end. After healing it does not end.
 func (m *groupMember) participate() {
 	w := m.w
 	turn := w.Clock.Now().Add(m.Between(200*ms, 6*time.Second))
@@ -182,7 +182,7 @@ func (m *groupMember) participate() {
 	}
 }
 
-// step is what a member does while its group is stable.
+// step takes a member's next action while its group is stable.
 func (m *groupMember) step() {
 	w := m.w
 	if m.restarting {
@@ -472,7 +472,7 @@ func (m *groupMember) sendHeartbeat() bool {
 	return true
 }
 
-// commit commits what was consumed, if there is anything new.
+// commit commits the consumed offsets, if there is anything new.
 func (m *groupMember) commit() (*kerr.Error, error) {
 	w := m.w
 	req := kmsg.NewPtrOffsetCommitRequest()

@@ -217,8 +217,8 @@ func (n *Numbered) newUser(name string) *user {
 	return &user{n: n, name: name, conns: map[int32]*Conn{}, leaders: make([]int32, n.parts), epochs: make([]int32, n.parts)}
 }
 
-// learn asks who leads the partitions. Like Kafka's clients it ignores a leader epoch that is lower
-// than the known one (KIP-320).
+// learn asks for the leaders of the partitions. Like Kafka's clients it ignores a leader epoch that
+// is lower than the known one (KIP-320).
 func (u *user) learn() {
 	u.asked = u.w.Clock.Now()
 	t := u.describe(u.n.Name)

@@ -14,8 +14,8 @@ import (
 )
 
 // numberedReader reads all partitions of a topic. Like Kafka's consumers it checks after a change
-// of leaders whether the log still has what it has read (KIP-320), and reads from the replica that
-// the leader names (KIP-392).
+// of leaders whether the log still has the records that it has read (KIP-320), and reads from the
+// replica that the leader names (KIP-392).
 type numberedReader struct {
 	*user
 	committed bool
@@ -110,8 +110,8 @@ func (r *numberedReader) validate(p *position) bool {
 	return true
 }
 
-// fetch reads some partitions from a node. It returns false if the reader should ask again who
-// leads them.
+// fetch reads some partitions from a node. It returns false if the reader should ask again for
+// their leaders.
 func (r *numberedReader) fetch(node int32, at []*position) bool {
 	k := r.to(node)
 	if k == nil {
@@ -189,7 +189,7 @@ func (r *numberedReader) take(p *position, rp *kmsg.FetchResponseTopicPartition)
 	return err == nil
 }
 
-// numberedMember reads as a member of a group, and commits what it has read.
+// numberedMember reads as a member of a group, and commits its positions.
 type numberedMember struct {
 	numberedReader
 	m     *ScriptedMember

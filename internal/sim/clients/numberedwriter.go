@@ -219,7 +219,7 @@ func (x *numberedWriter) add(o *outbox) {
 	o.queue, o.all = append(o.queue, b), append(o.all, b)
 }
 
-// flush sends what is queued, waits for the answers, and returns whether there is more to do.
+// flush sends the queued batches, waits for the answers, and returns whether there is more to do.
 func (x *numberedWriter) flush() (more bool) {
 	if x.asked.IsZero() {
 		x.learn()

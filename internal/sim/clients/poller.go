@@ -140,8 +140,8 @@ func fetchPart(req *kmsg.FetchRequest, topic string, index int32, at int64, limi
 	req.Topics[n-1].Partitions = append(req.Topics[n-1].Partitions, p)
 }
 
-// checkFetched checks what was fetched. left is true if there are more records, and owed if some of
-// them existed before the fetch. ok is false if a partition has an error.
+// checkFetched checks the fetched records. left is true if there are more records, and owed if some
+// of them existed before the fetch. ok is false if a partition has an error.
 func (p *poller) checkFetched(r *kmsg.FetchResponse, from *engine.Node) (n int, left, owed, ok bool) {
 	w := p.w
 	ok = true

@@ -13,9 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file checks on every connection what quotas do to its client. A node must tell exactly those
-// clients to wait that have used one up, for exactly as long as it takes, and must not read their
-// connections before.
+// This file checks the effect of quotas on the client of every connection. A node must tell exactly
+// those clients to wait that have used one up, for exactly as long as it takes, and must not read
+// their connections before.
 
 // anonymous is the user of clients that do not log in.
 var anonymous = strings.TrimPrefix(string(auth.Anonymous), "User:")
@@ -30,8 +30,8 @@ type muting struct {
 // throttling is how long quotas should make the client of a request wait, as far as that is known
 // before the answer.
 type throttling struct {
-	produce time.Duration // how long the client has to wait because of what it has produced
-	fetch   time.Duration // the same for what it had fetched before
+	produce time.Duration // how long the client has to wait for its produced bytes
+	fetch   time.Duration // the same for the bytes of its earlier fetches
 	mutates bool          // it has a quota for the creation and deletion of partitions
 	begun   time.Time
 	free    bool // no client had a quota any more when the request began
@@ -50,7 +50,7 @@ func (c *muting) wait(now time.Time, least, most time.Duration) {
 	}
 }
 
-// unsure notes that an answer was lost in the node, so that nobody knows what it counts.
+// unsure notes that an answer was lost in the node, so that the node's count is unknown.
 func (c *muting) unsure(k *Conn) {
 	if q := k.c.w.Quotas; q != nil {
 		q.Unsure[k.p] = true

@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// quotaAdmin is an administrator who sets, changes and removes quotas: of spenders, and of
-// everybody else.
+// quotaAdmin is an administrator that sets, changes and removes quotas: of spenders, and of all
+// other clients.
 type quotaAdmin struct {
 	*guard
 	over bool
@@ -36,7 +36,7 @@ const spenders = 3
 // spenderPatience is how long they wait for an answer, most of which is for their quota.
 const spenderPatience = 4 * RequestTimeout
 
-// StartQuotas starts an administrator who changes quotas, and clients that use them up.
+// StartQuotas starts an administrator that changes quotas, and clients that use them up.
 func (w *Load) StartQuotas() {
 	w.Log("clients have quotas")
 	users := []string{"spender0", "spender1"}
@@ -87,7 +87,7 @@ func (t *quotaAdmin) run() {
 	t.over = true
 }
 
-// draw draws all quotas of an entity. Those for everybody leave enough to continue with.
+// draw draws all quotas of an entity. Those for all clients leave enough to continue with.
 func (t *quotaAdmin) draw(broad bool) (v quota.Values) {
 	if t.Rand.IntN(3) == 0 {
 		return v
@@ -109,8 +109,8 @@ func (t *quotaAdmin) draw(broad bool) (v quota.Values) {
 	return v
 }
 
-// alter asks once to set all quotas of some entities, and notes what comes of it. It returns
-// whether that was done.
+// alter asks once to set all quotas of some entities, and notes the outcome. It returns whether
+// that was done.
 func (t *quotaAdmin) alter(some []*checks.EntityQuotas, values []quota.Values) bool {
 	w := t.w
 	if !t.connect() {

@@ -18,8 +18,8 @@ import (
 type ScriptedMember struct {
 	*groupMember
 	hangs, gone bool
-	work        func() // what it is to do next
-	idle        func() // what it does when there is nothing else; nil: it waits
+	work        func() // its next task
+	idle        func() // its task when it has no other; nil: it waits
 }
 
 // NewScriptedMember starts a member of a group. protocol is classic or consumer (KIP-848). By the
@@ -162,8 +162,8 @@ func (c *Client) Offsets(g *checks.Group) string {
 	return strings.Join(out, ", ")
 }
 
-// OffsetsAt asks a node for the committed offsets of a group, once, and returns what kind of answer
-// it gives.
+// OffsetsAt asks a node for the committed offsets of a group, once, and returns the kind of its
+// answer.
 func (c *Client) OffsetsAt(node int32, g *checks.Group) string {
 	m := &groupMember{Client: c, g: g, generation: -1, conn: c.Dial(node)}
 	if m.fetchOffsets(g.Partitions) {

@@ -5,8 +5,8 @@ import (
 )
 
 // Static members of the classic protocol (KIP-345) keep their place by their group.instance.id. A
-// member that comes back within its session has the same assignment, in the same generation.
-// Whoever still uses its former member id is fenced.
+// member that comes back within its session has the same assignment, in the same generation. A
+// client that still uses its former member id is fenced.
 
 // drawStatic makes the member static, if its name is that of a static member.
 func (m *groupMember) drawStatic() {
@@ -43,7 +43,7 @@ func (m *groupMember) startFormerProcess() {
 	t.Client = m.w.NewClient(func(c *Client) {
 		for n := 8 + c.Rand.IntN(24); n > 0 && !m.w.Healed && !t.fenced && t.id != ""; n-- {
 			c.Sleep(c.Between(20*ms, t.session/4))
-			t.joined, t.positioned = true, true // whatever it was told
+			t.joined, t.positioned = true, true // regardless of the answer
 			if t.conn == nil || t.conn.broken {
 				t.conn = nil
 				t.findCoordinator()

@@ -49,7 +49,7 @@ type txnRoute struct {
 	again int32
 }
 
-// txnLoad is what the producers with transactional ids have in common.
+// txnLoad is the shared state of the producers with transactional ids.
 type txnLoad struct {
 	producers []*txnProducer
 	created   bool // the topic
@@ -57,7 +57,8 @@ type txnLoad struct {
 	returning int  // former instances that are still to come back, and other requests that come late
 }
 
-// newTransactions starts the producers with transactional ids, and readers of what they commit.
+// newTransactions starts the producers with transactional ids, and readers of their committed
+// records.
 func (w *Load) newTransactions() {
 	if w.Workload.Transactional == 0 {
 		return

@@ -9,9 +9,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// This file has the requests of transactional producers, and what they make of the answers.
+// This file has the requests of transactional producers, and their handling of the answers.
 
-// verdict is what a producer makes of an answer.
+// verdict is a producer's interpretation of an answer.
 type verdict int
 
 const (
@@ -22,7 +22,7 @@ const (
 	fenced             // the producer must end
 )
 
-// judge returns what an answer means to a producer. It does as Kafka's clients do.
+// judge returns a producer's verdict on an answer. It does as Kafka's clients do.
 func (p *txnProducer) judge(what string, code int16, err error) verdict {
 	k := typed(code)
 	switch {
@@ -321,7 +321,7 @@ func (c *Client) connectLeader(part *checks.Partition) (k *Conn) {
 }
 
 // send sends batches without waiting for the answers in between. It returns those that are still to
-// be stored, and what the answer to the first of them means.
+// be stored, and the verdict on the answer to the first of them.
 func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*checks.TaggedBatch, v verdict) {
 	n := len(batches)
 	if !p.version2 && !r.known {

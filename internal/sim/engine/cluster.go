@@ -42,15 +42,15 @@ type Config struct {
 	// Current is true if all nodes speak the newest protocol, as they must where there are
 	// transactions.
 	Current bool
-	// Configure completes the configuration of a node, Tune what a server does not let its users
-	// configure.
+	// Configure completes the configuration of a node, Tune the values that a server does not let
+	// its users configure.
 	Configure func(*config.Node)
 	Tune      func(*nodepkg.Tuning)
 	// Trace is given every line of the trace; nil disables that, and makes runs much faster.
 	Trace func(line string)
 }
 
-// Observer learns what happens in a cluster as it happens. Its methods are called on the
+// Observer learns of the events in a cluster as they happen. Its methods are called on the
 // simulator's thread and must not wait.
 type Observer interface {
 	// Observe is called every 20 ms of simulated time.
@@ -80,7 +80,7 @@ type Cluster struct {
 	Seed        uint64
 	sched       *rand.Rand // draws which worker runs next, and how long it takes
 	NetworkRand *rand.Rand // draws delays and losses
-	Rand        *rand.Rand // draws what faults and restarts do
+	Rand        *rand.Rand // draws the effects of faults and restarts
 
 	Founders []bootstrap.Founder
 	// Nodes are all nodes that ever existed, by id from 1 on; members are those that belong to the
@@ -89,7 +89,7 @@ type Cluster struct {
 	Members []*Node
 	Network *Network
 	threads []*Thread
-	// Noise is what goes wrong all the time until the cluster is healed.
+	// Noise has the faults that occur all the time until the cluster is healed.
 	Noise  Noise
 	Healed bool // no more faults
 

@@ -25,8 +25,8 @@ const (
 	helloTimeout = 2 * time.Second
 )
 
-// joinCluster waits until the node belongs to the cluster of its peers. It does what Formation.Run
-// does, but asks the peers one after the other, and not on a goroutine each.
+// joinCluster waits until the node belongs to the cluster of its peers. It works like
+// Formation.Run, but asks the peers one after the other, and not on a goroutine each.
 func (p *Process) joinCluster(id *bootstrap.Identity, logger *slog.Logger) (*bootstrap.Identity, error) {
 	clk := machineClock{p}
 	var peers []bootstrap.Peer

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// logHandler writes what a process logs into the trace, and passes it on to the Observer.
+// logHandler writes a process's log lines into the trace, and passes them on to the Observer.
 type logHandler struct {
 	p     *Process
 	attrs []slog.Attr

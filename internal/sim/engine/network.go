@@ -39,7 +39,7 @@ const (
 type Link struct {
 	From, To *Node
 	Cut      bool          // it loses all messages, and the sender's kernel notices
-	HalfOpen bool          // it loses all messages, and nobody notices: a half-open connection
+	HalfOpen bool          // it loses all messages unnoticed: a half-open connection
 	Delay    time.Duration // added to every delay
 	Loss     float64
 	up       bool                          // the sender has a connection
@@ -100,8 +100,8 @@ func (n *Network) Each(f func(l *Link)) {
 	}
 }
 
-// open returns whether the connection of a link can work, for which both directions have to. Nobody
-// dials a node that was removed from the cluster, but such a node dials the others if it is
+// open returns whether the connection of a link can work, for which both directions have to. No
+// peer dials a node that was removed from the cluster, but such a node dials the others if it is
 // started.
 func (n *Network) open(l *Link) bool {
 	back := n.Link(l.To.ID, l.From.ID)

@@ -44,13 +44,13 @@ type Node struct {
 	Refused     int  // how often the cluster has refused it
 }
 
-// Standing is what a node is to the cluster.
+// Standing is a node's relation to the cluster.
 type Standing int
 
 const (
 	Member    Standing = iota
 	Wiped              // its disk was emptied: the cluster must refuse it under its old id
-	Removed            // from the cluster, which must refuse what is on its disk
+	Removed            // from the cluster, which must refuse its data directory
 	Discarded          // switched off for good
 )
 
@@ -64,7 +64,7 @@ type Process struct {
 	Node      *Node
 	Life      Life
 	fs        *vfs.Mem
-	Dead      bool          // it has ended; whatever the current step still does has no effect
+	Dead      bool          // it has ended; the rest of the current step has no effect
 	Paused    bool          // by SIGSTOP
 	toRecheck bool          // it is in scheduler.toRecheck
 	Slow      time.Duration // the longest that every step takes in addition
@@ -72,18 +72,18 @@ type Process struct {
 	log       *wal.Log
 	// identity is that of the data directory, nil until it has been read.
 	identity *bootstrap.Identity
-	Core     *nodepkg.Core // nil until the node belongs to the cluster, and has opened what it has
+	Core     *nodepkg.Core // nil until the node belongs to the cluster, and has opened its replicas
 	actors   []*actor
 	tasks    []*task
 	timers   *machineTimer // that are armed
 	held     []func()      // callbacks that came while it was paused
-	later    []unit        // what was queued when it was paused
+	later    []unit        // the work that was queued when it was paused
 	fatal    error
 	// Registered is true when the cluster knows the process's address, and everything that the node
 	// holds is open.
 	Registered bool
-	// cut is the number of disk operations until the power fails, -1 for never. cutKeep says what
-	// is left on the disk then.
+	// cut is the number of disk operations until the power fails, -1 for never. cutKeep decides
+	// which writes survive on the disk then.
 	cut     int
 	cutKeep vfs.PowerCut
 }
@@ -123,7 +123,7 @@ func newFounder(w *Cluster, id int32) *Node {
 	return n
 }
 
-// time is what the machine's wall clock shows.
+// time reads the machine's wall clock.
 func (n *Node) time() time.Time {
 	d := n.uptime()
 	return reading(Epoch.Add(d+n.skew), d)
@@ -170,7 +170,7 @@ func (n *Node) Image() *metadata.Image { return n.Process.Core.Metadata().Image(
 func (n *Node) Up() bool { return n.Process != nil && !n.Process.Dead }
 
 // Boot starts a process on the node. If cut is not negative the power fails after so many disk
-// operations, and keep says what is left on the disk.
+// operations, and keep decides which writes survive on the disk.
 func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 	w := n.w
 	if n.Ruined || n.Off || n.Standing == Discarded {
@@ -259,7 +259,8 @@ func (n *Node) ruin(why error) {
 func (n *Node) syncFired() bool { return n.SyncFault != nil && n.SyncFault.Fired() > 0 }
 
 // exit ends a process that stops by itself, and restarts it later. After a failed sync the kernel's
-// page cache still has what was not written, until it drops the page or the machine restarts.
+// page cache still has the data that was not written, until it drops the page or the machine
+// restarts.
 func (n *Node) exit(restart time.Duration) {
 	n.endProcess()
 	n.FS.Kill()
@@ -289,7 +290,7 @@ func (n *Node) endProcess() {
 	}
 }
 
-// Kill ends the process as kill -9 does: what it has written stays in the page cache.
+// Kill ends the process as kill -9 does: its written data stays in the page cache.
 func (n *Node) Kill() {
 	n.w.Log("node %d killed", n.ID)
 	n.endProcess()
@@ -299,7 +300,7 @@ func (n *Node) Kill() {
 // PowerCut lets the machine's power fail between two steps.
 func (n *Node) PowerCut() { n.PowerCutWith(vfs.RandomCut(n.w.Rand.Uint64())) }
 
-// PowerCutWith is powerCut, where keep says what is left of writes that were not synced.
+// PowerCutWith is powerCut, where keep decides which unsynced writes survive.
 func (n *Node) PowerCutWith(keep vfs.PowerCut) {
 	n.endProcess()
 	rep := n.FS.CrashWith(keep)
@@ -363,7 +364,7 @@ func (n *Node) RestartIn(d time.Duration) {
 	})
 }
 
-// DrawPowerCut draws what a power cut leaves of writes that were not synced.
+// DrawPowerCut draws which unsynced writes survive a power cut.
 func (w *Cluster) DrawPowerCut() vfs.PowerCut {
 	switch w.Rand.IntN(4) {
 	case 0:
@@ -425,8 +426,8 @@ func (p *Process) cutAround(probability float64, operations int) bool {
 	return true
 }
 
-// CutPowerAfter lets the power fail after so many disk operations of the process. keep says what is
-// left on the disk.
+// CutPowerAfter lets the power fail after so many disk operations of the process. keep decides
+// which writes survive on the disk.
 func (p *Process) CutPowerAfter(operations int, keep vfs.PowerCut) {
 	p.cut, p.cutKeep = operations, keep
 }
@@ -441,7 +442,7 @@ func (p *Process) AtSnapshot() {
 	}
 }
 
-// collect adds up what the process has counted itself.
+// collect adds up the process's own counters.
 func (p *Process) collect() {
 	if p.log == nil {
 		return
@@ -452,7 +453,7 @@ func (p *Process) collect() {
 	c["groups carried forward"] += int(s.Carried)
 }
 
-// Collect adds up what the processes that run have counted.
+// Collect adds up the counters of the running processes.
 func (w *Cluster) Collect() {
 	for _, n := range w.Nodes {
 		if n.Process != nil {

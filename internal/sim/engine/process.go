@@ -20,7 +20,7 @@ import (
 
 // This file opens a node in a process, and makes actors of the node's workers.
 
-// open does what a server does to start, beginning with its data directory.
+// open starts the process as a server starts, beginning with its data directory.
 func (p *Process) open() error {
 	n, w := p.Node, p.Node.w
 	clk := machineClock{p}
@@ -79,8 +79,8 @@ func (p *Process) config() *config.Node {
 	return c
 }
 
-// tuning returns what Config.Tune sets, with hooks for the Observer, and with member ids that the
-// seed decides.
+// tuning returns the settings of Config.Tune, with hooks for the Observer, and with member ids that
+// the seed decides.
 func (p *Process) tuning() *nodepkg.Tuning {
 	w := p.Node.w
 	t := &nodepkg.Tuning{Reserve: ReserveBytes, Ballast: ballastBytes}
@@ -130,7 +130,7 @@ func (p *Process) fenced(r *multiraft.Replica, err error) {
 	}
 }
 
-// What a node keeps free on its disk.
+// The space that a node keeps free on its disk.
 const (
 	ReserveBytes = 512 << 10
 	ballastBytes = 64 << 10

@@ -16,7 +16,7 @@ import (
 type scheduler struct {
 	Clock     *clock.Sim
 	queue     []unit
-	toRecheck []*Process // settle has to look at what they wait for
+	toRecheck []*Process // settle has to check their waits
 	current   *task
 	ended     []*task      // of processes that have ended; their stacks are yet to be unwound
 	idle      []*coroutine // have no task
@@ -198,7 +198,7 @@ func (s *scheduler) unwindEnded() {
 	}
 }
 
-// Recheck has queueReady look at what a process waits for, because something has happened to it.
+// Recheck has queueReady check the waits of a process, because something has happened to it.
 func (s *scheduler) Recheck(p *Process) {
 	if p != nil && !p.toRecheck {
 		p.toRecheck = true
@@ -258,7 +258,7 @@ func (w *Cluster) schedule(a *actor) {
 	})
 }
 
-// runReady runs what is ready at this instant, until nothing is.
+// runReady runs the work that is ready at this instant, until none is left.
 func (w *Cluster) runReady() {
 	for w.Failed == nil {
 		w.unwindEnded()

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Thread is the thread of control of a client: somebody outside of the nodes who uses the cluster.
-// It waits for time to pass, or until it is woken.
+// Thread is the thread of control of a client: a user of the cluster, outside of the nodes. It
+// waits for time to pass, or until it is woken.
 type Thread struct {
 	cluster *Cluster
 	task    *task

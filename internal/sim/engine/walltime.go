@@ -7,9 +7,9 @@ import (
 
 // reading makes a time.Time as time.Now returns it, with the readings of a wall clock, which may
 // jump, and of a monotonic clock, which does not. As in production, comparisons and differences
-// then use the monotonic clock, and what is stored uses the wall clock. Package time has no
-// function that makes such a value, so reading writes its fields directly. Their layout has not
-// changed since Go 1.9, and TestReadingsAreWhatTimeNowGives fails if it does.
+// then use the monotonic clock, and stored times use the wall clock. Package time has no function
+// that makes such a value, so reading writes its fields directly. Their layout has not changed
+// since Go 1.9, and TestReadingsAreWhatTimeNowGives fails if it does.
 func reading(wall time.Time, mono time.Duration) time.Time {
 	const (
 		hasMonotonic = 1 << 63

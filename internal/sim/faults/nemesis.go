@@ -286,7 +286,7 @@ func flap(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// halfOpen makes a link lose all messages without anybody noticing.
+// halfOpen makes a link lose all messages unnoticed by either end.
 func halfOpen(w *Nemesis, r *rand.Rand) bool {
 	l := w.anyLink(r)
 	if l == nil {

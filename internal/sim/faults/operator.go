@@ -13,9 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// operator is a person who changes which nodes the cluster has, as the manual describes. It starts
-// and stops processes, and asks the cluster for everything else, again and again while there are
-// faults.
+// operator simulates a person changing which nodes the cluster has, as the manual describes. It
+// starts and stops processes, and asks the cluster for everything else, again and again while there
+// are faults.
 type operator struct {
 	*clients.Client
 	w  *Nemesis
@@ -61,7 +61,7 @@ func (o *operator) join() {
 	o.w.Counts["nodes joined"]++
 }
 
-// drain removes a node. If again is true, the node is then started with what it still has.
+// drain removes a node. If again is true, the node is then started with its old data directory.
 func (o *operator) drain(again bool) {
 	n, w := o.ch.old, o.w
 	o.remove(n)

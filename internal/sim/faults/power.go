@@ -15,9 +15,9 @@ import (
 // cutsOfARun is the least number of power cuts of the whole cluster in a run of Options.Power.
 const cutsOfARun = 100
 
-// What is counted in runs of Options.Power. CutsOfAll are the power cuts that came after the
-// cluster had recovered from the one before: every partition was read completely, and more batches
-// were acknowledged. CutsInRecovery came earlier.
+// The counters of runs of Options.Power. CutsOfAll are the power cuts that came after the cluster
+// had recovered from the one before: every partition was read completely, and more batches were
+// acknowledged. CutsInRecovery came earlier.
 const (
 	CutsOfAll       = "power cuts of the whole cluster"
 	CutsInRecovery  = "power cuts of the whole cluster while it recovers"
@@ -29,8 +29,8 @@ const (
 type moment struct {
 	// matches returns whether a disk operation starts the countdown. It is nil if none does.
 	matches func(op vfs.Op, name string) bool
-	// event is what starts the countdown instead: see Storm.Happened. If it is empty, too, the
-	// power fails after a random time.
+	// event names the event that starts the countdown instead: see Storm.Happened. If it is empty,
+	// too, the power fails after a random time.
 	event string
 	// spread is the greatest number of disk operations, on all machines, from there to the power
 	// cut.
@@ -172,8 +172,8 @@ func (s *Storm) later(d time.Duration) {
 	})
 }
 
-// Observe is called every few milliseconds. It checks what has recovered since the last power cut,
-// and decides whether the next one is due.
+// Observe is called every few milliseconds. It checks the partitions that have recovered since the
+// last power cut, and decides whether the next one is due.
 func (s *Storm) Observe() {
 	w := s.w
 	if w.Healed {
@@ -314,8 +314,8 @@ func (s *Storm) readFromLeader(p *checks.Partition) bool {
 	return false
 }
 
-// check reads the log of a leader completely. It must be sound and without gaps, contain only what
-// was sent, and contain everything acknowledged.
+// check reads the log of a leader completely. It must be sound and without gaps, contain only
+// batches that were sent, and contain everything acknowledged.
 func (s *Storm) check(p *checks.Partition, v *partition.Partition, node int32) {
 	w := s.w
 	start, hw := v.LogStart(), v.HighWatermark()

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// member is a kcat in a group, which says on standard error what is assigned to it.
+// member is a kcat in a group, which prints its assignment to standard error.
 type member struct {
 	cmd      *exec.Cmd
 	out, err watched
@@ -32,7 +32,7 @@ func (e env) join(ctx context.Context, group string, topics ...string) (*member,
 
 var rebalanced = regexp.MustCompile(`(?m)^% Group .* rebalanced .*: (assigned|revoked): ?(.*)$`)
 
-// owned counts what the last assignment gave it.
+// owned counts the partitions of its last assignment.
 func (m *member) owned() int {
 	all := rebalanced.FindAllStringSubmatch(m.err.String(), -1)
 	if len(all) == 0 || all[len(all)-1][1] != "assigned" {
@@ -118,7 +118,7 @@ func (e env) group(ctx context.Context) (_ string, err error) {
 	if err := b.leave(); err != nil {
 		return "", err
 	}
-	// What b has read it has committed: a reads the rest.
+	// b has committed the records that it has read: a reads the rest.
 	fromB := b.out.String()
 	a.out.Write([]byte(fromB))
 	if err := step(200, 4); err != nil {
@@ -135,7 +135,7 @@ func (e env) commit(ctx context.Context) (string, error) {
 	if err := e.write(ctx, topic, "none", strings.NewReader(lines(0, 1000))); err != nil {
 		return "", err
 	}
-	// kcat commits what it has printed when it ends, here after so many records.
+	// kcat commits the printed records when it ends, here after so many records.
 	part := func(args ...string) (string, error) {
 		return e.read(ctx, append(args, "-X", "auto.offset.reset=earliest", "-f", `%s\n`, topic)...)
 	}

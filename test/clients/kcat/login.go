@@ -76,8 +76,8 @@ func (e env) session(ctx context.Context) (string, error) {
 	return "", await(ctx, func() error { return equal(out.String(), want) })
 }
 
-// feed is what a kcat reads that writes for a while: a line every few milliseconds, until over says
-// how it went.
+// feed is the input of a kcat that writes for a while: a line every few milliseconds, until over
+// says how it went.
 type feed struct {
 	over <-chan error
 	n    int

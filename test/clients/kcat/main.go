@@ -1,5 +1,5 @@
-// Command kcat is the client matrix' program for kcat: it runs the kcat command and looks at what
-// it prints. kcat makes topics by writing to them, and administers nothing.
+// Command kcat is the client matrix' program for kcat: it runs the kcat command and checks its
+// output. kcat makes topics by writing to them, and administers nothing.
 package main
 
 import (
@@ -85,7 +85,7 @@ func noTransactions(context.Context) (string, error) {
 	return "one transaction for all that it reads, and no offsets in it", errUnsupported
 }
 
-// version is what kcat -V says: its own and librdkafka's.
+// version returns the versions that kcat -V prints: its own and librdkafka's.
 func (e env) version() string {
 	out, err := exec.Command("kcat", "-V").CombinedOutput()
 	m := regexp.MustCompile(`Version ([0-9.]+).*librdkafka ([0-9.]+)`).FindSubmatch(out)
@@ -116,7 +116,7 @@ func (e env) write(ctx context.Context, topic, codec string, in io.Reader, more 
 	return nil
 }
 
-// read returns what a consumer that ends by itself prints.
+// read returns the output of a consumer that ends by itself.
 func (e env) read(ctx context.Context, args ...string) (string, error) {
 	var out bytes.Buffer
 	cmd := e.command(ctx, append(args, "-q", "-E", "-X", "check.crcs=true")...)
@@ -135,7 +135,7 @@ func lines(from, n int) string {
 	return b.String()
 }
 
-// metadata is what kcat -L -J says of a topic, as far as it is looked at.
+// metadata is the output of kcat -L -J for a topic, as far as it is looked at.
 type metadata struct {
 	Brokers []struct {
 		ID int `json:"id"`
@@ -175,8 +175,8 @@ func await(ctx context.Context, ask func() error) error {
 	}
 }
 
-// topics are what a group reads: of kcat's topics each has the broker's default number of
-// partitions, one.
+// topics returns the topics that a group reads: of kcat's topics each has the broker's default
+// number of partitions, one.
 func (e env) topics() []string {
 	out := []string{e.topic("main")}
 	for i := range 3 {
@@ -262,7 +262,7 @@ func (e env) ask(ctx context.Context, what string) error {
 	return nil
 }
 
-// watched collects what a kcat that runs on prints, and lets others wait for it.
+// watched collects the output of a running kcat, and lets others wait for it.
 type watched struct {
 	mu  sync.Mutex
 	all []byte

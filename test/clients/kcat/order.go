@@ -12,16 +12,16 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// orderLines are what a kcat of the case "order" writes: more than a server takes before it must
-// hold its client up.
+// orderLines is the number of lines that a kcat of the case "order" writes: more than a server
+// takes before it must hold its client up.
 const orderLines = 100_000
 
 // order has kcat write as fast as it can as it does by default, without sequences and with as many
 // requests under way as it likes, to one partition: every line is stored once, in its place, also
-// where kcat may not send anything again. The cluster is of its own, as nobody may kill a leader
-// meanwhile: what is under way then comes again in any order, with every server.
+// where kcat may not send anything again. The cluster is of its own, as no leader may be killed
+// meanwhile: requests in flight would then come again in any order, with every server.
 func (e env) order(ctx context.Context) (_ string, err error) {
-	if server := os.Getenv("SERVER"); server != "" { // else it is a peer's, where nobody kills
+	if server := os.Getenv("SERVER"); server != "" { // else it is a peer's, where no leader is killed
 		dir := filepath.Join(os.Getenv("WORK"), "order")
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return "", err

@@ -1,11 +1,11 @@
 // Command compact fills a compacted topic and __consumer_offsets until both have been compacted,
 // and __transaction_state, for Kafka's DumpLogSegments to read, on a server that it builds, starts
-// and ends. What clients then read of the three is left in the folder, for the tool's output to be
-// compared with:
+// and ends. The records that clients then read of the three are left in the folder, for the tool's
+// output to be compared with:
 //
 //	TOPIC.offsets            the offset of every record that is left
 //	TOPIC.dir                the directory of its partition
-//	__consumer_offsets.want  what each group has committed last: group offset
+//	__consumer_offsets.want  each group's last commit: group offset
 package main
 
 import (
@@ -64,8 +64,8 @@ func run(ctx context.Context, dir, brokers string) error {
 	if err != nil {
 		return err
 	}
-	// A server that ends has a checkpoint of everything, so the next one can compact at once. What
-	// clients read is read when nothing changes any more.
+	// A server that ends has a checkpoint of everything, so the next one can compact at once. The
+	// topics are read when nothing changes any more.
 	for _, step := range []struct {
 		config string
 		do     func(context.Context, []string) error
@@ -273,7 +273,7 @@ func read(ctx context.Context, brokers []string, name string) (left []int64, end
 	return left, o.Offset, nil
 }
 
-// note leaves what is there in the folder.
+// note leaves the topics' remaining records in the folder.
 func note(ctx context.Context, dir string, brokers []string) error {
 	for _, name := range []string{topic, offsets, states} {
 		left, _, err := read(ctx, brokers, name)

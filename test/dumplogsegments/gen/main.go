@@ -1,6 +1,6 @@
 // Command gen writes a log of every codec and shape of record into a directory, for Kafka's
 // DumpLogSegments to read. It prints how many batches and records there are. The file
-// <directory>.aborted gets what the tool should say of the aborted transactions in the sealed
+// <directory>.aborted gets the tool's expected output for the aborted transactions in the sealed
 // segments.
 package main
 

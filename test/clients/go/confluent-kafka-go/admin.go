@@ -45,8 +45,8 @@ func (d *driver) Groups(ctx context.Context) ([]string, error) {
 	return out, errors.Join(append(r.Errors, err)...)
 }
 
-// fresh makes an admin client for what is asked of a group's coordinator: librdkafka goes on asking
-// one that has moved, for a NOT_COORDINATOR in an answer about a group does not empty its cache.
+// fresh makes an admin client for requests to a group's coordinator: librdkafka goes on asking one
+// that has moved, for a NOT_COORDINATOR in an answer about a group does not empty its cache.
 func (d *driver) fresh() (*kafka.AdminClient, error) {
 	cfg := d.config(nil)
 	return kafka.NewAdminClient(&cfg)

@@ -206,13 +206,13 @@ func (d *driver) NewExchange(transactionalID, group, topic string) (matrix.Excha
 	if err != nil {
 		return nil, err
 	}
-	// What is polled is committed, so that there must be no more of it than the cases take.
+	// Polled records are committed, so a poll must return no more than the cases take.
 	return &exchange{producer{s.Client()}, reader{cl: s.Client(), max: 1}, s}, nil
 }
 
 func (x *exchange) Begin() error { return x.s.Begin() }
 
-// End: the session goes back by itself to what is committed.
+// End: the session goes back by itself to the committed offsets.
 func (x *exchange) End(ctx context.Context, commit bool) (bool, error) {
 	ok, err := x.s.End(ctx, kgo.TransactionEndTry(commit))
 	if errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch) {

@@ -71,7 +71,7 @@ func (s *suite) send(codec, topic string, records []Record) error {
 	for _, r := range records {
 		p.Send(topic, r, func(err error) { acks <- err })
 	}
-	for range records { // before the producer ends: some refuse to repeat what is under way once they are ending
+	for range records { // before the producer ends: some refuse to repeat requests in flight once they are ending
 		select {
 		case e := <-acks:
 			err = errors.Join(err, e)
@@ -192,7 +192,7 @@ func (s *suite) seekTime(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Duplicates, without idempotence, move what follows them.
+	// Duplicates, without idempotence, move the later records.
 	first := func(i int) int64 { return int64(i) }
 	if ends[0] != 100 {
 		if s.d.Idempotent() {

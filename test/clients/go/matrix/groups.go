@@ -19,7 +19,7 @@ type reading struct {
 	done   chan error
 }
 
-// sink is what members have read: by value, how often.
+// sink counts how often members have read each value.
 type sink struct {
 	mu   sync.Mutex
 	seen map[string]int
@@ -141,8 +141,8 @@ func (s *suite) commit(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	// Whoever is made to join again by a coordinator that moved may go back to what is committed,
-	// but no further, and skips nothing.
+	// A member that is made to join again by a coordinator that moved may go back to the committed
+	// offset, but no further, and skips nothing.
 	read := func(m Member, at map[int32]int64, until func() bool) error {
 		start := maps.Clone(at)
 		for !until() {
@@ -201,7 +201,8 @@ func (s *suite) commit(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// admin looks at everything that it has changed. What the client cannot do goes into the detail.
+// admin looks at everything that it has changed. Operations that the client lacks go into the
+// detail.
 func (s *suite) admin(ctx context.Context) (string, error) {
 	topic, group := s.topic("admin"), s.topic("commit")
 	var cannot []byte

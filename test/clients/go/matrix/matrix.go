@@ -48,7 +48,7 @@ const (
 	Latest   = -1
 )
 
-// ErrTooLarge is what a Producer tells done when the broker has refused a record with
+// ErrTooLarge is the error that a Producer gives to done when the broker has refused a record with
 // MESSAGE_TOO_LARGE.
 var ErrTooLarge = errors.New("MESSAGE_TOO_LARGE")
 
@@ -93,7 +93,7 @@ type Driver interface {
 	NewProducer(codec string, maxBytes int) (Producer, error)
 	NewReader(topic string, partition int32, start Start) (Reader, error)
 	Join(group, topic string) (Member, error)
-	// NewExchange ends what another one with the same transactional id has begun.
+	// NewExchange ends the transaction that another one with the same transactional id has begun.
 	NewExchange(transactionalID, group, topic string) (Exchange, error)
 
 	CreateTopic(ctx context.Context, topic string, partitions, replicas int, configs map[string]string) error
@@ -118,7 +118,7 @@ type Driver interface {
 	Close() error
 }
 
-// Env is what the runner has given the program.
+// Env holds the settings that the runner has given the program.
 type Env struct {
 	Bootstrap       []string
 	Prefix, Control string
@@ -171,7 +171,7 @@ func Main(client, module, more string, open func(Env) (Driver, error)) {
 	}
 }
 
-// version is what the program was built with.
+// version returns the version of a module that the program was built with.
 func version(module string) string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -252,7 +252,7 @@ func change(ctx context.Context, what string, do func() error, ok func() (bool, 
 	return err
 }
 
-// await calls ok until it says yes; the error of a no says what is missing.
+// await calls ok until it says yes; the error of a no gives the reason.
 func await(ctx context.Context, what string, ok func() (bool, error)) error {
 	for {
 		yes, err := ok()

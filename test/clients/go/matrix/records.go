@@ -112,7 +112,7 @@ func (s *suite) sendNumbered(ctx context.Context, topic string, base time.Time) 
 			<-slots
 		})
 	}
-	for range cap(slots) { // all are answered before the producer ends: some refuse to repeat what is under way once they are ending
+	for range cap(slots) { // all are answered before the producer ends: some refuse to repeat requests in flight once they are ending
 		select {
 		case slots <- struct{}{}:
 		case <-ctx.Done():

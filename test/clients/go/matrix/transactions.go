@@ -12,7 +12,7 @@ import (
 )
 
 // Exchange reads a topic as a member of a group, with read_committed, and writes in transactions
-// that commit what it has read.
+// that commit its input offsets.
 type Exchange interface {
 	Producer // whose Close leaves the group, too
 	Begin() error
@@ -169,7 +169,7 @@ func allAcked(ctx context.Context, acks <-chan error) error {
 }
 
 // fence begins a transaction, which another exchange with the same transactional id then aborts.
-// That one writes the last record of each partition.
+// The other exchange writes the last record of each partition.
 func (s *exchanging) fence(ctx context.Context) error {
 	one := func(x Exchange, value string) error {
 		if err := x.Begin(); err != nil {
@@ -201,8 +201,8 @@ func (s *exchanging) fence(ctx context.Context) error {
 	return second.Close()
 }
 
-// compare reads the answers: those that are committed are there once each, and the others, whoever
-// wants to see them.
+// compare reads the answers: those that are committed are there once each, and a reader that asks
+// for the others sees them too.
 func (s *exchanging) compare(ctx context.Context) error {
 	committed, err := s.answers(ctx, Committed)
 	if err != nil {

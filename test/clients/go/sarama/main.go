@@ -80,7 +80,7 @@ func (d *driver) NewProducer(codec string, maxBytes int) (matrix.Producer, error
 // careful is the configuration of a producer that writes where it is told to, and keeps the order.
 func (d *driver) careful() *sarama.Config {
 	c := d.config()
-	c.Net.MaxOpenRequests = 1 // what sarama asks for with idempotence, and what keeps the order without
+	c.Net.MaxOpenRequests = 1 // sarama requires it with idempotence, and it keeps the order without
 	c.Producer.RequiredAcks = sarama.WaitForAll
 	c.Producer.Partitioner = sarama.NewManualPartitioner
 	return c
@@ -120,7 +120,7 @@ func (p *producer) Send(topic string, r matrix.Record, done func(error)) {
 }
 
 func (p *producer) Close() error {
-	p.AsyncClose() // sends what is waiting, then closes both channels
+	p.AsyncClose() // sends the waiting records, then closes both channels
 	p.drained.Wait()
 	return nil
 }
