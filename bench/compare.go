@@ -333,7 +333,7 @@ func (c *comparison) turn(ctx context.Context, t turn, r row, set map[string]str
 		ctx, cancel := context.WithTimeout(whole, time.Minute)
 		defer cancel()
 		if err := errors.Join(b.removeTopics(ctx), t.system.awaitDeletion(ctx)); err != nil {
-			c.logf("%s: what the run has written is still there: %v", t.column, err) // the figures count all the same
+			c.logf("%s: the run's data is still there: %v", t.column, err) // the figures count all the same
 		}
 	}
 	return b.figures, err

@@ -60,7 +60,7 @@ var workloads = []struct {
 	{"produce", "throughput with acks=all, for -duration", (*bench).produce},
 	{"latency", "time until a record is acknowledged, at -rate records a second", (*bench).latency},
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
-	{"consume", "throughput of reading what was produced at full speed during -duration", (*bench).consume},
+	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
 	{"behind", "throughput of reading the first -preload MB while a producer appends at full speed", (*bench).behind},
 	{"memory", "memory of the servers while records are produced and read at full speed", (*bench).memory},
 	{"catchup", "acknowledgements at -rate records a second while a follower catches up on -preload MB", (*bench).catchup},
@@ -100,7 +100,7 @@ func main() {
 	flag.BoolVar(&p.oneAddress, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
 	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
 	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures; the other systems get a sixth of it")
-	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; what would take longer is not begun")
+	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; a row that would take longer is skipped")
 	o.register(flag.CommandLine)
 	flag.Usage = usage
 	flag.Parse()

@@ -45,7 +45,7 @@ func (o *options) register(fs *flag.FlagSet) {
 	fs.BoolVar(&o.text, "text", false, "produce different texts, which compress as texts do, and not one value again and again")
 	fs.IntVar(&o.producers, "producers", 1, "producers of produce and transactions; if there are several, each of produce has a partition and a connection for it")
 	fs.IntVar(&o.consumers, "consumers", 1, "consumers of consume, each of which reads everything")
-	fs.IntVar(&o.preload, "preload", 0, "MB of records for consume, behind and catchup; with 0, consume reads what is produced in -duration")
+	fs.IntVar(&o.preload, "preload", 0, "MB of records for consume, behind and catchup; with 0, consume reads the records produced in -duration")
 	fs.IntVar(&o.fetchMinBytes, "fetch-min-bytes", 1, "fetch.min.bytes of e2e")
 	fs.IntVar(&o.groups, "groups", 1000, "groups")
 	fs.IntVar(&o.perGroup, "members", 10, "members of a group")

@@ -38,13 +38,13 @@ const (
 // Audit logs refused requests and logins, changes that affect other clients, and at level debug
 // also permitted requests.
 //
-// Clients can't fill a disk with refusals, nor keep those of others out of the log: a minute has
-// one line for each attempt, and no more than a fixed number of different ones of each client.
-// Other lines say how many were left out.
+// Clients can't fill a disk with refusals, nor keep those of others out of the log. Each distinct
+// attempt gets one line a minute, and each client a fixed number of distinct attempts. Other lines
+// say how many were left out.
 type Audit struct {
 	log   *slog.Logger
 	clock clock.Clock
-	own   bool // the log is for nothing else, and has successful logins too
+	own   bool // the log is a dedicated one, and has successful logins too
 
 	mu      sync.Mutex
 	minutes [len(decisions)]auditMinute
@@ -81,7 +81,7 @@ const (
 	// maxAuditName and maxAuditReason bound the text that a client can write into a line, in bytes.
 	maxAuditName   = 256
 	maxAuditReason = 512
-	// maxSums bounds the lines of a minute that say how much was left out of it.
+	// maxSums bounds the lines of a minute that say how many lines were omitted.
 	maxSums = 20
 )
 
@@ -118,7 +118,7 @@ func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
 // Changed logs a change of permissions, quotas, configs or nodes, which affects other clients.
 func (a *Audit) Changed(message string, args ...any) { a.log.Info(message, args...) }
 
-// Own says whether the log is for nothing else. Then it has each change, however many a request
+// Own says whether the log is a dedicated one. Then it has each change, however many a request
 // makes.
 func (a *Audit) Own() bool { return a.own }
 

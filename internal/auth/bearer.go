@@ -8,7 +8,7 @@ import (
 // maxBearer bounds a message of OAUTHBEARER. Tokens that list many groups have some kilobytes.
 const maxBearer = 64 << 10
 
-// errBearer refuses a message that is not as RFC 7628 wants it.
+// errBearer refuses a message that does not conform to RFC 7628.
 var errBearer = errors.New("malformed OAUTHBEARER message: it begins with n,, and has a field auth=Bearer TOKEN")
 
 // ParseBearer reads the first message of the mechanism OAUTHBEARER (RFC 7628, section 3.1). It

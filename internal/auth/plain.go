@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// errPlain refuses a token that is not as RFC 4616 wants it.
+// errPlain refuses a token that does not conform to RFC 4616.
 var errPlain = errors.New("malformed PLAIN token: it has three parts with zero bytes between them")
 
 // CheckPlain checks the token of the mechanism PLAIN (RFC 4616) against the credentials of the

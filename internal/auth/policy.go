@@ -30,7 +30,7 @@ func ParseSuperUsers(list string) map[Principal]bool {
 	return out
 }
 
-// Allowed returns the operations that a principal at a host may do to a resource:
+// Allowed returns the operations that a principal at a host may perform on a resource:
 //
 //   - all of them if it is a super user,
 //   - otherwise those that an ACL allows and none denies,
@@ -60,7 +60,7 @@ const anyName = "hardcode"
 // need not exist. Kafka asks this for the producer ids of principals that may write to some topic.
 // The rules are those of its Authorizer.authorizeByResourceType:
 //
-//   - A denial for all names counts before everything.
+//   - A denial for all names takes precedence.
 //   - A permission for one name counts unless that name, or a prefix of it, is denied.
 //   - A permission for a prefix counts unless the prefix, or a shorter one, is denied.
 func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind ResourceType) bool {

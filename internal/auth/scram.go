@@ -122,10 +122,10 @@ func (c *Credential) Check(m Mechanism, password string) bool {
 	return subtle.ConstantTimeCompare(m.sum(m.mac(salted, "Client Key")), c.StoredKey) == 1
 }
 
-// ErrCredentials refuses a client. It says the same of an unknown user and of a wrong password.
+// ErrCredentials refuses a client. It is the same for an unknown user and for a wrong password.
 var ErrCredentials = errors.New("invalid credentials")
 
-// errSCRAM matches every message that is not as RFC 5802 wants it.
+// errSCRAM matches every message that does not conform to RFC 5802.
 var errSCRAM = errors.New("malformed SCRAM message")
 
 // SCRAM is the server's side of one authentication (RFC 5802, RFC 7677), without channel binding.

@@ -26,7 +26,7 @@ type need struct {
 // checkAccess refuses an API that names no access while there is a policy.
 func (a *api) checkAccess(p *auth.Policy) error {
 	if p != nil && a.access == nil {
-		return fmt.Errorf("%w: API key %d says nothing of who may use it, and ACLs are enforced", errRequest, a.key)
+		return fmt.Errorf("%w: API key %d declares no permissions, and ACLs are enforced", errRequest, a.key)
 	}
 	return nil
 }
@@ -346,7 +346,7 @@ func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alterat
 		return nil
 	}
 	if p := rc.policy; p != nil && !p.Trial && !p.Super[rc.who.principal] {
-		return b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change who is a super user, and whether ACLs apply.")
+		return b.refuseToGovern(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")
 	}
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err

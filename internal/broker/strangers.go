@@ -62,7 +62,7 @@ func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name st
 		asks = append(asks, func() {
 			values, err := b.configOfNode(ctx, id, name)
 			if err != nil {
-				b.log.Warn("a node does not tell a config that a decision about permissions needs", "node", id, "config", name, "error", err)
+				b.log.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

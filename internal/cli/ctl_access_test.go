@@ -75,7 +75,7 @@ func TestBadAccessCommandsSayWhatToDo(t *testing.T) {
 	beside(t)
 	single(t)
 	for want, args := range map[string][]string{
-		"say on what: --topic":                  {"acl", "allow", "a", "read"},
+		"name a resource: --topic":              {"acl", "allow", "a", "read"},
 		"is no operation: use one of":           {"acl", "allow", "a", "fly", "--topic", "t"},
 		"an ACL is for one address":             {"acl", "allow", "a", "read", "--topic", "t", "--host", "db"},
 		"does not exist: nobody":                {"user", "delete", "nobody"},

@@ -294,7 +294,7 @@ func (o *dumpOptions) wal(dir, only string) error {
 	})
 }
 
-var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for what to do")
+var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for the remedy")
 
 // groupOf returns the partition and the id of its Raft group from the name of a partition's
 // directory.

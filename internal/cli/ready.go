@@ -26,7 +26,7 @@ func readyCommand() *cobra.Command {
 	timeout := 5 * time.Second
 	cmd := &cobra.Command{
 		Use:   "ready",
-		Short: "Exit with 0 if a node serves clients; otherwise print what it waits for, and exit with 1",
+		Short: "Exit with 0 if a node serves clients; otherwise print the reason, and exit with 1",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

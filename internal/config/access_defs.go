@@ -40,11 +40,11 @@ func accessDefs() []*Def {
 		{Name: SuperUsers, Type: String, NullDefault: true, ForAll: true, check: principals,
 			Doc: "The users that may do everything. Those that a node was started with are super users on that node in any case."},
 		{Name: AllowWithoutACL, Type: Boolean, Default: "false", ForAll: true,
-			Doc: "Whether everyone may use a resource that no ACL covers. The first ACL on a resource then locks out all whom it does not name."},
+			Doc: "Whether everyone may use a resource that no ACL covers. The first ACL on a resource then locks out all users that it does not name."},
 		{Name: NodePorts, Type: List, NullDefault: true, ReadOnly: true,
 			Doc: "The ports of the node, with their names, addresses, clients and use of TLS. It follows from the node's flags, and can't be set."},
 		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer, OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},
-			Doc: "How clients may log in on SASL listeners. PLAIN and " + OAuthBearer + " show the password or the token to whoever reads the connection, so without TLS they work only if this config is set and names them. " + OAuthBearer + " needs " + OAuthKeys + "."},
+			Doc: "How clients may log in on SASL listeners. PLAIN and " + OAuthBearer + " expose the password or the token to eavesdroppers, so without TLS they work only if this config is set and names them. " + OAuthBearer + " needs " + OAuthKeys + "."},
 		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true, check: reauthentication,
 			Doc: "How long a client may use a connection before it has to log in again, in milliseconds. 0 means without limit."},
 	}

@@ -192,6 +192,6 @@ func refusedProtocol(protocol string) string {
 	if protocol == string(SSL) {
 		return "asks for SSL, and Kafka's settings do not say where Chronik finds its certificates: remove the listener there, and give it with --kafka-addr ssl://host:port and --certs-dir"
 	}
-	return "asks for " + protocol + ", and Kafka's settings do not say who the users are: remove the listener there, and give it with --kafka-addr " +
+	return "asks for " + protocol + ", and Kafka's settings do not define the users: remove the listener there, and give it with --kafka-addr " +
 		strings.ToLower(protocol) + "://host:port and --bootstrap-user-file"
 }

@@ -51,8 +51,8 @@ const (
 	LeaderSelector    = "org.apache.kafka.common.replica.LeaderSelector"
 )
 
-// brokerDefs returns all broker configs. One that gives a topic config its default has the type,
-// limits and default of that.
+// brokerDefs returns all broker configs. A broker config that gives a topic config its default has
+// that config's type, limits and default.
 func brokerDefs() []*Def {
 	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), balanceDefs())
 	for _, t := range topicDefs() {

@@ -107,7 +107,7 @@ type Def struct {
 	Inert bool
 	// ReadOnly marks a broker config that can't be changed while the broker runs.
 	ReadOnly bool
-	// ForAll marks a broker config that can be changed for all brokers at a time only.
+	// ForAll marks a broker config that can be changed only for all brokers at once.
 	ForAll bool
 	// Internal marks a config that is accepted but never listed.
 	Internal bool

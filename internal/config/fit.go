@@ -39,7 +39,7 @@ const (
 	PeerConnectionsPerAddr = 64
 	// codeMemory is the size of the program's code and constants.
 	codeMemory = 20 << 20
-	// leastConnections is how few connections a node may be reduced to.
+	// leastConnections is the lowest limit on connections that Fit sets.
 	leastConnections = 64
 	// mostOpenFiles is how far MaxOpenFiles grows by itself.
 	mostOpenFiles = 32 << 10
@@ -136,11 +136,11 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 
 // MemoryGoal returns the number of bytes that the garbage collector should keep the process below.
 // It is the sum of the memory for everyday work and of held, the memory that compaction's keys and
-// idempotent producers take at the moment. It leaves room for as much garbage as there are live
-// bytes, which grow with partitions, groups and connections: with less the collector would run all
-// the time. It is at most nine tenths of the process's memory limit, because freed memory counts
-// until it is returned to the system, less the program's own code, which the collector does not
-// count.
+// idempotent producers take at the moment. The goal leaves room for as much garbage as there are
+// live bytes, which grow with partitions, groups and connections: with less the collector would run
+// all the time. The goal is at most nine tenths of the process's memory limit, because freed memory
+// counts until it is returned to the system. The program's own code is subtracted from that bound,
+// because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
 	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+held, everydayMemory+live*5/2) // half of live for memory outside the heap
 	if n.Limits.MemoryLimit > 0 {

@@ -37,7 +37,8 @@ func groupBrokerDefs() []*Def {
 	return defs
 }
 
-// DescribeGroup returns the configs of a group on which set is set, as DescribeTopic does.
+// DescribeGroup returns the configs of a group whose own settings are in set, as DescribeTopic
+// does.
 func (l Layers) DescribeGroup(set map[string]string, names []string) []Entry {
 	return l.describe(Groups, set, names)
 }

@@ -96,8 +96,8 @@ func (n *Node) listeners() (out []Listener, errs []error) {
 }
 
 // kafkaAddr returns KafkaAddr. If it was not given, a node with certificates listens with TLS.
-// Releases up to e197422 took the default address in Kafka's listeners for one that was not given,
-// and this one must not open a port without TLS there.
+// Releases up to e197422 treated the default address in Kafka's listeners as not given. This
+// release must not open a port without TLS for such a configuration.
 func (n *Node) kafkaAddr() string {
 	given := n.given["kafka-addr"] && !strings.HasSuffix(n.origins["kafka-addr"], "listeners")
 	if n.CertsDir != "" && n.KafkaAddr == defaultKafkaAddr && !given {

@@ -85,8 +85,7 @@ func (n *Node) understood(name, typed string) {
 	}
 }
 
-// Sizes returns a line for the log about each size whose unit others count differently, such as
-// 1GB.
+// Sizes returns a line for the log about each size whose unit is ambiguous, such as 1GB.
 func (n *Node) Sizes() []string { return n.sizes }
 
 // setBroker sets a broker config. A value may be written as people type it.
@@ -130,7 +129,7 @@ func (n *Node) SetKafka(name, value string) {
 //
 // The error says why the file can't be read or understood; the rest has been read then, for Unread.
 // Validate reports bad values and unknown keys. The warnings are for the log: they name variables
-// that begin with CHRONIK_ and are no settings. These are no errors, because Kubernetes sets such
+// that begin with CHRONIK_ and are not settings. These are not errors, because Kubernetes sets such
 // variables for a service named chronik.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	env := make(map[string]string)
@@ -299,7 +298,7 @@ func parseFile(raw string) (out, kafka map[string]string, err error) {
 	return out, kafka, nil
 }
 
-// unknownKeys returns a line for each key that is no setting, if err is go-toml's error for such
+// unknownKeys returns a line for each key that is not a setting, if err is go-toml's error for such
 // keys.
 func unknownKeys(err error) (texts []string) {
 	var strict *toml.StrictMissingError

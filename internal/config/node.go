@@ -182,7 +182,7 @@ type Node struct {
 	Rack string
 	// AutoCreateTopics creates a topic when a client asks for one that does not exist.
 	AutoCreateTopics bool
-	// NumPartitions is the number of partitions of a topic created without one.
+	// NumPartitions is the number of partitions of a topic created without that number.
 	NumPartitions int32
 	// ReplicationFactor is that of a topic created without one. Replication resolves 0.
 	ReplicationFactor int16

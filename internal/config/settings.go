@@ -45,7 +45,7 @@ func clusterSettings() []setting {
 			set: func(n *Node, v string) (err error) { n.Peers, err = parsePeers(v); return err }, get: func(n *Node) string { return n.Peers.String() }},
 		text("raft-addr", "host:port", "the address to listen on for other nodes, for example 0.0.0.0:5001; required with --peers", func(n *Node) *string { return &n.RaftAddr }),
 		text("advertised-raft-addr", "host:port", "the address at which other nodes reach this one; if unset, its address in --peers, else --raft-addr", func(n *Node) *string { return &n.AdvertisedRaftAddr }),
-		text("kafka-addr", "host:port", "the address to listen on for Kafka clients: host:port, or ssl://host:port for TLS, or sasl_ssl://host:port for users who log in; may be repeated for several listeners, with options such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
+		text("kafka-addr", "host:port", "the address to listen on for Kafka clients: host:port, or ssl://host:port for TLS, or sasl_ssl://host:port for TLS with logins; may be repeated for several listeners, with options such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
 			joined(addListeners),
 		text("advertised-kafka-addr", "host:port", "the address that clients of the first listener are told to connect to; if unset, that in --kafka-addr", func(n *Node) *string { return &n.AdvertisedKafkaAddr }),
 		boolean("one-address", "name one node as the leader of every partition and forward requests to the real leaders, for clients that can reach only one address", func(n *Node) *bool { return &n.OneAddress }),
@@ -55,7 +55,7 @@ func clusterSettings() []setting {
 			set: func(n *Node, v string) (err error) { n.PeerNames, err = parsePeers(v); return err }, get: func(n *Node) string { return n.PeerNames.String() }},
 		text("certificate-names", "rules", "how the subject of a client's certificate becomes the client's name: rules as in Kafka's ssl.principal.mapping.rules; if unset, it is the subject", func(n *Node) *string { return &n.CertificateNames }),
 		text("admin-addr", "host:port", "the address that serves metrics, health and readiness over HTTP; empty turns them off", func(n *Node) *string { return &n.AdminAddr }),
-		word("metrics-access", "who", "who may read metrics: everyone, users, admins, or local for users and programs on this machine; if unset, users with --certs-dir and an --admin-addr that others reach, else everyone", func(n *Node) *string { return &n.MetricsAccess }),
+		word("metrics-access", "who", "the readers of metrics: everyone, users, admins, or local for users and programs on this machine; if unset, users with --certs-dir and an --admin-addr that others reach, else everyone", func(n *Node) *string { return &n.MetricsAccess }),
 		word("console-access", "who", "the clients that may use the console on --admin-addr: everyone, users (with a login) or off; if unset, everyone if only this machine reaches --admin-addr and there is a --kafka-addr without TLS and logins, else users", func(n *Node) *string { return &n.ConsoleAccess }),
 		text("data-dir", "dir", "the directory that holds the node's data", func(n *Node) *string { return &n.DataDir }),
 		text("bootstrap-user-file", "file", "the first administrators, one NAME:PASSWORD a line; they are created once in the life of the cluster", func(n *Node) *string { return &n.BootstrapUserFile }),

@@ -14,7 +14,7 @@ import (
 const MaxBatchBytes = 16 << 20
 
 // DiskReserve is how many bytes of its disk a node keeps free: it refuses clients' writes while
-// there are less.
+// fewer are free.
 const DiskReserve = 256 << 20
 
 // DefaultMaxMessageBytes is Kafka's default of max.message.bytes: 1 MiB and the overhead of a
@@ -73,9 +73,9 @@ func topicLimitDefs() []*Def {
 		{Name: "write.caching", Type: Boolean, Default: "false", Extra: true,
 			Doc: "Acknowledges records once a majority of the replicas has them in the page cache, before they are synced. The last records can be lost if a majority loses power."},
 		{Name: "leader.replication.throttled.replicas", Type: List, Default: "", Repeats: true, check: throttled,
-			Doc: "The replicas that keep to leader.replication.throttled.rate when, as leaders, they send other replicas what those lack: partition:broker pairs, or * for all."},
+			Doc: "The replicas that keep to leader.replication.throttled.rate when, as leaders, they send missing records to other replicas: partition:broker pairs, or * for all."},
 		{Name: "follower.replication.throttled.replicas", Type: List, Default: "", Repeats: true, check: throttled,
-			Doc: "The replicas that keep to follower.replication.throttled.rate when they fetch what they lack: partition:broker pairs, or * for all."},
+			Doc: "The replicas that keep to follower.replication.throttled.rate when they fetch missing records: partition:broker pairs, or * for all."},
 	}
 }
 
@@ -117,7 +117,7 @@ func topicCleanupDefs() []*Def {
 		{Name: "min.compaction.lag.ms", Type: Long, Default: "0", Min: 0, Max: maxLong, Synonyms: syn("log.cleaner.min.compaction.lag.ms"),
 			Doc: "How long a record is kept from compaction, in milliseconds."},
 		{Name: "max.compaction.lag.ms", Type: Long, Default: longMax, Min: 1, Max: maxLong, Synonyms: syn("log.cleaner.max.compaction.lag.ms"),
-			Doc: "The time in milliseconds after which a record is due for compaction, whatever min.cleanable.dirty.ratio says. The segment that holds it ends by then."},
+			Doc: "The time in milliseconds after which a record is due for compaction, regardless of min.cleanable.dirty.ratio. The segment that holds it ends by then."},
 		{Name: "min.cleanable.dirty.ratio", Type: Double, Default: "0.5", Min: 0, Max: 1, Synonyms: syn("log.cleaner.min.cleanable.ratio"),
 			Doc: "The share of a log that must be uncompacted before compaction begins."},
 	}

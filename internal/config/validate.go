@@ -106,9 +106,9 @@ func (v *validator) peers() {
 			v.bad("peers", "node %d: %v", p.ID, err)
 			continue
 		case wildcard(host):
-			v.bad("peers", "node %d: nobody can connect to %q: name the node's host", p.ID, p.Addr)
+			v.bad("peers", "node %d: peers can't connect to %q: name the node's host", p.ID, p.Addr)
 		case port == 0:
-			v.bad("peers", "node %d: nobody can connect to port 0 of %q", p.ID, p.Addr)
+			v.bad("peers", "node %d: peers can't connect to port 0 of %q", p.ID, p.Addr)
 		}
 		if other, ok := addrs[p.Addr]; ok && other != p.ID {
 			v.bad("peers", "nodes %d and %d have the same address %s", other, p.ID, p.Addr)

@@ -21,10 +21,10 @@ type Values struct {
 	layers Layers
 }
 
-// Topic returns the values in force of a topic on which set is set.
+// Topic returns the values in force of a topic whose own settings are in set.
 func (l Layers) Topic(set map[string]string) Values { return Values{Topics, set, l} }
 
-// Group returns the values in force of a group on which set is set.
+// Group returns the values in force of a group whose own settings are in set.
 func (l Layers) Group(set map[string]string) Values { return Values{Groups, set, l} }
 
 // String returns a value without white space around it.
@@ -64,12 +64,12 @@ func (v Values) Has(name, element string) bool {
 	return slices.Contains(SplitList(v.String(name)), element)
 }
 
-// Duration returns a number of milliseconds as a duration, the longest there is (292 years) if they
-// are more.
+// Duration returns a number of milliseconds as a duration, capped at the longest duration (292
+// years).
 func (v Values) Duration(name string) time.Duration { return Milliseconds(v.Int(name)) }
 
-// Milliseconds turns milliseconds into a duration, the longest there is (292 years) if they are
-// more. A negative number gives a negative duration.
+// Milliseconds turns milliseconds into a duration, capped at the longest duration (292 years). A
+// negative number gives a negative duration.
 func Milliseconds(ms int64) time.Duration {
 	const most = math.MaxInt64 / int64(time.Millisecond)
 	switch {

@@ -108,8 +108,8 @@ func (l Layers) entry(d *Def, set map[string]string) Entry {
 	return e
 }
 
-// DescribeTopic returns the configs of a topic on which set is set, in order of name: those in
-// names, or all if names is nil. Like Kafka, it leaves out names that do not exist.
+// DescribeTopic returns the configs of a topic whose own settings are in set, in order of name:
+// those in names, or all if names is nil. Like Kafka, it leaves out names that do not exist.
 func (l Layers) DescribeTopic(set map[string]string, names []string) []Entry {
 	return l.describe(Topics, set, names)
 }
@@ -117,8 +117,8 @@ func (l Layers) DescribeTopic(set map[string]string, names []string) []Entry {
 // DescribeBroker returns a broker's configs, as DescribeTopic does.
 func (l Layers) DescribeBroker(names []string) []Entry { return l.describe(Brokers, nil, names) }
 
-// DescribeClusterDefault returns the configs set at run time for all brokers. Kafka describes the
-// broker with an empty name so.
+// DescribeClusterDefault returns the configs set at run time for all brokers. Kafka returns these
+// for the broker with an empty name.
 func (l Layers) DescribeClusterDefault(names []string) []Entry {
 	var out []Entry
 	for _, name := range slices.Sorted(maps.Keys(l.Cluster)) {

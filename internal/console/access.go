@@ -90,11 +90,11 @@ func planMode(r *request) (view, error) {
 	p := plan{Back: "/access", Fields: [][2]string{{"mode", mode}, {"seen", now}}, Command: "chronik acl mode " + mode}
 	switch mode {
 	case config.AuthorizerOff:
-		p.What, p.Button = "Every client that reaches the cluster may do everything, whatever the ACLs say.", "Turn ACLs off"
+		p.What, p.Button = "Every client that reaches the cluster may do everything, regardless of the ACLs.", "Turn ACLs off"
 	case config.AuthorizerTrial:
 		p.What, p.Button = "Every client may do everything, and the log of each node names the requests that the ACLs would refuse.", "Put ACLs on trial"
 	case config.AuthorizerEnforce:
-		p.What, p.Button = "Clients may only do what an ACL allows. Open connections are refused too.", "Enforce ACLs"
+		p.What, p.Button = "Clients need an ACL for every operation. Open connections are refused too.", "Enforce ACLs"
 		var super []string
 		for who := range auth.ParseSuperUsers(values[config.SuperUsers]) {
 			super = append(super, visible(who.Name()))

@@ -109,7 +109,7 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	compare("users without rules of their own", auth.Everyone)
 	switch {
 	case before.Super[a.Principal]:
-		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and may do everything whatever the rules say.", a.Principal.Name()))
+		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and may do everything regardless of the rules.", a.Principal.Name()))
 	case a.Principal == auth.Everyone:
 		p.Notes = append(p.Notes, "The rule is for all users except super users. The effect may differ for users with rules of their own.")
 	case len(p.Rows) == 0:

@@ -40,7 +40,7 @@ func (g given) pack() (string, error) {
 	_ = z.Close()
 	out := base64.RawURLEncoding.EncodeToString(b.Bytes())
 	if len(out) > maxPacked {
-		return "", badRequest("the schema is too long: %s compressed, and %s fit into the address of a page. Leave out what these records don't use, and comments", ops.Size(int64(len(out))), ops.Size(maxPacked))
+		return "", badRequest("the schema is too long: %s compressed, and %s fit into the address of a page. Leave out comments, and the types that these records don't use", ops.Size(int64(len(out))), ops.Size(maxPacked))
 	}
 	return out, nil
 }

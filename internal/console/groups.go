@@ -246,7 +246,7 @@ func planDeleteGroup(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s are deleted. When it comes back, it begins anew.", visible(g.Group), times(len(g.Partitions), "partition", "partitions")),
+	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s are deleted. When it comes back, it has no committed offsets.", visible(g.Group), times(len(g.Partitions), "partition", "partitions")),
 		Fields: [][2]string{{"name", g.Group}}, Type: g.Group, Button: "Delete the group", Command: "chronik group delete " + quote(g.Group) + " --execute",
 		Back: string(path("/group", "name", g.Group))}
 	if len(g.Members) > 0 {

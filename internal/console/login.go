@@ -127,7 +127,7 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *admin.Vis
 		l.Closed = "No Kafka listener of this node admits you by a password alone, so the console takes no passwords. To open it for passwords and certificates, start the server with:"
 		l.Open = "--console-access users"
 	case c.node.Users().Len() == 0:
-		l.Closed = "This cluster has no users who could log in. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"
+		l.Closed = "This cluster has no users to log in as. Create one, or start the server with --console-access everyone to admit every client that reaches this address:"
 		l.Open = "chronik user create ann"
 	}
 	if wantsJSON(r) {

@@ -110,7 +110,7 @@ func planRemove(r *request) (view, error) {
 	case n.Up:
 		p.Blocked = "The node runs. Empty it first, and then stop it."
 	case n.Replicas > 0:
-		p.Blocked = fmt.Sprintf("It still holds %s. They are made anew on other nodes when it has been down for 15 minutes, if there are enough nodes.", times(n.Replicas, "replica", "replicas"))
+		p.Blocked = fmt.Sprintf("It still holds %s. They are rebuilt on other nodes when it has been down for 15 minutes, if there are enough nodes.", times(n.Replicas, "replica", "replicas"))
 	}
 	return confirmView("Remove a node", "Nodes", p), nil
 }

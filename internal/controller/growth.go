@@ -171,7 +171,7 @@ func (r *round) setVoters(d *decision, op *controllerpb.SetVoters) *controllerpb
 		}
 	}
 	if len(op.Nodes) == 0 {
-		item.Error = refuse(ErrInvalidRequest, "somebody has to vote on the metadata").proto()
+		item.Error = refuse(ErrInvalidRequest, "at least one node has to vote on the metadata").proto()
 		return nil
 	}
 	r.c.log.Info("the metadata's voters change", "nodes", op.Nodes)

@@ -16,8 +16,8 @@ import (
 
 func aclCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "acl", Short: "Say who may do what",
-		Long: "Say who may do what. A principal is the name of a user, or * for everyone. Names of resources may end in *, which stands for any end."}, o)
+	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage the permissions of users",
+		Long: "Manage the permissions of users. A principal is the name of a user, or * for everyone. Names of resources may end in *, which stands for any end."}, o)
 	cmd.AddCommand(aclList(o), aclChange(o, auth.Allow), aclChange(o, auth.Deny), aclRemove(o), aclMode(o))
 	return cmd
 }
@@ -58,7 +58,7 @@ func (r *resources) list() []auth.Resource {
 
 func aclList(o *options) *cobra.Command {
 	var of string
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List what is allowed and denied", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the ACLs", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.ACLs(ctx, of)
 			if err != nil {
@@ -80,7 +80,7 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 	verb := strings.ToLower(permission.String())
 	short := "Allow a user to do something"
 	if permission == auth.Deny {
-		short = "Deny a user something, whatever else allows it"
+		short = "Deny a user operations, overriding other ACLs"
 	}
 	cmd := &cobra.Command{Use: verb + " USER OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
 		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing", verb),
@@ -99,7 +99,7 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 func aclsOf(on *resources, args []string, host string, permission auth.Permission) (acls []auth.ACL, err error) {
 	list := on.list()
 	if len(list) == 0 {
-		return nil, errors.New("say on what: --topic, --group, --transactional-id or --cluster")
+		return nil, errors.New("name a resource: --topic, --group, --transactional-id or --cluster")
 	}
 	for _, r := range list {
 		for name := range strings.SplitSeq(args[1], ",") {
@@ -181,7 +181,7 @@ func aclMode(o *options) *cobra.Command {
 			}
 			return ops.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 		})}
-	cmd.Flags().StringSliceVar(&super, "super-users", nil, "replace the users who may do everything")
+	cmd.Flags().StringSliceVar(&super, "super-users", nil, "replace the super users, which may do everything")
 	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}
 	return cmd
 }

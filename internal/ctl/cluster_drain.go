@@ -140,7 +140,7 @@ func clusterRestartReady(o *options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{Use: "restart-ready [NODE]", Short: "Say whether a node can be stopped now without harm", Args: cobra.MaximumNArgs(1),
 		Long: "Say whether a node can be stopped now: the exit code is 0 if all replicas are in sync, so that the others can do without it. Give the node's number if " +
-			"you ask for a certain one, otherwise it applies to each. What waiting does not change, such as topics with a single replica, is only mentioned.",
+			"you ask for a certain one, otherwise it applies to each. Problems that waiting does not solve, such as topics with a single replica, are only mentioned.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			node := int32(-1)
 			if len(args) > 0 {

@@ -13,8 +13,8 @@ import (
 var errUnhealthy = errors.New("the cluster has faults")
 
 func clusterStatus(o *options) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the nodes, what is wrong, and what to do about it", Args: cobra.NoArgs,
-		Long: "Show the nodes, what is wrong, and what to do about it. The exit code is 0 if nothing is.",
+	return &cobra.Command{Use: "status", Short: "Show the nodes, the problems, and their remedies", Args: cobra.NoArgs,
+		Long: "Show the nodes, the problems, and their remedies. The exit code is 0 if there is no problem.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			view, err := s.Overview(ctx)
 			if err != nil {

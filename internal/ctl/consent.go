@@ -30,7 +30,7 @@ func (c *consent) Set(text string) (err error) {
 	return err
 }
 
-const consentHelp = "This can't be undone. At a terminal the command only shows what it would do, unless you give --execute. In a script it acts at once, " +
+const consentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you give --execute. In a script it acts at once, " +
 	"unless you give --execute=false."
 
 func (c *consent) flag(f *pflag.FlagSet) {
@@ -47,7 +47,7 @@ func (s *session) mayAct(c *consent) bool {
 	case s.typed:
 		return false
 	}
-	fmt.Fprintln(s.errs, "warning: this can't be undone. Scripts should give --execute; at a terminal the command only shows what it would do without it")
+	fmt.Fprintln(s.errs, "warning: this can't be undone. Scripts should give --execute; at a terminal the command only shows its plan without it")
 	return true
 }
 

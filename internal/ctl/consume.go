@@ -334,7 +334,7 @@ func (c *consuming) readFormat() (err error) {
 	}
 	switch {
 	case c.format != "" && (c.verbose || strings.EqualFold(c.output, "json")):
-		return errors.New("--format says what to print: leave out --verbose and -o json")
+		return errors.New("--format defines the output: leave out --verbose and -o json")
 	case c.format != "":
 		c.layout, err = parseFormat(c.format, null)
 	case c.verbose:

@@ -114,7 +114,7 @@ func groupSeek(o *options) *cobra.Command {
 	var partitions []int32
 	var execute bool
 	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
-		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows what would change. " + ops.PositionHelp +
+		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows the planned changes. " + ops.PositionHelp +
 			". --by moves each offset forward or back from its committed value.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			rows, err := s.PlanSeek(ctx, args[0], topics, partitions, to, by)

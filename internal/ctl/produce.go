@@ -58,7 +58,7 @@ func produceCommand() *cobra.Command {
 	p := &producing{options: &options{}}
 	cmd := connected(&cobra.Command{Use: "produce TOPIC", Short: "Write records from standard input or files", Args: cobra.ExactArgs(1),
 		Long: "Write records. Each line of standard input, or of the files in --file, is a record; with --whole each file is one record. The command ends when the input has ended and every record is acknowledged.\n\n" +
-			"With --input json the input is what chronik consume -o json prints, and the records get their keys, values, headers and times back.\n\n" +
+			"With --input json the input is the output of chronik consume -o json, and the records get their keys, values, headers and times back.\n\n" +
 			"With --input csv the input is a table with a row that names the columns. Each further row becomes a JSON object with the text of its cells. Commas, semicolons, tabs and | are recognised between cells.",
 		Example: "  chronik produce orders --input csv -f orders.csv --key-column id --preview\n" +
 			"  seq 1 100 | chronik produce numbers -z zstd\n" +
@@ -77,7 +77,7 @@ func produceCommand() *cobra.Command {
 	f.StringVarP(&p.compression, "compression", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
 	f.StringArrayVarP(&p.files, "file", "f", nil, "read this file instead of standard input; may be repeated")
 	f.BoolVar(&p.whole, "whole", false, "each file is one record")
-	f.StringVarP(&p.input, "input", "i", inputLines, "what the input is: lines, csv, or json as chronik consume -o json prints it")
+	f.StringVarP(&p.input, "input", "i", inputLines, "the format of the input: lines, csv, or json as chronik consume -o json prints it")
 	f.StringSliceVar(&p.columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
 	f.StringVar(&p.cellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
 	f.StringVar(&p.keyColumn, "key-column", "", "with --input csv, the column that has the key")
@@ -126,7 +126,7 @@ func (p *producing) check() error {
 	case p.whole && len(p.files) == 0:
 		return errors.New("--whole needs files: name them with --file")
 	case p.input == inputJSON && (p.key != "" || p.separator != "" || p.whole || p.null || p.raw):
-		return errors.New("--input json says what each record is: leave out --key, --key-separator, --whole, --null and --raw")
+		return errors.New("--input json defines each record: leave out --key, --key-separator, --whole, --null and --raw")
 	case p.keepPartitions && p.input != inputJSON:
 		return errors.New("--keep-partitions needs --input json: lines do not say where they came from")
 	case p.keepPartitions && p.partition >= 0:

@@ -157,7 +157,7 @@ func (w *writer) inspect(line []byte) error {
 	}
 	var copied struct{ Topic, Partition, Offset, Timestamp, Value json.RawMessage }
 	if json.Unmarshal(line, &copied) == nil && copied.Topic != nil && copied.Partition != nil && copied.Offset != nil && copied.Timestamp != nil && copied.Value != nil {
-		w.s.note("each line is written as a value. To copy what chronik consume -o json printed, with keys, headers and times, give --input json")
+		w.s.note("each line is written as a value. To copy the output of chronik consume -o json, with keys, headers and times, give --input json")
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 
 func quotaCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "quota", Short: "Bound what clients may take of each node",
-		Long: "Bound what clients may take of each node. WHO is user:NAME, client:ID, both with a comma between them, or ip:ADDRESS. " +
+	cmd := connected(&cobra.Command{Use: "quota", Short: "Limit the clients' use of each node",
+		Long: "Limit the clients' use of each node. WHO is user:NAME, client:ID, both with a comma between them, or ip:ADDRESS. " +
 			"A name of * stands for everyone without a quota of their own, and each of them may have that much."}, o)
 	cmd.AddCommand(quotaList(o), quotaSet(o))
 	return cmd

@@ -68,7 +68,7 @@ func txnDescribe(o *options) *cobra.Command {
 					fmt.Fprintf(s.out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
 					for _, p := range d.Partitions {
 						if p.Missing {
-							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and what the transaction wrote there is lost: create the topic, and write it again\n", p.Topic, p.Partition)
+							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and the transaction's records there are lost: create the topic, and write them again\n", p.Topic, p.Partition)
 							continue
 						}
 						fmt.Fprintf(s.out, "  %s-%d\n", p.Topic, p.Partition)

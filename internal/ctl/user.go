@@ -15,7 +15,7 @@ import (
 
 func userCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "user", Short: "Create and delete users, who log in on SASL listeners"}, o)
+	cmd := connected(&cobra.Command{Use: "user", Short: "Create and delete the users of SASL listeners"}, o)
 	cmd.AddCommand(userList(o), userCreate(o), userDelete(o))
 	return cmd
 }

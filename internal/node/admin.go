@@ -123,8 +123,8 @@ func (i identities) mechanismsSet() bool {
 		layers(n.cfg, n.cfg.Static(), n.core.Load().metadata.Image()).IsSet(config.SASLMechanisms)
 }
 
-// Super implements admin.Identities. Until the node is ready, only those that it was started with
-// are super users.
+// Super implements admin.Identities. Until the node is ready, only the super users of its own
+// configuration count.
 func (i identities) Super(p auth.Principal) bool {
 	if b := i.broker(); b != nil {
 		return b.Super(p)

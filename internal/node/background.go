@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// busyLog is the age of an unfinished write of the write-ahead log from which on scrubbing and
+// busyLog is the age of an unfinished write of the write-ahead log at which scrubbing and
 // compaction leave the disk to others.
 const busyLog = 100 * time.Millisecond
 

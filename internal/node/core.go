@@ -67,9 +67,9 @@ type CoreConfig struct {
 	Fail func(error)
 	// Stage is called during the start with a description of each wait.
 	Stage func(waitingFor string)
-	// CleanerMemory is called when much has changed in the memory that stays in use for long: the
-	// sum of compaction's memory for keys and the partitions' memory for idempotent producers. It
-	// must not block.
+	// CleanerMemory is called after a large change of the long-lived memory: the sum of
+	// compaction's memory for keys and the partitions' memory for idempotent producers. It must not
+	// block.
 	CleanerMemory func(bytes int64)
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.

@@ -28,8 +28,8 @@ func (n *Node) CreateTopics(ctx context.Context, topics []controller.NewTopic) e
 	return errors.Join(append(errs, c.broker.AwaitTopics(ctx, index, names))...)
 }
 
-// Leader returns the node that leads a partition. It waits until that is one of which up returns
-// true. The node is ready.
+// Leader returns the node that leads a partition. It waits until up returns true for the leader.
+// The node is ready.
 func (n *Node) Leader(ctx context.Context, topic string, partition int32, up func(node int32) bool) (leader int32, err error) {
 	c, found := n.core.Load(), true
 	err = c.view.Await(ctx, func() bool {
@@ -57,7 +57,7 @@ func (n *Node) Kill() error {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	if n.kafka.server != nil {
-		_ = n.kafka.server.Shutdown(now) // that it cut connections is no error here
+		_ = n.kafka.server.Shutdown(now) // cut connections are not an error here
 	}
 	if n.client != nil {
 		_ = n.client.Close() // without it nothing is handed over

@@ -9,14 +9,14 @@ import (
 )
 
 const (
-	// healthAge is for how long a judgement about all partitions is used again. Any client may ask
-	// for /readyz, and a scrape asks for several of its figures.
+	// healthAge is how long the health of all partitions is cached. Any client may ask for /readyz,
+	// and a scrape asks for several of its figures.
 	healthAge = time.Second
 	// listedPartitions is how many partitions /readyz and /healthz name at most.
 	listedPartitions = 20
-	// watchInterval is how often the node looks whether its log should say that partitions suffer.
-	// It logs a state only after two checks in a row have found it, because elections and new
-	// topics are over by then.
+	// watchInterval is how often the node checks whether to log that partitions lack a replica or a
+	// leader. It logs a state only after two checks in a row have found it, because elections and
+	// new topics are over by then.
 	watchInterval = 5 * time.Second
 )
 
@@ -30,8 +30,8 @@ const (
 // partitionHealth is the last judgement about the partitions of the cluster.
 type partitionHealth struct{ remembered[cluster.Health] }
 
-// of returns how the partitions of the cluster are, as this node sees them. That may be a second
-// old.
+// of returns the health of the cluster's partitions, as this node sees it. The result may be a
+// second old.
 func (h *partitionHealth) of(c *Core) cluster.Health {
 	return h.get(c.env.Clock, healthAge, func() cluster.Health {
 		return cluster.Examine(c.view, c.cfg.ID(), c.metadata.Image(), listedPartitions)
@@ -44,8 +44,9 @@ func (n *Node) notes(names bool) string {
 	return n.certs.expired() + n.suffering(names)
 }
 
-// suffering says which partitions suffer, in lines for people, or only how many unless names is
-// true. It is empty if none does, or if this node knows nothing of the cluster yet.
+// suffering lists the partitions that lack a replica or a leader, in lines for people, or only
+// counts them unless names is true. It is empty if there are none, or if this node knows nothing of
+// the cluster yet.
 func (n *Node) suffering(names bool) string {
 	c := n.core.Load()
 	if c == nil {
@@ -70,8 +71,8 @@ func (n *Node) suffering(names bool) string {
 	return b.String()
 }
 
-// watchPartitions logs when partitions of the cluster begin to suffer, and when that is over, until
-// the node closes. That is one line for all of them, regardless of the cause.
+// watchPartitions logs when partitions of the cluster begin to lack a replica or a leader, and when
+// that is over, until the node closes. That is one line for all of them, regardless of the cause.
 func (n *Node) watchPartitions(c *Core) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()

@@ -53,8 +53,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 		}
 	}()
 	at := endpoints(c.cfg.Listeners(), func(l config.Listener) int32 {
-		// The cluster registers no node without a port. This one is held until the node serves
-		// clients on another, and registers that.
+		// The cluster registers no node without a port. This port is held until the node serves
+		// clients on another port, which it then registers.
 		bound, failed := net.Listen("tcp", l.Addr)
 		if failed != nil {
 			err = fmt.Errorf("kafka address %s: %w (another --kafka-addr)", l.Addr, failed)

@@ -86,5 +86,5 @@ func (c *Core) registerGroups(reg prometheus.Registerer) {
 	m.gauge("group_lags_left_out", "Pairs of a group and a topic without series of their lag, because there are too many.", func() float64 {
 		return float64(lags().left)
 	})
-	m.gauge("groups_memory_bytes", "About what the consumer groups coordinated here take: their members and their offsets.", func() float64 { return float64(c.coordinator.Memory()) })
+	m.gauge("groups_memory_bytes", "Approximate memory of the consumer groups coordinated here: their members and their offsets.", func() float64 { return float64(c.coordinator.Memory()) })
 }

@@ -55,8 +55,8 @@ func registerListener(reg prometheus.Registerer, subsystem, who string, l interf
 	}
 }
 
-// registerMetrics registers the metrics of the core's parts. health returns how the partitions of
-// the cluster are.
+// registerMetrics registers the metrics of the core's parts. health returns the health of the
+// cluster's partitions.
 func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.Health) {
 	m := metrics{reg: reg}
 	c.registerRaft(m)
@@ -86,7 +86,7 @@ func (c *Core) registerTransactions(m metrics) {
 // raftFigures are the sums over this node's replicas of Raft groups.
 type raftFigures struct {
 	terms                 uint64
-	led, metadata, fenced int // metadata is 1 if this node leads that
+	led, metadata, fenced int // metadata is 1 if this node leads the metadata
 	leaderKnown           int // 1 if some node leads the metadata, as far as this one knows
 }
 
@@ -148,8 +148,8 @@ func (c *Core) registerPartitions(m metrics, health func() cluster.Health) {
 		return func() float64 { return float64(value(c.partitions.Producers())) }
 	}
 	m.gauge("producers", "Idempotent producers that the partitions here remember.", producers(func(p partition.Producers) int64 { return p.Known }))
-	m.gauge("producers_memory_bytes", "About what is remembered of idempotent producers takes.", producers(func(p partition.Producers) int64 { return p.Bytes }))
-	m.gauge("producers_memory_limit_bytes", "What is remembered of idempotent producers may take before new ones are refused.", producers(func(p partition.Producers) int64 { return p.Limit }))
+	m.gauge("producers_memory_bytes", "Approximate memory for the state of idempotent producers.", producers(func(p partition.Producers) int64 { return p.Bytes }))
+	m.gauge("producers_memory_limit_bytes", "Memory for the state of idempotent producers at which new ones are refused.", producers(func(p partition.Producers) int64 { return p.Limit }))
 	m.counter("producers_expired_total", "Idempotent producers forgotten after producer.id.expiration.ms.", producers(func(p partition.Producers) int64 { return p.Forgotten }))
 	m.counter("producers_refused_total", "Batches of new idempotent producers refused for want of memory.", producers(func(p partition.Producers) int64 { return p.Refused }))
 }

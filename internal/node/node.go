@@ -164,7 +164,7 @@ func (n *Node) openDir() (err error) {
 	}
 	if n.lock, err = n.fs.Lock(filepath.Join(dir, lockName)); err != nil {
 		if errors.Is(err, vfs.ErrLocked) {
-			return fmt.Errorf("data directory %s is in use by another server: stop that one, or use another --data-dir", dir)
+			return fmt.Errorf("data directory %s is in use by another server: stop that server, or use another --data-dir", dir)
 		}
 		return fmt.Errorf("data directory %s: %w (name a writable directory with --data-dir)", dir, err)
 	}
@@ -222,7 +222,7 @@ func (n *Node) openLog() (err error) {
 		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, CacheBytes: l.WALCacheBytes, Checksum: record.Checksum,
 		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {
-			n.fail(fmt.Errorf("the log can't be written, and what it holds can't be trusted further: %w", err))
+			n.fail(fmt.Errorf("the log can't be written, and its contents can't be trusted further: %w", err))
 		},
 		OnPinned: func(group, index uint64) {
 			if c := n.core.Load(); c != nil {

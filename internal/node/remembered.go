@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// remembered keeps a figure that costs a look at every partition. Several metrics are parts of one
-// such figure, and any client may ask for them at any time.
+// remembered caches a figure that is computed from every partition. Several metrics are parts of
+// one such figure, and any client may ask for them at any time.
 type remembered[T any] struct {
 	mu    sync.Mutex // held while the figure is found
 	known bool
@@ -16,7 +16,7 @@ type remembered[T any] struct {
 	last  T
 }
 
-// get returns the figure of a moment that is younger than age, or else finds it.
+// get returns the cached figure if it is younger than age, and otherwise computes it.
 func (r *remembered[T]) get(clk clock.Clock, age time.Duration, find func() T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,8 +33,8 @@ func (c *Core) joinTransaction(req partition.JoinRequest, done func(number int64
 const (
 	// hangingInterval is how often a node looks for transactions that hang.
 	hangingInterval = time.Minute
-	// hangingGrace is how much longer than transaction.max.timeout.ms a transaction is open when it
-	// is looked at.
+	// hangingGrace is how much longer than transaction.max.timeout.ms a transaction must be open
+	// before it is checked.
 	hangingGrace = 5 * time.Minute
 )
 

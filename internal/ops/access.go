@@ -71,7 +71,7 @@ const errACLsOff = 54
 // ACLError adds the remedy if the error says that ACLs are off.
 func ACLError(err error, code int16) error {
 	if code == errACLsOff {
-		return errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs what they would refuse")
+		return errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would refuse")
 	}
 	return err
 }

@@ -56,7 +56,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		}
 		ports := config.ParsePorts(configs[config.NodePorts])
 		if len(ports) == 0 {
-			a.Note("Upgrade it, and run the command again.", "node %d does not say who may use its ports", n.ID)
+			a.Note("Upgrade it, and run the command again.", "node %d does not report the access to its ports", n.ID)
 		}
 		for _, p := range ports {
 			a.port(n.ID, p)

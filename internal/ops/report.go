@@ -139,7 +139,7 @@ func (o *Overview) Report() *Report {
 			up++
 			continue
 		}
-		j.bad(remedy{"Start it again. If it is gone for good, its replicas are made anew on other nodes after 15 minutes; then run:",
+		j.bad(remedy{"Start it again. If it is gone for good, its replicas are rebuilt on other nodes after 15 minutes; then run:",
 			Action{"cluster", "remove", fmt.Sprint(n.ID)}, RemoveNode, fmt.Sprint(n.ID)},
 			"node %d (%s) can't be reached", n.ID, n.Address)
 	}

@@ -211,7 +211,7 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 		if a := p.st.producers.get(pr.ProducerID); a == nil || a.epoch <= pr.Epoch {
 			return false, multiraft.ErrOverloaded // the later epoch is not committed yet
 		}
-		p.logger.Warn("a transaction had been ended here by hand when its coordinator did", "producer", pr.ProducerID, "commit", pr.Commit)
+		p.logger.Warn("a coordinator's marker came for a transaction that an operator had already ended here", "producer", pr.ProducerID, "commit", pr.Commit)
 		return false, nil
 	case pr.Epoch < known.epoch:
 		return false, fmt.Errorf("%w: a marker with epoch %d, the producer has %d", ErrInvalidProducerEpoch, pr.Epoch, known.epoch)

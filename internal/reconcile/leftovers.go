@@ -75,7 +75,7 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 		if dirs == nil {
 			var err error
 			if dirs, err = cfg.Partitions.Directories(); err != nil {
-				cfg.Logger.Error("can't find out whose logs are left over", "error", err)
+				cfg.Logger.Error("can't determine which replicas' logs are left over", "error", err)
 				return
 			}
 		}

@@ -97,7 +97,7 @@ func (l *Log) CutTail(offset int64) error {
 			return l.fail(err)
 		}
 	}
-	l.logger.Info("removed what lay behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
+	l.logger.Info("removed the data behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
 	return nil
 }
 

@@ -138,7 +138,7 @@ func (c *dirCheck) missing(file string, at int64, format string, args ...any) {
 func (c *dirCheck) ends(start, next int64) {
 	out := c.out
 	if i := slices.IndexFunc(out.Files, func(f FileReport) bool { return f.Torn >= 0 }); c.noPoint && i >= 0 {
-		c.missing(pointFile, 0, "it can't be read, so that what is cut off from byte %d of %s on may have been on disk", out.Files[i].Torn, filepath.Base(out.Files[i].File))
+		c.missing(pointFile, 0, "it can't be read, so the data cut off from byte %d of %s on may have been on disk", out.Files[i].Torn, filepath.Base(out.Files[i].File))
 	}
 	if next < 0 {
 		if c.flushed > out.Start {

@@ -97,7 +97,7 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 		return
 	}
 	if err := breakStalled(nc, extent.SentFor/2); err != nil {
-		s.log.Warn("a connection has no limit for what its client does not take", "remote", addr, "error", err)
+		s.log.Warn("a connection has no timeout for data that its client does not read", "remote", addr, "error", err)
 	}
 	c := newConn(s, l, addr, nc)
 	s.conns[c] = struct{}{}

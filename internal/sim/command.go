@@ -40,7 +40,7 @@ func Command() *cobra.Command {
 		Use:   "sim",
 		Short: "Test this build by simulating clusters under random faults, each repeatable from its seed",
 		Long: `sim runs clusters of this build's code on simulated machines: disks lose power, networks lose messages, clocks jump. Each seed
-is one simulated cluster. At its end, sim compares what clients were promised with what the replicas hold.
+is one simulated cluster. At its end, sim compares the promises to clients with the replicas' contents.
 
 The exit code is 0 only if no promise was broken, and if the runs included all the faults that they should test.`,
 		Args: cobra.NoArgs,

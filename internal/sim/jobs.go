@@ -33,7 +33,7 @@ func Work(in io.Reader, out io.Writer) error {
 		case err == io.EOF:
 			return nil
 		case err != nil:
-			return fmt.Errorf("what to run: %w", err)
+			return fmt.Errorf("reading the next run: %w", err)
 		}
 		if err := e.Encode(Run(Options{Seed: o.Seed, Power: o.Power, Brief: o.Brief})); err != nil {
 			return err

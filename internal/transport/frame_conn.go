@@ -48,7 +48,7 @@ func (s *session) openFrames(stream grpc.ClientStream, name, ticket string) (grp
 		})
 		stream = frameStream{stream, bufio.NewWriterSize(conn, coalesceChunk)}
 	} else if s.ctx.Err() == nil {
-		s.peer.log.Info("a peer takes no connection for frames, so they travel through gRPC, which is slower", "stream", name, "err", err)
+		s.peer.log.Info("a peer accepts no connection for frames, so they travel through gRPC, which is slower", "stream", name, "err", err)
 	}
 	var w frameWriter
 	empty, err := encodeEnvelopes(&w, nil)

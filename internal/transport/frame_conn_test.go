@@ -34,7 +34,7 @@ import (
 )
 
 // noFrames is the log message of a node that sends its frames through gRPC.
-const noFrames = "a peer takes no connection for frames"
+const noFrames = "a peer accepts no connection for frames"
 
 // arriveInOrder sends small and large messages on both streams, and checks that the peer gets all
 // of them in order.

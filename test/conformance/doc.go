@@ -7,7 +7,7 @@
 //
 //	script*.go   the requests: every API that Chronik advertises, in every version that both have, with valid and invalid input
 //	wire.go      a connection that sends one request at a time and reads the answer
-//	normal.go    turns an answer into a tree, in which names replace what differs between clusters (ids, addresses, times)
+//	normal.go    turns an answer into a tree, in which names replace ids, addresses and times of a cluster
 //	golden.go    the recorded answers, and the comparison
 //	allowed*.go  the intended differences
 //	outage.go    the same while one of three brokers is stopped

@@ -21,7 +21,7 @@ import (
 // PEM is a certificate and its private key, in PEM.
 type PEM struct{ Certificate, Key []byte }
 
-// clockSkew is how long before its making a certificate is valid, because clocks differ.
+// clockSkew is how long before its issue a certificate is valid, because clocks differ.
 const clockSkew = time.Hour
 
 // Authority issues certificates.

@@ -17,7 +17,7 @@ import (
 // comments.
 const RevokedFile = "revoked"
 
-// Revocations say for each subject until when its certificates must have been issued to be refused.
+// Revocations hold a time for each subject: its certificates issued before that time are refused.
 type Revocations map[string]time.Time
 
 // parseRevocations reads the content of a RevokedFile.
@@ -56,7 +56,7 @@ func Revoke(dir, name string) error {
 		text = append(text, '\n')
 	}
 	now := time.Now().Truncate(time.Second)
-	until := now.Add(-clockSkew) // from which a certificate is valid that is issued now
+	until := now.Add(-clockSkew) // the start of validity of a certificate issued now
 	text = fmt.Appendf(text, "%s CN=%s\n", until.UTC().Format(time.RFC3339), escape(name))
 	if err := os.WriteFile(path, text, 0o644); err != nil {
 		return err
@@ -80,5 +80,5 @@ func (r Revocations) check(c *x509.Certificate) error {
 	return nil
 }
 
-// Revoked returns an error if the file of revoked certificates has one.
+// Revoked returns an error if the file of revoked certificates lists the certificate.
 func (s *Store) Revoked(c *x509.Certificate) error { return s.Current().revoked.check(c) }

@@ -28,8 +28,8 @@ const (
 const checkInterval = time.Minute
 
 const (
-	// renewBefore is how long before its end a certificate is warned about, and warnAgain the time
-	// between two warnings.
+	// renewBefore is how long before its expiry a certificate is warned about, and warnAgain the
+	// time between two warnings.
 	renewBefore = 14 * 24 * time.Hour
 	warnAgain   = 24 * time.Hour
 )
@@ -58,7 +58,7 @@ type Store struct {
 
 	mu      sync.Mutex
 	read    [4][]byte // the content that was last read, used or not
-	warned  time.Time // when the end of the certificate in use was last warned about
+	warned  time.Time // when the expiry of the certificate in use was last warned about
 	changes []func()
 }
 

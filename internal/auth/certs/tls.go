@@ -90,7 +90,7 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 		return 0, err
 	}
 	// Two clusters with one authority must not get each other's nodes. A certificate without a
-	// cluster fits each, so that a running cluster can get such certificates node by node.
+	// cluster fits every cluster, so that a running cluster can get such certificates node by node.
 	if own, other := clusterOf(now.Leaf()), clusterOf(shown); own != "" && other != "" && own != other {
 		return 0, fmt.Errorf("the certificate of %q is for the cluster %s, and this node belongs to the cluster %s", shown.Subject.CommonName, other, own)
 	}

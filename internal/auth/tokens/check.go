@@ -39,8 +39,8 @@ func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrToken, fmt.Errorf(format, args...))
 }
 
-// Check checks a token at a time, and returns its user and its end. If none of the known keys has
-// signed it, Check waits until the keys are loaded again, unless that has just been done: the
+// Check checks a token at a time, and returns its user and its expiry. If none of the known keys
+// has signed it, Check waits until the keys are loaded again, unless that has just been done: the
 // provider may have a new key, also under the id of an old one.
 func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)

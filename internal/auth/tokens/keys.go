@@ -23,7 +23,7 @@ import (
 type Config struct {
 	// URL has the provider's keys: file:///path or https://host/path.
 	URL string
-	// Issuer must be that of a token, and one of Audience must be among those that it is for.
+	// Issuer must match a token's issuer, and one of Audience must be among the token's audiences.
 	Issuer   string
 	Audience []string
 	// UserClaim is the name of the claim that has the user's name.
@@ -50,7 +50,7 @@ const (
 	// unknownPause is the shortest time between two loadings because of unknown keys, which
 	// strangers can name too.
 	unknownPause = 10 * time.Second
-	// fileInterval is how often a file is read again at least.
+	// fileInterval is the longest time between two readings of a file.
 	fileInterval = time.Minute
 )
 

@@ -89,7 +89,7 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 	m := &Marks{fs: fsys, name: filepath.Join(dir, marksName), dir: id, rand: rand, log: log}
 	if err := m.read(); err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			log.Warn("the marks by which an old copy of the data directory is noticed can't be read: the node begins new ones", "file", m.name, "error", err)
+			log.Warn("can't read the marks that detect an old copy of the data directory: the node starts new ones", "file", m.name, "error", err)
 		}
 		m.state = marksState{Line: m.random(8)}
 	}
@@ -161,7 +161,7 @@ func (m *Marks) save(mark string) {
 	}
 	if err := m.write(&next); err != nil {
 		if !m.failed {
-			m.log.Warn("the marks by which an old copy of a data directory is noticed can't be written", "file", m.name, "error", err)
+			m.log.Warn("can't write the marks that detect an old copy of a data directory", "file", m.name, "error", err)
 		}
 		m.failed = true
 		m.mu.Lock()
@@ -249,5 +249,5 @@ func (m *Marks) Check(node int32, known string) error {
 	}
 	s.Refused, m.due = true, true
 	return fmt.Errorf("%w: node %d knows a later state of %s. Records that this node has acknowledged since are missing here, so it must not take part: "+
-		"give it an empty --data-dir and a new --node-id. If all nodes are being restored from copies, docs/backup.md says what to do", ErrOldCopy, node, filepath.Dir(m.name))
+		"give it an empty --data-dir and a new --node-id. If all nodes are being restored from copies, docs/backup.md has the steps", ErrOldCopy, node, filepath.Dir(m.name))
 }

@@ -1214,12 +1214,12 @@ func (x *AllocateProducerIDs) GetCount() int64 {
 	return 0
 }
 
-// ChangeUsers sets and removes credentials. What is removed has a user and a mechanism only.
+// ChangeUsers sets and removes credentials. A removal has a user and a mechanism only.
 type ChangeUsers struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Set    []*Credential          `protobuf:"bytes,1,rep,name=set,proto3" json:"set,omitempty"`
 	Remove []*Credential          `protobuf:"bytes,2,rep,name=remove,proto3" json:"remove,omitempty"`
-	// Random bytes for the salts of users who do not exist. Used if the cluster has none yet.
+	// Random bytes for the salts of unknown users. Used if the cluster has none yet.
 	Secret []byte `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The users are the first administrators, who become super users. There is one such command in the life of a cluster.
 	First bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
@@ -1727,7 +1727,7 @@ type Image struct {
 	// The data directories of nodes that were removed.
 	Retired [][]byte              `protobuf:"bytes,11,rep,name=retired,proto3" json:"retired,omitempty"`
 	Groups  []*Image_GroupConfigs `protobuf:"bytes,12,rep,name=groups,proto3" json:"groups,omitempty"`
-	// What follows is in images of format 2 only. Nodes that read format 1 would drop it.
+	// The fields below are in images of format 2 only. Nodes that read format 1 would drop them.
 	Credentials []*Credential `protobuf:"bytes,13,rep,name=credentials,proto3" json:"credentials,omitempty"`
 	Acls        []*ACL        `protobuf:"bytes,14,rep,name=acls,proto3" json:"acls,omitempty"`
 	// ChangeUsers.secret, and whether the first administrators were created.
@@ -4182,7 +4182,7 @@ func (x *AskChangeUsers_Change) GetEndLogin() *EndedLogin {
 	return nil
 }
 
-// Filter has Kafka's numbers too. What is missing matches everything.
+// Filter has Kafka's numbers too. A missing field matches everything.
 type AskDeleteACLs_Filter struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ResourceType  int32                  `protobuf:"varint,1,opt,name=resource_type,json=resourceType,proto3" json:"resource_type,omitempty"`

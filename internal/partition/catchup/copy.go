@@ -74,7 +74,7 @@ func (s *Stager) inUse(op string, err error) error {
 }
 
 func (s *Stager) removeRetired() error {
-	return s.failure("removing what was replaced by", s.cfg.Store.RemoveRetired())
+	return s.failure("removing the files replaced by", s.cfg.Store.RemoveRetired())
 }
 
 // takeState appends a part of the state. After the last part the attempt goes on with the records.

@@ -75,7 +75,7 @@ func (x *Frame) GetData() []byte {
 	return nil
 }
 
-// Node says who somebody is.
+// Node identifies a node.
 type Node struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// node_id is the configured number of the node, > 0.

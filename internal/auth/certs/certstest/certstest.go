@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 )
 
-// Authority is one that a test has made.
+// Authority is a certificate authority that a test has made.
 type Authority struct {
 	*certs.Authority
 	// PEM is its certificate.

@@ -75,7 +75,7 @@ func (p *Provider) Rotate() {
 	p.key = key
 }
 
-// Answer makes the provider answer something else than its keys; nil ends that.
+// Answer makes the provider answer something other than its keys; nil ends that.
 func (p *Provider) Answer(with http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
