@@ -18,7 +18,7 @@ type Access int
 
 // The values of Access.
 const (
-	// Everyone need not authenticate.
+	// Everyone admits clients without authentication.
 	Everyone Access = iota
 	// Users are the clients with a certificate, and the users of the cluster.
 	Users

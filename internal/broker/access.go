@@ -229,7 +229,7 @@ func (b *Broker) permitCluster(rc *RequestContext, op auth.Operation) (permit, e
 	return permit{}, kerr.ClusterAuthorizationFailed
 }
 
-// mayProduceIdempotently says whether the client may get a producer id: permission to write to any
+// mayProduceIdempotently says whether the client may get a producer id: permission to write to one
 // topic is enough (KIP-679).
 func (b *Broker) mayProduceIdempotently(rc *RequestContext) bool {
 	p := rc.policy

@@ -41,7 +41,7 @@ type Config struct {
 	Forwarder  Forwarder
 	Clock      clock.Clock
 	Logger     *slog.Logger
-	// Audit takes the refusals of clients; by default it writes to Logger.
+	// Audit logs refused requests and logins; by default it writes to Logger.
 	Audit *auth.Audit
 	// Tokens checks a token of OAUTHBEARER at a time, and returns whose it is and when it expires.
 	// Nil disables the mechanism.

@@ -34,7 +34,7 @@ func errorOf(line string) string {
 }
 
 // reasonIn returns the line of a server's log that says why the server has ended, "" if none does.
-// The lines before the position from belong to an earlier run.
+// from is the offset at which this run's lines begin.
 func reasonIn(log string, from int64) string {
 	f, err := os.Open(log)
 	if err != nil {

@@ -59,7 +59,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	if !slices.Equal(leaving, b.leaving) {
 		b.leaving, b.rested = leaving, time.Time{}
 	}
-	// An operator that orders moves has a goal, such as removing a node that is still there.
+	// An operator ordering moves has a goal, such as removing a node that is still there.
 	ordered := now.Sub(time.Unix(0, c.orderedAt.Load())) < c.cfg.ManualMovePause
 	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
 	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {

@@ -51,7 +51,7 @@ func (s *session) mayAct(c *consent) bool {
 	return true
 }
 
-// mustShow reports whether a command that is often harmless has to find out first its effects: the
+// mustShow reports whether a command that is often harmless must first work out its effects: the
 // change may lose records, or be only shown.
 func (c *consent) mustShow(s *session) bool { return c.given && !c.yes || !c.given && s.typed }
 

@@ -305,7 +305,7 @@ func (c *classicGroup) readSubscriptions() {
 	c.subscribed = topics
 }
 
-// checkDeleteOffsets returns an error if the group's offsets can't be deleted for any topic.
+// checkDeleteOffsets returns an error if the group allows no deletion of offsets at all.
 func (c *classicGroup) checkDeleteOffsets() error {
 	if c.state != Empty && c.protocolType != consumerProtocol {
 		return ErrNonEmptyGroup

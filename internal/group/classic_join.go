@@ -260,9 +260,9 @@ func (s *shard) answerJoin(g *group, m *member, done func(JoinResult, error)) {
 	})
 }
 
-// result returns a member's description of the present generation. If the leader is a static member
-// that was restarted, and its new member id is not committed yet, the others are told its earlier
-// id.
+// result returns the description of the present generation that a member gets. If the leader is a
+// static member that was restarted, and its new member id is not committed yet, the others are told
+// its earlier id.
 func (c *classicGroup) result(m *member) JoinResult {
 	r := JoinResult{Generation: c.generation, ProtocolType: c.protocolType, Protocol: c.protocol, Leader: c.leader, Member: m.id}
 	if l := c.members[c.leader]; l != nil && l.written != nil && c.unwrittenJoins == 0 && c.state == Stable {

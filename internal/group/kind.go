@@ -37,7 +37,7 @@ type kind interface {
 	// checkTransactional is the same for a member's commit in a transaction.
 	checkTransactional(s *shard, req *TxnCommitRequest) error
 	checkFetch(req *FetchRequest) error
-	// checkDeleteOffsets returns an error if offsets can't be deleted for any topic.
+	// checkDeleteOffsets returns an error if the group allows no deletion of offsets at all.
 	checkDeleteOffsets() error
 	// subscribes reports whether a member subscribes to the topic, or may do so.
 	subscribes(topic string) bool

@@ -18,7 +18,8 @@ import (
 // followers term and index (KindSleep). A follower that is not at that point, or has something to
 // do, answers with KindWake instead.
 //
-// While a group sleeps, no heartbeats show that the leader is gone. These replace them:
+// While a group sleeps, it has no heartbeats whose absence would show that the leader is gone.
+// These replace them:
 //   - Nodes send each other pulses. If those of a node stop, or its connection ends, all replicas
 //     wake that have a member of their group there, and followers of a leader there elect another
 //     one at once.

@@ -14,7 +14,7 @@ import (
 )
 
 // Kafka writes a producer snapshot beside each new segment: the state of the idempotent producers
-// as of the segment's base offset. Chronik does the same for operators that read these files with
+// as of the segment's base offset. Chronik does the same for operators reading these files with
 // Kafka's tools. It does not read them itself: a restart takes the producers from the checkpoint.
 //
 // The applier keeps the producers' state as of the entry in which a segment began, and a manager's

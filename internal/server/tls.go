@@ -83,7 +83,7 @@ func (s *Server) explain(err error) error {
 	return s.cfg.ExplainTLS(err)
 }
 
-// describe returns the handler's description of the connection.
+// describe returns the description of the connection that the handler gets.
 func (c *conn) describe() (auth.Connection, error) {
 	l := &c.listener.cfg
 	out := auth.Connection{Listener: l.Name, Protocol: l.Protocol, Local: c.socket.LocalAddr(), Remote: c.socket.RemoteAddr()}

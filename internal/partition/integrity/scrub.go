@@ -58,6 +58,6 @@ func (h *Health) scrubbed(out *segment.Scrubbed) {
 		h.cfg.Node.Repaired.Add(1)
 	}
 	if out.Timed || out.Summed {
-		h.cfg.Partition.MarkDirty() // the next flush writes down the segment's new summary
+		h.cfg.Partition.MarkDirty() // the next flush writes down the segment's checked times or sum
 	}
 }
