@@ -14,7 +14,7 @@ type Machine struct {
 }
 
 const (
-	// baseMemory is what a node needs besides what its limits bound: code, indexes, stacks.
+	// baseMemory is the memory that a node needs outside its limits: code, indexes, stacks.
 	baseMemory = 56 << 20
 	// everydayMemory is baseMemory and the garbage that waits to be collected.
 	everydayMemory = 80 << 20

@@ -216,8 +216,8 @@ func (c *Controller) answerTo(p *pending) func(error) {
 }
 
 // fill decides requests until the round's batch is full, and returns those that it decided and
-// those that are left. Requests that nobody waits for any more are dropped. A second attempt of a
-// request ends the round, because it may need the answer to the first one.
+// those that are left. Requests that their callers have abandoned are dropped. A second attempt of
+// a request ends the round, because it may need the answer to the first one.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
 	status, taken := c.status(), map[uuid.UUID]bool{}
 	for i, req := range queue {

@@ -23,7 +23,7 @@ type Usage struct {
 // Disk is the disk of a node, in bytes.
 type Disk struct{ Size, Free int64 }
 
-// Add replaces what is known by the nodes' reports of now. The rates follow from the difference to
+// Add replaces the figures by the nodes' current reports. The rates follow from the difference to
 // the reports before. A node whose report is nil keeps its last figures, because an unknown disk
 // would get any number of replicas.
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {

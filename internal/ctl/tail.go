@@ -47,7 +47,7 @@ func (r *reader) skipTails(ctx context.Context) {
 }
 
 // skipTail moves a partition's position behind one response that has no records, and reports
-// whether to ask for what follows.
+// whether to ask for the next one.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool) {
 	at, end := r.next[tp], r.ends[tp]
 	req := kmsg.NewPtrFetchRequest()

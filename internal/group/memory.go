@@ -2,9 +2,9 @@ package group
 
 import "github.com/chronik-go/chronik/internal/record"
 
-// About how many bytes of memory groups take in addition to what clients send: for each group, each
-// member with its session, each offset, each offset of a transaction that has not ended, and each
-// member id that was assigned and is not used yet.
+// About how many bytes of memory groups take in addition to the data that clients send: for each
+// group, each member with its session, each offset, each offset of a transaction that has not
+// ended, and each member id that was assigned and is not used yet.
 const (
 	groupBytes         = 1 << 10
 	memberBytes        = 512

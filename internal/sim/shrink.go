@@ -22,11 +22,11 @@ func allOf(r Result) []int {
 	return all
 }
 
-// shrinkRun finds the fewest faults with which a run still fails, by leaving out ever smaller
-// parts of them (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating
-// Failure-Inducing Input", 2002). Leaving out a fault also changes what the others draw, so that a
-// rare failure may disappear. Any violation counts as the same. shrinkRun stops after a number of
-// runs, or after some time, with the best result so far.
+// shrinkRun finds the fewest faults with which a run still fails, by leaving out ever smaller parts
+// of them (delta debugging: Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing
+// Input", 2002). Leaving out a fault also changes the others' random draws, so that a rare failure
+// may disappear. Any violation counts as the same. shrinkRun stops after a number of runs, or after
+// some time, with the best result so far.
 func shrinkRun(o Options, planned, runs int, patience time.Duration) (keep []int, used int) {
 	began := time.Now()
 	return shrink(planned, runs, func(only []int) bool {
