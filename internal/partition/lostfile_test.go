@@ -3,12 +3,16 @@ package partition
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
+	"path"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // loseFile restarts the first node without the file that holds an offset. The node leads again, and
@@ -203,5 +207,40 @@ func TestALostFileIsNoLogStartAfterACatchUp(t *testing.T) {
 			continue
 		}
 		c.agree()
+	}
+}
+
+// A replica has fetched compacted records. A power cut leaves its older recovery point, and the
+// repair of the file system removes one of the new files. Its records must not pass for compacted.
+func TestALostFileBehindTheRecoveryPointIsNoticed(t *testing.T) {
+	c := compactedCluster(t)
+	l, f := c.nodes[0], c.nodes[1]
+	for range 120 {
+		c.write(fmt.Sprint(l.p.HighWatermark()), make([]byte, 100))
+		c.write("k", nil)
+	}
+	c.advance(10 * time.Second)
+	l.clean()
+	point := path.Join(f.p.current().Dir(), "recovery-point")
+	older, err := vfs.ReadFile(f.fs, point, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	snap, r := c.stage(1, 0)
+	c.fetched(r)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	want := f.values()
+	name, _ := f.position(101)
+	f.down(1, true)
+	if err := errors.Join(vfs.WriteFileAtomic(f.fs, point, older), f.fs.Remove(name)); err != nil {
+		t.Fatal(err)
+	}
+	f.open()
+	f.scrub()
+	c.advance(time.Minute)
+	if got := f.values(); !maps.Equal(got, want) || len(f.p.Damage()) > 0 {
+		t.Errorf("%d of %d records are left; damage: %+v", len(got), len(want), f.p.Damage())
 	}
 }

@@ -275,7 +275,7 @@ func (r *recovery) checkSummaries() error {
 	l.summaries = found.entries
 	flushed := r.durable
 	if r.hasPoint() {
-		flushed = r.point.base
+		flushed = max(flushed, r.point.base) // a power cut may leave an older point
 	}
 	for i, s := range l.segs {
 		x, ok := found.of(s.base)
