@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/multiraft/leadership"
+	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -23,6 +24,8 @@ import (
 //  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log.
 //  4. While a member's node is away, entries are synced, so that the next election does not need
 //     it.
+//  5. Entries are also synced while a member's node runs an earlier release. Such a node counts no
+//     doubtful vote, so no election could end if it had the longest log.
 //
 // Entries are therefore lost only if all replicas that had them have forgotten them.
 
@@ -64,11 +67,17 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 		}
 	}
 	for _, m := range r.Members() {
-		if m.Replica != r.id && r.shard.peers[m.Node] != leadership.Alive {
+		if m.Replica != r.id && !r.shard.mayCacheWith(m.Node) {
 			return 0
 		}
 	}
 	return d
+}
+
+// mayCacheWith says whether another member's node allows cached entries (rules 4 and 5 above).
+func (sh *shard) mayCacheWith(node int32) bool {
+	version := sh.svc.cfg.PeerVersion
+	return sh.peers[node] == leadership.Alive && version != nil && version(node) >= transport.CachingVersion
 }
 
 // tell adds the term that this replica may have forgotten to its responses, as their RejectHint. A

@@ -53,6 +53,9 @@ const (
 	// ConsoleVersion is the first version whose nodes answer the requests of another node's
 	// console.
 	ConsoleVersion = 3
+	// CachingVersion is the first version whose nodes know the votes of replicas that may have
+	// lost cached entries.
+	CachingVersion = 3
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20
