@@ -106,6 +106,7 @@ func (r *replay) lacks(rec *record) (bool, error) {
 	_ = f.Close() // it was only read
 	if err != nil || !sound {
 		probeUnwritten.Reached()
+		r.lacking = name
 		return !sound, err
 	}
 	r.unsynced = append(r.unsynced, unsyncedData{name, c})
@@ -202,7 +203,7 @@ func (g *Group) checkPlaced() error {
 
 // leftExtents returns the paths of the extents in the log's directory: those with live entries, and
 // the others. It is called after build.
-func (r *replay) leftExtents() (live, unneeded []string, err error) {
+func (r *replay) leftExtents() (live []string, unneeded []leftover, err error) {
 	l := r.log
 	names, err := l.opt.FS.List(l.opt.Dir)
 	if err != nil {
@@ -221,55 +222,79 @@ func (r *replay) leftExtents() (live, unneeded []string, err error) {
 		if number, ok := extent.ParseName(name); ok && needed[number] {
 			live = append(live, path)
 		} else if ok {
-			unneeded = append(unneeded, path)
+			unneeded = append(unneeded, leftover{path, path != r.lacking})
 		}
 	}
 	return live, unneeded, nil
 }
 
-// checkRoom returns an error if the disk has no space for the copies that emptyExtents makes.
-// Without this check the start would fail while it copies, and each attempt would use up more of
-// the space that is left. The unneeded extents are removed before the copies are made.
-func (l *Log) checkRoom(unneeded []string) error {
-	var need int64
+// leftover is a file of an earlier process that the log does not need.
+type leftover struct {
+	path string
+	// early: a replay has the same result without the file. Other files must stay until the new log
+	// file is durable.
+	early bool
+}
+
+// beginBytes is the space that a start needs for the new log file and its first zeros.
+const beginBytes = 2 * zeroChunk
+
+// room returns how many bytes a start needs, and how many the disk and the spare files have.
+func (l *Log) room() (need, free int64) {
 	for _, g := range l.groups {
 		if g.hasPlaced() {
 			need += g.liveBytes(math.MaxInt64)
 		}
 	}
-	if need == 0 {
-		return nil
-	}
+	need += need/8 + beginBytes // with the log's own bytes
 	space, err := l.opt.FS.FreeSpace(l.opt.Dir)
-	free := int64(space)
+	if err != nil {
+		return need, need // the writes find out
+	}
+	free = int64(space)
 	for _, spare := range l.files.spares {
 		if info, err := l.opt.FS.Stat(spare); err == nil {
 			free += min(info.Allocated, l.opt.FileBytes)
 		}
 	}
-	if free >= 2*zeroChunk { // the new log file comes before the removals
-		for _, path := range unneeded {
-			if info, err := l.opt.FS.Stat(path); err == nil && info.Links == 1 {
-				free += info.Allocated
-			}
-		}
-	}
-	need += need/8 + 2*zeroChunk // the log's own bytes, and the zeros ahead of them
-	if err != nil || free >= need {
-		return nil // if the free space is not known, emptyExtents finds out
-	}
-	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, and the disk of %s has %d MiB free; make room on it: %w",
-		need>>20+1, l.opt.Dir, free>>20, syscall.ENOSPC)
+	return need, free
 }
 
-// emptyExtents copies the live entries that are in extents into the log, and removes the log's
-// names for all extents. The new log file must be durable by then: otherwise a block whose extent
-// is gone would not count as an unfinished write.
-func (l *Log) emptyExtents(live, unneeded []string) error {
+// makeRoom is for a disk with less free space than the start needs. It removes early leftovers
+// until the new log file has space. emptyExtents removes the others before it copies entries.
+// makeRoom returns an error if the copies would still not fit. Without this check the start would
+// fail while it copies, and each attempt would use up more of the space that is left.
+func (s *fileSet) makeRoom(left []leftover, need, free int64) error {
+	var later int64
+	for _, x := range left {
+		info, err := s.fs.Stat(x.path)
+		if err != nil || info.Links != 1 {
+			continue
+		}
+		if x.early && free < beginBytes && s.discard(x.path) == nil {
+			free += info.Allocated
+		} else {
+			later += info.Allocated
+		}
+	}
+	if free >= beginBytes {
+		free += later
+	}
+	if free >= need || need == beginBytes { // without copies, begin finds out, and may need less
+		return nil
+	}
+	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, and the disk of %s has %d MiB free; make room on it: %w",
+		need>>20+1, s.dir, free>>20, syscall.ENOSPC)
+}
+
+// emptyExtents removes the leftovers, copies the live entries that are in extents into the log, and
+// removes the log's names for those extents. The new log file must be durable by then: otherwise a
+// block whose extent is gone would not count as an unfinished write.
+func (l *Log) emptyExtents(live []string, unneeded []leftover) error {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
-	for _, path := range unneeded {
-		l.noteUnremoved(l.files.discard(path))
+	for _, x := range unneeded {
+		l.noteUnremoved(l.files.discard(x.path))
 	}
 	for _, id := range l.Groups() {
 		g := l.groups[id]

@@ -120,3 +120,105 @@ func TestAStartUsesTheSpaceOfExtentsThatAreNotNeeded(t *testing.T) {
 		l.Close()
 	}
 }
+
+// The next log file is prepared when the node is killed, and then the disk fills. That file is
+// empty, and has all the space that the start needs.
+func TestAStartUsesTheSpaceOfThePreparedFile(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		disk := vfs.NewMem(1)
+		o := simOptions(disk)
+		o.FileBytes, o.MaxBytes = 8<<20, 32<<20
+		l := mustOpen(t, o)
+		g, err := l.Create(1, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.Append(Write{Group: 1, Entries: entries(2, 6, 1, 1<<20), Sync: true})
+		drain(l)
+		l.Checkpoint(1, Checkpoint{Index: 6, Term: 1}, nil)
+		if busy {
+			g.SetPlacer(allKept(1 << 30))
+		}
+		l.Append(Write{Group: 1, Entries: entries(7, 8, 1, 1<<20), Sync: true})
+		drain(l)
+		for l.StepBackground() {
+		}
+		if !l.Stats().Reserve {
+			t.Fatal("no file is prepared")
+		}
+		disk.Kill()
+		disk.SetCapacity(disk.Used())
+		if l, err = Open(o); err != nil {
+			t.Errorf("busy %v: %v", busy, err)
+			continue
+		}
+		checkEntries(t, l.Group(1), entries(7, 8, 1, 1<<20))
+		l.Close()
+	}
+}
+
+// The disk is full to the last byte, and an old file waits to be written over.
+func TestAStartOnAFullDiskUsesTheSpaceOfAnOldFile(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := simOptions(disk)
+	o.FileBytes, o.MaxBytes = 1<<20, 32<<20
+	l := mustOpen(t, o)
+	g, err := l.Create(1, firstState(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.SetPlacer(allKept(1 << 30))
+	l.Append(Write{Group: 1, Entries: entries(2, 3, 1, 1<<20), Sync: true})
+	drain(l)
+	oldFile(t, disk, "/data/old.log", 10<<20)
+	if !l.Reuse("/data/old.log", time.Time{}) {
+		t.Fatal("the old file is not taken")
+	}
+	disk.Kill()
+	disk.SetCapacity(disk.Used())
+	l = mustOpen(t, o)
+	defer l.Close()
+	checkEntries(t, l.Group(1), entries(2, 3, 1, 1<<20))
+}
+
+// A start removes leftovers before its new file is durable, and is stopped at each of its writes.
+// The extent that shows the last block to be unfinished must outlive that.
+func TestAStartOnAFullDiskKeepsTheExtentOfAnUnfinishedWrite(t *testing.T) {
+	for skip := 0; ; skip++ {
+		disk := vfs.NewMem(1)
+		o := simOptions(disk)
+		o.FileBytes, o.MaxBytes = 128<<10, 1<<20
+		l := mustOpen(t, o)
+		g, err := l.Create(1, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		drain(l)
+		g.SetPlacer(allKept(1 << 30))
+		l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 8<<10)})
+		drain(l)
+		oldFile(t, disk, "/data/old.log", 3<<20)
+		if !l.Reuse("/data/old.log", time.Time{}) {
+			t.Fatal("the old file is not taken")
+		}
+		torn := g.extent.Name()
+		disk.Kill()
+		if err := disk.FlipBit(torn, 100, 0); err != nil {
+			t.Fatal(err)
+		}
+		disk.SetCapacity(disk.Used())
+		fault := disk.Inject(vfs.Fault{Ops: vfs.OpChanges, Skip: skip, Count: -1})
+		_, _ = Open(o) // it fails, or the kill ends it
+		fired := fault.Fired()
+		fault.Remove()
+		disk.Kill()
+		l = mustOpen(t, o)
+		if g := l.Group(1); g.Damage() != nil || g.LastIndex() != 1 {
+			t.Fatalf("after %d changes: last entry %d, %+v", skip, g.LastIndex(), g.Damage())
+		}
+		l.Close()
+		if fired == 0 {
+			return
+		}
+	}
+}
