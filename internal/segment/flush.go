@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"hash/crc32"
 	"path/filepath"
 
@@ -160,7 +161,7 @@ type segmentWork struct {
 	log, index bool // which of its files
 	size       int64
 
-	indexSize, timesSize int64
+	indexFile, timesFile indexFile
 }
 
 // flush makes the batches durable that were appended before the call. all includes the active
@@ -214,7 +215,7 @@ func (l *Log) unsyncedLocked(all bool) (work []segmentWork) {
 	for i, s := range l.segs {
 		active := i == len(l.segs)-1
 		s.ownLocked()
-		w := segmentWork{s: s, log: s.dirty, size: s.size, indexSize: s.index.size, timesSize: s.times.size}
+		w := segmentWork{s: s, log: s.dirty, size: s.size, indexFile: s.index, timesFile: s.times}
 		w.index = s.indexUnsynced() && (!active || all || s.size-s.syncedAt >= l.files.limits.IndexSyncBytes)
 		if w.log || w.index {
 			s.dirty = false
@@ -252,7 +253,7 @@ func (l *Log) pointLocked() recoveryPoint {
 // that are not on disk.
 func (l *Log) writeOut(w *flushWork) error {
 	for _, s := range w.segments {
-		if err := l.syncSegment(s, &w.point); err != nil {
+		if err := l.syncSegment(s, w); err != nil {
 			return err
 		}
 	}
@@ -295,9 +296,10 @@ func (l *Log) writeOut(w *flushWork) error {
 	return l.point.sync()
 }
 
-// syncSegment syncs one segment's files. None of them can have been deleted since the flush began,
-// because RemoveBelow and Flush exclude each other.
-func (l *Log) syncSegment(w segmentWork, point *recoveryPoint) error {
+// syncSegment syncs one segment's files for the flush f. None of them can have been deleted since
+// the flush began, because RemoveBelow and Flush exclude each other. But a reader may have replaced
+// the index files (setIndexHeld).
+func (l *Log) syncSegment(w segmentWork, f *flushWork) error {
 	s := w.s
 	if w.log {
 		if err := s.log.sync(); err != nil {
@@ -307,20 +309,25 @@ func (l *Log) syncSegment(w segmentWork, point *recoveryPoint) error {
 	if !w.index {
 		return nil
 	}
-	if err := s.index.sync(); err != nil {
-		return err
-	}
-	if err := s.times.sync(); err != nil {
-		return err
+	err := w.indexFile.sync()
+	if err == nil {
+		err = w.timesFile.sync()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.index.synced, s.index.crc = w.indexSize, s.index.nextCRC
-	s.times.synced, s.times.crc = w.timesSize, s.times.nextCRC
+	if s.index.slot != w.indexFile.slot && (err == nil || errors.Is(err, errNotExist)) {
+		f.newNames = true // the new files were synced before they got their names
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.index.synced, s.index.crc = w.indexFile.size, s.index.nextCRC
+	s.times.synced, s.times.crc = w.timesFile.size, s.times.nextCRC
 	s.syncedAt = w.size
-	if point.base == s.base {
-		point.index.synced, point.index.crc = w.indexSize, 0
-		point.times.synced, point.times.crc = w.timesSize, 0
+	if point := &f.point; point.base == s.base {
+		point.index.synced, point.index.crc = w.indexFile.size, 0
+		point.times.synced, point.times.crc = w.timesFile.size, 0
 	}
 	return nil
 }

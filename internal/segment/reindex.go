@@ -115,29 +115,44 @@ func (l *Log) setIndex(s *segment, x indexer, size int64) error {
 }
 
 // setIndexHeld is setIndex for a caller that holds appendMu. If the disk is full, the entries stay
-// in memory, so that the segment can be read. The next start makes the files.
+// in memory, so that the segment can be read. The old files go, and the next start makes new ones.
+// Flush and RemoveBelow may run meanwhile.
 func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 	index, times := x.encode()
-	err := replaceFile(l.files.fs, s.index.path(), index)
+	oldIndex, oldTimes := s.index.slot, s.times.slot
+	err := replaceFile(l.files.fs, oldIndex.path(), index)
 	if err == nil {
-		err = replaceFile(l.files.fs, s.times.path(), times)
+		err = replaceFile(l.files.fs, oldTimes.path(), times)
 	}
 	if err != nil && !DiskFull(err) {
 		return err
 	}
-	s.index.forget()
-	s.times.forget()
+	written := err == nil
+	l.mu.Lock()
+	deleted := s.gone
+	if !deleted {
+		s.newIndexSlots(l)
+		s.setSynced(x, size)
+		l.newNames = true
+		if !written {
+			s.indexer.entries, s.indexer.times, s.hasIndex = x.entries, x.times, false
+			s.index.setSynced(0)
+			s.times.setSynced(0)
+		}
+	}
+	l.mu.Unlock()
+	oldIndex.forget() // only now, so that a user who finds the file gone also finds the new slot
+	oldTimes.forget()
+	if deleted || !written {
+		for _, name := range []string{oldTimes.name(), oldIndex.name()} {
+			if err := errors.Join(l.removeFile(name), l.removeFile(name+tmpExt)); err != nil {
+				return err
+			}
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.newIndexSlots(l)
-	waiting := x
-	s.setSynced(x, size)
-	if err != nil {
-		s.indexer.entries, s.indexer.times, s.hasIndex = waiting.entries, waiting.times, false
-		s.index.setSynced(0)
-		s.times.setSynced(0)
-	}
-	s.exactTimes = true
+	s.exactTimes = true // a recovery point may say so once the old time index is gone
 	l.newNames, l.pointCurrent = true, false
 	return nil
 }
