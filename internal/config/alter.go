@@ -45,7 +45,7 @@ func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]strin
 	}
 	for _, op := range ops {
 		d := Brokers.index[op.Name]
-		if d.Inert && op.Kind == OpDelete {
+		if d.lenient() && op.Kind == OpDelete {
 			continue // Kafka's tools remove configs that they have not set
 		}
 		if err := d.fixed(op.Name, next[op.Name]); err != nil {

@@ -100,13 +100,16 @@ func brokerDefs() []*Def {
 		}
 	}
 	for _, d := range defs {
-		if k, ok := kafka[d.Name]; ok && (d.Inert || strings.HasPrefix(d.Name, "log.flush.")) {
-			// Accept all that Kafka accepts. A value that the topic config refuses is passed over.
+		if k, ok := kafka[d.Name]; ok && d.lenient() {
 			d.ReadOnly, d.Min, d.Max, d.OneOf = !k.dynamic, k.Min, k.Max, k.OneOf
 		}
 	}
 	return defs
 }
+
+// lenient says whether a broker config accepts all that Kafka accepts, because it has no effect, or
+// had none in an earlier release. A value that the topic config refuses is passed over.
+func (d *Def) lenient() bool { return d.Inert || strings.HasPrefix(d.Name, "log.flush.") }
 
 // unlimitedOrSome refuses a retention of 0, which deletes all records at once: a topic may have it,
 // but it must not be the default of all topics.

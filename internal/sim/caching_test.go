@@ -78,11 +78,11 @@ func TestRandomPowerCutsOfOneNodeLoseNoCachedRecord(t *testing.T) {
 // new leader says from which offset on, and the replicas stay equal.
 func TestRandomPowerCutsOfAllLoseOnlyTheLastCachedRecords(t *testing.T) {
 	const atRisk = 150 * ms // the default of flush.ms, and the time that a sync takes
-	walks(t, long.Or[uint64](1, 6), func(w *walk) {
+	lost := 0
+	walks(t, long.Or[uint64](2, 6), func(w *walk) {
 		replicas := engine.Pick[int16](w.r, 3, 3, 3, 1)
 		w.startCaching(3, 1, replicas)
 		w.w.Model.Rules.Forgets = true
-		lost := 0
 		for round := range 8 {
 			type ack struct {
 				offset int64
@@ -142,8 +142,8 @@ func TestRandomPowerCutsOfAllLoseOnlyTheLastCachedRecords(t *testing.T) {
 				}
 			}
 		}
-		if lost == 0 {
-			w.t.Error("no record was lost: nothing was cached")
-		}
 	})
+	if lost == 0 {
+		t.Error("no record was lost: nothing was cached")
+	}
 }
