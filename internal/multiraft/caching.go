@@ -22,10 +22,12 @@ import (
 //  2. The replica's vote is doubtful for a candidate without an entry of a later term. Such a
 //     candidate may lack forgotten entries, whereas the leader of a later term had them all.
 //  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log.
-//  4. While a member's node is away, entries are synced, so that the next election does not need
-//     it.
+//  4. While a member's node is away or the members change, entries are synced, so that the next
+//     election does not need all voters (allCanVote).
 //  5. Entries are also synced while a member's node runs an earlier release. Such a node counts no
 //     doubtful vote, so no election could end if it had the longest log.
+//  6. A leader syncs before it offers a snapshot. The follower's state machine keeps the data that
+//     it fetches, even if the snapshot is never installed.
 //
 // Entries are therefore lost only if all replicas that had them have forgotten them.
 
@@ -35,7 +37,8 @@ const uncleanAfter = 10
 
 // caching is a replica's part in this. Only the shard uses it.
 type caching struct {
-	sm Cacher // nil: all entries are synced
+	sm   Cacher // nil: all entries are synced
+	used bool   // this process has given the log a cached write
 
 	preVotes, votes ballots
 	waitingSince    uint64 // the tick, plus 1, of the first doubtful vote since the last leader; 0: none
@@ -66,12 +69,45 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 			return 0
 		}
 	}
-	for _, m := range r.Members() {
-		if m.Replica != r.id && !r.shard.mayCacheWith(m.Node) {
-			return 0
+	if !allCanVote(r) {
+		return 0
+	}
+	c.used = true
+	return d
+}
+
+// allCanVote says whether an election that needs all voters could succeed. A node has two members
+// while a damaged or lost replica is replaced, and that replica never votes again. During a change
+// of members, the voter with the longest log may not know yet that it can campaign.
+func allCanVote(r *Replica) bool {
+	if cs := r.confs.last(); len(cs.Learners) > 0 || len(cs.VotersOutgoing) > 0 {
+		return false
+	}
+	members := r.Members()
+	for i, m := range members {
+		away := m.Replica != r.id && !r.shard.mayCacheWith(m.Node)
+		if away || slices.ContainsFunc(members[:i], func(o Member) bool { return o.Node == m.Node }) {
+			return false
 		}
 	}
-	return d
+	return true
+}
+
+// holdsSnapshot returns true if m offers a snapshot that may cover cached entries. It sends m once
+// they are durable.
+func (c *caching) holdsSnapshot(r *Replica, m *raftpb.Message) bool {
+	if m.Type != raftpb.MsgSnap || !c.used {
+		return false
+	}
+	offer := []raftpb.Message{*m}
+	r.svc.cfg.Log.Append(wal.Write{Group: r.logID, Sync: true, Done: func(err error) {
+		if err != nil {
+			r.logRefused(err)
+			return
+		}
+		r.deliver(offer)
+	}})
+	return true
 }
 
 // mayCacheWith says whether another member's node allows cached entries (rules 4 and 5 above).

@@ -35,7 +35,7 @@ type cachedCluster struct {
 	fenced              map[int32]error
 }
 
-func newCachedCluster(t *testing.T) *cachedCluster {
+func newCachedCluster(t *testing.T, opts ...func(*cluster)) *cachedCluster {
 	c := &cachedCluster{cacher: &cacheAll{}, fenced: map[int32]error{}}
 	c.cluster = newCluster(t, 3, func(base *cluster) {
 		base.cacher = c.cacher
@@ -43,6 +43,9 @@ func newCachedCluster(t *testing.T) *cachedCluster {
 			id := cfg.NodeID
 			cfg.PeerVersion = func(int32) uint32 { return transport.CachingVersion }
 			cfg.OnFence = func(_ *Replica, err error) { c.fenced[id] = err }
+		}
+		for _, o := range opts {
+			o(base)
 		}
 	})
 	for _, id := range c.order {
@@ -230,5 +233,56 @@ func TestEntriesAreSyncedBesideAnEarlierRelease(t *testing.T) {
 		}
 		c.mustPropose(c.leader(), "later")
 		c.expect("synced", cached, "later")
+	}
+}
+
+// A damaged voter on a running node never votes again. So an election must not need all voters
+// while it is being replaced, nor during another change of members.
+func TestEntriesAreSyncedWhileAReplicaIsReplacedOrAdded(t *testing.T) {
+	for _, replaced := range []bool{true, false} {
+		c := newCachedCluster(t)
+		c.cut = func(from, to int32, env *transport.Envelope) bool {
+			return env.Kind != transport.KindPulse && (from == c.without || to == c.without)
+		}
+		if replaced {
+			for _, id := range c.order {
+				c.replica(id).SetMembers(append(c.members(), Member{Replica: 99, Node: c.without}))
+			}
+		} else {
+			c.change(c.lead, raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 99}}})
+			c.tick(2)
+		}
+		c.mustPropose(c.lead, "later")
+		c.killProcess(c.lead)
+		c.restart(c.lead)
+		c.mustPropose(c.leader(), "last")
+	}
+}
+
+// A follower keeps the records that it has fetched for a snapshot, even if it never installs that.
+// So no power cut may give their offsets to other records.
+func TestASnapshotCoversNoEntryThatTheLeaderCanForget(t *testing.T) {
+	c := newCachedCluster(t, smallLog)
+	c.cut = func(_, to int32, env *transport.Envelope) bool {
+		return to == c.without && env.Kind != transport.KindPulse
+	}
+	c.outgrowFrom(c.lead, c.replica(c.without).commit.Load()+1)
+	c.mustPropose(c.lead, cached)
+	c.mustPropose(c.lead, cached)
+	var offered uint64
+	c.cut = func(_, _ int32, env *transport.Envelope) bool {
+		if s := env.Raft.Snapshot; s != nil {
+			offered = s.Metadata.Index
+		}
+		return offered != 0
+	}
+	for i := 0; offered == 0 && i < 2*snapshotTimeout; i++ {
+		c.tick(1)
+	}
+	c.nodes[c.lead].down = true
+	c.nodes[c.lead].fs.CrashWith(vfs.LoseUnsynced())
+	c.restart(c.lead)
+	if last := c.nodes[c.lead].log.Group(testGroup).LastIndex(); offered == 0 || last < offered {
+		t.Errorf("the leader has offered a snapshot at %d, and its log now ends at %d", offered, last)
 	}
 }
