@@ -45,3 +45,50 @@ func TestOnlyPlainRecordsOfTopicsWithWriteCachingAreCached(t *testing.T) {
 		}
 	}
 }
+
+// forgetAndRefill has the leader, node 0, lose its last n batches in a power cut. It then leads
+// again, and commits as many other batches as again says.
+func (c *cluster) forgetAndRefill(n, again int) {
+	c.nodes[0].down(0, false)
+	c.log = c.log[:len(c.log)-n]
+	c.nodes[0].open()
+	c.elect(0, false)
+	for range again {
+		c.send(batchSpec{records: 3, value: "new"})
+		c.propose(false)
+		c.commit()
+		c.leader.apply()
+	}
+}
+
+// After an unclean election, a follower may have fetched records that the new leader lacks.
+func TestFetchedRecordsThatTheOthersHaveLostAreNotInstalled(t *testing.T) {
+	for _, again := range []int{1, 2, 3} {
+		c := newCluster(t, 2, nil)
+		c.nodes[0].holdCP = true
+		c.elect(0, false)
+		c.fill(10)
+		_, r := c.stage(1, 0)
+		c.fetched(r)
+		c.forgetAndRefill(2, again)
+		snap, r := c.stage(1, 0)
+		c.fetched(r)
+		if err := c.nodes[1].install(snap); err != nil {
+			t.Fatal(err)
+		}
+		c.agree()
+	}
+}
+
+func TestSumsOfEntriesThatWereLostAreNotCompared(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.nodes[0].holdCP = true
+	c.elect(0, false)
+	c.fill(10)
+	c.advance(30 * time.Second) // the leader tells its sums
+	c.forgetAndRefill(2, 2)
+	c.nodes[1].apply()
+	if h := c.nodes[1].m.Health(); h.Unequal != 0 {
+		t.Errorf("equal replicas count as unequal: %+v", h)
+	}
+}

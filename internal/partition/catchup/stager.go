@@ -276,9 +276,11 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	a.start = max(a.start, a.target.Start) // the source may have said since that its log starts later
 	if !a.full && end >= a.start {
 		// The delta begins with this replica's last batch. If the leader has the same batch there,
-		// all earlier records are the same, too.
-		if a.next, a.verify = end, end > a.start && end < a.target.End; a.verify {
-			a.next = end - 1
+		// all earlier records are the same, too. Even if nothing is missing, the batches of an
+		// earlier attempt are compared: after an unclean election the leader may have others.
+		last := min(end, a.target.End)
+		if a.next, a.verify = end, last > a.start && a.target.End > s.cfg.Partition.HighWatermark(); a.verify {
+			a.next = last - 1
 		}
 		s.cfg.Logger.Info("catching up by delta", "from", end, "to", a.target.End, "leader", a.source.Node)
 		return nil

@@ -44,6 +44,7 @@ type Prover struct {
 	recent    recentPoints
 	toldAt    uint64    // applied index at which this leader sent its points last
 	expecting []Point   // a leader's points at indexes that this follower has yet to apply
+	expectsOf uint64    // that leader's term
 	questions []request // a leader's ranges that are to be read
 	adopt     *Message  // a leader's correction of the running sum
 	stretches []stretch
@@ -95,7 +96,9 @@ func (x *Prover) compareExpected(at Point) {
 	leaders := x.expecting[i]
 	x.expecting = slices.Delete(x.expecting, i, i+1)
 	x.expected.Store(len(x.expecting) > 0)
-	x.compare(leaders, at)
+	if x.expectsOf == x.cfg.Partition.Raft().Status().Term { // a later leader may have lost cached entries
+		x.compare(leaders, at)
+	}
 }
 
 // compare is a follower's comparison of the leader's point with its own. mu is held, and the
@@ -204,7 +207,7 @@ func (x *Prover) reportDiverged(from, to int64) {
 // takePoints compares a leader's points with this replica's, and keeps those that it has yet to
 // reach. mu is held.
 func (x *Prover) takePoints(points []Point) {
-	x.expecting = x.expecting[:0]
+	x.expecting, x.expectsOf = x.expecting[:0], x.cfg.Partition.Raft().Status().Term
 	for _, leaders := range points {
 		if own, ok := x.recent.at(leaders.Index); ok {
 			x.compare(leaders, own)
