@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
@@ -131,8 +132,46 @@ func droppedError(err error) error {
 	return ErrNotCoordinator
 }
 
-// AppendAll writes several batches (see Split). All functions are called with the shard's lock
-// held:
+// AppendInOrder writes records that depend on the ones before them. It splits them, and writes each
+// batch after the one before is committed. So the log gets all records, or only the first ones.
+// Other writes may come between two batches. One of two functions is called, as by Append:
+//   - then. With an err, partly says whether the log has some of the records.
+//   - dropped. err is nil only if all records are committed.
+//
+// If a record fits into no batch, nothing is written.
+func (s *Shard) AppendInOrder(records []Record, then func(partly bool, err error), dropped func(err error)) {
+	for _, r := range records {
+		// Fits compresses a large record, so it is called only for one that is near the limit.
+		if r.size() > config.MaxBatchBytes/2 && !Fits(r, config.MaxBatchBytes) {
+			then(false, fmt.Errorf("%w: a record of %d bytes", partition.ErrRecordTooLarge, r.size()))
+			return
+		}
+	}
+	batches := Split(records)
+	var write func(i int)
+	write = func(i int) {
+		if i == len(batches) {
+			then(false, nil)
+			return
+		}
+		s.Append(batches[i], func(_ int64, err error) {
+			if err != nil {
+				then(i > 0, err)
+				return
+			}
+			write(i + 1)
+		}, func(err error) {
+			if i < len(batches)-1 {
+				err = ErrNotCoordinator
+			}
+			dropped(err)
+		})
+	}
+	write(0)
+}
+
+// AppendAll writes several batches (see Split) at once. The log may refuse one and take the next,
+// so no record may depend on another. All functions are called with the shard's lock held:
 //   - each, for every batch that is committed while the State is in use. The batch has count
 //     records. Among the records of all batches, the first one is at position first. It has the
 //     offset base.

@@ -128,7 +128,8 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
 		}
 		records = append(records, g.kind().tombstones()...)
-		s.AppendAll(coord.Split(records), func(int, int, int64) {}, func(err error) {
+		// The group's own record goes last, because a repeated deletion finds the others by it.
+		s.AppendInOrder(records, func(_ bool, err error) {
 			g.deleting = false
 			if err != nil {
 				// Some of the tombstones may be in the log. Loading the partition again shows

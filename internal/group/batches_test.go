@@ -2,12 +2,19 @@ package group
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // longSubscription returns "t" and so many other names that a member's record has its own batch.
@@ -201,5 +208,99 @@ func TestUnfinishedUpgradeLeavesNoRecordsAfterARefusal(t *testing.T) {
 				t.Errorf("the classic group has %d members", len(d.Members))
 			}
 		})
+	}
+}
+
+// liveKeys returns the keys whose last record in the log is no tombstone.
+func (w *world) liveKeys() (keys []string) {
+	live := map[string]bool{}
+	for _, b := range w.log.batches {
+		if err := record.Records(b, 64<<20, func(r record.Record) error {
+			live[string(r.Key)] = r.Value != nil
+			return nil
+		}); err != nil {
+			w.t.Fatal(err)
+		}
+	}
+	maps.DeleteFunc(live, func(_ string, is bool) bool { return !is })
+	return slices.Sorted(maps.Keys(live))
+}
+
+func TestUnfinishedDeletionLeavesNoRecordsWhenItIsRepeated(t *testing.T) {
+	eachCut(t, func(w *world, cut func(func())) {
+		a := w.consume(joining("a", "t")).ok()
+		// The first batch has the tombstones of these offsets and of the target's epoch, and no
+		// room for that of the group.
+		offsets := []CommitPartition{{Topic: "t", Partition: 0}}
+		size := func(key []byte) int { return consumer.Record{Key: key}.Size() }
+		room := coord.BatchBytes - size(groupKey("g")) - size(offsetKey("g", record.TopicPartition{Topic: "t"}))
+		for room > 0 {
+			n := min(room, 30_000)
+			name := strings.Repeat("u", n-size(offsetKey("g", record.TopicPartition{})))
+			offsets = append(offsets, CommitPartition{Topic: name, TopicID: uuid.UUID{1}, Partition: int32(len(offsets))})
+			room -= n
+		}
+		w.commit(CommitRequest{Generation: a.Epoch, Member: "a", Version: 9, Partitions: offsets}).ok()
+		w.consume(leaving("a")).ok()
+		cut(func() { w.delete("g") })
+		w.delete("g")
+		if keys := w.liveKeys(); len(keys) > 0 {
+			w.t.Errorf("the log keeps %.20q", keys)
+		}
+	})
+}
+
+// Release e197422 sends the batches of a change or of a deletion together. If the log refuses one
+// and takes the next, records remain without their member or their group.
+func TestALoadDeletesRecordsWithoutMemberOrGroup(t *testing.T) {
+	const kindGroup, kindMember = 3, 5
+	for name, kinds := range map[string][]int16{"member": {kindMember}, "group": {kindGroup, kindMember}} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
+			join := joining("a")
+			join.Regex = ptr("t.*")
+			w.consume(join).ok()
+			// The log is as compaction leaves it after the tombstones of these kinds.
+			var kept []coord.Record
+			if err := record.Records(w.log.batches[0], 1<<20, func(r record.Record) error {
+				if kind, _ := kindOf(r.Key); !slices.Contains(kinds, kind) {
+					kept = append(kept, coord.Record{Key: r.Key, Value: r.Value})
+				}
+				return nil
+			}); err != nil {
+				t.Fatal(err)
+			}
+			w.log.batches, w.log.end = nil, 0
+			w.log.commit(batchOf(t, 0, kept...))
+			w.move(1)
+			w.delete("g")
+			if keys := w.liveKeys(); len(keys) > 0 {
+				t.Errorf("the log keeps %q", keys)
+			}
+		})
+	}
+}
+
+// A member's subscription is within the group's limit, but its record fits into no batch. The
+// refusal must not disturb the other groups of the partition.
+func TestAMemberThatFitsIntoNoBatchIsRefusedWithoutALoad(t *testing.T) {
+	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+	other := w.join(request("", func(r *JoinRequest) { r.Group = "other" }))
+	source := rand.NewChaCha8([32]byte{})
+	noise := func() string {
+		b := make([]byte, 32<<10-16)
+		_, _ = source.Read(b)
+		return string(b)
+	}
+	join := joining("a")
+	join.ClientID = noise()
+	for range 512 {
+		join.Topics = append(join.Topics, noise())
+	}
+	refused := w.consume(join)
+	other.waits()
+	refused.is(ErrGroupTooLarge)
+	if keys := w.liveKeys(); len(keys) > 0 {
+		t.Errorf("the log has %q", keys)
 	}
 }

@@ -153,10 +153,17 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 	if w.change.Size() > coord.BatchBytes {
 		w.change.EpochFirst()
 	}
-	batches := coord.Split(changeRecords(g, w.change))
 	c.writing = true
 	under := g.beginWrite(nil)
-	ended := func(err error) {
+	s.AppendInOrder(changeRecords(g, w.change), func(partly bool, err error) {
+		if partly {
+			// The log has a group that a coordinator can load (Change.EpochFirst). It is not the
+			// group in memory, neither with the change nor without it.
+			s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
+			s.Reload()
+			s.changeDropped(w, ErrNotCoordinator)
+			return
+		}
 		c.writing, c.downgrading = false, false
 		g.endWrite(under)
 		if err != nil {
@@ -164,33 +171,7 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 		} else {
 			s.changeCommitted(g, c, w)
 		}
-	}
-	// A batch is written after the one before is committed. The log could otherwise refuse a batch
-	// and take the next one.
-	var write func(i int)
-	write = func(i int) {
-		last := i == len(batches)-1
-		s.Append(batches[i], func(_ int64, err error) {
-			switch {
-			case err == nil && !last:
-				write(i + 1)
-			case err == nil || i == 0:
-				ended(err)
-			default:
-				// The log has a group that a coordinator can load (Change.EpochFirst). It is not
-				// the group in memory, neither with the change nor without it.
-				s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
-				s.Reload()
-				s.changeDropped(w, ErrNotCoordinator)
-			}
-		}, func(err error) {
-			if !last {
-				err = ErrNotCoordinator
-			}
-			s.changeDropped(w, err)
-		})
-	}
-	write(0)
+	}, func(err error) { s.changeDropped(w, err) })
 }
 
 // changeRecords returns the records to write for a change. The first change of a group that was a

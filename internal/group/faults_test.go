@@ -41,21 +41,18 @@ func TestDeleteIsNotAnsweredByItsFirstBatch(t *testing.T) {
 	w.commit(outside(parts)).ok()
 	w.log.hold = true
 	del := w.delete("g")
-	if len(w.log.held) < 2 {
-		t.Fatalf("%d batches", len(w.log.held))
-	}
-	first, rest := w.log.held[0], w.log.held[1:]
+	first := w.log.held[0]
+	w.log.held = w.log.held[1:]
 	// The first batch is committed before the leadership ends, and the others are not.
 	w.log.leader, w.log.term = 1, 2
 	w.nodes[0].Observe()
 	w.log.leader, w.log.term = 0, 1
 	first(nil)
-	w.log.leader, w.log.term = 1, 2
-	del.waits()
-	for _, f := range rest {
-		f(&multiraft.NotLeaderError{LeaderNode: -1})
-	}
+	w.move(1)
 	del.is(ErrNotCoordinator)
+	if left := len(w.fetch("g")); left == 0 || left == len(parts) {
+		t.Errorf("%d of %d offsets are left", left, len(parts))
+	}
 }
 
 // A member that repeats its join is answered when its own generation is committed, not when the one

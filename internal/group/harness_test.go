@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -63,6 +64,10 @@ func (r *replica) Leading() uint64 {
 }
 
 func (r *replica) Append(term uint64, batch []byte, done func(int64, error)) {
+	if len(batch) > config.MaxBatchBytes {
+		done(-1, partition.ErrRecordTooLarge)
+		return
+	}
 	r.write(term, done, func() ([]byte, error) { return batch, nil })
 }
 

@@ -53,7 +53,11 @@ func replay[T any](value []byte, decode func([]byte) (T, error), set func(v T, k
 
 // Loaded is called after the last record. The previous coordinator may have failed between two
 // batches of one change. If records are missing, the next heartbeat begins a new epoch.
-func (g *Group) Loaded() {
+//
+// Loaded returns tombstones for the records whose member or group the log does not have. Release
+// e197422 leaves such records if the log refuses one batch and takes the next.
+func (g *Group) Loaded() (orphans []Record) {
+	ch := &Change{}
 	if len(g.members) > 0 && !g.written {
 		g.needsEpoch = true
 	}
@@ -64,12 +68,16 @@ func (g *Group) Loaded() {
 	}
 	for _, id := range sortedKeys(g.current) {
 		if g.members[id] == nil {
-			g.setCurrent(id, nil) // There is no member that could give the partitions up.
+			ch.current(g, id, nil) // There is no member that could give the partitions up.
 		}
 	}
 	for _, id := range sortedKeys(g.target) {
 		if g.members[id] == nil {
-			g.setTarget(id, nil, false)
+			ch.target(g, id, nil, false)
 		}
 	}
+	if !g.Written() {
+		g.Tombstones(ch)
+	}
+	return ch.Records
 }
