@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -27,11 +28,20 @@ type Group struct {
 func (s *Cluster) Groups(ctx context.Context, states, types []string) ([]Group, error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
+	return groupsOf(s.Client.RequestSharded(ctx, req))
+}
+
+// groupsOf joins the brokers' answers to ListGroups.
+func groupsOf(shards []kgo.ResponseShard) ([]Group, error) {
 	rows := []Group{}
 	var errs []error
-	for _, shard := range s.Client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			errs = append(errs, fmt.Errorf("broker %d: %w", shard.Meta.NodeID, shard.Err))
+	for _, shard := range shards {
+		err := shard.Err
+		if err == nil {
+			err = kerr.ErrorForCode(shard.Resp.(*kmsg.ListGroupsResponse).ErrorCode)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("broker %d: %w", shard.Meta.NodeID, err))
 			continue
 		}
 		for _, g := range shard.Resp.(*kmsg.ListGroupsResponse).Groups {
@@ -321,6 +331,9 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 				continue
 			}
 			for _, g := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
+				if kerr.IsRetriable(kerr.ErrorForCode(g.ErrorCode)) {
+					s.Note("some groups are missing, because not every node answers")
+				}
 				r := Reader{Group: g.Group, State: states[g.Group]}
 				for _, topic := range g.Topics {
 					for _, p := range topic.Partitions {
