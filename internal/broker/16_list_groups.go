@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -39,54 +40,38 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 		resp.ErrorCode, _ = b.refusal(rc, group.ErrNotAvailable)
 		return resp, nil
 	}
-	list, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]group.Listed, error)) {
-		b.cfg.Groups.List(req.StatesFilter, req.TypesFilter, done)
+	list, err := listAll(b, ctx, rc, group.Topic, func(ctx context.Context, node int32) ([]kmsg.ListGroupsResponseGroup, error) {
+		return b.groupsAt(ctx, rc, node, req)
 	})
 	if err != nil {
 		resp.ErrorCode, _ = b.refusal(rc, err)
 		return resp, nil
 	}
-	for _, l := range list {
-		out := kmsg.NewListGroupsResponseGroup()
-		out.Group, out.ProtocolType, out.GroupState, out.GroupType = l.ID, l.ProtocolType, l.State, l.Type
-		resp.Groups = append(resp.Groups, out)
-	}
-	if rc.Mode.OneAddress && !rc.FromPeer {
-		b.listOthers(ctx, rc, req, resp)
-	}
+	resp.Groups = append(resp.Groups, list...)
+	slices.SortFunc(resp.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return cmp.Compare(x.Group, y.Group) })
 	if !b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
 		resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !b.sees(rc, auth.Describe, auth.Group, g.Group) })
 	}
 	return resp, nil
 }
 
-// listOthers adds the groups that other nodes coordinate. If one of them does not answer, the whole
-// answer is an error, because the list would be incomplete.
-func (b *Broker) listOthers(ctx context.Context, rc *RequestContext, req *kmsg.ListGroupsRequest, resp *kmsg.ListGroupsResponse) {
-	others := b.otherCoordinators(group.Topic)
-	answers := make([]*kmsg.ListGroupsResponse, len(others))
-	errs := make([]error, len(others))
-	var work []func()
-	for i, node := range others {
-		work = append(work, func() {
-			answer, err := b.askCoordinator(ctx, rc, listPermit, node, b.cfg.RequestTimeout, req)
-			if errs[i] = err; err == nil {
-				answers[i] = answer.(*kmsg.ListGroupsResponse)
-			}
-		})
-	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
-	for i := range others {
-		switch {
-		case errs[i] != nil:
-			resp.ErrorCode, _ = b.refusal(rc, group.ErrNotAvailable)
-			resp.Groups = []kmsg.ListGroupsResponseGroup{}
-			return
-		case answers[i].ErrorCode != 0:
-			resp.ErrorCode, resp.Groups = answers[i].ErrorCode, []kmsg.ListGroupsResponseGroup{}
-			return
+// groupsAt returns the groups that a node coordinates.
+func (b *Broker) groupsAt(ctx context.Context, rc *RequestContext, node int32, req *kmsg.ListGroupsRequest) (groups []kmsg.ListGroupsResponseGroup, err error) {
+	if node != b.cfg.Cluster.NodeID() {
+		answer, err := b.askCoordinator(ctx, rc, listPermit, node, b.cfg.RequestTimeout, req)
+		if err != nil {
+			return nil, group.ErrNotAvailable
 		}
-		resp.Groups = append(resp.Groups, answers[i].Groups...)
+		resp := answer.(*kmsg.ListGroupsResponse)
+		return resp.Groups, kerr.ErrorForCode(resp.ErrorCode)
 	}
-	slices.SortFunc(resp.Groups, func(x, y kmsg.ListGroupsResponseGroup) int { return cmp.Compare(x.Group, y.Group) })
+	list, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]group.Listed, error)) {
+		b.cfg.Groups.List(req.StatesFilter, req.TypesFilter, done)
+	})
+	for _, l := range list {
+		out := kmsg.NewListGroupsResponseGroup()
+		out.Group, out.ProtocolType, out.GroupState, out.GroupType = l.ID, l.ProtocolType, l.State, l.Type
+		groups = append(groups, out)
+	}
+	return groups, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -30,9 +31,10 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestConte
 	req := r.(*kmsg.DescribeTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(req.TransactionalIDs))
+	_, outdated := b.imageWith(ctx, rc, func(img *metadata.Image) bool { return img.Topics.At(txn.Topic) != nil })
 	b.eachGroup(req.TransactionalIDs, func(i int, id string) {
 		out := &resp.TransactionStates[i]
-		if err := b.describeTransaction(ctx, rc, id, out); err != nil {
+		if err := b.describeTransaction(ctx, rc, id, outdated, out); err != nil {
 			*out = kmsg.NewDescribeTransactionsResponseTransactionState()
 			out.TransactionalID = id
 			out.ErrorCode, _ = b.refusal(rc, err)
@@ -41,13 +43,16 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestConte
 	return resp, nil
 }
 
-func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id string, out *kmsg.DescribeTransactionsResponseTransactionState) error {
+// describeTransaction describes one id. outdated says that the metadata may lack txn.Topic wrongly.
+func (b *Broker) describeTransaction(ctx context.Context, rc *RequestContext, id string, outdated bool, out *kmsg.DescribeTransactionsResponseTransactionState) error {
 	may := b.permit(rc, auth.Describe, auth.TransactionalID, id)
 	switch {
 	case !may.given:
 		return kerr.TransactionalIDAuthorizationFailed
 	case id == "":
 		return kerr.InvalidRequest
+	case outdated:
+		return txn.ErrNotAvailable
 	case b.cfg.Transactions == nil || b.cfg.Cluster.Image().Topics.At(txn.Topic) == nil:
 		return kerr.TransactionalIDNotFound
 	}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"regexp"
 	"slices"
 
@@ -48,22 +49,14 @@ func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, 
 	if b.cfg.Transactions == nil {
 		return resp, nil
 	}
-	all, err := wait(b, ctx, b.cfg.RequestTimeout, b.cfg.Transactions.List)
+	all, err := b.listTransactions(ctx, rc, req, pattern)
 	if err != nil {
 		resp.ErrorCode, _ = b.refusal(rc, err)
 		return resp, nil
 	}
-	now := b.cfg.Clock.Now().UnixMilli()
-	for i := range all {
-		if d := &all[i]; wanted(req, pattern, d, now) && b.sees(rc, auth.Describe, auth.TransactionalID, d.ID) {
-			resp.TransactionStates = append(resp.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
-				TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String(),
-			})
-		}
-	}
-	if rc.Mode.OneAddress && !rc.FromPeer {
-		b.listTransactionsOfOthers(ctx, rc, req, resp)
-	}
+	resp.TransactionStates = slices.DeleteFunc(all, func(t listedTransaction) bool {
+		return !b.sees(rc, auth.Describe, auth.TransactionalID, t.TransactionalID)
+	})
 	return resp, nil
 }
 
@@ -82,30 +75,26 @@ func wanted(req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp, d *txn.De
 		(pattern == nil || pattern.MatchString(d.ID))
 }
 
-// listTransactionsOfOthers adds the transactional ids of the other nodes to an answer, which has an
-// error if one does not answer.
-func (b *Broker) listTransactionsOfOthers(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest, resp *kmsg.ListTransactionsResponse) {
-	nodes := b.otherCoordinators(txn.Topic)
-	answers := make([]*kmsg.ListTransactionsResponse, len(nodes))
-	var work []func()
-	for i, node := range nodes {
-		work = append(work, func() {
-			if answer, err := b.askPeer(ctx, listPermit, node, req); err == nil {
-				answers[i] = answer.(*kmsg.ListTransactionsResponse)
+type listedTransaction = kmsg.ListTransactionsResponseTransactionState
+
+// listTransactions returns the transactional ids that match a request. It checks no permissions.
+func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp) ([]listedTransaction, error) {
+	return listAll(b, ctx, rc, txn.Topic, func(ctx context.Context, node int32) (list []listedTransaction, err error) {
+		if node != b.cfg.Cluster.NodeID() {
+			answer, err := b.askPeer(ctx, listPermit, node, req)
+			resp, _ := answer.(*kmsg.ListTransactionsResponse)
+			if err != nil || resp.ErrorCode != 0 {
+				return nil, fmt.Errorf("%w: node %d has not listed its transactions", txn.ErrNotAvailable, node)
 			}
-		})
-	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
-	for _, a := range answers {
-		if a == nil || a.ErrorCode != 0 {
-			resp.ErrorCode, _ = b.refusal(rc, txn.ErrNotAvailable)
-			resp.TransactionStates = nil
-			return
+			return resp.TransactionStates, nil
 		}
-		for _, s := range a.TransactionStates {
-			if b.sees(rc, auth.Describe, auth.TransactionalID, s.TransactionalID) {
-				resp.TransactionStates = append(resp.TransactionStates, s)
+		all, err := wait(b, ctx, b.cfg.RequestTimeout, b.cfg.Transactions.List)
+		now := b.cfg.Clock.Now().UnixMilli()
+		for i := range all {
+			if d := &all[i]; wanted(req, pattern, d, now) {
+				list = append(list, listedTransaction{TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String()})
 			}
 		}
-	}
+		return list, err
+	})
 }

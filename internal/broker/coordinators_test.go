@@ -42,3 +42,49 @@ func TestListsOfAllCoordinatorsAreCompleteOrAnError(t *testing.T) {
 		}
 	}
 }
+
+// Node 3 coordinates all groups, and a client with several addresses would get them from there.
+// Node 1 has not heard of that leader, or of the topic. It must not answer with an empty list.
+func TestAListByOutdatedKnowledgeIsCompleteOrAnError(t *testing.T) {
+	for _, outdated := range []string{"no leader", "former leader", "metadata"} {
+		f := newGroupFleet(t, 3)
+		n := f.nodes[1]
+		old := n.Image()
+		offsets := f.topic(group.Topic, 1, 3).Partitions[0].Group
+		f.topic("t", 1)
+		commit := kmsg.NewPtrOffsetCommitRequest()
+		commit.Group, commit.Generation = "g", -1
+		commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, 1)}}
+		direct := f.nodes[3].dial(t)
+		until(t, "the group exists", func() bool {
+			return ask[*kmsg.OffsetCommitResponse](direct, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
+		})
+		switch outdated {
+		case "no leader":
+			n.b.cfg.Cluster = misled{n, offsets, -1, 2}
+		case "former leader":
+			n.b.cfg.Cluster = misled{n, offsets, 2, 2}
+		case "metadata":
+			n.keep(old)
+		}
+		r := ask[*kmsg.ListGroupsResponse](n.dial(t, "one"), 5, kmsg.NewPtrListGroupsRequest())
+		if r.ErrorCode != 15 && len(r.Groups) != 1 {
+			t.Errorf("%s: error %d, groups %v", outdated, r.ErrorCode, r.Groups)
+		}
+	}
+}
+
+// Behind one address a node may not have heard of __transaction_state yet. It must not conclude
+// that a transactional id does not exist. The coordinator of this test refuses every request.
+func TestOutdatedMetadataDeniesNoTransactionalID(t *testing.T) {
+	f := newFleet(t, 2, idleCoordinator(t))
+	n := f.nodes[1]
+	old := n.Image()
+	f.topic(txn.Topic, 1, 2)
+	n.keep(old)
+	req := kmsg.NewPtrDescribeTransactionsRequest()
+	req.TransactionalIDs = []string{"writer"}
+	if code := ask[*kmsg.DescribeTransactionsResponse](n.dial(t, "one"), 0, req).TransactionStates[0].ErrorCode; code != 16 {
+		t.Errorf("error %d, want the coordinator's NOT_COORDINATOR", code)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
@@ -288,23 +287,6 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string, how Inter
 	}
 	_ = b.cfg.Cluster.Await(ctx, func() bool { return b.cfg.Cluster.Image().Topics.At(name) != nil })
 	return nil
-}
-
-// otherCoordinators returns the other nodes that lead partitions of a coordinators' topic,
-// ascending. Any other node coordinates nothing, also one that is down and has not been removed
-// from the cluster.
-func (b *Broker) otherCoordinators(topic string) (nodes []int32) {
-	t := b.cfg.Cluster.Image().Topics.At(topic)
-	if t == nil {
-		return nil
-	}
-	for _, p := range t.Partitions {
-		if node, _ := b.cfg.Cluster.Leader(p.Group); node >= 0 && node != b.cfg.Cluster.NodeID() && !slices.Contains(nodes, node) {
-			nodes = append(nodes, node)
-		}
-	}
-	slices.Sort(nodes)
-	return nodes
 }
 
 // nullSince returns s for an answer. An empty string becomes null from version since on, where the
