@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,8 +15,8 @@ import (
 // lost, for example because an operator has deleted __transaction_state.
 
 // EndHanging aborts the open transaction of a producer in a partition that this node leads, if no
-// coordinator knows of a transaction of that producer. It returns false if one does, and an error
-// if not all coordinators could be asked.
+// coordinator knows of a transaction of that producer. It returns false if one does, or if the
+// transaction has ended meanwhile. It returns an error if not all coordinators could be asked.
 func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer partition.ProducerState) (ended bool, err error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.SetVersion(1)
@@ -32,7 +33,11 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 	}
 	_, err = wait(b, ctx, b.cfg.RequestTimeout, func(done func(struct{}, error)) {
 		e := partition.Ending{ProducerID: producer.ID, Epoch: producer.Epoch, CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)}
+		e.Before = producer.TransactionStart + 1 // The producer may have begun its next transaction meanwhile.
 		b.endHere(raftGroup, e, func(err error) { done(struct{}{}, err) })
 	})
+	if errors.Is(err, partition.ErrTransaction) {
+		return false, nil
+	}
 	return err == nil, err
 }

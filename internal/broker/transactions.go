@@ -225,7 +225,7 @@ func (b *Broker) confirmDeleted(p txn.Partition) error {
 // endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups'
 // coordinator ends it, because it must also apply or drop the transaction's offsets. If an
 // administrator ends a transaction that has already ended, endHere succeeds once a quorum has
-// confirmed that no transaction is open.
+// confirmed that no transaction is open. With e.Before it reports partition.ErrTransaction instead.
 func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error)) {
 	ref, ok := b.cfg.Cluster.Image().Groups.Get(raftGroup)
 	if !ok || ref.Topic == nil {
@@ -234,7 +234,7 @@ func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error))
 	}
 	if ref.Topic.Name == group.Topic && b.cfg.Groups != nil {
 		b.cfg.Groups.EndTransaction(ref.Partition.Index, e, func(err error) {
-			if errors.Is(err, partition.ErrTransaction) {
+			if errors.Is(err, partition.ErrTransaction) && e.Before == 0 {
 				err = nil
 			}
 			done(err)
@@ -247,7 +247,7 @@ func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error))
 		return
 	}
 	p.EndTransaction(0, e, func(_ int64, err error) {
-		if errors.Is(err, partition.ErrTransaction) {
+		if errors.Is(err, partition.ErrTransaction) && e.Before == 0 {
 			p.Barrier(done)
 			return
 		}

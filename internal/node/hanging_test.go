@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -51,5 +52,43 @@ func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
 	})
 	if !end() {
 		t.Error("it is still open, and no coordinator knows it")
+	}
+}
+
+// The transaction that the leader has looked at may end while the coordinators are asked, and its
+// producer may begin the next one. The coordinators' answers say nothing about that one.
+func TestTheNextTransactionDoesNotEndInPlaceOfAnOldOne(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 1, steady)
+	startAll(nodes)
+	createTopics(t, client(t, nodes), 1, 1, "t")
+	c, core := client(t, nodes, kgo.TransactionalID("writer")), nodes[0].core.Load()
+	begin := func() *partition.Partition {
+		if err := c.BeginTransaction(); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.ProduceSync(testContext(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		p, _ := core.partitions.Lookup("t", 0)
+		return p
+	}
+	old := begin().OpenTransactions()[0]
+	if err := c.EndTransaction(testContext(t), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	p := begin()
+	old.Epoch = p.OpenTransactions()[0].Epoch // Clients before KIP-890 keep their epoch.
+	// No coordinator lists a transaction now, as between the two.
+	eventually(t, func() error {
+		return core.controller.DeleteTopics(testContext(t), []controller.TopicKey{{Name: txn.Topic}})[0].Err
+	})
+	var ended bool
+	eventually(t, func() (err error) {
+		ended, err = core.broker.EndHanging(testContext(t), p.Group(), old)
+		return err
+	})
+	if open := p.OpenTransactions(); ended || len(open) != 1 {
+		t.Errorf("ended: %v; open transactions: %v", ended, open)
 	}
 }

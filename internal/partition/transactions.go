@@ -147,6 +147,9 @@ type Ending struct {
 	// Number is the transaction's. 0 ends the open transaction, whichever it is, for an
 	// administrator.
 	Number int64
+	// Before, unless it is 0, limits Number 0 to a transaction that began before this offset. It is
+	// not sent to other nodes.
+	Before int64
 }
 
 // endProposal is a marker on its way into the log.
@@ -217,6 +220,8 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 		return false, fmt.Errorf("%w: a marker with epoch %d, the producer has %d", ErrInvalidProducerEpoch, pr.Epoch, known.epoch)
 	case pr.Number == 0 && !known.txn.open:
 		return false, fmt.Errorf("%w: producer %d has no open transaction here", ErrTransaction, pr.ProducerID)
+	case pr.Before != 0 && known.txn.first >= pr.Before:
+		return false, fmt.Errorf("%w: producer %d has begun another transaction here", ErrTransaction, pr.ProducerID)
 	}
 	m := record.Marker{
 		ProducerID: pr.ProducerID, ProducerEpoch: pr.Epoch, Commit: pr.Commit, CoordinatorEpoch: pr.CoordinatorEpoch,
