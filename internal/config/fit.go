@@ -28,6 +28,8 @@ const (
 	// LeastFrameBytes is the smallest limit for requests that a node chooses by itself. It has room
 	// for the largest batch and the rest of its request.
 	LeastFrameBytes = MaxBatchBytes + 1<<20
+	// leastProducerMemory is how far the memory for producers yields to limits that are given.
+	leastProducerMemory = 16 << 20
 	// leastPeerBytes is the minimum for replication, even if memory is scarce.
 	leastPeerBytes = 4 << 20
 
@@ -102,10 +104,30 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 		notes = append(notes, fmt.Sprintf("--max-connections is reduced to %d, to fit into %d MiB of memory", conns, total>>20))
 	}
 	n.fitPerAddr()
+	notes = append(notes, n.yieldMemory()...)
 	if need, parts := n.memoryNeeded(); need > total {
 		n.problem("memory-limit", "%d MiB is less than the %d MiB that the settings need (%s): raise the limit, or lower the settings", total>>20, need>>20, parts)
 	}
 	return notes
+}
+
+// yieldMemory reduces the memory for decompression and for producers, in proportion, if the given
+// limits fit only then. Release d31a3a6 counted 36 MiB or more for the two, which is their minimum
+// here. So each set of limits that it accepted still fits.
+func (n *Node) yieldMemory() (notes []string) {
+	l := &n.Limits
+	need, _ := n.memoryNeeded()
+	over := need - l.MemoryLimit
+	inflate := max(l.InflateMemory-leastInflateMemory, 0)
+	spare := inflate + max(l.ProducerMemory-leastProducerMemory, 0)
+	if over <= 0 || over > spare {
+		return nil
+	}
+	share := over * inflate / spare
+	l.InflateMemory -= share
+	l.ProducerMemory -= over - share
+	return []string{fmt.Sprintf("the memory for decompressed batches is reduced to %d MiB, and that for idempotent producers to %d MiB, "+
+		"to fit the limits that are set into %d MiB of memory", l.InflateMemory>>20, l.ProducerMemory>>20, l.MemoryLimit>>20)}
 }
 
 func (n *Node) fitPerAddr() {
