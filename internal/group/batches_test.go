@@ -1,6 +1,7 @@
 package group
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -302,5 +303,40 @@ func TestAMemberThatFitsIntoNoBatchIsRefusedWithoutALoad(t *testing.T) {
 	refused.is(ErrGroupTooLarge)
 	if keys := w.liveKeys(); len(keys) > 0 {
 		t.Errorf("the log has %q", keys)
+	}
+}
+
+// The log refuses a write of a classic group while the upgrade is being written, and takes the
+// upgrade. No timer of that classic group may cut short a rebalance after the next downgrade.
+func TestARefusalDuringAnUpgradeLeavesNoTimer(t *testing.T) {
+	for _, refused := range []string{"generation", "assignment"} {
+		t.Run(refused, func(t *testing.T) {
+			w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+			join := w.join(subscribes("", nil, "t"))
+			w.log.hold = refused == "generation"
+			w.clock.Advance(3 * time.Second)
+			if w.log.hold = true; refused == "assignment" {
+				w.sync(SyncRequest{Group: "g", Generation: 1, Member: join.ok().Member})
+			}
+			upgrade := w.consume(joining("a", "t"))
+			first := w.log.held[0]
+			w.log.held = w.log.held[1:]
+			first(&multiraft.NotLeaderError{LeaderNode: -1}) // A transfer of the leadership is given up.
+			w.log.release(nil)
+			a, id := upgrade.ok(), join.value.Member
+			generation, _ := w.rejoin(id, nil)
+			for range 11 { // The rebalance timeout is 60 s.
+				w.clock.Advance(5 * time.Second)
+				a = w.consume(staying("a", a)).ok()
+				if err := w.beat(id, generation); err != nil {
+					t.Fatal(err)
+				}
+			}
+			w.consume(leaving("a")).ok()
+			w.clock.Advance(6 * time.Second)
+			if err := w.beat(id, generation); !errors.Is(err, ErrRebalanceInProgress) {
+				t.Errorf("a heartbeat 6 s after the downgrade: %v", err)
+			}
+		})
 	}
 }

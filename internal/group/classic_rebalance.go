@@ -9,6 +9,9 @@ import (
 // rebalance begins a rebalance. If one is in progress and all members have joined, it ends that.
 func (s *shard) rebalance(g *group) {
 	c := g.classic
+	if g.consumer != nil {
+		return // An upgrade has stopped the timers. If it is refused, revertToClassic rebalances.
+	}
 	if c.state == PreparingRebalance {
 		s.completeJoinIfReady(g)
 		return
@@ -209,8 +212,8 @@ func (s *shard) sessionTimer(g *group, m *member) coord.Timer {
 // checkSession removes a member whose session has ended. A session does not end while the member
 // waits for an answer of the coordinator.
 func (s *shard) checkSession(g *group, m *member, now time.Duration) {
-	if g.classic.members[m.id] != m {
-		return // The group has become a consumer group.
+	if g.consumer != nil || g.classic.members[m.id] != m {
+		return // The group has become a consumer group, or is becoming one.
 	}
 	if m.deadline > now {
 		s.SetTimer(&m.timer, m.deadline)
