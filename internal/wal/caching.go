@@ -156,9 +156,19 @@ type flusher struct {
 	running sync.Mutex
 }
 
-// cached records a cached write of the present group commit. It returns true if earlier ones are
-// overdue, so that the writer must sync.
-func (f *flusher) cached(l *Log, within time.Duration) (overdue bool) {
+// cached records the cached writes of a group commit. Its blocks must have been written, because
+// the switch to a new file syncs the old one and so clears due. It returns true if earlier writes
+// are overdue, so that the writer must sync.
+func (f *flusher) cached(l *Log, items []*item) (overdue bool) {
+	var within time.Duration
+	for _, it := range items {
+		if it.err == nil && it.within > 0 && (within == 0 || it.within < within) {
+			within = it.within
+		}
+	}
+	if within == 0 {
+		return false
+	}
 	now := l.opt.Clock.Now()
 	if due := now.Add(within); f.due.IsZero() || due.Before(f.due) {
 		if f.due = due; f.timer == nil {

@@ -175,6 +175,19 @@ func TestWritesDuringTheBackgroundsSync(t *testing.T) {
 	}
 }
 
+// The sync of the old file does not cover the write that begins the next one.
+func TestACachedWriteThatBeginsAFileIsSyncedInTime(t *testing.T) {
+	c := newCachedLog(t)
+	defer c.Close()
+	for c.Stats().Switches == 0 {
+		c.write(2, within)
+	}
+	end := c.wr.end
+	if c.pass(within); c.wr.durable < end {
+		t.Errorf("durable up to %v, written up to %v", c.wr.durable, end)
+	}
+}
+
 type placeAll struct{}
 
 func (placeAll) Place(_ []byte, size int64) Placement {
