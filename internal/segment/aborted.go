@@ -101,6 +101,9 @@ func (l *Log) abortedIn(s *segment, q *abortQuery) error {
 			q.take(x.list)
 		}
 		l.mu.RUnlock()
+		if x.since > max(q.from, s.base) { // another reader has given up the file meanwhile
+			return &IOError{Op: "open", File: l.file(fileName(s.base, txnExt)), Err: errNotExist}
+		}
 		if x.file == nil || x.none {
 			return nil
 		}

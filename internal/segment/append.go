@@ -93,7 +93,7 @@ func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, comm
 			}
 			continue
 		}
-		var inside contents
+		inside := contents{unchecked: open.times && uncheckedBelow == allUnchecked}
 		if open.times {
 			inside.maxTs = l.times.maxTsAll(batches[:n], uncheckedBelow)
 		}
@@ -107,9 +107,6 @@ func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, comm
 		}
 		if err := l.note(active, batches[:n], cfg, inside); err != nil {
 			return l.fail(err)
-		}
-		if open.times && uncheckedBelow == allUnchecked {
-			l.times.uncheckedBelow.Store(l.EndOffset()) // lookups must not believe these headers either
 		}
 		batches = batches[n:]
 	}
@@ -144,6 +141,8 @@ func (l *Log) write(s *segment, batches []byte) error {
 type contents struct {
 	maxTs   []int64 // the largest timestamp of each batch; nil: those in the headers are right
 	aborted []AbortedTxn
+
+	unchecked bool // lookups and restarts must not believe the timestamps in these headers either
 }
 
 // note makes batches visible to readers that were written behind those of s.
@@ -172,6 +171,9 @@ func (l *Log) note(s *segment, batches []byte, cfg Config, inside contents) erro
 	l.noteAbortedLocked(s, inside.aborted)
 	s.size, s.dirty = pos, true
 	l.end = s.end
+	if inside.unchecked { // under mu, so that no recovery point covers the batches without it
+		l.times.uncheckedBelow.Store(l.end)
+	}
 	l.bytes += int64(len(batches))
 	full := len(s.indexer.entries) >= l.files.limits.SpillEntries
 	l.mu.Unlock()

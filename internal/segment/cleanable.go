@@ -40,11 +40,11 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 	out.To = segs[0].base
 	for i := 0; i+1 < len(segs) && ends[i] <= min(limit, point); i++ {
 		if minLag > 0 {
-			maxTs, _, err := l.segmentTimes(segs[i])
+			maxTs, unsure, err := latestTime(l, segs[i])
 			if err != nil {
 				return out, err
 			}
-			if l.unsure(segs[i]) && (maxTs <= now.Add(-minLag).UnixMilli() || maxTs > now.UnixMilli()) {
+			if unsure && (maxTs <= now.Add(-minLag).UnixMilli() || maxTs > now.UnixMilli()) {
 				out.Unsure = segs[i].base
 				break
 			}

@@ -191,11 +191,12 @@ func (l *Log) separate(committed bool) error {
 	l.mu.Lock()
 	s := l.activeLocked()
 	own := s == nil || s.ownLocked()
+	released := !own && s.extent.Released() // under mu, because makeWay may take the file over
 	l.mu.Unlock()
 	if own {
 		return nil
 	}
-	if s.extent.Released() { // the bytes behind the segment were never committed, or the write-ahead log has copied them
+	if released { // the bytes behind the segment were never committed, or the write-ahead log has copied them
 		if err := s.log.truncate(s.size); err != nil {
 			return err
 		}

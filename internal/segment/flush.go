@@ -50,6 +50,10 @@ type flushState struct {
 	pointCurrent bool  // the file covers the whole log, indexes included, so that Close has nothing to write
 	pointBase    int64 // base of the segment that the file names; -1 if there is none
 	pointSynced  int64 // pointBase of the version that is known to be on disk. Guarded by flushMu.
+
+	// pointUnchecked: no version that a power cut may leave has a lower uncheckedBelow. Guarded by
+	// flushMu.
+	pointUnchecked int64
 }
 
 // spill writes the waiting index entries to the index files. The caller holds appendMu, so that
@@ -289,8 +293,13 @@ func (l *Log) writeOut(w *flushWork) error {
 	if err := l.writeSummaries(); err != nil {
 		return err
 	}
-	if err := l.point.write(false, w.point.encode(), 0); err != nil || !w.syncPoint {
+	// With a lower uncheckedBelow a restart would believe the headers of the new batches.
+	w.syncPoint = w.syncPoint || w.point.uncheckedBelow > l.pointUnchecked
+	if err := l.point.write(false, w.point.encode(), 0); err != nil {
 		return err
+	}
+	if l.pointUnchecked = w.point.uncheckedBelow; !w.syncPoint {
+		return nil
 	}
 	l.pointSynced = w.point.base
 	return l.point.sync()

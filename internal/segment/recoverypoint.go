@@ -7,9 +7,9 @@ import (
 )
 
 // pointFile holds the recoveryPoint. Kafka has no such file; it keeps one
-// recovery-point-offset-checkpoint for all logs. Each flush writes it in place and does not sync
-// it, because after a power cut an older version only makes recovery read more. Its 256 bytes lie
-// within one disk sector, so that a power cut leaves the old version or the new one.
+// recovery-point-offset-checkpoint for all logs. Each flush writes it in place. It is synced only
+// if an older version would do more harm than to make recovery read more. Its 256 bytes lie within
+// one disk sector, so that a power cut leaves the old version or the new one.
 const (
 	pointFile  = "recovery-point"
 	pointBytes = 256

@@ -60,7 +60,7 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) (offset, unsure int64) {
 // expired reports whether a segment's records are older than age. If its time index is not exact,
 // sure is false, and old says whether they may be.
 func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure bool) {
-	maxTs, _, err := l.segmentTimes(s)
+	maxTs, unsure, err := latestTime(l, s)
 	if damageOf(err) != nil {
 		return l.fileOlder(s, now, age), true // otherwise damage would keep this segment, and all after it, for ever
 	}
@@ -68,7 +68,7 @@ func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure b
 		l.logger.Warn("retention cannot read a segment's times", "file", s.log.path(), "error", err)
 		return false, true
 	}
-	sure = !l.unsure(s)
+	sure = !unsure
 	switch ahead := maxTs - now.UnixMilli(); {
 	case !sure && (maxTs == record.NoTimestamp || ahead > 0):
 		return true, false
@@ -158,8 +158,9 @@ func (l *Log) rollUnneeded(start int64) error {
 	active := l.activeLocked()
 	unneeded := active != nil && active.size > 0 && min(start, l.start) >= l.end
 	shared := unneeded && !active.ownLocked()
+	wait := shared && !active.extent.Released() // under mu, because makeWay may take the file over
 	l.mu.Unlock()
-	if !unneeded || shared && !active.extent.Released() {
+	if !unneeded || wait {
 		return nil
 	}
 	if shared {

@@ -42,7 +42,7 @@ type slot struct {
 //     synced or that match a checksum, and every entry is compared with the log when it is used.
 //     Flush syncs it later through another descriptor. That is enough on every system we know,
 //     although vfs does not promise it.
-//   - An old version of recovery-point is as good as a new one.
+//   - A flush syncs recovery-point itself if an old version would do harm.
 func (s *slot) mustSync() bool { return s.ext == logExt && s.dirty.Load() }
 
 func (f *Files) slot(dir *string, base int64, ext string) slot {

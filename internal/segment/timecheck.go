@@ -45,14 +45,19 @@ func (e *UnsureError) Error() string {
 	return fmt.Sprintf("the times of the records from offset %d on have yet to be read", e.Base)
 }
 
-// unsure reports whether a segment's time index was made from headers that were never compared with
-// the records.
-func (l *Log) unsure(s *segment) bool {
+// latestTime returns the largest timestamp of a segment, and whether it is unsure. Both are read at
+// one moment, because CheckTimes may correct the index at any time.
+func latestTime(l *Log, s *segment) (maxTs int64, unsure bool, err error) {
+	if _, _, err := l.segmentTimes(s); err != nil {
+		return 0, false, err
+	}
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.unsureLocked(s)
+	return s.indexer.maxTs, l.unsureLocked(s), nil
 }
 
+// unsureLocked reports whether a segment's time index was made from headers that were never
+// compared with the records.
 func (l *Log) unsureLocked(s *segment) bool {
 	return !s.exactTimes && s.size > 0 && s.base < l.times.uncheckedBelow.Load()
 }

@@ -28,12 +28,12 @@ func (l *Log) OffsetForTimestamp(ts int64, limit int64) (offset, timestamp int64
 			if s.base >= limit {
 				break
 			}
-			maxTs, _, err := l.segmentTimes(s)
+			maxTs, unsure, err := latestTime(l, s)
 			if err != nil {
 				return err
 			}
 			below := i+1 < len(segs) && segs[i+1].base <= start // the segment is about to be deleted
-			if !below && l.unsure(s) && (maxTs >= ts || !l.writtenBefore(s, ts)) {
+			if !below && unsure && (maxTs >= ts || !l.writtenBefore(s, ts)) {
 				return &UnsureError{Base: s.base}
 			}
 			if maxTs < ts || maxTs == record.NoTimestamp {
@@ -109,11 +109,11 @@ func (l *Log) newestBatch(limit int64) (best newest, start int64, err error) {
 		if s.base >= limit || next <= start {
 			continue
 		}
-		maxTs, _, err := l.segmentTimes(s)
+		maxTs, unsure, err := latestTime(l, s)
 		if err != nil {
 			return best, start, err
 		}
-		if l.unsure(s) && (maxTs >= best.ts || !l.writtenBefore(s, best.ts)) {
+		if unsure && (maxTs >= best.ts || !l.writtenBefore(s, best.ts)) {
 			return best, start, &UnsureError{Base: s.base}
 		}
 		if maxTs < best.ts || maxTs == record.NoTimestamp {
