@@ -244,3 +244,57 @@ func TestALostFileBehindTheRecoveryPointIsNoticed(t *testing.T) {
 		t.Errorf("%d of %d records are left; damage: %+v", len(got), len(want), f.p.Damage())
 	}
 }
+
+// A replica is killed while it fetches compacted records, and the file in which its checkpoint ends
+// is lost or emptied. The records below the checkpoint must not pass for compacted, also if the
+// next start is killed.
+func TestALostFileAroundTheCheckpointIsNoticed(t *testing.T) {
+	for i := range 8 {
+		emptied, flushed, again := i&1 > 0, i&2 > 0, i&4 > 0
+		c := compactedCluster(t)
+		l, f := c.nodes[0], c.nodes[1]
+		for range 30 {
+			c.write(fmt.Sprint(l.p.HighWatermark()), make([]byte, 100))
+		}
+		f.apply()
+		c.advance(10 * time.Second)
+		f.flush()
+		f.syncCP(len(f.cps))
+		want := f.values()
+		name, _ := f.position(f.p.HighWatermark() - 1)
+		for range 60 {
+			c.write(fmt.Sprint(l.p.HighWatermark()), make([]byte, 100))
+			c.write("k", nil)
+		}
+		c.advance(10 * time.Second)
+		l.clean()
+		point := path.Join(f.p.current().Dir(), "recovery-point")
+		older, err := vfs.ReadFile(f.fs, point, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, r := c.stage(1, 0)
+		c.fetched(r)
+		f.down(1, true)
+		if !flushed {
+			err = vfs.WriteFileAtomic(f.fs, point, older)
+		}
+		if err = errors.Join(err, f.fs.Remove(name)); emptied {
+			err = errors.Join(err, vfs.WriteFileAtomic(f.fs, name, nil))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f.open(); again {
+			f.crash(1, true)
+		}
+		f.apply()
+		f.scrub()
+		c.advance(time.Minute)
+		got := f.values()
+		maps.DeleteFunc(want, func(at int64, v string) bool { return at < 15 || got[at] == v }) // compaction removes the first
+		if len(want) > 0 || len(f.p.Damage()) > 0 {
+			t.Errorf("emptied=%v, flushed=%v, again=%v: %d records are gone; damage: %+v", emptied, flushed, again, len(want), f.p.Damage())
+		}
+	}
+}

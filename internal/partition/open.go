@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -97,6 +98,11 @@ func (p *Partition) openGeneration(st *state, isNew, logKnown bool) (*store.Gene
 		durable = st.end // a checkpoint is written after the flush of the records that it covers
 	}
 	g, err := p.store.OpenLog(number, p.m.topicConfig(p.topic).Segment, st.start, durable)
+	if err == nil {
+		if err := integrity.MarkLost(p.m.cfg.FS, g.Log, st.start, durable); err != nil {
+			p.logger.Error("the mark of damaged records can't be written; trying again", "error", err) // the repair does
+		}
+	}
 	if err == nil && logKnown && g.EndOffset() > st.end {
 		if err = p.cutTail(g, st.end); err != nil {
 			err = errJoin(err, g.Close())

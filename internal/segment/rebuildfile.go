@@ -17,7 +17,8 @@ import (
 //  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next
 //     start removes them.
 //  2. The data that describe the old segments are changed or removed, durably: the clean point, the
-//     summaries, the leader epochs.
+//     summaries, the leader epochs. A summary that is the only proof of the damage stays until the
+//     new files are in place. After a crash it makes them look damaged, and they are fetched again.
 //  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
 //     a compaction, else to <base>-<end>.repaired. From now on the new files count. The steps that
 //     follow are those of the next start (Plan).
@@ -143,7 +144,7 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	r.mendNext()
-	l := r.log
+	l, refuted := r.log, r.refuted()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
@@ -161,7 +162,7 @@ func (r *Rebuild) Commit() error {
 		return ErrReplaced
 	}
 	known, changed := r.epochsWith(at)
-	if err := r.describe(changed); err != nil {
+	if err := r.describe(changed, refuted); err != nil {
 		return err
 	}
 	for _, s := range r.old { // their readers must not find the new files under the old names
@@ -176,6 +177,12 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	r.swap(at, known, changed)
+	if !refuted {
+		return nil
+	}
+	if err := l.fail(l.writeSummaries()); !DiskFull(err) { // else the next flush writes them
+		return err
+	}
 	return nil
 }
 
@@ -203,8 +210,8 @@ func (r *Rebuild) epochsWith(at int) (e epochs, changed bool) {
 
 // describe makes the small files true for the old segments and for the new ones. epochs says that
 // the leader epochs differ: their file is removed until the next flush, and a start without it
-// reads them from the batches.
-func (r *Rebuild) describe(epochs bool) error {
+// reads them from the batches. With refuted the summaries stay.
+func (r *Rebuild) describe(epochs, refuted bool) error {
 	l := r.log
 	if l.pointSynced < r.end { // an older recovery point may name a byte of an old file
 		if err := l.flush(true); err != nil {
@@ -220,8 +227,10 @@ func (r *Rebuild) describe(epochs bool) error {
 	if err := l.setCleanPoint(c); err != nil {
 		return l.fail(err)
 	}
-	if err := l.forgetSummaries(r.base, r.end); err != nil {
-		return l.fail(err)
+	if !refuted {
+		if err := l.forgetSummaries(r.base, r.end); err != nil {
+			return l.fail(err)
+		}
 	}
 	if !epochs {
 		return nil

@@ -22,7 +22,11 @@ func (r *recovery) recoverSegments() error {
 		s := l.segs[i]
 		if offset >= 0 {
 			prev := l.segs[i-1]
-			switch gapAfter(offset, s.base, r.durable, l.cleaned.Holes) {
+			holes := l.cleaned.Holes
+			if r.hasPoint() && r.point.base == prev.base && prev.size < r.point.pos {
+				holes = 0 // compaction does not shorten the file that the recovery point names
+			}
+			switch gapAfter(offset, s.base, r.durable, holes) {
 			case gapTorn:
 				return r.cut(i-1, prev.size, fmt.Errorf("the next segment begins at %d, not at %d", s.base, offset))
 			case gapLost:

@@ -25,6 +25,9 @@ const (
 	summaryMagic = "CSUM\x00\x01\x00\x2c" // version 1, entries of 44 bytes
 	summarySize  = 44
 	maxSummaries = 1 << 30 // bytes of the file
+
+	// staleSummaries in Log.summaries says that the next flush must write the file anew.
+	staleSummaries = -2
 )
 
 // summary describes the contents of a sealed segment.
@@ -159,7 +162,7 @@ func (l *Log) writeSummaries() error {
 		list[i] = s.summaryLocked()
 	}
 	l.mu.RUnlock()
-	if len(list) == 0 {
+	if len(list) == 0 && l.summaries != staleSummaries {
 		return nil
 	}
 	if err := l.addSummaries(list...); err != nil {
@@ -279,6 +282,10 @@ func (r *recovery) checkSummaries() error {
 	}
 	for i, s := range l.segs {
 		x, ok := found.of(s.base)
+		if ok && i+1 < len(l.segs) && x.end < flushed && flushed < s.end && s.size <= x.bytes && flushed > r.logStart {
+			// The flushed part ends in the next file, and that file is missing.
+			r.noteLost(Lost{From: x.end, To: flushed, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"})
+		}
 		// An entry that ends behind the segment belongs to a replacement of several segments that
 		// was interrupted.
 		if !ok || i+1 == len(l.segs) || s.end > flushed || x.end > s.end {
@@ -308,6 +315,15 @@ func (r *recovery) checkSummaries() error {
 		}
 	}
 	return nil
+}
+
+// dropStaleSummaries has the next flush rewrite summaryFile if an entry describes the active or a
+// later segment. A power cut has undone that segment's end, and it may now grow beyond the entry.
+func (r *recovery) dropStaleSummaries() {
+	active, list := r.l.activeLocked(), r.summaries.list
+	if active != nil && len(list) > 0 && list[len(list)-1].end > active.base {
+		r.l.summaries = staleSummaries
+	}
 }
 
 // summedEnd returns the offset behind the batches that the summary x describes, if the file begins

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -45,6 +46,30 @@ func (h *Health) saveMark(dir string) error {
 	h.marked = slices.Equal(h.damage, m.Damage)
 	h.mu.Unlock()
 	return nil
+}
+
+// MarkLost adds to the mark the ranges that a log was found to lack when it was opened, as far as
+// they lie between start and end. It must precede a cut or a flush of the log. Both replace the
+// summary that has shown a lost file, and the next start would take its records for compacted.
+func MarkLost(disk vfs.FS, l *segment.Log, start, end int64) error {
+	var lost []Damage
+	for _, x := range l.Lost() {
+		if x.To = min(x.To, end); x.To > max(x.From, start) {
+			lost = append(lost, damageOf(x))
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+	known, err := readMark(disk, l.Dir(), start, end)
+	if err != nil {
+		return err
+	}
+	all := damageList(known)
+	for _, d := range lost {
+		all = all.add(d)
+	}
+	return writeMark(disk, l.Dir(), mark{Version: 1, Damage: all})
 }
 
 func writeMark(disk vfs.FS, dir string, m mark) error {

@@ -1,0 +1,107 @@
+package segment
+
+import (
+	"errors"
+	"math"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// A segment gets its summary before its last batches are flushed, and loses them with the power. It
+// then grows further than before. The old summary must not make it look damaged.
+func TestTheSummaryOfATornSegmentIsDropped(t *testing.T) {
+	mem := vfs.NewMem(1)
+	open := func(durable int64) *Log {
+		cfg := Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}
+		l, err := Open(NewFiles(mem, 64), clock.System{}, "/t-0", cfg, 0, durable, quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	roll := func(l *Log) {
+		if _, err := l.roll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := open(0)
+	fill(t, l, 5, 1)
+	checkpoint := flush(t, l)
+	fill(t, l, 2, 1)
+	roll(l)
+	if err := l.writeSummaries(); err != nil { // a compaction of earlier segments does this
+		t.Fatal(err)
+	}
+	mem.CrashWith(vfs.LoseUnsynced())
+	if l = open(checkpoint); l.EndOffset() != checkpoint {
+		t.Fatalf("the log ends at %d, not at %d", l.EndOffset(), checkpoint)
+	}
+	fill(t, l, 5, 1)
+	checkpoint = flush(t, l)
+	roll(l)
+	mem.Kill()
+	l = open(checkpoint)
+	defer closeLog(t, l)
+	if lost := append(scrub(t, l).Lost, l.Lost()...); len(lost) > 0 {
+		t.Errorf("%+v", lost)
+	}
+}
+
+// noSwap is a file system on which no new file takes the place of a segment.
+type noSwap struct{ vfs.FS }
+
+func (f noSwap) Rename(from, to string) error {
+	if strings.HasSuffix(to, swapExt) || strings.HasSuffix(to, repairedExt) {
+		return syscall.ENOSPC
+	}
+	return f.FS.Rename(from, to)
+}
+
+// Two offsets have changed in a compacted file, and its repair ends before the new file counts.
+// Only the summary shows this damage, so it must outlive the attempt.
+func TestAnInterruptedRepairKeepsTheProofOfDamage(t *testing.T) {
+	o, mem := summed(t)
+	l := o.open()
+	end := l.segs[0].end
+	sound, err := l.Read(0, end, 1<<20, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	closeLog(t, l)
+	h, _ := record.ParseHeader(sound)
+	name := l.file(fileName(0, logExt))
+	if err := errors.Join(mem.FlipBit(name, 7, 0), mem.FlipBit(name, int64(h.Size())+7, 0)); err != nil {
+		t.Fatal(err)
+	}
+	repair := func(fsys vfs.FS) error {
+		o := o
+		o.fs = fsys
+		r, err := o.open().Rebuild(0, 1)
+		if err == nil {
+			err = r.Append(sound[:h.Size()]) // the source has compacted the other batches away
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Skip(end)
+		defer mem.Kill()
+		return r.Commit()
+	}
+	if err := repair(noSwap{mem}); !DiskFull(err) {
+		t.Fatal(err)
+	}
+	if all := o.lost(); len(all) != 1 || all[0].From != 0 || all[0].To != end {
+		t.Errorf("after the interrupted repair: %+v", all)
+	}
+	if err := repair(mem); err != nil {
+		t.Fatal(err)
+	}
+	if all := o.lost(); len(all) > 0 {
+		t.Errorf("after the repair: %+v", all)
+	}
+}
