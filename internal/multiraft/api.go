@@ -88,7 +88,7 @@ type Cacher interface {
 	MayHaveLost(term uint64)
 }
 
-// Proposal is what a caller wants in the log of a Raft group.
+// Proposal is a caller's request to add data to the log of a Raft group.
 type Proposal interface {
 	// Size returns the bytes that it adds to an entry.
 	Size() int

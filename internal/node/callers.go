@@ -74,7 +74,7 @@ func (p *peers) otherAddr(node int32) string {
 		img := c.metadata.Image()
 		n := img.Nodes[node]
 		// Another directory stands for the node only if it has later metadata. The id was given
-		// anew then.
+		// again then.
 		moved := n != nil && n.Dir == x.dir && n.RaftAddr != x.addr
 		if moved || c.view.ImageIndex(node) > img.Index {
 			return x.addr

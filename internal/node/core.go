@@ -78,7 +78,7 @@ type CoreConfig struct {
 	Current func(nodes []int32) (others []int32)
 	// Callers is that of reconcile.Config.
 	Callers func() config.Peers
-	// Tune changes the configuration of the parts beyond what Config can set. The simulator makes
+	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes
 	// everything small with it.
 	Tune *Tuning
 	// Opened is called when all parts are open, just before the core takes part in its first Raft

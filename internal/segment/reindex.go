@@ -141,7 +141,7 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
 		}
 	}
 	l.mu.Unlock()
-	oldIndex.forget() // only now, so that a user who finds the file gone also finds the new slot
+	oldIndex.forget() // only now, so that a reader that finds the file gone also finds the new slot
 	oldTimes.forget()
 	if deleted || !written {
 		for _, name := range []string{oldTimes.name(), oldIndex.name()} {
