@@ -111,3 +111,48 @@ func TestAConfigurationFromBeforeAChangeIsNotUsedAfterIt(t *testing.T) {
 		t.Errorf("the next step has %+v, %v", conf, ok)
 	}
 }
+
+// promptLeader leads, and answers each question for its configuration at once.
+type promptLeader struct {
+	RaftReplica
+	conf      multiraft.Configuration
+	proposals int
+}
+
+func (r *promptLeader) Status() multiraft.Status { return multiraft.Status{Ready: true} }
+func (r *promptLeader) Term() uint64             { return r.conf.Term }
+
+func (r *promptLeader) Configuration(done func(multiraft.Configuration, error)) { done(r.conf, nil) }
+
+func (r *promptLeader) ProposeConfChange(raftpb.ConfChangeV2, func(error)) { r.proposals++ }
+
+// No steps are taken while the metadata's members are those asked for. Learners may fail in that
+// time. If they then got votes by their earlier progress, the metadata would have no majority.
+func TestVotesAreNotGivenByAnOldProgress(t *testing.T) {
+	conf := func(active bool) multiraft.Configuration {
+		c := multiraft.Configuration{Self: 1, Term: 1, Voters: []uint64{1}, Learners: []uint64{2, 3}}
+		for id := range uint64(3) {
+			c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id + 1}, Active: active || id == 0})
+		}
+		return c
+	}
+	r := &promptLeader{conf: conf(true)}
+	m := newMemberChanger(&Config{Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler),
+		RaftGroup: func(uint64) (RaftReplica, bool) { return r, true }}, nil)
+	m.img = &metadata.Image{}
+	steps := func(goal memberGoal) {
+		for range 3 {
+			m.stepRaftGroup(metadata.MetadataGroup, goal)
+		}
+	}
+	steps(memberGoal{Voters: []uint64{1}, Learners: []uint64{2, 3}})
+	r.conf = conf(false)
+	three := memberGoal{Voters: []uint64{1, 2, 3}}
+	if steps(three); r.proposals != 0 {
+		t.Fatal("two silent learners get two of three votes")
+	}
+	r.conf = conf(true)
+	if steps(three); r.proposals != 1 {
+		t.Errorf("%d proposals after the learners have returned", r.proposals)
+	}
+}
