@@ -50,3 +50,32 @@ func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
 	founder.start()
 	n.refusedFor(bootstrap.ErrOldCopy, backup)
 }
+
+// A service manager starts a refused copy again, and the node that knows its age is down by then.
+// The copy must not form a majority with nodes that were away, and know no later mark.
+func TestARefusedCopyStaysRefused(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	startAll(nodes)
+	witness, away, n := nodes[0], nodes[1], nodes[2]
+	stopAll(nodes[1:])
+	backup := n.fs.(*vfs.Mem).CrashCloneWith(vfs.LoseUnsynced())
+	n.start()
+	eventually(t, func() error {
+		if witness.marks.Load().Of(3) != n.marks.Load().Latest() {
+			return errors.New("node 1 lacks the latest mark of node 3")
+		}
+		return nil
+	})
+	n.stop()
+	witness.stop() // a leader of the same term would notice entries that the copy lacks
+	if err := witness.open(); err != nil {
+		t.Fatal(err)
+	}
+	n.refusedFor(bootstrap.ErrOldCopy, backup)
+	witness.stop()
+	if err := away.open(); err != nil {
+		t.Fatal(err)
+	}
+	n.refusedFor(bootstrap.ErrOldCopy, backup)
+}

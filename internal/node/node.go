@@ -293,6 +293,9 @@ func (n *Node) clusterVersion() (v uint32) {
 
 // run forms or joins the cluster, opens the core, and serves clients.
 func (n *Node) run() error {
+	if m := n.marks.Load(); m != nil && m.Err() != nil {
+		return m.Err()
+	}
 	n.waitingFor("peers, to form the cluster")
 	if _, err := n.formation.Run(n.ctx); err != nil {
 		return first(err)

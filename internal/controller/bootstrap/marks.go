@@ -72,9 +72,8 @@ type marksState struct {
 	Marks string `json:"marks"`
 	// Peers has, by node id, the latest mark of other nodes, as Latest returns it.
 	Peers map[int32]string `json:"peers"`
-	// Refused says that the directory was an old copy at the last start. The next start adds no
-	// mark then: a service manager may start the node thousands of times, until the directory would
-	// no longer have the marks that show its age.
+	// Refused says that the directory was found to be an old copy. It stays one, and gets no more
+	// marks: at the next start the node that knows its age may be down.
 	Refused bool `json:"refused,omitempty"`
 }
 
@@ -145,7 +144,6 @@ func (m *Marks) save(mark string) {
 	m.adding.Lock()
 	defer m.adding.Unlock()
 	m.mu.Lock()
-	m.state.Refused = m.state.Refused && mark == ""
 	next := m.state
 	next.Peers = maps.Clone(next.Peers)
 	m.due = false
@@ -248,6 +246,20 @@ func (m *Marks) Check(node int32, known string) error {
 		return nil
 	}
 	s.Refused, m.due = true, true
-	return fmt.Errorf("%w: node %d knows a later state of %s. Records that this node has acknowledged since are missing here, so it must not take part: "+
-		"give it an empty --data-dir and a new --node-id. If all nodes are being restored from copies, docs/backup.md has the steps", ErrOldCopy, node, filepath.Dir(m.name))
+	return m.oldCopy(fmt.Sprintf("node %d knows", node))
+}
+
+// Err returns an error that matches ErrOldCopy if Check has ever refused the directory.
+func (m *Marks) Err() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.state.Refused {
+		return nil
+	}
+	return m.oldCopy("at an earlier start another node knew")
+}
+
+func (m *Marks) oldCopy(witness string) error {
+	return fmt.Errorf("%w: %s a later state of %s. Records that this node has acknowledged since are missing here, so it must not take part: "+
+		"give it an empty --data-dir and a new --node-id. If all nodes are being restored from copies, docs/backup.md has the steps", ErrOldCopy, witness, filepath.Dir(m.name))
 }
