@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -81,4 +82,19 @@ func (p *peers) otherAddr(node int32) string {
 		}
 	}
 	return p.configured[node]
+}
+
+// joining reports whether the cluster may still refuse this node's directory for its id: see
+// transport.Config.Joining. The core opens only after the cluster has given the node a place.
+func (p *peers) joining() bool {
+	return p.node.core.Load() == nil && !p.node.formation.Identity().Founding()
+}
+
+// notRemoved returns an error if a peer has the directory of a removed node. Its id may belong to
+// another node by now. The peer may still call, so that it learns of its removal.
+func (p *peers) notRemoved(peer transport.PeerInfo) error {
+	if c := p.node.core.Load(); c != nil && slices.Contains(c.metadata.Image().Retired, peer.Dir) {
+		return fmt.Errorf("the process that answers as node %d was removed from the cluster: stop it", peer.NodeID)
+	}
+	return nil
 }

@@ -63,3 +63,57 @@ func TestAReturningNodeFindsAMajorityThatItDoesNotKnow(t *testing.T) {
 	stopAll(nodes)
 	away.start()
 }
+
+// joined returns a node at addr that joins the cluster of founder when it starts.
+func joined(founder *testNode, id int32, addr string) *testNode {
+	n := newTestNode(founder.t, id, func(cfg *config.Node) {
+		cfg.Peers, cfg.RaftAddr = slices.Clone(founder.cfg.Peers), addr
+	})
+	return n
+}
+
+// A node's disk moves to another machine, and the majority needs the node. A process with the same
+// id and another directory runs at the registered address. Only a leader can refuse that process,
+// so it must not take the node's connections.
+func TestAnotherDirectoryDoesNotCutANodeOff(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	for _, kind := range []string{"empty", "removed"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			founder, free := newTestCluster(t, 1)[0], freePeers(t, 3)
+			founder.start()
+			other := joined(founder, 2, free[0].Addr)
+			if kind == "removed" {
+				other.start()
+				other.stop()
+				eventually(t, func() error {
+					err := founder.core.Load().controller.RemoveNode(testContext(t), 2)
+					if founder.image().Nodes[2] == nil {
+						return nil
+					}
+					return errors.Join(errors.New("node 2 is registered"), err)
+				})
+			}
+			sound, third := joined(founder, 2, free[0].Addr), joined(founder, 3, free[1].Addr)
+			sound.start()
+			third.start()
+			nodes := []*testNode{founder, sound, third}
+			eventually(t, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
+			stopAll(nodes[1:])
+			founder.stop()
+
+			if err := errors.Join(founder.open(), other.open()); err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, func() error {
+				if !other.client.Connected(1) {
+					return errors.New("the other process does not reach node 1")
+				}
+				return nil
+			})
+			sound.cfg.RaftAddr = free[2].Addr
+			sound.start()
+		})
+	}
+}

@@ -48,7 +48,9 @@ func (p *peers) marks(peer int32) (own, known string) {
 // node's data directory is an old copy. The node then stops.
 func (p *peers) verify(peer transport.PeerInfo) error {
 	p.node.releases.Observe(peer)
-	p.callers.observe(peer)
+	if p.notRemoved(peer) == nil {
+		p.callers.observe(peer)
+	}
 	m := p.node.marks.Load()
 	if m == nil {
 		return nil

@@ -99,6 +99,12 @@ type Config struct {
 	// cluster knows another data directory for it. Both nodes log the error's text. It must not
 	// block. May be nil.
 	Verify func(PeerInfo) error
+	// VerifyAnswer is like Verify, but only for the peers that this node connects to.
+	VerifyAnswer func(PeerInfo) error
+	// Joining reports whether the cluster may still refuse NodeID to this node. The node then calls
+	// its peers, but accepts no connection and announces no address: the messages for that id may
+	// be meant for another process. It must not block. May be nil.
+	Joining func() bool
 	// OnInbound is called when a peer has opened a stream to this node's server. It is meant for
 	// Client.Wake, which then connects to a peer that has just started without waiting. It must not
 	// block. May be nil.
@@ -228,10 +234,14 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+func (c *Config) joining() bool { return c.Joining != nil && c.Joining() }
+
 // to returns the PeerInfo that this node sends to a peer with a stream or a call.
 func (c *Config) to(peer int32) PeerInfo {
 	p := c.self()
-	p.Addr = c.Advertise
+	if !c.joining() {
+		p.Addr = c.Advertise
+	}
 	if c.Marks != nil {
 		p.Mark, p.Known = c.Marks(peer)
 	}

@@ -135,7 +135,7 @@ func mismatch(self, peer PeerInfo) string {
 // and returned as a gRPC status.
 func (s *Server) admit(ctx context.Context, what, remote string) (PeerInfo, error) {
 	self := s.cfg.self()
-	if self.ClusterID == "" {
+	if self.ClusterID == "" || s.cfg.joining() {
 		return PeerInfo{}, status.Errorf(codeNotFormed, "node %d belongs to no cluster yet", self.NodeID)
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
@@ -180,6 +180,11 @@ func checkAnswer(cfg *Config, node int32, conn *grpcpeer.Peer, md metadata.MD) (
 	}
 	if reason := impostor(conn, node); reason != "" {
 		return peer, reason
+	}
+	if cfg.VerifyAnswer != nil {
+		if err := cfg.VerifyAnswer(peer); err != nil {
+			return peer, err.Error()
+		}
 	}
 	if cfg.Verify != nil {
 		peer.Checked = true

@@ -253,16 +253,32 @@ func TestSupersededStreamDeliversNothing(t *testing.T) {
 	within(t, "the others go on", func() bool { return len(b.rec.received()) == 4 })
 }
 
-// The same holds for a frame that was read from the old stream before that was replaced.
+// A second process with the id of a running node has another directory. It ends none of that node's
+// streams.
+func TestAnotherDirectorySupersedesNoStream(t *testing.T) {
+	b := newNode(t, 2).started()
+	sound, closeSound := rawControl(t, b, 1)
+	defer closeSound()
+	cfg := Config{NodeID: 1, Dir: uuid.New(), ClusterID: func() string { return testCluster }}.withDefaults()
+	_, closeSecond := openControl(t, b, &cfg)
+	defer closeSecond()
+	sendRaw(t, sound, heartbeat(1, 2, 1))
+	sendRaw(t, sound) // an empty frame, which the server answers
+	if err := sound.RecvMsg(&inFrame{}); err != nil || len(b.rec.received()) != 1 {
+		t.Errorf("%d messages have arrived, and the stream has the error %v", len(b.rec.received()), err)
+	}
+}
+
+// A frame that was read from the old stream before that was replaced is not delivered either.
 func TestSupersededStreamsLastFrameIsDiscarded(t *testing.T) {
 	b := newNode(t, 2)
 	key := slotKey{1, "bulk"}
-	sl, first, replaced := b.srv.take(key)
+	sl, first, replaced := b.srv.take(key, uuid.Nil)
 	delivered := 0
 	if err := sl.deliver(first, func() { delivered++ }); err != nil || delivered != 1 {
 		t.Fatalf("the owner: %v, %d delivered", err, delivered)
 	}
-	again, second, _ := b.srv.take(key)
+	again, second, _ := b.srv.take(key, uuid.Nil)
 	select {
 	case <-replaced:
 	default:

@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync"
 
+	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -23,7 +24,7 @@ type inbound struct {
 	from     int32
 	name     string
 	slot     *slot
-	owner    uint64          // the stream's number; it owns the slot while slot.owner is the same
+	owner    uint64          // the stream's number; it may deliver while slot.owners has it
 	replaced <-chan struct{} // closed when a newer stream owns the slot
 
 	stream    grpc.ServerStream
@@ -43,10 +44,18 @@ type slotKey struct {
 // and in order. A peer may open a new stream while this node still reads frames of the old one,
 // because it has not noticed that the old connection is dead. So only the newest stream owns the
 // slot, and an older one delivers nothing any more.
+//
+// Each data directory has its own newest stream. Otherwise a process that was started with the id
+// of a running node would keep ending the streams of that node.
 type slot struct {
-	mu       sync.Mutex
-	owner    uint64        // number of the newest stream, from 1
-	replaced chan struct{} // closed when the next stream is opened
+	mu     sync.Mutex
+	last   uint64               // number of the newest stream, from 1
+	owners map[uint64]slotOwner // by number
+}
+
+type slotOwner struct {
+	dir      uuid.UUID
+	replaced chan struct{} // closed when the directory's next stream is opened
 }
 
 var (
@@ -54,30 +63,41 @@ var (
 	errStopping   = status.Error(codes.Unavailable, "the node is stopping")
 )
 
-// take makes a new stream the owner of a slot, and ends the stream that owned it before.
-func (s *Server) take(key slotKey) (sl *slot, owner uint64, replaced <-chan struct{}) {
+// take makes a new stream the owner of a slot, and ends the directory's stream before it.
+func (s *Server) take(key slotKey, dir uuid.UUID) (sl *slot, owner uint64, replaced <-chan struct{}) {
 	s.mu.Lock()
 	sl = s.slots[key]
 	if sl == nil {
-		sl = &slot{}
+		sl = &slot{owners: map[uint64]slotOwner{}}
 		s.slots[key] = sl
 	}
 	s.mu.Unlock()
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.owner++
-	if sl.replaced != nil {
-		close(sl.replaced)
+	for number, o := range sl.owners {
+		if o.dir == dir {
+			close(o.replaced)
+			delete(sl.owners, number)
+		}
 	}
-	sl.replaced = make(chan struct{})
-	return sl, sl.owner, sl.replaced
+	sl.last++
+	o := slotOwner{dir, make(chan struct{})}
+	sl.owners[sl.last] = o
+	return sl, sl.last, o.replaced
+}
+
+// leave forgets a stream that has ended.
+func (sl *slot) leave(owner uint64) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	delete(sl.owners, owner)
 }
 
 // deliver calls fn if the stream still owns the slot.
 func (sl *slot) deliver(owner uint64, fn func()) error {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.owner != owner {
+	if _, owns := sl.owners[owner]; !owns {
 		return errSuperseded
 	}
 	fn()
@@ -95,7 +115,7 @@ func (s *Server) accept(stream grpc.ServerStream, name string) (*inbound, error)
 	remote, _ := grpcpeer.FromContext(ctx)
 	in := &inbound{from: info.NodeID, name: name, stream: stream, certified: certifiedNode(remote),
 		failed: make(chan error, 1), asked: make(chan struct{}, 1)}
-	in.slot, in.owner, in.replaced = s.take(slotKey{info.NodeID, name})
+	in.slot, in.owner, in.replaced = s.take(slotKey{info.NodeID, name}, info.Dir)
 	headers := s.cfg.to(info.NodeID).headers()
 	if name != "forward" {
 		in.ticket = rand.Text()
@@ -114,7 +134,8 @@ func (s *Server) accept(stream grpc.ServerStream, name string) (*inbound, error)
 	return in, nil
 }
 
-// release deletes the ticket of a stream that has ended, and closes its connection for frames.
+// release gives back the ticket and the slot of a stream that has ended, and closes its connection
+// for frames.
 func (s *Server) release(in *inbound) {
 	s.mu.Lock()
 	delete(s.tickets, in.ticket)
@@ -123,6 +144,7 @@ func (s *Server) release(in *inbound) {
 	if conn != nil {
 		_ = conn.Close()
 	}
+	in.slot.leave(in.owner)
 }
 
 // serve runs receive on its own goroutine until the stream ends, is replaced, or the server closes.
@@ -233,6 +255,7 @@ func (s *Server) Forward(stream grpc.BidiStreamingServer[peerpb.Frame, peerpb.Fr
 	if err != nil {
 		return err
 	}
+	defer s.release(in)
 	fs := newForwardServer(s.cfg.ForwardBytes)
 	// The context ends with the connection. Closing fs then unblocks its admit and send.
 	defer context.AfterFunc(stream.Context(), fs.close)()
