@@ -58,7 +58,7 @@ func TestCreateTopics(t *testing.T) {
 				t.Errorf("v5 describes %d/%d, on error %d/%d %v", a.NumPartitions, a.ReplicationFactor, there.NumPartitions, there.ReplicationFactor, there.Configs)
 			}
 			i := slices.IndexFunc(a.Configs, func(c kmsg.CreateTopicsResponseTopicConfig) bool { return c.Name == "retention.ms" })
-			if i < 0 || *a.Configs[i].Value != "5" || a.Configs[i].Source != 1 || len(a.Configs) < len(config.Topics.Defs())-1 {
+			if i < 0 || *a.Configs[i].Value != "5" || a.Configs[i].Source != 1 || len(a.Configs) < len(config.Topics.Defs())-unlistedConfigs {
 				t.Errorf("v5 lists %d configs, retention.ms at %d", len(a.Configs), i)
 			}
 		}

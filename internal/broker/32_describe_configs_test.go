@@ -23,6 +23,9 @@ func describedValue(t *testing.T, r kmsg.DescribeConfigsResponseResource, name s
 	return r.Configs[i]
 }
 
+// unlistedConfigs counts internal.segment.bytes, and write.caching while it is not set.
+const unlistedConfigs = 2
+
 func TestDescribeConfigsTopic(t *testing.T) {
 	everyVersion(t, 32, func(t *testing.T, v int16) {
 		c := newAdminCluster()
@@ -39,7 +42,7 @@ func TestDescribeConfigsTopic(t *testing.T) {
 		req.Resources[0].ConfigNames = nil
 		resp := callAdmin[*kmsg.DescribeConfigsResponse](t, c.broker(t), v, req)
 		all, some := resp.Resources[0], resp.Resources[1]
-		if all.ErrorCode != 0 || len(all.Configs) != len(config.Topics.Defs())-1 || len(some.Configs) != 1 {
+		if all.ErrorCode != 0 || len(all.Configs) != len(config.Topics.Defs())-unlistedConfigs || len(some.Configs) != 1 {
 			t.Errorf("lists %d and %d configs, code %d", len(all.Configs), len(some.Configs), all.ErrorCode)
 		}
 		for _, w := range []struct {

@@ -336,3 +336,19 @@ func TestWhiteSpaceAroundAValueDoesNotMatter(t *testing.T) {
 		t.Error("beyond the bound, and taken")
 	}
 }
+
+// Tools copy the list of a topic's configs to Kafka, which refuses names that it does not know.
+func TestWriteCachingIsListedOnlyIfSetOrAskedFor(t *testing.T) {
+	listed := func(set map[string]string, names ...string) bool {
+		return slices.ContainsFunc(Layers{}.DescribeTopic(set, names), func(e Entry) bool { return e.Def.Name == "write.caching" })
+	}
+	if listed(nil) || !listed(nil, "write.caching") || !listed(map[string]string{"write.caching": "true"}) {
+		t.Error("write.caching is listed by default, or is missing although it is set or asked for")
+	}
+}
+
+func TestAConfigThatHadNoEffectCanStillBeDeleted(t *testing.T) {
+	if _, err := AlterBroker(nil, []Op{{Kind: OpDelete, Name: "log.flush.scheduler.interval.ms"}}, Layers{}); err != nil {
+		t.Error(err)
+	}
+}

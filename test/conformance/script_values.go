@@ -47,7 +47,9 @@ func valueCases() []testCase {
 		{name: "values of topics", from: 1, play: func(s *scene) {
 			s.topic(s.name("t"), 1)
 			for _, d := range config.Topics.Defs() {
-				try(s, kmsg.ConfigResourceTypeTopic, s.name("t"), d.Name)
+				if !d.Extra {
+					try(s, kmsg.ConfigResourceTypeTopic, s.name("t"), d.Name)
+				}
 			}
 		}},
 		{name: "values of a broker", from: 1, play: func(s *scene) {
