@@ -298,3 +298,21 @@ func TestALostFileAroundTheCheckpointIsNoticed(t *testing.T) {
 		}
 	}
 }
+
+// The length of a file's last batch has changed. No file is lost, so lookups by time go on.
+func TestADamagedLastBatchIsNoLostFile(t *testing.T) {
+	c, young := oldThenYoung(t, 3)
+	now := c.clk.Now()
+	c.advance(10 * time.Second)
+	c.drop = nothing
+	name, at := c.leader.position(1)
+	if err := c.leader.fs.FlipBit(name, at+9, 3); err != nil {
+		t.Fatal(err)
+	}
+	if c.leader.scrub(); len(c.leader.p.Damage()) == 0 {
+		t.Fatal("the damage was not found")
+	}
+	if got, _, _, err := c.leader.p.ListOffset(context.Background(), now.UnixMilli(), -1, false); got != young || err != nil {
+		t.Errorf("offset %d, not %d: %v", got, young, err)
+	}
+}

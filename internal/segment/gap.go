@@ -51,9 +51,19 @@ func EndsInGap(l *Log, from, to, since int64) bool {
 		if s.base <= from || l.writtenBefore(s, since) {
 			continue
 		}
-		if b, _ := l.Read(s.base-1, s.base, 0, nil); len(b) == 0 {
+		b, err := l.Read(s.base-1, s.base, 0, nil)
+		if len(b) == 0 && !onlyDamaged(l, segs[segmentAt(segs, s.base-1)], damageOf(err)) {
 			return true
 		}
 	}
 	return false
+}
+
+// onlyDamaged reports whether d lies in the bytes of a segment that lacks nothing by its summary.
+func onlyDamaged(l *Log, s *segment, d *DamageError) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	x := s.summary
+	whole := s.summed && x.batches >= 0 && x.bytes == s.size && x.end == s.end
+	return whole && d != nil && d.File == s.log.path() && d.Offset < s.size
 }
