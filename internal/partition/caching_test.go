@@ -80,6 +80,28 @@ func TestFetchedRecordsThatTheOthersHaveLostAreNotInstalled(t *testing.T) {
 	}
 }
 
+// It may also have applied such records. The new leader's log need not be longer than its own.
+func TestAppliedRecordsThatTheOthersHaveLostAreNotInstalled(t *testing.T) {
+	for _, again := range []int{1, 2} {
+		c := newCluster(t, 2, nil)
+		c.nodes[0].holdCP = true
+		c.elect(0, false)
+		c.fill(10)
+		c.nodes[1].apply()
+		c.forgetAndRefill(2, again)
+		snap, r := c.stage(1, 0)
+		c.fetched(r)
+		if err := c.nodes[1].install(snap); (err != nil) != (again < 2) {
+			t.Fatalf("installing a snapshot with %d new batches: %v", again, err)
+		} else if err != nil {
+			// The high watermark can't go back. The replica is fenced until its node restarts.
+			c.nodes[1].down(0, false)
+			c.nodes[1].open()
+		}
+		c.agree()
+	}
+}
+
 func TestSumsOfEntriesThatWereLostAreNotCompared(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.nodes[0].holdCP = true

@@ -276,10 +276,10 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	a.start = max(a.start, a.target.Start) // the source may have said since that its log starts later
 	if !a.full && end >= a.start {
 		// The delta begins with this replica's last batch. If the leader has the same batch there,
-		// all earlier records are the same, too. Even if nothing is missing, the batches of an
-		// earlier attempt are compared: after an unclean election the leader may have others.
+		// all earlier records are the same, too. The batch is compared even if nothing is missing:
+		// after an unclean election the leader may have others than were fetched or applied here.
 		last := min(end, a.target.End)
-		if a.next, a.verify = end, last > a.start && a.target.End > s.cfg.Partition.HighWatermark(); a.verify {
+		if a.next, a.verify = end, last > a.start; a.verify {
 			a.next = last - 1
 		}
 		s.cfg.Logger.Info("catching up by delta", "from", end, "to", a.target.End, "leader", a.source.Node)
