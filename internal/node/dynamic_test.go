@@ -30,6 +30,9 @@ func dynamicProbes(n *testNode) map[string]struct {
 	topic := func(f func(t *partition.TopicConfig) any) func() any {
 		return func() any { v := core.configs.topic("t"); return f(&v) }
 	}
+	syncWithin := func() any {
+		return core.configs.build(map[string]string{"write.caching": "true"}, core.Metadata().Image()).SyncWithin
+	}
 	return map[string]struct {
 		value string
 		probe func() any
@@ -54,6 +57,9 @@ func dynamicProbes(n *testNode) map[string]struct {
 		"log.cleaner.min.compaction.lag.ms":   {"777", topic(func(t *partition.TopicConfig) any { return t.Compaction.MinLag })},
 		"log.cleaner.max.compaction.lag.ms":   {"777", topic(func(t *partition.TopicConfig) any { return t.Compaction.MaxLag })},
 		"log.cleaner.min.cleanable.ratio":     {"0.7", topic(func(t *partition.TopicConfig) any { return t.Compaction.MinDirtyRatio })},
+		"log.flush.interval.messages":         {"1", syncWithin},
+		"log.flush.interval.ms":               {"777", syncWithin},
+		"unclean.leader.election.enable":      {"true", topic(func(t *partition.TopicConfig) any { return t.UncleanElections })},
 		config.ProducerExpiry:                 {"777", topic(func(t *partition.TopicConfig) any { return t.ProducerExpiry })},
 		config.CleanerRate:                    {"777", func() any { return core.cleanerSettings().BytesPerSecond }},
 		config.CleanerMapBytes:                {"7777", func() any { return core.cleanerSettings().MapBytes }},
