@@ -21,7 +21,9 @@ import (
 //     campaigns again at once.
 //  2. The replica's vote is doubtful for a candidate without an entry of a later term. Such a
 //     candidate may lack forgotten entries, whereas the leader of a later term had them all.
-//  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log.
+//  3. Doubtful votes count only if all voters grant theirs. Then no voter has a longer log. Voters
+//     must change through a joint configuration, as package reconcile does it. A simple change from
+//     two to three voters would leave one replica as the only common member of two quorums.
 //  4. While a member's node is away or the members change, entries are synced, so that the next
 //     election does not need all voters (allCanVote).
 //  5. Entries are also synced while a member's node runs an earlier release. Such a node counts no
