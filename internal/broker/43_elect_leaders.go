@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
@@ -32,6 +33,10 @@ func init() {
 }
 
 const electPreferred, electUnclean = 0, 1
+
+// transferAttempts is how often a leader is asked to hand over, with Config.LeaderWait for each
+// attempt. Raft gives a transfer up after an election timeout, and does not report that.
+const transferAttempts = 3
 
 // refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
 // only.
@@ -142,16 +147,26 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img 
 	case leader < 0:
 		return coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
 	}
-	if err := b.handOver(ctx, rc, may, leader, topic, p, preferred); err != nil {
-		return err
+	for range transferAttempts {
+		if leader >= 0 {
+			if err := b.handOver(ctx, rc, may, leader, topic, p, preferred); err != nil {
+				return err
+			}
+		}
+		if rc.FromPeer {
+			return nil // the node that asked waits for the new leader
+		}
+		attempt, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.LeaderWait)
+		err := b.cfg.Cluster.Await(attempt, func() bool { return liveLeader() == preferred })
+		cancel()
+		if leader = liveLeader(); err == nil || leader == preferred {
+			return nil
+		}
+		if ctx.Err() != nil {
+			break
+		}
 	}
-	if rc.FromPeer {
-		return nil // the node that asked waits for the new leader
-	}
-	if err := b.cfg.Cluster.Await(ctx, func() bool { return liveLeader() == preferred }); err != nil {
-		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
-	}
-	return nil
+	return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
 }
 
 // handOver makes the current leader's node begin the transfer.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -209,6 +210,28 @@ func TestElectLeaders(t *testing.T) {
 			t.Errorf("unclean: %v", got)
 		}
 	})
+}
+
+// A transfer fails if the new leader has yet to learn that it is a voter, or lags. The request must
+// not wait for its whole timeout then, because the client's later requests wait behind it.
+func TestAFailedTransferIsRepeatedAndThenReported(t *testing.T) {
+	for failures, want := range map[int]int16{1: 0, 100: kerr.PreferredLeaderNotAvailable.Code} {
+		c, b := newMoving(t)
+		c.edit(func(img *metadata.Image) { c.leaders[c.addTopic(img, "a", 1, 3, 1).Partitions[0].Group] = 1 })
+		asked := 0
+		b.cfg.LeaderWait = time.Millisecond
+		b.cfg.TransferLeadership = func(g uint64, node int32) {
+			if asked++; asked > failures {
+				c.edit(func(*metadata.Image) { c.leaders[g] = node })
+			}
+		}
+		req := kmsg.NewPtrElectLeadersRequest()
+		req.TimeoutMillis, req.Topics = 5000, []kmsg.ElectLeadersRequestTopic{{Topic: "a", Partitions: []int32{0}}}
+		got := callAdmin[*kmsg.ElectLeadersResponse](t, b, 2, req).Topics[0].Partitions[0].ErrorCode
+		if got != want || asked != min(failures+1, 3) {
+			t.Errorf("%d transfers fail: code %d after %d of them, want %d", failures, got, asked, want)
+		}
+	}
 }
 
 func TestUnregisterBroker(t *testing.T) {
