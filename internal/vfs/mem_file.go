@@ -83,7 +83,8 @@ func (f *memFile) WriteVecAt(bufs [][]byte, off int64) (int, error) {
 	return n, pathErr("pwritev", f.name, err)
 }
 
-// writeAll writes bufs. With a fault it writes a random part of them.
+// writeAll writes bufs. With a fault it writes a random part of them. Existing bytes within one
+// sector are replaced whole or not at all, because a kernel fails before it copies into a page.
 func (f *memFile) writeAll(bufs [][]byte, off int64, fault error) (int, error) {
 	switch {
 	case errors.Is(fault, fs.ErrClosed):
@@ -98,7 +99,13 @@ func (f *memFile) writeAll(bufs [][]byte, off int64, fault error) (int, error) {
 		limit += len(b)
 	}
 	if fault != nil {
-		limit = f.m.rng.IntN(limit + 1)
+		end := off + int64(limit)
+		withinSector := end <= f.ino.data.size && off/sectorSize == (end-1)/sectorSize
+		if part := f.m.rng.IntN(limit + 1); withinSector && part < limit {
+			limit = 0
+		} else {
+			limit = part
+		}
 	}
 	total := 0
 	for _, b := range bufs {
