@@ -187,7 +187,7 @@ func (r *reader) assign(ctx context.Context) error {
 		}
 		ends := func(p ops.Place) int64 { return p.Log.End }
 		if c.committed() {
-			stable, err := s.Admin.ListCommittedOffsets(limited, topic)
+			stable, err := ops.StableOffsets(limited, s.Admin, topic)
 			if err == nil {
 				err = stable.Error()
 			}

@@ -120,6 +120,12 @@ func offsets(ctx context.Context, topic string, list func(context.Context, ...st
 	return listed[topic], nil
 }
 
+// StableOffsets returns the last stable offsets of a topic's partitions. It waits for elections, as
+// Lookup does.
+func StableOffsets(ctx context.Context, admin *kadm.Client, topic string) (kadm.ListedOffsets, error) {
+	return settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return admin.ListCommittedOffsets(ctx, topic) })
+}
+
 // maxNamed is how many partitions an error names at most.
 const maxNamed = 5
 

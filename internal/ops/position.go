@@ -202,7 +202,10 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 				wait = min(patience, topicWait)
 			}
 		})
-		if err != nil || !passes || time.Since(began) > wait {
+		if err != nil {
+			passes = errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition)
+		}
+		if !passes || time.Since(began) > wait {
 			return listed, err
 		}
 		select {

@@ -140,3 +140,17 @@ func TestOffsetsAreAskedForUntilThereIsALeader(t *testing.T) {
 		})
 	}
 }
+
+// The client fails the whole call, not a partition, if the metadata name no leader to ask.
+func TestALookupWaitsForAnElection(t *testing.T) {
+	calls := 0
+	_, err := settled(t.Context(), time.Hour, func() (kadm.ListedOffsets, error) {
+		if calls++; calls > 1 {
+			return nil, nil
+		}
+		return nil, &kadm.ShardErrors{Name: "ListOffsets", Errs: []kadm.ShardError{{Err: kerr.LeaderNotAvailable}}}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}

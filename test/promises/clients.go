@@ -195,8 +195,8 @@ func (c *check) session(ctx context.Context, rd reader, got *numbered.Reading, w
 			return false, err
 		}
 		offsets := told.take()
-		if len(offsets) > 0 && c.isDeleted() {
-			return true, nil // they may belong to the next topic of the same name
+		if (len(offsets) > 0 || n == 0) && c.isDeleted() {
+			return true, nil // the offsets, or a new client's records, may be those of the next topic
 		}
 		for p, at := range offsets {
 			got.Resume(p, at)
