@@ -469,6 +469,9 @@ func (s *GroupLogs) applyGroup(at int64, g *Group, v *kmsg.GroupMetadataValue, b
 		w.Counts["group generations"]++
 	}
 	g.applyStatics(at, next, b, hasGaps)
+	if v.Generation != g.Generation {
+		g.formedAt = w.Clock.Now()
+	}
 	g.Generation, g.generations[v.Generation] = v.Generation, next
 	g.checkOwners(next)
 }
@@ -524,6 +527,7 @@ func (g *Group) CheckSync(number int32, member string, assignment []byte) {
 		g.w.Fail("%s: %s is told an assignment in generation %d that is not in the log", g.Name, member, number)
 		return
 	}
+	g.syncedIn[member] = number
 	g.w.Counts["assignments told"]++
 }
 

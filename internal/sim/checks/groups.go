@@ -23,6 +23,8 @@ type Group struct {
 	statics     map[string]string        // member ids by instance id, in the last record of the classic group
 	replaced    map[string]*replacement  // static members that were replaced, by member id
 	toldOf      map[string]int32         // the last generation that each member was told
+	syncedIn    map[string]int32         // the last generation in which each member was told its assignment
+	formedAt    time.Time                // when Generation was first seen in the log
 	state       map[*Partition]*OffsetOp // the last commit of each partition, or its removal
 	consumer    *consumerState           // the group by the consumer protocol
 	removals    []*Removal               // requests to remove offsets, oldest first
@@ -82,7 +84,8 @@ type OffsetOp struct {
 // NewGroup adds a group whose members subscribe to the topics of these partitions.
 func (w *Model) NewGroup(name string, parts []*Partition) *Group {
 	g := &Group{w: w, Name: name, Partitions: parts, generations: map[int32]*generation{}, state: map[*Partition]*OffsetOp{},
-		removed: map[*Partition]int{}, holders: map[*Partition]string{}, replaced: map[string]*replacement{}, toldOf: map[string]int32{}}
+		removed: map[*Partition]int{}, holders: map[*Partition]string{}, replaced: map[string]*replacement{}, toldOf: map[string]int32{},
+		syncedIn: map[string]int32{}}
 	g.consumer = newConsumerState(g)
 	w.GroupLogs.Groups = append(w.GroupLogs.Groups, g)
 	return g

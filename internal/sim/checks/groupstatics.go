@@ -65,8 +65,8 @@ func (g *Group) replace(old, id string, b *groupBatch) {
 }
 
 // applyStatics compares the static members of a generation with those in the record before. A
-// member may be replaced only under the same instance id, and may be missing only if it has left or
-// its session has ended.
+// member may be replaced only under the same instance id, and may be missing only if it has left,
+// has not synced in time, or its session has ended.
 func (g *Group) applyStatics(at int64, next *generation, b *groupBatch, hasGaps bool) {
 	for _, instance := range sortedKeys(g.statics) {
 		old := g.statics[instance]
@@ -99,6 +99,12 @@ func (g *Group) hasNotRejoined(member string) bool {
 func (g *Group) mayMiss(member string, b *groupBatch) (why string) {
 	t, ok := g.consumer.lastRequest[member]
 	if g.consumer.leaving[member] || !ok || t.by != b.by {
+		return ""
+	}
+	// As in Kafka, a member that has joined and not synced goes after the rebalance timeout. That
+	// began before the generation was committed.
+	joinedOnly := g.toldOf[member] == g.Generation && g.syncedIn[member] < g.Generation
+	if joinedOnly && g.w.Clock.Now().Sub(g.formedAt) >= g.w.certainPart(g.w.Rules.Rebalance)/2 {
 		return ""
 	}
 	if silent := g.w.Clock.Now().Sub(t.at); silent < g.w.certainPart(g.w.Rules.Session) {
