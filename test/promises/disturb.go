@@ -32,7 +32,9 @@ func move(ctx context.Context, cl *kgo.Client, rnd *rand.Rand, stop <-chan struc
 		_, _ = adm.ElectLeaders(ctx, kadm.ElectPreferredReplica, set) // fails if the preferred replica is not in sync yet
 		select {
 		case <-stop:
-			return moves, nil
+			if moves > 0 || pause(ctx) != nil { // cut links may have made all attempts fail
+				return moves, nil
+			}
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
