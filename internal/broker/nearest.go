@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
@@ -154,6 +156,16 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 		}
 		r.prefer = node
 	}
+}
+
+// wayBack returns the leader as the replica to read from if this node refuses a consumer of its
+// rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
+// epoch. In Kafka the removal of a replica begins a new epoch, but here an epoch is a Raft term.
+func (op *fetchOp) wayBack(r *fetchRead) int32 {
+	if !op.nearby || r.err != kerr.NotLeaderForPartition || r.part.currentEpoch >= 0 && r.part.currentEpoch != r.leader.Epoch {
+		return -1
+	}
+	return r.leader.Node
 }
 
 // handleReadable answers proxy.AskReadable.

@@ -163,6 +163,31 @@ func TestAConsumerLeavesAReplicaThatLags(t *testing.T) {
 	}
 }
 
+// A node that refuses a consumer of its rack names the leader as the replica to read from, unless
+// the leader's epoch is news to the consumer.
+func TestARefusedConsumerIsSentToTheLeader(t *testing.T) {
+	for name, prepare := range map[string]func(f *fleet){
+		"the replica lags":       func(f *fleet) { f.edit(func() { f.lagging = 2 }) },
+		"the replica is deleted": func(f *fleet) { f.nodes[2].hosted = func(string, int32) bool { return false } },
+	} {
+		f, topic, _ := newRackFleet(t)
+		n := f.nodes[2]
+		n.b.leaderChanges.Old(f.part("t", 0).group, 3)
+		n.b.leaderChanges.Age = -1
+		prepare(f)
+		for _, e := range []struct {
+			rack        string
+			epoch, want int32
+		}{{"r2", 3, 1}, {"r2", -1, 1}, {"r2", 2, -1}, {"r3", 3, -1}} {
+			req := rackReq(topic, e.rack, 0)
+			req.Topics[0].Partitions[0].CurrentLeaderEpoch = e.epoch
+			if p := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, req)); p.ErrorCode == 0 || p.PreferredReadReplica != e.want {
+				t.Errorf("%s, %+v: error %d, sent to %d", name, e, p.ErrorCode, p.PreferredReadReplica)
+			}
+		}
+	}
+}
+
 // A closing replica wakes its waiters again and again. So no request may wait for it to catch up.
 func TestNoConsumerWaitsForAClosingReplica(t *testing.T) {
 	f, topic, _ := newRackFleet(t) // its time stands still
