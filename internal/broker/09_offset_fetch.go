@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -54,23 +55,25 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 		}
 		out := kmsg.NewOffsetFetchResponseGroup()
 		b.fetchOffsets(ctx, rc, &g, req.RequireStable, &out)
-		if err := b.reserveAnswer(ctx, rc, metadataBytes(&g, &out)); err != nil {
+		if err := b.reserveInstead(ctx, rc, offsetBytes(&g, &out)); err != nil {
 			return nil, err
 		}
 		oldOffsets(rc, &g, &out, resp)
 		return resp, nil
 	}
 	resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(req.Groups))
+	var size atomic.Int64 // counted as it grows, because the offsets of other nodes have no estimate
 	var work []func()
 	for i := range req.Groups {
-		work = append(work, func() { b.fetchOffsets(ctx, rc, &req.Groups[i], req.RequireStable, &resp.Groups[i]) })
+		work = append(work, func() {
+			if size.Load() <= int64(b.cfg.MaxAnswerBytes) {
+				b.fetchOffsets(ctx, rc, &req.Groups[i], req.RequireStable, &resp.Groups[i])
+				size.Add(offsetBytes(&req.Groups[i], &resp.Groups[i]))
+			}
+		})
 	}
 	inParallel(b.cfg.Clock, work, parallelLookups)
-	bytes := int64(0)
-	for i := range req.Groups {
-		bytes += metadataBytes(&req.Groups[i], &resp.Groups[i])
-	}
-	if err := b.reserveAnswer(ctx, rc, bytes); err != nil {
+	if err := b.reserveInstead(ctx, rc, size.Load()); err != nil {
 		return nil, err
 	}
 	return resp, nil
@@ -96,13 +99,17 @@ func (b *Broker) allOffsetBytes(rc *RequestContext, req *kmsg.OffsetFetchRequest
 	return n
 }
 
-// metadataBytes returns the size of the offsets' metadata in the answer, if the request names
-// partitions. The rest of such an answer is about as large as the request, which counts already.
-func metadataBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (n int64) {
-	if rg.Topics == nil {
-		return 0
-	}
+// fetchedOffsetBytes is the memory of an offset in an answer, without its metadata.
+const fetchedOffsetBytes = 64
+
+// offsetBytes returns the size of a group's answer. If the request names partitions, only their
+// metadata counts. The rest of such an answer is about as large as the request, which counts
+// already.
+func offsetBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (n int64) {
 	for i := range out.Topics {
+		if t := &out.Topics[i]; rg.Topics == nil {
+			n += int64(len(t.Topic) + fetchedOffsetBytes*len(t.Partitions))
+		}
 		for j := range out.Topics[i].Partitions {
 			if m := out.Topics[i].Partitions[j].Metadata; m != nil {
 				n += int64(len(*m))

@@ -31,6 +31,16 @@ func (b *Broker) reserveAnswer(ctx context.Context, rc *RequestContext, n int64)
 	return b.reserve(ctx, rc, n)
 }
 
+// reserveInstead is reserveAnswer for an answer that may have outgrown its estimate. It releases
+// the estimate first, so that the request does not wait for its own memory.
+func (b *Broker) reserveInstead(ctx context.Context, rc *RequestContext, n int64) error {
+	if n <= rc.held {
+		return nil
+	}
+	b.releaseAbove(rc, 0)
+	return b.reserveAnswer(ctx, rc, n)
+}
+
 // checkAnswerSize refuses an answer of n bytes if that is more than MaxAnswerBytes.
 func (b *Broker) checkAnswerSize(rc *RequestContext, n int64) error {
 	if most := int64(b.cfg.MaxAnswerBytes); n > most {

@@ -221,7 +221,9 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 				end = p.LastStableOffset
 			}
 			r.res.More = fetchedEnd(r.res.Records) < end && len(r.res.Records) > 0
-			if rf.op.starved { // A node sends its first batch even if it exceeds the limit.
+			// A node sends its first batch even if it exceeds the limit. An empty slice would keep
+			// the node's whole answer in memory.
+			if rf.op.starved || len(r.res.Records) == 0 {
 				r.res.Records, r.res.Aborted = nil, nil
 			}
 		}

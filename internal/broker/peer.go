@@ -10,7 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/broker/capacity"
 	"github.com/chronik-go/chronik/internal/broker/proxy"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // In one-address mode (one_address.go), and for a few APIs in any mode, this node forwards its
@@ -89,13 +91,21 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	resp.SetVersion(asked.Version)
 	f, ok := resp.(*fetchResponse)
 	if !ok {
-		return resp.AppendTo(nil), nil
+		return holdUntilSent(ctx, b.answers, resp.AppendTo(nil)), nil
 	}
 	// The transport keeps the buffer, so it can't come from a pool. It is allocated once, in the
 	// right size.
-	out := f.AppendTo(make([]byte, 0, f.encodedBound()))
-	f.free()
-	return out, nil
+	defer f.free()
+	return holdUntilSent(ctx, b.fetchHeld, f.AppendTo(make([]byte, 0, f.encodedBound()))), nil
+}
+
+// holdUntilSent counts a large answer to a call while it waits for the link, and returns it.
+func holdUntilSent(ctx context.Context, memory *capacity.Limit, answer []byte) []byte {
+	if n := int64(len(answer)); n >= decodedMin {
+		memory.Add(n)
+		transport.AfterAnswer(ctx, func() { memory.Release(n) })
+	}
+	return answer
 }
 
 // HandleForward takes a request of the ordered stream from another node. It does not block; reply

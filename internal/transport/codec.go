@@ -48,3 +48,23 @@ func (frameCodec) Unmarshal(data mem.BufferSlice, v any) error {
 
 // Name implements encoding.CodecV2.
 func (frameCodec) Name() string { return codecName }
+
+// serverCodec passes frames unchanged, and gives other messages to the codec of Protobuf. So a
+// call can be answered with buffers that are encoded already (watchAnswer).
+type serverCodec struct{ encoding.CodecV2 }
+
+// Marshal implements encoding.CodecV2.
+func (c serverCodec) Marshal(v any) (mem.BufferSlice, error) {
+	if f, ok := v.(*outFrame); ok {
+		return f.bufs, nil
+	}
+	return c.CodecV2.Marshal(v)
+}
+
+// Unmarshal implements encoding.CodecV2.
+func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	if _, ok := v.(*inFrame); ok {
+		return frameCodec{}.Unmarshal(data, v)
+	}
+	return c.CodecV2.Unmarshal(data, v)
+}

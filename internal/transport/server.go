@@ -11,6 +11,8 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/keepalive"
 	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
@@ -81,6 +83,7 @@ func NewServer(cfg Config, h Handler) (*Server, error) {
 		grpc.ReadBufferSize(grpcBuffer), grpc.WriteBufferSize(grpcBuffer),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 		grpc.MaxConcurrentStreams(maxPeerStreams),
+		grpc.UnaryInterceptor(s.watchAnswer), grpc.ForceServerCodecV2(serverCodec{encoding.GetCodecV2(proto.Name)}),
 		grpc.ConnectionTimeout(cfg.DialTimeout),
 		grpc.WaitForHandlers(true),
 		// There is no MaxConnectionAge, because streams stay open as long as the nodes run.
