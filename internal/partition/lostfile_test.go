@@ -245,12 +245,12 @@ func TestALostFileBehindTheRecoveryPointIsNoticed(t *testing.T) {
 	}
 }
 
-// A replica is killed while it fetches compacted records, and the file in which its checkpoint ends
-// is lost or emptied. The records below the checkpoint must not pass for compacted, also if the
-// next start is killed.
+// A replica is killed or loses its power while it fetches compacted records, and the file in which
+// its checkpoint ends is lost or emptied. The records below the checkpoint must not pass for
+// compacted, also if the next start is killed.
 func TestALostFileAroundTheCheckpointIsNoticed(t *testing.T) {
-	for i := range 8 {
-		emptied, flushed, again := i&1 > 0, i&2 > 0, i&4 > 0
+	for i := range 12 {
+		emptied, again, flushed, power := i&1 > 0, i&2 > 0, i >= 4, i >= 8
 		c := compactedCluster(t)
 		l, f := c.nodes[0], c.nodes[1]
 		for range 30 {
@@ -275,7 +275,9 @@ func TestALostFileAroundTheCheckpointIsNoticed(t *testing.T) {
 		}
 		_, r := c.stage(1, 0)
 		c.fetched(r)
-		f.down(1, true)
+		if f.down(1, true); power {
+			f.fs.CrashWith(vfs.LoseUnsynced())
+		}
 		if !flushed {
 			err = vfs.WriteFileAtomic(f.fs, point, older)
 		}
@@ -294,7 +296,7 @@ func TestALostFileAroundTheCheckpointIsNoticed(t *testing.T) {
 		got := f.values()
 		maps.DeleteFunc(want, func(at int64, v string) bool { return at < 15 || got[at] == v }) // compaction removes the first
 		if len(want) > 0 || len(f.p.Damage()) > 0 {
-			t.Errorf("emptied=%v, flushed=%v, again=%v: %d records are gone; damage: %+v", emptied, flushed, again, len(want), f.p.Damage())
+			t.Errorf("emptied=%v, flushed=%v, power=%v, again=%v: %d records are gone; damage: %+v", emptied, flushed, power, again, len(want), f.p.Damage())
 		}
 	}
 }

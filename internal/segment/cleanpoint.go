@@ -97,6 +97,18 @@ func (l *Log) AllowHoles(holes, horizon int64) error {
 		return err
 	}
 	c := l.CleanPoint()
+	if holes > c.Holes { // the end of the flushed part must be known after a power cut: see beginFlush
+		err := l.files.err()
+		if err == nil {
+			err = l.flush(false)
+		}
+		if err == nil {
+			err = l.syncPoint()
+		}
+		if err != nil {
+			return l.fail(err)
+		}
+	}
 	c.Holes, c.Horizon = max(c.Holes, holes), max(c.Horizon, horizon)
 	return l.fail(l.setCleanPoint(c))
 }

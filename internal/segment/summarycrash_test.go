@@ -52,6 +52,43 @@ func TestTheSummaryOfATornSegmentIsDropped(t *testing.T) {
 	}
 }
 
+// A log may have gaps up to its checkpoint or beyond. The power fails before the last flushed file
+// has a summary, and the repair of the file system empties that file.
+func TestAnEmptiedFileWithoutASummaryIsNoticed(t *testing.T) {
+	for _, allowFirst := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		open := func(durable int64) *Log {
+			cfg := Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}
+			l, err := Open(NewFiles(mem, 64), clock.System{}, "/t-0", cfg, 0, durable, quiet)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l
+		}
+		l := open(0)
+		fill(t, l, 5, 1)
+		base := flush(t, l)
+		_, err := l.roll()
+		if allowFirst {
+			err = errors.Join(err, l.AllowHoles(1000, 0))
+		}
+		fill(t, l, 5, 1)
+		checkpoint := flush(t, l)
+		err = errors.Join(err, l.AllowHoles(checkpoint, 0))
+		_, rolled := l.roll()
+		err = errors.Join(err, rolled, mem.SyncDir(l.dir))
+		mem.CrashWith(vfs.LoseUnsynced())
+		if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.file(fileName(base, logExt)), nil)); err != nil {
+			t.Fatal(err)
+		}
+		l = open(checkpoint)
+		if lost := l.Lost(); len(lost) != 1 || lost[0].From != base || lost[0].To != checkpoint {
+			t.Errorf("allowFirst=%v: lost %+v, not [%d, %d)", allowFirst, lost, base, checkpoint)
+		}
+		closeLog(t, l)
+	}
+}
+
 // noSwap is a file system on which no new file takes the place of a segment.
 type noSwap struct{ vfs.FS }
 
