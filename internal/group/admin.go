@@ -129,13 +129,13 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 		}
 		records = append(records, g.kind().tombstones()...)
 		// The group's own record goes last, because a repeated deletion finds the others by it.
-		s.AppendInOrder(records, func(_ bool, err error) {
+		s.AppendInOrder(records, func(partly bool, err error) {
 			g.deleting = false
 			if err != nil {
-				// Some of the tombstones may be in the log. Loading the partition again shows
-				// which.
-				s.log.Warn("a group could not be deleted as a whole", "group", g.id, "error", err)
-				s.Reload()
+				s.log.Warn("a group could not be deleted", "group", g.id, "partly", partly, "error", err)
+				if partly {
+					s.Reload() // The log has only some of the group's records.
+				}
 				s.Reply(func() { done(coord.ClientError(err, ErrNotAvailable)) })
 				return
 			}

@@ -340,3 +340,22 @@ func TestARefusalDuringAnUpgradeLeavesNoTimer(t *testing.T) {
 		})
 	}
 }
+
+// The log refuses the first batch of a deletion, so it has none of the tombstones. The refusal must
+// not disturb the other groups of the partition.
+func TestARefusedDeletionCausesNoLoad(t *testing.T) {
+	w := newWorld(t, 1)
+	w.commit(outside(at("t", 0, 7))).ok()
+	other := w.join(request("", func(r *JoinRequest) { r.Group = "other" }))
+	w.log.fail = multiraft.ErrOverloaded
+	w.delete("g").is(ErrNotAvailable)
+	w.log.fail = nil
+	other.waits()
+	if got := w.fetch("g"); len(got) != 1 {
+		t.Errorf("offsets after the refusal: %+v", got)
+	}
+	w.delete("g").ok()
+	if keys := w.liveKeys(); len(keys) > 0 {
+		t.Errorf("the log keeps %q", keys)
+	}
+}
