@@ -53,6 +53,8 @@ type classicGroup struct {
 	supported map[string]int     // number of members that support a protocol
 	bytes     int                // size of the members' protocols
 	joining   int                // number of members that wait for the next generation
+	// otherBytes is the size of the members' names and assignments, and of pendingIDs.
+	otherBytes int
 
 	// pendingIDs has the member ids that the coordinator has assigned and that no member has used
 	// yet (KIP-394).
@@ -110,6 +112,8 @@ type member struct {
 
 	deadline time.Duration // when the session ends, or the id expires that no member has used
 	timer    coord.Timer
+
+	countedBytes int // its part of classicGroup.otherBytes
 }
 
 // incarnation is the part of a static member that changes when its process is restarted and joins
@@ -153,6 +157,7 @@ func (c *classicGroup) add(m *member) {
 		c.instances[*m.instance] = m
 	}
 	c.count(m.protocols, 1)
+	c.recount(m)
 }
 
 // remove removes a member. The caller must answer the requests of the member that wait.
@@ -163,6 +168,7 @@ func (c *classicGroup) remove(m *member) {
 		delete(c.instances, *m.instance)
 	}
 	c.count(m.protocols, -1)
+	c.otherBytes -= m.countedBytes
 	if c.leader == m.id {
 		c.leader = ""
 		if len(c.order) > 0 {

@@ -125,6 +125,9 @@ func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
 	more := protocolBytes(req.Protocols)
 	if m != nil {
 		more -= protocolBytes(m.protocols)
+		if longer := len(req.ClientID) - len(m.clientID); longer > 0 && more+longer > s.coordinator.freeMemory() {
+			return false
+		}
 	}
 	if more > 0 && more > min(s.coordinator.cfg.Limits.GroupBytes-c.bytes, s.coordinator.freeMemory()) {
 		return false
@@ -185,6 +188,7 @@ func (s *shard) joinNew(g *group, req *JoinRequest, done func(JoinResult, error)
 		c.pendingIDs = map[string]*member{}
 	}
 	c.pendingIDs[id] = m
+	c.otherBytes += len(id)
 	c.awaitedIDs++
 	s.SetTimer(&m.timer, now+min(idWait, life))
 	s.Reply(func() { done(JoinResult{Member: id, Generation: -1}, ErrMemberIDRequired) })
@@ -235,6 +239,7 @@ func (s *shard) dropPendingID(c *classicGroup, id string) bool {
 	s.StopTimer(&p.timer)
 	c.stopAwaiting(p)
 	delete(c.pendingIDs, id)
+	c.otherBytes -= len(id)
 	return true
 }
 
@@ -324,6 +329,7 @@ func (s *shard) update(g *group, m *member, req *JoinRequest) {
 	if req.ClientID != "" {
 		m.clientID, m.clientHost = req.ClientID, req.ClientHost
 	}
+	c.recount(m)
 }
 
 // waitForGeneration keeps done until the next generation begins. If an earlier join of the member
@@ -441,6 +447,7 @@ func (s *shard) staticMemberWritten(g *group, c *classicGroup, m *member, restar
 	c.count(m.protocols, 1)
 	s.renewSession(m)
 	c.readSubscriptions()
+	c.recount(m)
 }
 
 // changeID changes a member's id.
@@ -463,5 +470,6 @@ func (s *shard) writeGroup(g *group, then, dropped func(error)) {
 			s.log.Warn("a group's metadata could not be written", "group", g.id, "generation", g.classic.generation, "error", err)
 		}
 		then(err)
+		s.updateMemory(g)
 	}, func(err error) { s.Reply(func() { dropped(err) }) })
 }

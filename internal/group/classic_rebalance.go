@@ -19,6 +19,7 @@ func (s *shard) rebalance(g *group) {
 	if c.state == CompletingRebalance {
 		for _, m := range c.order {
 			m.assignment = nil
+			c.recount(m)
 			s.failSyncAndRenew(m, ErrRebalanceInProgress)
 		}
 	}
@@ -140,6 +141,7 @@ func (s *shard) beginGeneration(g *group) {
 			m.last = m.assignment
 		}
 		m.assignment, m.synced, m.told = nil, false, 0
+		c.recount(m)
 		if m.onJoin == nil {
 			continue
 		}
@@ -237,7 +239,7 @@ func (s *shard) pendingIDDue(g *group, m *member) {
 	if m.awaited && m.deadline > s.coordinator.Now() {
 		s.SetTimer(&m.timer, m.deadline)
 	} else {
-		delete(g.classic.pendingIDs, m.id)
+		s.dropPendingID(g.classic, m.id)
 	}
 	g.classic.stopAwaiting(m)
 	s.completeJoinIfReady(g)

@@ -63,6 +63,10 @@ func (s *shard) syncGroup(req *SyncRequest, done func(SyncResult, error)) error 
 	case PreparingRebalance:
 		return ErrRebalanceInProgress
 	case CompletingRebalance:
+		if m.id == c.leader && !c.assigned && !c.assignmentsFit(s, req.Assignments) {
+			s.log.Warn("no memory for a group's assignments", "group", g.id, "bytes", s.coordinator.Memory())
+			return ErrNotAvailable
+		}
 		s.failSync(m, ErrRebalanceInProgress) // An earlier sync that still waits was given up by the client.
 		m.onSync = done
 		m.synced = true
@@ -98,10 +102,12 @@ func (s *shard) assign(g *group, assignments []Assignment) {
 	c.assigned = true
 	for _, m := range c.order {
 		m.assignment, m.last = nil, nil // A member that the leader leaves out gets nothing.
+		c.recount(m)
 	}
 	for _, a := range assignments {
 		if m := c.members[a.Member]; m != nil {
 			m.assignment = bytes.Clone(a.Data)
+			c.recount(m)
 		}
 	}
 	generation := c.generation

@@ -209,6 +209,7 @@ func (s *shard) changeCommitted(g *group, c *consumerGroup, w *changeWrite) {
 		g.classic = s.newClassicGroup(g, s.coordinator.WallTime())
 	}
 	s.answerOps(w, nil)
+	c.endSessions(s, g)
 	s.runQueue(g)
 	s.writeEnded(g)
 }
@@ -228,6 +229,7 @@ func (s *shard) changeRefused(g *group, c *consumerGroup, w *changeWrite, err er
 		c.queue = nil
 	}
 	s.answerOps(w, coord.ClientError(err, ErrGroupTooLarge))
+	c.endSessions(s, g)
 	s.runQueue(g)
 	s.writeEnded(g)
 	if staysClassic {

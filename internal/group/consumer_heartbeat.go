@@ -169,17 +169,10 @@ func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now ti
 	if c == nil || c.sessions[se.id] != se {
 		return
 	}
-	// A session is forgotten only when its member's removal is in the log. A change that is being
-	// written may still be undone.
-	forget := func() {
-		if c.state.Member(se.id) == nil && c.sessions[se.id] == se {
-			s.StopTimer(&se.timer)
-			s.StopTimer(&se.rebalance)
-			delete(c.sessions, se.id)
-		}
-	}
+	// A session ends only when its member's removal is in the log. A change that is being written
+	// may still be undone.
 	if c.state.Member(se.id) == nil && !c.writing {
-		forget()
+		c.endSession(s, se)
 		return
 	}
 	if t == &se.timer && se.deadline > now {
@@ -189,11 +182,30 @@ func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now ti
 	sessionTimeout, _ := s.coordinator.cfg.Consumer(g.id)
 	s.SetTimer(t, now+sessionTimeout) // If the removal can't be written, it is tried again then.
 	s.enqueue(g, consumerOp{member: se.id, run: func(ch *consumer.Change) error {
-		if c.state.Member(se.id) != nil && s.overdue(g, se, t) {
+		if c.sessions[se.id] == se && c.state.Member(se.id) != nil && s.overdue(g, se, t) {
 			c.state.Remove(ch, se.id)
 		}
 		return nil
-	}, then: forget, done: func(error) {}})
+	}, done: func(error) {}})
+}
+
+// endSessions ends the sessions without a member, once the outcome of a change is known. If the
+// change has made the group a classic one, it ends all sessions.
+func (c *consumerGroup) endSessions(s *shard, g *group) {
+	if g.consumer == c && len(c.sessions) <= c.state.Size() {
+		return
+	}
+	for id, se := range c.sessions {
+		if g.consumer != c || c.state.Member(id) == nil {
+			c.endSession(s, se)
+		}
+	}
+}
+
+func (c *consumerGroup) endSession(s *shard, se *session) {
+	s.StopTimer(&se.timer)
+	s.StopTimer(&se.rebalance)
+	delete(c.sessions, se.id)
 }
 
 // overdue reports whether a member must be removed because a timer was due. The member's requests

@@ -17,7 +17,31 @@ const (
 // sizes up to date.
 func (g *group) memory() int {
 	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
-	return n + g.kind().memory()
+	return n + len(g.id) + len(g.classic.protocolType) + g.classic.otherBytes + g.kind().memory()
+}
+
+// recount updates a member's part of otherBytes, after its names or assignments have changed.
+func (c *classicGroup) recount(m *member) {
+	n := len(m.id) + len(m.clientID) + len(m.assignment) + len(m.last)
+	if m.instance != nil {
+		n += len(*m.instance)
+	}
+	c.otherBytes += n - m.countedBytes
+	m.countedBytes = n
+}
+
+// assignmentsFit reports whether the node has memory for a leader's assignments. A group can't
+// work without them. So they may fill twice the limit, and small ones are never refused.
+func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
+	size, before := 0, 0
+	for _, a := range assignments {
+		size += len(a.Data)
+	}
+	for _, m := range c.order {
+		before += len(m.last)
+	}
+	limit := s.coordinator.cfg.Limits.Bytes
+	return size <= max(before, memberBytes*len(c.order)) || s.coordinator.Memory()+int64(size-before)-limit <= limit
 }
 
 func offsetSize(tp record.TopicPartition, o *offset) int {

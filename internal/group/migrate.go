@@ -66,10 +66,8 @@ func (s *shard) endClassicWaits(g *group) {
 	if !g.consumer.replacesClassic {
 		return
 	}
-	for id, p := range c.pendingIDs {
-		s.StopTimer(&p.timer)
-		c.stopAwaiting(p)
-		delete(c.pendingIDs, id)
+	for id := range c.pendingIDs {
+		s.dropPendingID(c, id)
 	}
 	if len(c.members) == 0 {
 		return

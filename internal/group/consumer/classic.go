@@ -41,11 +41,15 @@ func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err
 		RebalanceTimeout: j.RebalanceTimeout, Topics: topics, Regex: &none,
 		Classic: &Classic{SessionTimeout: j.SessionTimeout, Protocols: j.Protocols}}
 	err = ch.Try(func() error {
+		before := g.Bytes()
 		m, err := g.admitClassic(ch, j)
 		if err != nil {
 			return err
 		}
 		if err := g.update(ch, env, hb, m); err != nil {
+			return err
+		}
+		if err := g.checkGrowth(env, before); err != nil {
 			return err
 		}
 		g.updateEpoch(ch, env)

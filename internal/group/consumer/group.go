@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 )
@@ -26,6 +27,8 @@ type Group struct {
 	statics map[string]string    // member ids by group.instance.id
 	owners  map[Partition]string // the members that have a partition, or have not given it up yet
 	bytes   int                  // size of the members' subscriptions
+	names   int                  // size of the members' ids, racks and client ids
+	shares  int                  // memory of the members' targets and current assignments
 	classic int                  // number of members by the classic protocol
 
 	matched map[string]match // by regular expression
@@ -134,8 +137,16 @@ func (g *Group) Size() int { return len(g.members) }
 // Written reports whether the log has anything of the group.
 func (g *Group) Written() bool { return g.written || len(g.members) > 0 }
 
-// Bytes returns about how much memory the members' subscriptions take.
-func (g *Group) Bytes() int { return g.bytes }
+// Bytes returns about how much memory the members' subscriptions, names and assignments take.
+func (g *Group) Bytes() int { return g.bytes + g.names + g.shares }
+
+// checkGrowth returns an error if the node has no memory for the growth of Bytes since before.
+func (g *Group) checkGrowth(env *Env, before int) error {
+	if g.Bytes()-before > env.FreeBytes {
+		return fmt.Errorf("%w: the coordinator has no memory for the member", ErrGroupFull)
+	}
+	return nil
+}
 
 // Members returns the ids of the members, sorted. The caller must not change the slice.
 func (g *Group) Members() []string { return g.ids }
@@ -158,6 +169,7 @@ func (g *Group) Current(id string) *Current {
 func (g *Group) setMember(id string, m *Member) {
 	if old := g.members[id]; old != nil {
 		g.bytes -= old.size()
+		g.names -= old.nameBytes()
 		if old.Classic != nil {
 			g.classic--
 		}
@@ -179,6 +191,7 @@ func (g *Group) setMember(id string, m *Member) {
 	g.members[id] = m
 	g.updateRow(id)
 	g.bytes += m.size()
+	g.names += m.nameBytes()
 	if m.Classic != nil {
 		g.classic++
 	}
@@ -189,7 +202,9 @@ func (g *Group) setMember(id string, m *Member) {
 
 // setTarget sets a member's target, or removes it if known is false.
 func (g *Group) setTarget(id string, a Assignment, known bool) {
+	g.shares -= targetBytes * len(g.target[id])
 	if known {
+		g.shares += targetBytes * len(a)
 		g.target[id] = a
 	} else {
 		delete(g.target, id)
@@ -202,6 +217,7 @@ func (g *Group) setCurrent(id string, c *Current) {
 	defer g.updateRow(id)
 	if old := g.current[id]; old != nil {
 		for _, list := range []Assignment{old.Assigned, old.Revoking} {
+			g.shares -= ownedBytes * len(list)
 			for _, p := range list {
 				if g.owners[p] == id {
 					delete(g.owners, p)
@@ -215,6 +231,7 @@ func (g *Group) setCurrent(id string, c *Current) {
 	}
 	g.current[id] = c
 	for _, list := range []Assignment{c.Assigned, c.Revoking} {
+		g.shares += ownedBytes * len(list)
 		for _, p := range list {
 			g.owners[p] = id
 		}
@@ -237,6 +254,24 @@ const (
 	EntryBytes = 64
 	topicBytes = 16
 )
+
+// About how much memory a partition takes in a target, and in a current assignment with its entry
+// in Group.owners.
+const (
+	targetBytes = 20
+	ownedBytes  = 80
+)
+
+// nameBytes returns the size of the names that the member's client has chosen.
+func (m *Member) nameBytes() int {
+	n := len(m.ID) + len(m.ClientID)
+	for _, name := range []*string{m.Instance, m.Rack} {
+		if name != nil {
+			n += len(*name)
+		}
+	}
+	return n
+}
 
 // size returns about how much memory the member's subscription takes.
 func (m *Member) size() (n int) {

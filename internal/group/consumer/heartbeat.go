@@ -133,11 +133,15 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if len(g.members) >= env.MaxSize && g.members[id] == nil {
 		return nil, fmt.Errorf("%w: it has %d members", ErrGroupFull, len(g.members))
 	}
+	before := g.Bytes()
 	m, cur, err := g.admit(ch, hb, id)
 	if err != nil {
 		return nil, err
 	}
 	if err := g.update(ch, env, hb, m); err != nil {
+		return nil, err
+	}
+	if err := g.checkGrowth(env, before); err != nil {
 		return nil, err
 	}
 	ch.match(g, env, g.members[id].Regex)
