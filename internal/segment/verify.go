@@ -106,7 +106,7 @@ func (c *dirCheck) readCheckpoints(summed bool) error {
 	c.summedBelow, c.summaries, c.point.tally = c.flushed, f.summaries, untallied
 	switch f.pointState {
 	case fileUsable:
-		c.summedBelow, c.point = f.point.base, f.point
+		c.summedBelow, c.point = max(c.flushed, f.point.base), f.point // a power cut may leave an older point
 		c.flushed = max(c.flushed, f.point.offset)
 	case fileUnreadable:
 		c.noPoint = true

@@ -90,8 +90,8 @@ func (f *fileCheck) end() {
 		if f.next < f.flushed {
 			f.lost(f.flushed, "the file ends here, and more had been flushed")
 			r.To = f.flushed
-		} else if p := f.point; p.base == r.Base && f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint {
-			r.Lost = append(r.Lost, Lost{From: r.Base, To: f.next, File: r.File, Reason: headerChanged})
+		} else {
+			f.comparePoint(f.next)
 		}
 		return
 	}
@@ -101,7 +101,22 @@ func (f *fileCheck) end() {
 	case gapLost:
 		f.lost(r.End, missingAtEnd)
 	default:
-		f.compareSummary()
+		if f.compareSummary(); len(r.Lost) == 0 {
+			f.comparePoint(r.End)
+		}
+	}
+}
+
+// comparePoint compares the file with the recovery point, if the point names it. The file ends at
+// the offset end.
+func (f *fileCheck) comparePoint(end int64) {
+	r, p := f.report, f.point
+	switch {
+	case p.base != r.Base:
+	case r.Bytes < p.pos && f.next < end: // compaction does not shorten this file
+		f.lost(end, missingAtEnd)
+	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint:
+		r.Lost = append(r.Lost, Lost{From: r.Base, To: end, File: r.File, Reason: headerChanged})
 	}
 }
 
@@ -111,14 +126,24 @@ func (f *fileCheck) compareSummary() {
 	r := f.report
 	x, ok := f.summaries.of(r.Base)
 	switch {
-	case !ok || x.end > r.End || r.End > f.summedBelow:
+	case !ok || x.end > r.End:
+	case r.End > f.summedBelow:
+		if x.end < f.summedBelow && r.Bytes <= x.bytes { // the flushed part ends in the next file
+			f.fileMissing(x.end, f.summedBelow)
+		}
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
 	case x.batches >= 0 && x.tally != f.read:
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:
-		r.Lost = append(r.Lost, Lost{From: x.end, To: r.End, File: filepath.Join(f.dir, fileName(x.end, logExt)), Reason: "file is missing"})
+		f.fileMissing(x.end, r.End)
 	}
+}
+
+// fileMissing reports that the offsets [base, to) are lost with the file that began at base.
+func (f *fileCheck) fileMissing(base, to int64) {
+	r := f.report
+	r.Lost = append(r.Lost, Lost{From: base, To: to, File: filepath.Join(f.dir, fileName(base, logExt)), Reason: "file is missing"})
 }
 
 // lost reports that all offsets from the last batch of the file up to the offset to are missing.

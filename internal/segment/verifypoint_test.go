@@ -1,0 +1,88 @@
+package segment
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// A replica is filled from a compacted log, so gaps are allowed in all of its segments. A power cut
+// leaves a recovery point that is older or newer than the checkpoint. Then a file or its end is
+// lost, or an offset changes. VerifyDir must report all damage that the server finds, and no other.
+func TestVerifyFindsLostBatchesWithAnyRecoveryPoint(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, SegmentAge: math.MaxInt64}}
+	l := o.open()
+	if err := l.AllowHoles(1000, 0); err != nil {
+		t.Fatal(err)
+	}
+	var points [][]byte
+	var ends []int64
+	size := int64(0) // of a batch
+	for at := int64(0); at <= 260; at += 10 {
+		b := batchAt(t, at, 1, 1, 80, record.None)
+		if size = int64(len(b)); l.Append(b) != nil {
+			t.Fatal("append")
+		}
+		if at%50 == 10 && at > 10 {
+			ends = append(ends, flush(t, l))
+			point, err := vfs.ReadFile(mem, l.file(pointFile), pointBytes)
+			if err != nil {
+				t.Fatal(err)
+			}
+			points = append(points, point)
+		}
+	}
+	segs := l.segments()
+	closeLog(t, l)
+
+	check := func(point []byte, durable int64, what string, damage func(*vfs.Mem) error) {
+		disk := mem.CrashClone(1)
+		if err := vfs.WriteFileAtomic(disk, l.file(pointFile), point); err != nil {
+			t.Fatal(err)
+		}
+		if err := damage(disk); err != nil {
+			t.Fatal(err)
+		}
+		rep, err := VerifyDir(disk, o.dir, 0, durable)
+		if err != nil {
+			t.Fatal(err)
+		}
+		again, err := Open(NewFiles(disk, 64), l.clk, o.dir, o.cfg, 0, durable, quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer closeLog(t, again)
+		found := scrub(t, again)
+		lost := append(slices.Clone(again.Lost()), found.Lost...)
+		p, _ := decodePoint(point)
+		if rep.Sound() != (len(lost) == 0 && again.Damage() == nil && !found.Mended) {
+			t.Errorf("point at %d in %d, checkpoint at %d, %s: verify says sound=%v, the server finds %v, %v",
+				p.offset, p.base, durable, what, rep.Sound(), lost, again.Damage())
+		}
+	}
+	for _, point := range points {
+		for _, durable := range ends {
+			check(point, durable, "no damage", func(*vfs.Mem) error { return nil })
+			for _, s := range segs[1:] {
+				name := l.file(fileName(s.base, logExt))
+				check(point, durable, fmt.Sprintf("segment %d is lost", s.base), func(m *vfs.Mem) error { return m.Remove(name) })
+				check(point, durable, fmt.Sprintf("an offset in segment %d has changed", s.base), func(m *vfs.Mem) error { return m.FlipBit(name, size+7, 0) })
+				for _, keep := range []int64{size, s.size - size} {
+					check(point, durable, fmt.Sprintf("segment %d is cut to %d batches", s.base, keep/size), func(m *vfs.Mem) error {
+						f, err := m.OpenReadWrite(name)
+						if err != nil {
+							return err
+						}
+						defer f.Close()
+						return f.Truncate(keep)
+					})
+				}
+			}
+		}
+	}
+}
