@@ -148,10 +148,12 @@ func (p *Partition) mixedReleases() bool { return p.m.cfg.Doubtful != nil && p.m
 func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) error) error {
 	g.SetConfig(p.m.topicConfig(p.topic).Segment)
 	err := add(data)
-	if !errors.Is(err, syscall.ENOSPC) || !p.freeReserve() {
+	if !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
-	p.logger.Error("the disk is full: a committed batch goes into the reserve")
+	if p.freeReserve() { // otherwise another partition may just have freed it
+		p.logger.Error("the disk is full: a committed batch goes into the reserve")
+	}
 	skip, err := store.SkipTo(data, g.EndOffset(), 0)
 	if err != nil || skip == len(data) {
 		return err

@@ -84,3 +84,22 @@ func TestDeletingRecordsFreesAFullDisk(t *testing.T) {
 		t.Errorf("%d of %d bytes are still used; fatal: %v", used, before, nd.fatal)
 	}
 }
+
+// Two appliers find the disk full at the same time, and the other one frees the reserve. This one
+// has space then, too, and must not stop the node.
+func TestAnApplierUsesTheReserveThatAnotherHasFreed(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	nd := c.leader
+	nd.fs.SetCapacity(nd.fs.Used() + 1)
+	nd.m.cfg.FreeReserve = func() bool {
+		nd.fs.SetCapacity(0)
+		return false
+	}
+	r := c.send(batchSpec{records: 2})
+	c.flow()
+	r.want(t, 0, nil)
+	if nd.fatal != nil {
+		t.Errorf("the node stops: %v", nd.fatal)
+	}
+}
