@@ -204,13 +204,13 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	return start
 }
 
-// removeOld removes the files below the log start, once a durable checkpoint holds that log start:
-// a restart from an older checkpoint would find fewer records than it says.
+// removeOld removes the files below the log start of the last durable checkpoint. A restart needs
+// the files above it, even if the log start has moved on.
 func (u *upkeep) removeOld() {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
-		start := p.logStart.Load()
-		if start == u.removedBelow || u.savedStart.Load() < start {
+		start := min(p.logStart.Load(), u.savedStart.Load())
+		if start == u.removedBelow {
 			return nil
 		}
 		p.producerSnapshots.noteRemoval(true)

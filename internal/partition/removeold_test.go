@@ -41,3 +41,17 @@ func TestOnlyFilesBelowADurableLogStartAreRemoved(t *testing.T) {
 	defer s.close()
 	s.holds("after a kill")
 }
+
+// A client deletes records all the time, as the consumer of a queue does. So the log start has
+// moved on whenever a checkpoint becomes durable. The files below the checkpoint's start must go.
+func TestFilesGoWhileTheLogStartKeepsMoving(t *testing.T) {
+	c, nd := deletable(t)
+	before := nd.p.current().Size()
+	nd.p.DeleteRecords(290, func(int64, error) {})
+	c.flow()
+	nd.syncCP(1)
+	c.settle()
+	if size := nd.p.current().Size(); size > before/2 {
+		t.Errorf("%d of %d bytes are left, and a durable checkpoint needs 35 of 315 records", size, before)
+	}
+}
