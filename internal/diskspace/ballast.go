@@ -55,16 +55,23 @@ func held(fsys vfs.FS, name string) int64 {
 // than the ballast takes. A start writes a new file of the write-ahead log, so without this a node
 // that has stopped on a full disk could not start again.
 func MakeRoom(fsys vfs.FS, dir string, log *slog.Logger) {
+	if free, err := fsys.FreeSpace(dir); err == nil && free < uint64(held(fsys, filepath.Join(dir, ballastName))) {
+		UseBallast(fsys, dir, log)
+	}
+}
+
+// UseBallast deletes the ballast of a node whose start lacks space, and says whether there was one.
+func UseBallast(fsys vfs.FS, dir string, log *slog.Logger) bool {
 	name := filepath.Join(dir, ballastName)
-	holds := held(fsys, name)
-	if free, err := fsys.FreeSpace(dir); err != nil || holds == 0 || free >= uint64(holds) {
-		return
+	if held(fsys, name) == 0 {
+		return false
 	}
 	if err := fsys.Remove(name); err != nil {
 		log.Error("the disk is full, and the file that holds back space can't be deleted", "file", name, "error", err)
-		return
+		return false
 	}
 	log.Warn("the disk is full: the space held back in reserve is used for the start", "dir", dir)
+	return true
 }
 
 // release deletes the file and says whether there was one.

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -218,7 +219,7 @@ func (n *Node) openLog() (err error) {
 		}
 	}
 	l := n.cfg.Limits
-	n.wal, err = wal.Open(wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log,
+	o := wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log,
 		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, CacheBytes: l.WALCacheBytes, Checksum: record.Checksum,
 		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {
@@ -229,7 +230,11 @@ func (n *Node) openLog() (err error) {
 				c.Pinned(group, index)
 			}
 		},
-	})
+	}
+	n.wal, err = wal.Open(o)
+	if errors.Is(err, syscall.ENOSPC) && diskspace.UseBallast(n.fs, n.cfg.DataDir, n.log) {
+		n.wal, err = wal.Open(o) // the copies of entries in extents may need more than MakeRoom expects
+	}
 	if err == nil && n.id.Member() {
 		n.openMarks() // adds a mark, and a start that is refused must not change the directory
 	}
