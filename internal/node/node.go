@@ -255,7 +255,7 @@ func (n *Node) openPeers() (err error) {
 		members = append(members, bootstrap.Peer{Node: p.ID, Addr: p.Addr})
 		n.peers.configured[p.ID] = p.Addr
 	}
-	tc.OtherAddr, tc.Joining, tc.VerifyAnswer = n.peers.otherAddr, n.peers.joining, n.peers.notRemoved
+	tc.OtherAddr, tc.Joining, tc.Removed = n.peers.otherAddr, n.peers.joining, n.peers.notRemoved
 	n.formation, err = bootstrap.New(bootstrap.Options{FS: n.fs, Dir: n.cfg.DataDir, Identity: n.id, Peers: members,
 		Hello: n.peers.ask, Clock: clock.System{}, Logger: n.log})
 	if err != nil {

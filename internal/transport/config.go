@@ -99,8 +99,10 @@ type Config struct {
 	// cluster knows another data directory for it. Both nodes log the error's text. It must not
 	// block. May be nil.
 	Verify func(PeerInfo) error
-	// VerifyAnswer is like Verify, but only for the peers that this node connects to.
-	VerifyAnswer func(PeerInfo) error
+	// Removed returns an error for a peer whose id may belong to another node by now. This node
+	// does not connect to such a peer, and drops its envelopes. The peer may still call. Removed
+	// must not block. May be nil.
+	Removed func(PeerInfo) error
 	// Joining reports whether the cluster may still refuse NodeID to this node. The node then calls
 	// its peers, but accepts no connection and announces no address: the messages for that id may
 	// be meant for another process. It must not block. May be nil.
@@ -232,6 +234,13 @@ func (c Config) withDefaults() Config {
 	defaults.Set(&c.CloseTimeout, 2*time.Second)
 	c.FrameBytes = min(c.FrameBytes, MaxBodyBytes)
 	return c
+}
+
+func (c *Config) removed(peer PeerInfo) error {
+	if c.Removed == nil {
+		return nil
+	}
+	return c.Removed(peer)
 }
 
 func (c *Config) joining() bool { return c.Joining != nil && c.Joining() }

@@ -181,10 +181,8 @@ func checkAnswer(cfg *Config, node int32, conn *grpcpeer.Peer, md metadata.MD) (
 	if reason := impostor(conn, node); reason != "" {
 		return peer, reason
 	}
-	if cfg.VerifyAnswer != nil {
-		if err := cfg.VerifyAnswer(peer); err != nil {
-			return peer, err.Error()
-		}
+	if err := cfg.removed(peer); err != nil {
+		return peer, err.Error()
 	}
 	if cfg.Verify != nil {
 		peer.Checked = true

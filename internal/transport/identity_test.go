@@ -269,6 +269,30 @@ func TestAnotherDirectorySupersedesNoStream(t *testing.T) {
 	}
 }
 
+// The id of a removed node may belong to another node, for which its gossip and its pulses would
+// count. Its streams stay open, because it needs a session for its calls.
+func TestMessagesOfARemovedNodeAreDropped(t *testing.T) {
+	var removed atomic.Bool
+	b := newNode(t, 2, func(c *Config, _ *recorder) {
+		c.Removed = func(PeerInfo) error {
+			if removed.Load() {
+				return errors.New("removed")
+			}
+			return nil
+		}
+	}).started()
+	stream, closeStream := rawControl(t, b, 1)
+	defer closeStream()
+	for _, state := range []bool{false, true} {
+		removed.Store(state)
+		sendRaw(t, stream, heartbeat(1, 2, 1))
+		sendRaw(t, stream) // an empty frame, which the server answers
+		if err := stream.RecvMsg(&inFrame{}); err != nil || len(b.rec.received()) != 1 {
+			t.Fatalf("removed %v: %d messages have arrived, and the stream has the error %v", state, len(b.rec.received()), err)
+		}
+	}
+}
+
 // A frame that was read from the old stream before that was replaced is not delivered either.
 func TestSupersededStreamsLastFrameIsDiscarded(t *testing.T) {
 	b := newNode(t, 2)

@@ -22,6 +22,7 @@ import (
 // inbound is a stream that the server has accepted.
 type inbound struct {
 	from     int32
+	info     PeerInfo
 	name     string
 	slot     *slot
 	owner    uint64          // the stream's number; it may deliver while slot.owners has it
@@ -113,7 +114,7 @@ func (s *Server) accept(stream grpc.ServerStream, name string) (*inbound, error)
 		return nil, err
 	}
 	remote, _ := grpcpeer.FromContext(ctx)
-	in := &inbound{from: info.NodeID, name: name, stream: stream, certified: certifiedNode(remote),
+	in := &inbound{from: info.NodeID, info: info, name: name, stream: stream, certified: certifiedNode(remote),
 		failed: make(chan error, 1), asked: make(chan struct{}, 1)}
 	in.slot, in.owner, in.replaced = s.take(slotKey{info.NodeID, name}, info.Dir)
 	headers := s.cfg.to(info.NodeID).headers()
@@ -228,6 +229,9 @@ func (s *Server) deliver(in *inbound, dec *envelopeDecoder, frame mem.BufferSlic
 		case in.asked <- struct{}{}:
 		default:
 		}
+		return nil
+	}
+	if s.cfg.removed(in.info) != nil {
 		return nil
 	}
 	return in.slot.deliver(in.owner, func() { s.handler.HandleEnvelopes(in.from, envs) })
