@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/long"
@@ -115,5 +116,33 @@ func TestAnotherDirectoryDoesNotCutANodeOff(t *testing.T) {
 			sound.cfg.RaftAddr = free[2].Addr
 			sound.start()
 		})
+	}
+}
+
+// The cluster removes a node that it can't reach, and that still runs. No leader sends that node
+// metadata any more, so it must find out by itself. Otherwise it takes records for a topic that was
+// deleted and created again.
+func TestARunningNodeStopsOnceItIsRemoved(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	founder := newTestCluster(t, 1)[0]
+	founder.start()
+	gone := joined(founder, 2, freePeers(t, 1)[0].Addr)
+	gone.start()
+	if err := gone.server.Close(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		err := founder.core.Load().controller.RemoveNode(testContext(t), 2)
+		if founder.image().Nodes[2] == nil {
+			return nil
+		}
+		return errors.Join(errors.New("node 2 is registered"), err)
+	})
+	select {
+	case <-gone.Failed():
+		wantError(t, gone.Err(), "removed from the cluster", "--data-dir")
+	case <-time.After(bound):
+		t.Errorf("the removed node goes on, and its readiness is %v", gone.readiness())
 	}
 }

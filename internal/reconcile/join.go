@@ -110,7 +110,7 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 	}
 }
 
-// followInterval is how long a node's image may stand still behind that of another node.
+// followInterval is how long a node's image may stand still until the node asks for a later one.
 const followInterval = 5 * time.Second
 
 // connectToCallers connects to callers that img lacks and that have later metadata, and reports
@@ -136,9 +136,10 @@ func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
 	return some
 }
 
-// followMetadata reads the present metadata whenever the node's image has stood still behind that
-// of another node, until ctx ends. A node that was cut off drops the messages of a leader that has
-// joined meanwhile. The answers to the read name that leader (Learned).
+// followMetadata reads the present metadata whenever the node's image has stood still, until ctx
+// ends. The answers name the cluster's nodes (Learned). A node that was cut off needs them: it
+// drops the messages of a leader that has joined meanwhile, and it gets no messages at all if it
+// was removed. A node that is still registering asks only if another node has a later image.
 func (r *Reconciler) followMetadata(ctx context.Context) {
 	cfg := &r.cfg
 	for {
@@ -148,12 +149,12 @@ func (r *Reconciler) followMetadata(ctx context.Context) {
 		if clock.Sleep(ctx, cfg.Clock, followInterval) != nil {
 			return
 		}
-		if !behind || cfg.Metadata.Image().Index > img.Index {
+		if !behind && !r.replicas.registered.Load() || cfg.Metadata.Image().Index > img.Index {
 			continue
 		}
 		limited, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
 		if _, err := cfg.Controller.Read(limited); err != nil {
-			cfg.Logger.Debug("this node's metadata stay behind those of other nodes", "error", err)
+			cfg.Logger.Debug("this node can't confirm that its metadata are current", "error", err)
 		}
 		cancel()
 	}
