@@ -122,17 +122,20 @@ func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error 
 // fits reports whether a join is within group.max.size and the limits of memory.
 func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
 	m, most := c.members[req.Member], s.coordinator.cfg.Settings.MaxGroupSize
-	more := protocolBytes(req.Protocols)
-	if m != nil {
-		more -= protocolBytes(m.protocols)
-		if longer := len(req.ClientID) - len(m.clientID); longer > 0 && more+longer > s.coordinator.freeMemory() {
-			return false
-		}
+	replaced := m
+	if req.Member == "" && req.Instance != nil {
+		replaced = c.instances[*req.Instance]
 	}
-	if more > 0 && more > min(s.coordinator.cfg.Limits.GroupBytes-c.bytes, s.coordinator.freeMemory()) {
+	more, free := protocolBytes(req.Protocols), s.coordinator.freeMemory()
+	longer := 0
+	if replaced != nil {
+		more -= protocolBytes(replaced.protocols)
+		longer = max(len(req.ClientID)-len(replaced.clientID), 0)
+		free = s.coordinator.reserveMemory()
+	}
+	if more+longer > free || more > 0 && more > s.coordinator.cfg.Limits.GroupBytes-c.bytes {
 		return false
 	}
-	replaces := m != nil || req.Member == "" && req.Instance != nil && c.instances[*req.Instance] != nil
 	switch c.state {
 	case Empty:
 		return true
@@ -141,7 +144,7 @@ func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
 		// time.
 		return m != nil && m.onJoin != nil || c.joining < most
 	}
-	return replaces || len(c.members) < most
+	return replaced != nil || len(c.members) < most
 }
 
 // maxMemberName is the longest name in a member id. A string of Kafka's protocol has at most 32,767

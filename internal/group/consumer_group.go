@@ -62,7 +62,8 @@ func (c *consumerGroup) inUse() bool { return c.state.Size() > 0 || c.writing ||
 // env returns the inputs of a consumer group's decisions.
 func (c *Coordinator) env() *consumer.Env {
 	set := &c.cfg.Settings
-	return &consumer.Env{Topics: c.topics(), Now: c.WallTime(), MaxSize: set.ConsumerMaxSize, MaxBytes: c.cfg.Limits.GroupBytes, FreeBytes: c.freeMemory(),
+	return &consumer.Env{Topics: c.topics(), Now: c.WallTime(), MaxSize: set.ConsumerMaxSize, MaxBytes: c.cfg.Limits.GroupBytes,
+		FreeBytes: c.freeMemory(), ReserveBytes: c.reserveMemory(),
 		Assignors: set.ConsumerAssignors, NewID: c.cfg.NewID, NoNewTopics: c.cfg.HidesTopics != nil && c.cfg.HidesTopics()}
 }
 

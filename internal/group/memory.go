@@ -1,6 +1,10 @@
 package group
 
-import "github.com/chronik-go/chronik/internal/record"
+import (
+	"math"
+
+	"github.com/chronik-go/chronik/internal/record"
+)
 
 // About how many bytes of memory groups take in addition to the data that clients send: for each
 // group, each member with its session, each offset, each offset of a transaction that has not
@@ -31,7 +35,7 @@ func (c *classicGroup) recount(m *member) {
 }
 
 // assignmentsFit reports whether the node has memory for a leader's assignments. A group can't
-// work without them. So they may fill twice the limit, and small ones are never refused.
+// work without them. So they may use the reserve, and small ones are never refused.
 func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
 	size, before := 0, 0
 	for _, a := range assignments {
@@ -40,8 +44,7 @@ func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
 	for _, m := range c.order {
 		before += len(m.last)
 	}
-	limit := s.coordinator.cfg.Limits.Bytes
-	return size <= max(before, memberBytes*len(c.order)) || s.coordinator.Memory()+int64(size-before)-limit <= limit
+	return size <= memberBytes*len(c.order) || size-before <= s.coordinator.reserveMemory()
 }
 
 func offsetSize(tp record.TopicPartition, o *offset) int {
@@ -82,3 +85,10 @@ func (c *Coordinator) Memory() int64 { return c.usedBytes.Load() }
 // freeMemory returns how many more bytes the groups of this node may take. Loading ignores this
 // limit.
 func (c *Coordinator) freeMemory() int { return int(max(c.cfg.Limits.Bytes-c.usedBytes.Load(), 0)) }
+
+// reserveMemory is freeMemory for the members that groups have already. They may fill twice the
+// limit. Subscriptions and assignments grow in a rebalance, and a refusal ends an application.
+func (c *Coordinator) reserveMemory() int {
+	limit := min(c.cfg.Limits.Bytes, math.MaxInt/2)
+	return int(max(2*limit-c.usedBytes.Load(), 0))
+}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -134,4 +136,77 @@ func TestEndOfAnEarlierSessionRemovesNoMember(t *testing.T) {
 	w.clock.Advance(DefaultSettings().ConsumerSessionTimeout)
 	w.log.release(nil)
 	w.consume(staying("a", again.ok())).ok()
+}
+
+// A node can be above its limit because it has taken groups over. Its members must stay, although
+// their subscriptions grow: these list the owned partitions, and the log has only one protocol.
+// ErrGroupFull ends an application.
+func TestMembersStayAtTheLimitOfMemory(t *testing.T) {
+	fill := func(w *world) {
+		c := w.lead()
+		c.cfg.Limits.Bytes = c.Memory() - 1
+		w.join(request("", static("new"))).is(ErrGroupFull)
+	}
+	two := func(r *JoinRequest) { r.Protocols = append(r.Protocols, Protocol{"sticky", nil}) }
+	t.Run("after a move", func(t *testing.T) {
+		w := newWorld(t, 2)
+		ids, _ := w.stable(1, two)
+		w.move(1)
+		fill(w)
+		w.join(request(ids[0], two)).ok()
+	})
+	t.Run("static member restarts", func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.stable(1, static("i"))
+		fill(w)
+		w.join(request("", static("i"), func(r *JoinRequest) { r.ClientID += "0" })).ok()
+	})
+	t.Run("consumer group", func(t *testing.T) {
+		w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+		classic := func(r *JoinRequest) {
+			r.Protocols[0].Metadata = (&kmsg.ConsumerMemberMetadata{Topics: []string{"t"}}).AppendTo(nil)
+		}
+		hb := joining("a", "t")
+		hb.Instance = ptr("i")
+		w.consume(hb).ok()
+		id := w.join(request("", classic)).ok().Member
+		c := w.lead()
+		c.cfg.Limits.Bytes = c.Memory() - 1
+		w.consume(joining("new", "t")).is(ErrGroupFull)
+		w.join(request("", classic)).is(ErrGroupFull)
+		w.consume(consumer.Heartbeat{Version: 1, Group: "g", Member: "a", Instance: hb.Instance, Epoch: -2}).ok()
+		hb.Member = "restarted"
+		w.consume(hb).ok()
+		w.join(request(id, classic, two)).ok()
+	})
+}
+
+func TestMatchedTopicsCountAsMemory(t *testing.T) {
+	const topics, members = 200, 10
+	all := map[string]int{}
+	for i := range topics {
+		all[fmt.Sprint("t", i)] = 1
+	}
+	w, _ := newConsumerWorld(t, 1, all)
+	w.consume(joining("first", "other")).ok()
+	empty := w.lead().Memory()
+	join := func(i int) {
+		hb := joining(fmt.Sprint(i))
+		hb.Regex = ptr(fmt.Sprint("t.*|", i))
+		w.consume(hb).ok()
+	}
+	join(0)
+	before := w.lead().Memory()
+	for i := range members {
+		join(i + 1)
+	}
+	if more := w.lead().Memory() - before; more < 16*topics*members { // a string's header
+		t.Errorf("%d bytes are counted for %d lists of %d topics", more, members, topics)
+	}
+	for i := range members + 1 {
+		w.consume(leaving(fmt.Sprint(i))).ok()
+	}
+	if used := w.lead().Memory(); used != empty {
+		t.Errorf("%d bytes are counted after the members have left, %d before", used, empty)
+	}
 }

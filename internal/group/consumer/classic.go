@@ -41,7 +41,7 @@ func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err
 		RebalanceTimeout: j.RebalanceTimeout, Topics: topics, Regex: &none,
 		Classic: &Classic{SessionTimeout: j.SessionTimeout, Protocols: j.Protocols}}
 	err = ch.Try(func() error {
-		before := g.Bytes()
+		bytes, members := g.Bytes(), g.Size()
 		m, err := g.admitClassic(ch, j)
 		if err != nil {
 			return err
@@ -49,7 +49,7 @@ func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err
 		if err := g.update(ch, env, hb, m); err != nil {
 			return err
 		}
-		if err := g.checkGrowth(env, before); err != nil {
+		if err := g.checkGrowth(env, bytes, members); err != nil {
 			return err
 		}
 		g.updateEpoch(ch, env)

@@ -28,7 +28,7 @@ type Group struct {
 	owners  map[Partition]string // the members that have a partition, or have not given it up yet
 	bytes   int                  // size of the members' subscriptions
 	names   int                  // size of the members' ids, racks and client ids
-	shares  int                  // memory of the members' targets and current assignments
+	shares  int                  // memory of targets, current assignments and matched topics
 	classic int                  // number of members by the classic protocol
 
 	matched map[string]match // by regular expression
@@ -140,9 +140,14 @@ func (g *Group) Written() bool { return g.written || len(g.members) > 0 }
 // Bytes returns about how much memory the members' subscriptions, names and assignments take.
 func (g *Group) Bytes() int { return g.bytes + g.names + g.shares }
 
-// checkGrowth returns an error if the node has no memory for the growth of Bytes since before.
-func (g *Group) checkGrowth(env *Env, before int) error {
-	if g.Bytes()-before > env.FreeBytes {
+// checkGrowth returns an error if the node has no memory for the group's growth. bytes and members
+// are the earlier results of Bytes and Size.
+func (g *Group) checkGrowth(env *Env, bytes, members int) error {
+	free := env.ReserveBytes
+	if g.Size() > members {
+		free = env.FreeBytes
+	}
+	if g.Bytes()-bytes > free {
 		return fmt.Errorf("%w: the coordinator has no memory for the member", ErrGroupFull)
 	}
 	return nil
@@ -227,6 +232,9 @@ func (g *Group) setCurrent(id string, c *Current) {
 	}
 	if c == nil {
 		delete(g.current, id)
+		if len(g.owners) == 0 {
+			g.owners = map[Partition]string{} // A map keeps the memory of deleted entries.
+		}
 		return
 	}
 	g.current[id] = c
@@ -240,12 +248,16 @@ func (g *Group) setCurrent(id string, c *Current) {
 
 // setResolved sets the topics that a regular expression matches, or removes them if r is nil.
 func (g *Group) setResolved(expression string, r *Resolved) {
+	if old := g.resolved[expression]; old != nil {
+		g.shares -= topicBytes * len(old.Topics)
+	}
 	if r == nil {
 		delete(g.resolved, expression)
 		delete(g.matched, expression)
 		return
 	}
 	g.resolved[expression] = r
+	g.shares += topicBytes * len(r.Topics)
 }
 
 // EntryBytes is about how much memory a protocol takes besides its bytes, in the lists and maps

@@ -13,8 +13,9 @@ type Env struct {
 	MaxSize int
 	// MaxBytes limits the size of the members' subscriptions in a group.
 	MaxBytes int
-	// FreeBytes is how much memory the node has left for further subscriptions.
-	FreeBytes int
+	// FreeBytes is how much memory the node has left for new members. ReserveBytes is the same for
+	// the growth of present members.
+	FreeBytes, ReserveBytes int
 	// Assignors are the names of group.consumer.assignors; the first is the default.
 	Assignors []string
 	// NewID returns the id of a new member that sends none (v0).
@@ -133,7 +134,7 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if len(g.members) >= env.MaxSize && g.members[id] == nil {
 		return nil, fmt.Errorf("%w: it has %d members", ErrGroupFull, len(g.members))
 	}
-	before := g.Bytes()
+	bytes, members := g.Bytes(), g.Size()
 	m, cur, err := g.admit(ch, hb, id)
 	if err != nil {
 		return nil, err
@@ -141,7 +142,7 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if err := g.update(ch, env, hb, m); err != nil {
 		return nil, err
 	}
-	if err := g.checkGrowth(env, before); err != nil {
+	if err := g.checkGrowth(env, bytes, members); err != nil {
 		return nil, err
 	}
 	ch.match(g, env, g.members[id].Regex)
@@ -272,7 +273,7 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	if known {
 		more -= old.size()
 	}
-	if more > 0 && more > min(env.MaxBytes-g.bytes, env.FreeBytes) {
+	if more > 0 && more > env.MaxBytes-g.bytes {
 		return fmt.Errorf("%w: its members' subscriptions are too large", ErrGroupFull)
 	}
 	ch.member(g, m.ID, &m)

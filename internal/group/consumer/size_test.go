@@ -67,3 +67,27 @@ func TestJoinAllocatesForChangesOnly(t *testing.T) {
 		t.Errorf("a join allocates %v times with 30 members, and %v times with 300", few, many)
 	}
 }
+
+// An empty group stays as long as its offsets do, and counts no memory for partitions.
+func TestEmptyGroupKeepsNoMemoryOfPartitions(t *testing.T) {
+	const partitions, groups = 10_000, 10
+	w := newWorld(t, Topic{"t", topicID(1), partitions})
+	live := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	var empty []*Group
+	before := live()
+	for range groups {
+		w.g = New("g")
+		w.ok(joinOf("a", "t"))
+		w.remove("a")
+		empty, w.log = append(empty, w.g), nil
+	}
+	if kept := (live() - before) / groups; kept > 10*partitions {
+		t.Errorf("an empty group keeps %d bytes, and counts %d", kept, w.g.Bytes())
+	}
+	runtime.KeepAlive(empty)
+}
