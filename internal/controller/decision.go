@@ -109,6 +109,15 @@ func (d *decision) rollback() {
 	d.next = d.committed
 }
 
+// refuseDecided refuses the items that were accepted since the last commit.
+func (d *decision) refuseDecided(e *Error) {
+	for _, item := range d.ans.Items[d.committed:d.next] {
+		if item.Error == nil {
+			item.Error = e.proto()
+		}
+	}
+}
+
 // commit marks the decided items as applied: the image of index contains them. It reports whether
 // all items are decided.
 func (d *decision) commit(index uint64) bool {
@@ -195,17 +204,16 @@ func (r *round) take(d *decision) {
 	if slices.ContainsFunc(done, func(b byte) bool { return b != 0 }) {
 		cmd.Request, cmd.Done = d.id[:], done
 	}
+	if _, err := proto.Marshal(cmd); err != nil { // The batch would fail, with all of its requests.
+		d.refuseDecided(notEncodable(err))
+		return
+	}
 	refusal, damage := applyCommand(r.b, cmd)
 	if refusal != nil || damage != nil {
 		// Every replica would refuse the command as well. This is a bug: deciding and applying
 		// disagree. Do not propose it.
 		r.c.log.Error("a decided metadata command does not apply", "refusal", refusal, "error", damage)
-		e := refuse(ErrInvalidRequest, "the request was decided and does not apply: %v", firstError(refusal, damage))
-		for i := d.committed; i < d.next; i++ {
-			if d.ans.Items[i].Error == nil {
-				d.ans.Items[i].Error = e.proto()
-			}
-		}
+		d.refuseDecided(refuse(ErrInvalidRequest, "the request was decided and does not apply: %v", firstError(refusal, damage)))
 		return
 	}
 	r.batch.Commands = append(r.batch.Commands, cmd)

@@ -84,6 +84,12 @@ func refuse(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Msg: fmt.Sprintf(format, args...)}
 }
 
+// notEncodable refuses a request that protobuf can't encode. Kafka's protocol allows any bytes in a
+// text, and protobuf only UTF-8.
+func notEncodable(err error) *Error {
+	return refuse(ErrInvalidRequest, "names and values must be UTF-8: %v", err)
+}
+
 func (e *Error) proto() *controllerpb.Error {
 	if e == nil {
 		return nil

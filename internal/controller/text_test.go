@@ -1,0 +1,51 @@
+package controller
+
+import (
+	"runtime"
+	"sync"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/quota"
+)
+
+// Kafka's protocol carries any bytes in a name, and the metadata log carries only UTF-8. A request
+// with another name must not make the other requests of its batch fail.
+func TestANameThatIsNotUTF8FailsOnlyItsRequest(t *testing.T) {
+	ctx := testContext(t)
+	for name, bad := range map[string]func(*Controller) error{
+		"group": func(c *Controller) error {
+			change := ConfigChange{Resource: Resource{Type: ResourceGroup, Name: "caf\xe9"}, Ops: []config.Op{set(heartbeatConfig, "5000")}}
+			return c.AlterConfigs(ctx, []ConfigChange{change}, false)[0].Err
+		},
+		"quota": func(c *Controller) error {
+			return c.ChangeQuotas(ctx, [][]quota.Change{produceQuota("caf\xe9", 1000)}, false)[0].Err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fc := newFakeCluster(t, testImage(2), 2)
+			leader := fc.ctl(1)
+			queued := func() int {
+				leader.mu.Lock()
+				defer leader.mu.Unlock()
+				return len(leader.queue)
+			}
+			// Both requests arrive while the log has an earlier batch, so they share the next one.
+			var both sync.WaitGroup
+			fc.after = sync.OnceFunc(func() {
+				both.Go(func() { wantErr(t, "on the leader", bad(leader), ErrInvalidRequest) })
+				both.Go(func() {
+					_, err := leader.AllocateProducerIDs(ctx, 10)
+					wantErr(t, "another client's request", err, nil)
+				})
+				for queued() < 2 && ctx.Err() == nil {
+					runtime.Gosched()
+				}
+			})
+			mustCreate(t, leader, topic("t"))
+			both.Wait()
+			wantErr(t, "on a follower", bad(fc.ctl(2)), ErrInvalidRequest)
+			fc.encodedAll(t)
+		})
+	}
+}
