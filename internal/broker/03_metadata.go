@@ -233,11 +233,13 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 }
 
 // autoCreate creates the topics that are named and do not exist, all in one decision, and waits a
-// little for their leaders. It returns an error or nil for each.
+// little for their leaders. It returns an error or nil for each. An internal topic gets its
+// coordinator's settings, as in Kafka.
 func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, req *kmsg.MetadataRequest) map[string]error {
 	img := b.cfg.Cluster.Image()
 	tried := map[string]error{}
 	var topics []controller.NewTopic
+	var internal []string
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		if rt.TopicID != ([16]byte{}) || rt.Topic == nil || img.Topics.At(*rt.Topic) != nil || *rt.Topic == metadata.MetadataTopic {
@@ -247,14 +249,27 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, req *kmsg.M
 			continue
 		}
 		tried[*rt.Topic] = nil
+		if metadata.IsInternal(*rt.Topic) {
+			internal = append(internal, *rt.Topic)
+			continue
+		}
 		topics = append(topics, controller.NewTopic{Name: *rt.Topic, Partitions: -1, ReplicationFactor: -1})
 	}
-	if len(topics) == 0 {
+	if len(tried) == 0 {
 		return tried
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
 	defer cancel()
 	var await, made []string
+	for _, name := range internal {
+		ensure := b.ensureOffsetsTopic
+		if name == metadata.TransactionTopic {
+			ensure = b.ensureTransactionsTopic
+		}
+		if tried[name] = ensure(ctx); tried[name] == nil {
+			await = append(await, name)
+		}
+	}
 	for _, r := range b.cfg.Controller.CreateTopics(ctx, topics, false) {
 		tried[r.Name] = r.Err
 		if r.Err == nil {
