@@ -159,14 +159,16 @@ func askedOnce(img *metadata.Image, req *kmsg.MetadataRequest, all bool) (asked 
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		k := keyOfTopic(rt.Topic, rt.TopicID)
+		t := img.TopicsByID.At(rt.TopicID)
+		if t != nil {
+			k = keyOfTopic(nil, rt.TopicID) // the answer ignores a name beside the id
+		} else {
+			t = img.Topics.At(k.name)
+		}
 		if seen[k] {
 			continue // a topic that is named twice is answered once
 		}
 		seen[k] = true
-		t := img.TopicsByID.At(rt.TopicID)
-		if t == nil {
-			t = img.Topics.At(k.name)
-		}
 		asked = append(asked, i)
 		count(t)
 	}

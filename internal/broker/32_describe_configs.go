@@ -61,25 +61,27 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *RequestContext, r
 		out := kmsg.NewDescribeConfigsResponseResource()
 		out.ResourceType, out.ResourceName = in.ResourceType, in.ResourceName
 		var entries []config.Entry
+		var answer *kmsg.DescribeConfigsResponseResource
 		err := b.mayConfigs(rc, auth.DescribeConfigs, in.ResourceType, in.ResourceName)
 		if err == nil && rc.Mode.OneAddress && in.ResourceType == kmsg.ConfigResourceTypeBroker && in.ResourceName != "" {
-			var answer *kmsg.DescribeConfigsResponseResource
-			if answer, err = b.configsOfFront(ctx, rc, req, in); answer != nil {
-				resp.Resources = append(resp.Resources, *answer)
-				continue
-			}
+			answer, err = b.configsOfFront(ctx, rc, req, in)
 		}
-		if err == nil {
+		if err == nil && answer == nil {
 			entries, err = b.describeConfigs(rc, img, in)
 		}
-		if err != nil {
+		switch {
+		case answer != nil:
+			out = *answer
+		case err != nil:
 			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
-		} else {
+		default:
 			out.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
 		}
 		for _, e := range entries {
-			c := describedConfig(e, in.ResourceType, req)
-			out.Configs, size = append(out.Configs, c), size+configBytes(&c)
+			out.Configs = append(out.Configs, describedConfig(e, in.ResourceType, req))
+		}
+		for j := range out.Configs {
+			size += configBytes(&out.Configs[j])
 		}
 		if err := b.checkAnswerSize(rc, size); err != nil {
 			return nil, err

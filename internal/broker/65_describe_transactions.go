@@ -30,9 +30,10 @@ func init() {
 func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
-	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(req.TransactionalIDs))
+	ids := unique(req.TransactionalIDs)
+	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
 	_, outdated := b.imageWith(ctx, rc, func(img *metadata.Image) bool { return img.Topics.At(txn.Topic) != nil })
-	b.eachGroup(req.TransactionalIDs, func(i int, id string) {
+	b.eachGroup(ids, func(i int, id string) {
 		out := &resp.TransactionStates[i]
 		if err := b.describeTransaction(ctx, rc, id, outdated, out); err != nil {
 			*out = kmsg.NewDescribeTransactionsResponseTransactionState()
