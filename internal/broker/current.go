@@ -44,6 +44,13 @@ func (c *recency) close() {
 	c.asks.Wait()
 }
 
+// refuses says whether the last question has left the metadata too old to decide about clients.
+func (c *recency) refuses() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.outdated
+}
+
 // errOutdated closes the connection of a client whose permissions may have changed. The client goes
 // to another node, or tries again.
 var errOutdated error = outdatedError{}

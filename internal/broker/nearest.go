@@ -27,6 +27,9 @@ import (
 // either: such a node does not know the question, and refuses consumers of partitions that it does
 // not lead.
 //
+// A follower agrees only if it would serve the consumer. Otherwise the consumer would go back and
+// forth between the two nodes without records.
+//
 // A refusal is remembered for refusalLife. An agreement is not remembered, because a consumer that
 // was sent away comes back only if something is wrong.
 
@@ -161,11 +164,22 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 // wayBack returns the leader as the replica to read from if this node refuses a consumer of its
 // rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
 // epoch. In Kafka the removal of a replica begins a new epoch, but here an epoch is a Raft term.
+//
+// franz-go and librdkafka ignore the error of an answer that names a replica, and do not ask for
+// metadata. So wayBack never returns this node, and requires the client to name the leader's epoch.
 func (op *fetchOp) wayBack(r *fetchRead) int32 {
-	if !op.nearby || r.err != kerr.NotLeaderForPartition || r.part.currentEpoch >= 0 && r.part.currentEpoch != r.leader.Epoch {
+	if !op.nearby {
 		return -1
 	}
-	return r.leader.Node
+	damaged := r.err == kerr.KafkaStorageError && r.local != nil && !sound(r.local)
+	if r.err != kerr.NotLeaderForPartition && !damaged {
+		return -1
+	}
+	leader := op.b.otherLeader(op.b.cfg.Cluster.Image(), op.rc.Mode, r.raftGroup)
+	if r.part.currentEpoch != leader.Epoch {
+		return -1
+	}
+	return leader.Node
 }
 
 // handleReadable answers proxy.AskReadable.
@@ -173,6 +187,9 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 	replicas, err := proxy.DecodeReadable(body)
 	if err != nil {
 		return nil, err
+	}
+	if b.current.refuses() && b.awaitCurrent(ctx) != nil {
+		return nil, errOutdated
 	}
 	poll := b.cfg.Partitions.NewPoll()
 	defer poll.Cancel()
@@ -183,7 +200,7 @@ func (b *Broker) handleReadable(ctx context.Context, body []byte) ([]byte, error
 	for i, want := range replicas {
 		starts[i] = -1
 		p, ok := b.cfg.Partitions.Replica(want.RaftGroup)
-		if !ok {
+		if !ok || !keepsUp(b.cfg.Cluster, want.RaftGroup) {
 			continue
 		}
 		for !late && sound(p) && p.HighWatermark() < want.HighWatermark { // sound, because a closing replica ends each wait at once

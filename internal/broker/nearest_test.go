@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,10 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // newRackFleet returns three nodes in the racks r1 to r3, and a topic of three partitions that node
@@ -100,6 +104,16 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 				p.Change = &metadata.Change{Target: []uint64{p.Replicas[0].ID, p.Replicas[2].ID}}
 			})
 		},
+		// The replica would send the consumer back, until the leader's next look for lag.
+		"the replica is reported as lagging": func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.lagging = 2 }) },
+		"the node can't confirm permissions": func(f *fleet, topic *metadata.Topic) {
+			f.set(config.SuperUsers, string(auth.Anonymous))
+			f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+			f.nodes[2].b.cfg.Confirm = func(context.Context) error { return context.DeadlineExceeded }
+			c := f.nodes[2].dial(t)
+			c.send(12, rackReq(topic, "r2", 0))
+			c.closed()
+		},
 		"the node is of an older release": func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.unasked = 2 }) },
 	} {
 		f, topic, _ := newRackFleet(t)
@@ -163,11 +177,12 @@ func TestAConsumerLeavesAReplicaThatLags(t *testing.T) {
 	}
 }
 
-// A node that refuses a consumer of its rack names the leader as the replica to read from, unless
-// the leader's epoch is news to the consumer.
+// A node that refuses a consumer of its rack names the leader as the replica to read from, if the
+// consumer knows the leader's epoch. Other consumers must ask for metadata.
 func TestARefusedConsumerIsSentToTheLeader(t *testing.T) {
 	for name, prepare := range map[string]func(f *fleet){
 		"the replica lags":       func(f *fleet) { f.edit(func() { f.lagging = 2 }) },
+		"the replica is damaged": func(f *fleet) { f.part("t", 0).unreadable = partition.ErrDamaged },
 		"the replica is deleted": func(f *fleet) { f.nodes[2].hosted = func(string, int32) bool { return false } },
 	} {
 		f, topic, _ := newRackFleet(t)
@@ -178,13 +193,26 @@ func TestARefusedConsumerIsSentToTheLeader(t *testing.T) {
 		for _, e := range []struct {
 			rack        string
 			epoch, want int32
-		}{{"r2", 3, 1}, {"r2", -1, 1}, {"r2", 2, -1}, {"r3", 3, -1}} {
+		}{{"r2", 3, 1}, {"r2", -1, -1}, {"r2", 2, -1}, {"r3", 3, -1}} {
 			req := rackReq(topic, e.rack, 0)
 			req.Topics[0].Partitions[0].CurrentLeaderEpoch = e.epoch
 			if p := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, req)); p.ErrorCode == 0 || p.PreferredReadReplica != e.want {
 				t.Errorf("%s, %+v: error %d, sent to %d", name, e, p.ErrorCode, p.PreferredReadReplica)
 			}
 		}
+	}
+}
+
+// A node that has just stopped leading still knows itself as the leader. Clients do not pause
+// before they go to a replica that an answer names.
+func TestANodeSendsNoConsumerToItself(t *testing.T) {
+	f, topic, _ := newRackFleet(t)
+	n := f.nodes[2]
+	n.b.cfg.Cluster = misled{n, f.part("t", 0).group, 2, 3}
+	req := rackReq(topic, "r2", 0)
+	req.Topics[0].Partitions[0].CurrentLeaderEpoch = 3
+	if p := firstFetched(t, ask[*kmsg.FetchResponse](n.dial(t), 12, req)); p.ErrorCode == 0 || p.PreferredReadReplica != -1 {
+		t.Errorf("error %d, sent to %d", p.ErrorCode, p.PreferredReadReplica)
 	}
 }
 
