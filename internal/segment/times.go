@@ -119,7 +119,7 @@ func (l *Log) newestBatch(limit int64) (best newest, start int64, err error) {
 		if maxTs < best.ts || maxTs == record.NoTimestamp {
 			continue
 		}
-		found, err := l.newestIn(s, start, limit, holes, s.base >= start && next <= limit)
+		found, err := l.newestIn(s, start, limit, holes)
 		if err != nil {
 			return best, start, err
 		}
@@ -138,13 +138,16 @@ type newest struct {
 	ts  int64
 }
 
-// newestIn finds the newest among a segment's batches in [start, limit). whole says that the
-// segment has no others.
-func (l *Log) newestIn(s *segment, start, limit, holes int64, whole bool) (best newest, err error) {
+// newestIn finds the newest among a segment's batches in [start, limit).
+func (l *Log) newestIn(s *segment, start, limit, holes int64) (best newest, err error) {
 	maxTs, size, err := l.segmentTimes(s)
 	if err != nil {
 		return best, err
 	}
+	// The end is read after maxTs, which may belong to a batch that was appended meanwhile.
+	l.mu.RLock()
+	whole := s.base >= start && s.end <= limit
+	l.mu.RUnlock()
 	best.ts = record.NoTimestamp
 	pos := int64(0)
 	if whole {

@@ -84,3 +84,20 @@ func TestTimestampLookupFindsTheFirstRecord(t *testing.T) {
 		t.Fatal(off, ts, err)
 	}
 }
+
+// A lookup has noted the log's end. Batches with later timestamps are appended before it comes to
+// the last segment. It must still find the newest batch below its limit.
+func TestTheLargestTimestampIsFoundBesideAppends(t *testing.T) {
+	l := onDisk(t, Config{IndexIntervalBytes: 1}).open()
+	defer closeLog(t, l)
+	fill(t, l, 5, 1)
+	segs, start, end, holes := l.view()
+	_, want, err := l.MaxTimestamp(end)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill(t, l, 5, 1)
+	if got, err := l.newestIn(segs[0], start, end, holes); err != nil || got.ts != want {
+		t.Errorf("the largest timestamp below offset %d is %d, %v; want %d", end, got.ts, err, want)
+	}
+}
