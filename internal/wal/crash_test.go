@@ -298,7 +298,7 @@ func sameState(l *Log, id uint64, s groupState) error {
 }
 
 func simOptions(fs vfs.FS) Options {
-	return Options{FS: fs, Dir: "/data/wal", Clock: clock.NewSim(time.Unix(1e9, 0)), FileBytes: 64 << 10, MaxBytes: 256 << 10, CacheBytes: 16 << 10, ExtentBytes: 2 << 10}
+	return Options{FS: fs, Dir: "/data/wal", Clock: clock.NewSim(time.Unix(1e9, 0)), FileBytes: 64 << 10, MaxBytes: 256 << 10, CacheBytes: 16 << 10, ExtentBytes: 2 << 10, Tag: 7}
 }
 
 // TestAckedWritesSurviveAnyPowerCut runs random operations on a disk that can lose, tear and

@@ -20,7 +20,7 @@ import (
 
 func memOptions(disk *vfs.Mem) (Options, *clock.Sim) {
 	sim := clock.NewSim(time.Unix(1e9, 0))
-	return Options{FS: disk, Dir: "/data/wal", Clock: sim, FileBytes: 256 << 10, MaxBytes: 1 << 20, CacheBytes: 1 << 20}, sim
+	return Options{FS: disk, Dir: "/data/wal", Clock: sim, FileBytes: 256 << 10, MaxBytes: 1 << 20, CacheBytes: 1 << 20, Tag: 8}, sim
 }
 
 // TestAFailedDiskStopsTheLogForGood: a write or fsync fails once, and would succeed if it were

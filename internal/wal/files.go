@@ -15,6 +15,7 @@ import (
 // file is one log file.
 type file struct {
 	seq  uint32
+	tag  uint64 // of its blocks
 	name string
 	f    vfs.File
 	pins int // groups for which this is the oldest file needed; fileSet.mu guards it
@@ -58,7 +59,8 @@ func (f *file) close() error {
 type fileSet struct {
 	fs  vfs.FS
 	dir string
-	max int64 // FileBytes
+	max int64  // FileBytes
+	tag uint64 // of new files
 
 	mu       sync.Mutex
 	next     *file            // prepared: empty, with a header and a durable name
@@ -191,7 +193,7 @@ func (s *fileSet) makeFile() (*file, error) {
 	if err != nil {
 		return nil, err
 	}
-	nf := &file{seq: seq, name: fileName(s.dir, seq), f: f}
+	nf := &file{seq: seq, tag: s.tag, name: fileName(s.dir, seq), f: f}
 	if err := s.initFile(nf, spare); err != nil {
 		return nil, errors.Join(err, f.Close(), s.discard(spare), s.discard(nf.name))
 	}
@@ -226,7 +228,7 @@ func (s *fileSet) initFile(nf *file, spare string) error {
 		}
 		size = s.max
 	}
-	if _, err := nf.f.WriteAt(encodeHeader(nf.seq), 0); err != nil {
+	if _, err := nf.f.WriteAt(encodeHeader(nf.seq, nf.tag), 0); err != nil {
 		return err
 	}
 	if err := nf.f.Sync(); err != nil {

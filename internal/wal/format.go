@@ -17,6 +17,7 @@ const (
 
 	headerMagic = "CHRONWAL"
 	headerSize  = 4096 // one page, so that the first block begins on a page
+	headerTagAt = 20
 
 	// blockAlign is the alignment of blocks. Each begins on a page of its own, so that a durable
 	// page is never written again, and that the kernel need not read the rest of a page from a
@@ -83,6 +84,7 @@ type frame struct {
 	durable  pos    // X in docs/wal-format.md: everything below was durable when the block was written
 	prev     pos    // where the log ended in the file before; bytes between there and this file do not count
 	first    uint32 // the oldest file that the log needs
+	tag      uint64 // that of the file's header: see Options.Tag
 }
 
 // record is one directory entry of a block.
@@ -126,11 +128,12 @@ func parseName(name string) (seq uint32, ok bool) {
 }
 
 // encodeHeader returns the first page of a file.
-func encodeHeader(seq uint32) []byte {
+func encodeHeader(seq uint32, tag uint64) []byte {
 	b := make([]byte, headerSize)
 	copy(b, headerMagic)
 	le.PutUint32(b[8:], formatVersion)
 	le.PutUint32(b[16:], seq)
+	le.PutUint64(b[headerTagAt:], tag)
 	le.PutUint32(b[12:], crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:]))
 	return b
 }
@@ -164,7 +167,7 @@ func putFrame(b []byte, f frame, seq uint32, off int64) {
 	le.PutUint64(b[24:], uint64(f.durable))
 	le.PutUint64(b[32:], uint64(f.prev))
 	le.PutUint64(b[40:], uint64(f.first))
-	le.PutUint64(b[48:], 0)
+	le.PutUint64(b[48:], f.tag)
 	le.PutUint64(b[56:], 0)
 	le.PutUint32(b[4:], crc32.Update(seedCRC(seq, off), castagnoli, b[8:]))
 }
@@ -177,7 +180,7 @@ func parseFrame(b []byte, maxLen int64) (frame, bool) {
 	}
 	f := frame{
 		blockLen: le.Uint32(b[8:]), dirLen: le.Uint32(b[12:]), count: le.Uint32(b[16:]),
-		durable: pos(le.Uint64(b[24:])), prev: pos(le.Uint64(b[32:])), first: uint32(le.Uint64(b[40:])),
+		durable: pos(le.Uint64(b[24:])), prev: pos(le.Uint64(b[32:])), first: uint32(le.Uint64(b[40:])), tag: le.Uint64(b[48:]),
 	}
 	ok := int64(f.blockLen) <= maxLen && f.dirLen <= maxDirBytes && frameSize+uint64(f.dirLen) <= uint64(f.blockLen) &&
 		uint64(f.count)*recordSize <= uint64(f.dirLen)

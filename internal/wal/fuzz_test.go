@@ -150,7 +150,7 @@ func FuzzScan(f *testing.F) {
 		if len(body) > 64<<10 {
 			return
 		}
-		file := append(encodeHeader(1), body...)
+		file := append(encodeHeader(1, 0), body...)
 		if sealed && len(body) > frameSize {
 			reseal(file, 1, headerSize)
 		}

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -52,6 +53,10 @@ type Options struct {
 	// unfinished write if a checksum in it does not match, and would drop the records of all groups
 	// in it.
 	Checksum func([]byte) uint32
+	// Tag is written to the header and to each block of the files that this Open begins. Clients
+	// must not know it. Otherwise the data of their entries could pass for blocks, because the
+	// checksum of a block is no secret. The default is a random number.
+	Tag uint64
 	// Limits are smaller in tests.
 	Limits Limits
 	// OnFatal is called once, by Step, after a write or an fsync has failed. The log has stopped
@@ -90,6 +95,11 @@ func (o *Options) fill() error {
 	}
 	if o.ExtentBytes == 0 {
 		o.ExtentBytes = defaultExtentBytes
+	}
+	if o.Tag == 0 {
+		var b [8]byte
+		_, _ = rand.Read(b[:]) // never fails
+		o.Tag = le.Uint64(b[:])
 	}
 	o.Limits = o.Limits.withDefaults()
 	if o.Checksum == nil {

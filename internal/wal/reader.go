@@ -17,6 +17,8 @@ type reader struct {
 	name string
 	seq  uint32
 	size int64
+	// wantTag is the tag of the file's blocks. Nil: neither the header nor a block has told it.
+	wantTag *uint64
 
 	buf   []byte // the window
 	start int64  // offset of the window in the file
@@ -72,6 +74,19 @@ func (r *reader) at(off, n int64) ([]byte, error) {
 // drop frees the reader's memory.
 func (r *reader) drop() { r.buf, r.start, r.n, r.dir = nil, 0, 0, nil }
 
+// readHeader takes the tag from the file's header. fault is the result of checkHeader. If the
+// header is damaged, the tag of the first valid block counts.
+func (r *reader) readHeader() (fault, err error) {
+	head, err := r.at(0, headerSize)
+	if err != nil {
+		return nil, err
+	}
+	if fault = checkHeader(head, r.seq); fault == nil {
+		r.wantTag = new(le.Uint64(head[headerTagAt:]))
+	}
+	return fault, nil
+}
+
 // frameAt returns the frame at off if there is a valid one, and leaves its directory in r.dir. The
 // block must end before limit.
 func (r *reader) frameAt(off, limit int64) (frame, bool, error) {
@@ -81,7 +96,7 @@ func (r *reader) frameAt(off, limit int64) (frame, bool, error) {
 		return frame{}, false, err
 	}
 	f, ok := parseFrame(head, limit-off)
-	if !ok {
+	if !ok || r.wantTag != nil && f.tag != *r.wantTag {
 		return frame{}, false, nil
 	}
 	n := int64(frameSize) + int64(f.dirLen)
@@ -90,6 +105,9 @@ func (r *reader) frameAt(off, limit int64) (frame, bool, error) {
 	}
 	if !checkFrame(head, r.seq, off) {
 		return frame{}, false, nil
+	}
+	if r.wantTag == nil {
+		r.wantTag = new(f.tag)
 	}
 	r.dir = append(r.dir[:0], head[frameSize:]...)
 	return f, true, nil

@@ -57,6 +57,9 @@ func scanFile(fsys vfs.FS, name string, seq uint32, fn func(Record) error) (err 
 	if r.size, err = f.Size(); err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
+	if _, err := r.readHeader(); err != nil {
+		return err
+	}
 	for off := int64(headerSize); off < r.size; {
 		b, ok, err := r.blockAt(off, r.size, false)
 		if err != nil {

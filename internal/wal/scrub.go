@@ -42,7 +42,7 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 	if f.seq != c.seq {
 		c.seq, c.off = f.seq, headerSize
 	}
-	r := &reader{lim: &c.log.opt.Limits, f: f.f, name: f.name, seq: f.seq, size: limit}
+	r := &reader{lim: &c.log.opt.Limits, f: f.f, name: f.name, seq: f.seq, size: limit, wantTag: &f.tag}
 	begin := c.off
 	vfs.DropCache(f.f, begin, min(max, limit-begin)) // so that the disk is read, not the page cache
 	for c.off < limit && out.Bytes < max {
