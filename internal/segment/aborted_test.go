@@ -341,3 +341,41 @@ func TestListsSurvivePowerCuts(t *testing.T) {
 		t.Errorf("only %d files were there after a power cut", files)
 	}
 }
+
+// A power cut leaves an old recovery point, and the first file is lost with the only abort marker.
+// A repair brings the file back. The marker must count after another crash, whenever that comes.
+func TestAnAbortThatARepairBringsSurvivesACrash(t *testing.T) {
+	for _, flushed := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", start: 0}
+		l := &txnLog{Log: o.open(), t: t}
+		first := l.records(1, "a")
+		flush(t, l.Log)
+		point := mustRead(t, mem, l.file(pointFile))
+		l.end(1, first, false)
+		sound := mustRead(t, mem, l.file(fileName(0, logExt)))
+		seal(t, l.Log)
+		l.end(1, l.records(1, "b"), true)
+		end := flush(t, l.Log)
+		mem.CrashWith(vfs.LoseUnsynced())
+		if err := errors.Join(mem.Remove(l.file(fileName(0, logExt))), vfs.WriteFileAtomic(mem, l.file(pointFile), point)); err != nil {
+			t.Fatal(err)
+		}
+		l.Log = o.reopen(mem, end)
+		r, err := l.Rebuild(0, 1)
+		if err == nil {
+			err = errors.Join(r.Append(sound), r.Commit())
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.want(0, end)
+		if flushed {
+			flush(t, l.Log)
+		}
+		mem.CrashWith(vfs.LoseUnsynced())
+		l.Log = o.reopen(mem, end)
+		l.want(0, end)
+		closeLog(t, l.Log)
+	}
+}

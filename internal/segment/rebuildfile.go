@@ -17,8 +17,9 @@ import (
 //  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next
 //     start removes them.
 //  2. The data that describe the old segments are changed or removed, durably: the clean point, the
-//     summaries, the leader epochs. A summary that is the only proof of the damage stays until the
-//     new files are in place. After a crash it makes them look damaged, and they are fetched again.
+//     summaries, the leader epochs, the recovery point. A summary that is the only proof of the
+//     damage stays until the new files are in place. After a crash it may make them look damaged,
+//     and then they are fetched again.
 //  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
 //     a compaction, else to <base>-<end>.repaired. From now on the new files count. The steps that
 //     follow are those of the next start (Plan).
@@ -213,6 +214,7 @@ func (r *Rebuild) epochsWith(at int) (e epochs, changed bool) {
 // reads them from the batches. With refuted the summaries stay.
 func (r *Rebuild) describe(epochs, refuted bool) error {
 	l := r.log
+	r.noteAborts()
 	if l.pointSynced < r.end { // an older recovery point may name a byte of an old file
 		if err := l.flush(true); err != nil {
 			return l.fail(err)
@@ -239,6 +241,23 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 	l.epochsDirty = true
 	l.mu.Unlock()
 	return l.fail(l.removeFile(epochFile))
+}
+
+// noteAborts lowers Log.abortsFrom to the first abort marker in the new files, which the old ones
+// may lack. The recovery point must then be written and synced, because a start does not read these
+// files. The caller holds flushMu.
+func (r *Rebuild) noteAborts() {
+	l := r.log
+	i := slices.IndexFunc(r.files, func(x *rebuilt) bool { return len(x.aborted) > 0 })
+	if i < 0 {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if first := r.files[i].aborted[0].Last; l.abortsFrom < 0 || first < l.abortsFrom {
+		l.abortsFrom = first
+	}
+	l.pointSynced = -1
 }
 
 // install puts the new files in the place of the old ones. After an error the old ones are still
@@ -309,9 +328,6 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 	l.mu.Lock()
 	for _, s := range segs {
 		l.bytes += s.size
-		if list := s.txns.list; len(list) > 0 && (l.abortsFrom < 0 || list[0].Last < l.abortsFrom) {
-			l.abortsFrom = list[0].Last
-		}
 	}
 	for _, s := range r.old {
 		l.bytes -= s.size
