@@ -24,6 +24,9 @@ var (
 //
 // Damage in the part that stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
+	if err := mendBeforeCut(l, offset); err != nil {
+		return err
+	}
 	s, pos, ok, err := l.cutAt(offset)
 	if err != nil || !ok {
 		return err
@@ -98,6 +101,24 @@ func (l *Log) CutTail(offset int64) error {
 		}
 	}
 	l.logger.Info("removed the data behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
+	return nil
+}
+
+// mendBeforeCut mends a changed offset in a segment with gaps that is about to be cut. The cut
+// replaces the segment's sum by one that is read from the disk, and that would count the offset as
+// right.
+func mendBeforeCut(l *Log, offset int64) error {
+	segs, _, end, holes := l.view()
+	if offset >= end || len(segs) == 0 {
+		return nil
+	}
+	s := segs[segmentAt(segs, offset)]
+	if s.base >= min(offset, holes) {
+		return nil
+	}
+	if _, err := l.mend(s); damageOf(err) == nil {
+		return err
+	}
 	return nil
 }
 

@@ -300,6 +300,7 @@ func (r *recovery) checkSummaries() error {
 				return err
 			}
 			missing.Offset, missing.From = at.pos, at.next
+			s.summed = at.next < s.end // else x describes a file that this one has replaced
 		}
 		if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
 			from, err := summedEnd(s, x)

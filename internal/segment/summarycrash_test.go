@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -140,5 +141,70 @@ func TestAnInterruptedRepairKeepsTheProofOfDamage(t *testing.T) {
 	}
 	if all := o.lost(); len(all) > 0 {
 		t.Errorf("after the repair: %+v", all)
+	}
+}
+
+// An offset changes in a segment with gaps, and a start cuts that segment at the checkpoint. The
+// sum that is counted after the cut must not take the changed offset for right.
+func TestACutDoesNotHideAChangedOffset(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64}}
+		l := o.open()
+		sound := slices.Concat(batchesAt(t, 0, 10, 20, 21)...)
+		if err := errors.Join(l.AllowHoles(20, 0), l.Append(sound)); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint := flush(t, l)
+		fill(t, l, 2, 1)
+		if sealed {
+			seal(t, l)
+			flush(t, l)
+		}
+		mem.Kill()
+		h, _ := record.ParseHeader(sound)
+		if err := mem.FlipBit(l.file(fileName(0, logExt)), int64(h.Size())+7, 0); err != nil {
+			t.Fatal(err)
+		}
+		l = o.reopen(mem, checkpoint)
+		if err := l.CutTail(checkpoint); err != nil {
+			t.Fatal(err)
+		}
+		flush(t, l)
+		lost := scrub(t, l).Lost
+		if got, err := l.Read(0, checkpoint, 1<<20, nil); err != nil || len(lost) > 0 || !slices.Equal(got, sound) {
+			t.Errorf("sealed=%v: as written: %v, lost: %+v, %v", sealed, slices.Equal(got, sound), lost, err)
+		}
+		closeLog(t, l)
+	}
+}
+
+// A shorter file with all offsets up to the segment's end lacks nothing: its summary is that of a
+// file which it has replaced. The file must get a new summary, or its offsets are never checked.
+func TestAFileThatOutlivesAnOldSummaryGetsANewOne(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o, l := compactedRebuild(t, mem, 0, 10, 20, 100)
+	old := mustRead(t, mem, l.file(summaryFile))
+	if err := rebuildWith(t, l, batchesAt(t, 10, 100)...); err != nil {
+		t.Fatal(err)
+	}
+	closeLog(t, l)
+	if err := vfs.WriteFileAtomic(mem, l.file(summaryFile), old); err != nil {
+		t.Fatal(err)
+	}
+	if all := o.lost(); len(all) > 0 {
+		t.Errorf("%+v", all)
+	}
+	l = o.open()
+	scrub(t, l)
+	flush(t, l)
+	closeLog(t, l)
+	if err := mem.FlipBit(l.file(fileName(0, logExt)), 7, 0); err != nil {
+		t.Fatal(err)
+	}
+	l = o.open()
+	defer closeLog(t, l)
+	if !scrub(t, l).Mended {
+		t.Error("the scrubber has not found the changed offset")
 	}
 }

@@ -131,13 +131,38 @@ func (f *fileCheck) compareSummary() {
 		if x.end < f.summedBelow && r.Bytes <= x.bytes { // the flushed part ends in the next file
 			f.fileMissing(x.end, f.summedBelow)
 		}
+	case r.Bytes < x.bytes && f.next == r.End:
+		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
-	case x.batches >= 0 && x.tally != f.read:
+	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:
 		f.fileMissing(x.end, r.End)
 	}
+}
+
+// headersRefute reports whether the headers of a file with damaged batches have another sum than
+// x. It includes the headers of these batches, as Log.mend does.
+func (f *fileCheck) headersRefute(x summary) bool {
+	file, err := f.fs.Open(f.report.File)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = file.Close() }() // read only
+	var read tally
+	var b [record.BatchOverhead]byte
+	pos := int64(0)
+	for pos < f.report.Bytes {
+		n, _ := file.ReadAt(b[:], pos)
+		h, err := record.ParseHeader(b[:n])
+		if err != nil || h.Size() < len(b) {
+			return false // the damage is reported already, and hides the sum
+		}
+		read.add(h)
+		pos += int64(h.Size())
+	}
+	return pos == f.report.Bytes && read != x.tally
 }
 
 // fileMissing reports that the offsets [base, to) are lost with the file that began at base.

@@ -283,7 +283,10 @@ func TestVerifyFindsWhatTheServerFinds(t *testing.T) {
 		}
 		l := w.open(mem, w.end)
 		var found []any
-		if d := l.Damage(); d != nil {
+		// The start also logs damage below the log start. For that VerifyDir has a note.
+		if d := l.Damage(); d != nil && !slices.ContainsFunc(rep.Notes, func(note string) bool {
+			return strings.HasPrefix(note, fmt.Sprintf("%s is damaged at byte %d,", d.File, d.Offset))
+		}) {
 			found = append(found, d)
 		}
 		for _, x := range l.Lost() {

@@ -86,3 +86,17 @@ func TestVerifyFindsLostBatchesWithAnyRecoveryPoint(t *testing.T) {
 		}
 	}
 }
+
+// The sum of a file's sound batches lacks a damaged one. That says nothing against the others.
+func TestVerifyBlamesOnlyTheDamagedBatch(t *testing.T) {
+	o, mem := summed(t)
+	if err := mem.FlipBit(o.dir+"/"+fileName(0, logExt), record.BatchOverhead+3, 0); err != nil {
+		t.Fatal(err)
+	}
+	for start, want := range map[int64]int{0: 1, 10: 0} {
+		rep, err := VerifyDir(mem, o.dir, start, -1)
+		if err != nil || len(rep.Files[0].Lost) != want {
+			t.Errorf("log start %d: %v, %+v", start, err, rep.Files[0].Lost)
+		}
+	}
+}
