@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -147,7 +149,8 @@ func (c *cluster) refused(n *harness.Node) {
 }
 
 // Each node was copied while the others ran. The restored nodes say so, and the page says how to go
-// on with such copies.
+// on with such copies. Only the last copy has a topic. If the other nodes elected the metadata's
+// leader, the last node would stop or keep other metadata.
 func TestCopiesOfDifferentMoments(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -156,6 +159,9 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	want := c.read()
 	for _, n := range c.Nodes {
 		for _, block := range section(t, "backup.md", "## Copy the data directories") {
+			if n.ID == 2 && strings.Contains(block, "systemctl start") {
+				c.must("chronik topic create later -r 1") // a majority needs node 3
+			}
 			c.on(n, block)
 		}
 		c.ready(n)
@@ -171,8 +177,30 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	for _, n := range c.Nodes {
 		c.on(n, section(t, "backup.md", "### Copies of different moments")[0])
 	}
-	c.run(c.Nodes...)
+	first, others := c.startOrder()
+	c.run(first...)
+	c.run(others...)
+	c.must("chronik topic describe later")
 	c.read().compare(t, "from copies of different moments", want)
+}
+
+// startOrder returns the nodes that the page starts first from copies of different moments, and
+// the other nodes.
+func (c *cluster) startOrder() (first, others []*harness.Node) {
+	c.t.Helper()
+	text, err := os.ReadFile(docs + "backup.md")
+	named := regexp.MustCompile(`for example nodes (\d) and (\d)`).FindStringSubmatch(string(text))
+	if named == nil {
+		c.t.Fatalf("backup.md does not name the nodes that start first (%v)", err)
+	}
+	for _, n := range c.Nodes {
+		if slices.Contains(named[1:], fmt.Sprint(n.ID)) {
+			first = append(first, n)
+		} else {
+			others = append(others, n)
+		}
+	}
+	return first, others
 }
 
 // Records go into a file and back into a new topic.
