@@ -2,6 +2,7 @@ package group
 
 import (
 	"math"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -47,6 +48,14 @@ func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
 	return size <= memberBytes*len(c.order) || size-before <= s.coordinator.reserveMemory()
 }
 
+// fits reports whether the node has memory for a commit. A commit that only replaces offsets may
+// use the reserve. In a transaction it needs memory until the transaction ends, and its application
+// can't go on without it.
+func (w *commitWrite) fits(c *Coordinator, g *group) bool {
+	isNew := func(tp record.TopicPartition) bool { return g.offsets[tp] == nil }
+	return w.bytes <= c.freeMemory() || w.bytes <= c.reserveMemory() && !slices.ContainsFunc(w.partitions, isNew)
+}
+
 func offsetSize(tp record.TopicPartition, o *offset) int {
 	return offsetBytes + len(tp.Topic) + len(o.metadata)
 }
@@ -86,8 +95,9 @@ func (c *Coordinator) Memory() int64 { return c.usedBytes.Load() }
 // limit.
 func (c *Coordinator) freeMemory() int { return int(max(c.cfg.Limits.Bytes-c.usedBytes.Load(), 0)) }
 
-// reserveMemory is freeMemory for the members that groups have already. They may fill twice the
-// limit. Subscriptions and assignments grow in a rebalance, and a refusal ends an application.
+// reserveMemory is freeMemory for the members and offsets that groups have already. They may fill
+// twice the limit. Subscriptions and assignments grow in a rebalance, and a refusal ends an
+// application.
 func (c *Coordinator) reserveMemory() int {
 	limit := min(c.cfg.Limits.Bytes, math.MaxInt/2)
 	return int(max(2*limit-c.usedBytes.Load(), 0))

@@ -210,3 +210,37 @@ func TestMatchedTopicsCountAsMemory(t *testing.T) {
 		t.Errorf("%d bytes are counted after the members have left, %d before", used, empty)
 	}
 }
+
+// An application that commits in transactions can't go on without its commits. Each of them takes
+// memory until its transaction ends, although the group gets no further offset.
+func TestPresentOffsetsMoveAtTheLimitOfMemory(t *testing.T) {
+	longer := at("t", 0, 5)
+	longer[0].Metadata = "longer"
+	for name, commit := range map[string]func(w *world, parts []CommitPartition) *call[[]error]{
+		"longer metadata": func(w *world, parts []CommitPartition) *call[[]error] {
+			return w.commit(outside(parts))
+		},
+		"in a transaction": func(w *world, parts []CommitPartition) *call[[]error] {
+			c := w.commitTransactional(inTxn(parts))
+			if c.err == nil {
+				w.end(7, 1, true).ok()
+			}
+			return c
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.commit(outside(at("t", 0, 1))).ok()
+			used := w.lead().Memory()
+			w.move(1)
+			limits := &w.lead().cfg.Limits
+			limits.Bytes = used / 2
+			commit(w, longer).is(ErrNotAvailable)
+			limits.Bytes = used - 1
+			commit(w, append(at("t", 1, 1), longer...)).is(ErrNotAvailable)
+			commit(w, longer).ok()
+			w.is("after the commit", 0, "5", "5")
+			w.checkMemory()
+		})
+	}
+}
