@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -44,6 +43,7 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 	if err := b.reserveAnswer(ctx, rc, b.allOffsetBytes(rc, req)); err != nil {
 		return nil, err
 	}
+	groups := req.Groups
 	if rc.Version < 8 {
 		g := kmsg.NewOffsetFetchRequestGroup()
 		g.Group = req.Group
@@ -53,28 +53,20 @@ func handleOffsetFetch(b *Broker, ctx context.Context, rc *RequestContext, r kms
 		for _, t := range req.Topics {
 			g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 		}
-		out := kmsg.NewOffsetFetchResponseGroup()
-		b.fetchOffsets(ctx, rc, &g, req.RequireStable, &out)
-		if err := b.reserveInstead(ctx, rc, offsetBytes(&g, &out)); err != nil {
-			return nil, err
-		}
-		oldOffsets(rc, &g, &out, resp)
-		return resp, nil
+		groups = []kmsg.OffsetFetchRequestGroup{g}
 	}
-	resp.Groups = make([]kmsg.OffsetFetchResponseGroup, len(req.Groups))
-	var size atomic.Int64 // counted as it grows, because the offsets of other nodes have no estimate
-	var work []func()
-	for i := range req.Groups {
-		work = append(work, func() {
-			if size.Load() <= int64(b.cfg.MaxAnswerBytes) {
-				b.fetchOffsets(ctx, rc, &req.Groups[i], req.RequireStable, &resp.Groups[i])
-				size.Add(offsetBytes(&req.Groups[i], &resp.Groups[i]))
-			}
-		})
-	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
-	if err := b.reserveInstead(ctx, rc, size.Load()); err != nil {
+	answers := make([]kmsg.OffsetFetchResponseGroup, len(groups))
+	err := collect(b, ctx, rc, answers, func(i int, out *kmsg.OffsetFetchResponseGroup) int64 {
+		b.fetchOffsets(ctx, rc, &groups[i], req.RequireStable, out)
+		return offsetBytes(&groups[i], out)
+	})
+	switch {
+	case err != nil:
 		return nil, err
+	case rc.Version < 8:
+		oldOffsets(rc, &groups[0], &answers[0], resp)
+	default:
+		resp.Groups = answers
 	}
 	return resp, nil
 }

@@ -32,15 +32,14 @@ func handleDescribeGroups(b *Broker, ctx context.Context, rc *RequestContext, r 
 	resp := kmsg.NewPtrDescribeGroupsResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(groups))
-	b.eachGroup(groups, func(i int, id string) { b.describeGroup(ctx, rc, id, req.IncludeAuthorizedOperations, &resp.Groups[i]) })
-	size := int64(0)
-	for i := range resp.Groups {
-		for j := range resp.Groups[i].Members {
-			m := &resp.Groups[i].Members[j]
-			size += int64(len(m.MemberID) + len(m.ClientID) + len(m.ProtocolMetadata) + len(m.MemberAssignment))
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.DescribeGroupsResponseGroup) (size int64) {
+		b.describeGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
+		for j := range out.Members {
+			m := &out.Members[j]
+			size += int64(itemBytes + len(m.MemberID) + len(m.ClientID) + len(m.ProtocolMetadata) + len(m.MemberAssignment))
 		}
-	}
-	return resp, b.reserveAnswer(ctx, rc, size)
+		return size
+	})
 }
 
 func (b *Broker) describeGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.DescribeGroupsResponseGroup) {

@@ -33,7 +33,20 @@ func init() {
 }
 
 func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
-	req := r.(*kmsg.DescribeLogDirsRequest)
+	resp := make([]*kmsg.DescribeLogDirsResponse, 1)
+	err := collect(b, ctx, rc, resp, func(_ int, out **kmsg.DescribeLogDirsResponse) (size int64) {
+		*out = b.describeLogDirs(ctx, rc, r.(*kmsg.DescribeLogDirsRequest))
+		for _, dir := range (*out).Dirs {
+			for _, t := range dir.Topics {
+				size += int64(itemBytes*(1+len(t.Partitions)) + len(t.Topic))
+			}
+		}
+		return size
+	})
+	return resp[0], err
+}
+
+func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	may, err := b.permitCluster(rc, auth.Describe)
 	if err == nil && rc.Mode.name == olderListener {
@@ -45,14 +58,14 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r
 	}
 	if err != nil {
 		resp.ErrorCode, _ = b.refusal(rc, err)
-		return resp, nil
+		return resp
 	}
 	if answer != nil {
-		return answer, nil
+		return answer.(*kmsg.DescribeLogDirsResponse)
 	}
 	if b.cfg.DataDir == nil {
 		resp.ErrorCode = kerr.KafkaStorageError.Code
-		return resp, nil
+		return resp
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()
 	dir.Dir = b.cfg.DataDir.Path()
@@ -75,7 +88,7 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r
 		}
 	}
 	resp.Dirs = append(resp.Dirs, dir)
-	return resp, nil
+	return resp
 }
 
 // askedLogs returns the partitions of a request by topic, and the topics in the order of the

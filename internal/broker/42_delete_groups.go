@@ -30,7 +30,11 @@ func handleDeleteGroups(b *Broker, ctx context.Context, rc *RequestContext, r km
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(groups))
-	b.eachGroup(groups, func(i int, id string) { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
+	var work []func()
+	for i, id := range groups {
+		work = append(work, func() { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
+	}
+	inParallel(b.cfg.Clock, work, parallelLookups)
 	return resp, nil
 }
 

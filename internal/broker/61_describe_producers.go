@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,23 +36,21 @@ func handleDescribeProducers(b *Broker, ctx context.Context, rc *RequestContext,
 	img := b.cfg.Cluster.Image()
 	may, restore := withhold[kmsg.DescribeProducersRequestTopic, kmsg.DescribeProducersResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.DescribeProducersRequestTopic) (string, bool) { return t.Topic, true })
-	resp.Topics = make([]kmsg.DescribeProducersResponseTopic, len(req.Topics))
-	var size atomic.Int64 // of the answer, with the producers that are left out because they are too many
-	var work []func()
+	var topics []*kmsg.DescribeProducersRequestTopic // of each partition in the request
+	var indexes []int32
 	for i := range req.Topics {
-		rt, ot := &req.Topics[i], &resp.Topics[i]
-		ot.Topic = rt.Topic
-		ot.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, len(rt.Partitions))
-		for j, index := range rt.Partitions {
-			out := &ot.Partitions[j]
-			work = append(work, func() {
-				if size.Load() <= int64(b.cfg.MaxAnswerBytes) {
-					size.Add(b.describeProducers(ctx, rc, may, img, rt, index, out))
-				}
-			})
+		for _, index := range req.Topics[i].Partitions {
+			topics, indexes = append(topics, &req.Topics[i]), append(indexes, index)
 		}
 	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
+	parts := make([]kmsg.DescribeProducersResponseTopicPartition, len(indexes))
+	err := collect(b, ctx, rc, parts, func(i int, out *kmsg.DescribeProducersResponseTopicPartition) int64 {
+		return b.describeProducers(ctx, rc, may, img, topics[i], indexes[i], out)
+	})
+	for _, t := range req.Topics {
+		resp.Topics = append(resp.Topics, kmsg.DescribeProducersResponseTopic{Topic: t.Topic, Partitions: parts[:len(t.Partitions)]})
+		parts = parts[len(t.Partitions):]
+	}
 	restore(&resp.Topics, func(t *kmsg.DescribeProducersRequestTopic) kmsg.DescribeProducersResponseTopic {
 		out := kmsg.DescribeProducersResponseTopic{Topic: t.Topic}
 		for _, index := range t.Partitions {
@@ -64,7 +61,7 @@ func handleDescribeProducers(b *Broker, ctx context.Context, rc *RequestContext,
 		}
 		return out
 	})
-	return resp, b.reserveAnswer(ctx, rc, size.Load())
+	return resp, err
 }
 
 // producerBytes is the memory of a producer in an answer, decoded and encoded.

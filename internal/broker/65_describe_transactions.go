@@ -33,15 +33,17 @@ func handleDescribeTransactions(b *Broker, ctx context.Context, rc *RequestConte
 	ids := unique(req.TransactionalIDs)
 	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
 	_, outdated := b.imageWith(ctx, rc, func(img *metadata.Image) bool { return img.Topics.At(txn.Topic) != nil })
-	b.eachGroup(ids, func(i int, id string) {
-		out := &resp.TransactionStates[i]
-		if err := b.describeTransaction(ctx, rc, id, outdated, out); err != nil {
+	return resp, collect(b, ctx, rc, resp.TransactionStates, func(i int, out *kmsg.DescribeTransactionsResponseTransactionState) (size int64) {
+		if err := b.describeTransaction(ctx, rc, ids[i], outdated, out); err != nil {
 			*out = kmsg.NewDescribeTransactionsResponseTransactionState()
-			out.TransactionalID = id
+			out.TransactionalID = ids[i]
 			out.ErrorCode, _ = b.refusal(rc, err)
 		}
+		for _, t := range out.Topics {
+			size += int64(itemBytes + len(t.Topic) + 4*len(t.Partitions))
+		}
+		return size
 	})
-	return resp, nil
 }
 
 // describeTransaction describes one id. outdated says that the metadata may lack txn.Topic wrongly.

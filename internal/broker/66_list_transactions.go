@@ -79,7 +79,8 @@ type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
 // listTransactions returns the transactional ids that match a request. It checks no permissions.
 func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp) ([]listedTransaction, error) {
-	return listAll(b, ctx, rc, txn.Topic, func(ctx context.Context, node int32) (list []listedTransaction, err error) {
+	id := func(t *listedTransaction) string { return t.TransactionalID }
+	return listAll(b, ctx, rc, txn.Topic, id, func(ctx context.Context, node int32) (list []listedTransaction, err error) {
 		if node != b.cfg.Cluster.NodeID() {
 			answer, err := b.askPeer(ctx, listPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)

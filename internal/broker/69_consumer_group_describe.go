@@ -31,11 +31,29 @@ func handleConsumerGroupDescribe(b *Broker, ctx context.Context, rc *RequestCont
 	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.ConsumerGroupDescribeResponseGroup, len(groups))
-	b.eachGroup(groups, func(i int, id string) {
-		b.describeConsumerGroup(ctx, rc, id, req.IncludeAuthorizedOperations, &resp.Groups[i])
-		b.hideConsumerGroup(rc, req.IncludeAuthorizedOperations, &resp.Groups[i])
+	return resp, collect(b, ctx, rc, resp.Groups, func(i int, out *kmsg.ConsumerGroupDescribeResponseGroup) (size int64) {
+		b.describeConsumerGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
+		b.hideConsumerGroup(rc, req.IncludeAuthorizedOperations, out)
+		for j := range out.Members {
+			size += consumerBytes(&out.Members[j])
+		}
+		return size
 	})
-	return resp, nil
+}
+
+// consumerBytes estimates the memory of a member in an answer.
+func consumerBytes(m *kmsg.ConsumerGroupDescribeResponseGroupMember) int64 {
+	n := 2*itemBytes + len(m.MemberID) + len(m.ClientID)
+	if m.SubscribedTopicRegex != nil {
+		n += len(*m.SubscribedTopicRegex)
+	}
+	for _, topic := range m.SubscribedTopics {
+		n += 16 + len(topic) // with the string's header
+	}
+	for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
+		n += itemBytes + len(t.Topic) + 4*len(t.Partitions)
+	}
+	return int64(n)
 }
 
 func (b *Broker) describeConsumerGroup(ctx context.Context, rc *RequestContext, id string, operations bool, out *kmsg.ConsumerGroupDescribeResponseGroup) {

@@ -66,7 +66,8 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 		return func(string) error { return nil }
 	}
 	super := map[auth.Principal]bool{}
-	for _, values := range b.configOfNodes(ctx, b.cfg.Cluster.Image(), config.SuperUsers) {
+	nodes, silent := b.configOfNodes(ctx, b.cfg.Cluster.Image(), config.SuperUsers)
+	for _, values := range nodes {
 		for _, list := range values {
 			maps.Copy(super, auth.ParseSuperUsers(list))
 		}
@@ -75,7 +76,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *RequestContext) func(us
 		if p.Super[auth.User(user)] || super[auth.User(user)] {
 			return b.refuseToGovern(rc, auth.Alter, "Only a super user may change the credentials of a super user.")
 		}
-		return nil
+		return silent
 	}
 }
 

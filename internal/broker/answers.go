@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"sync"
 )
 
 // An answer may be much larger than its request, even without records. Its memory is reserved
@@ -31,22 +32,77 @@ func (b *Broker) reserveAnswer(ctx context.Context, rc *RequestContext, n int64)
 	return b.reserve(ctx, rc, n)
 }
 
-// reserveInstead is reserveAnswer for an answer that may have outgrown its estimate. It releases
-// the estimate first, so that the request does not wait for its own memory.
-func (b *Broker) reserveInstead(ctx context.Context, rc *RequestContext, n int64) error {
-	if n <= rc.held {
-		return nil
+// collect builds an answer whose size is known only afterwards, for example because other nodes
+// send its parts. fill sets one part, and returns the memory that it takes. It runs for several
+// parts at a time, and may run twice for each, so it must change nothing.
+//
+// A request keeps no parts while it waits for memory, because any number of requests may wait. If
+// memory is short, collect drops the parts and only adds up their sizes. Then it waits for the sum,
+// and fills the parts again.
+func collect[T any](b *Broker, ctx context.Context, rc *RequestContext, parts []T, fill func(i int, part *T) int64) error {
+	for again := false; ; again = true {
+		var mu sync.Mutex // guards parts, rc.held and these variables
+		size, short := int64(0), false
+		work := make([]func(), len(parts))
+		for i := range parts {
+			work[i] = func() {
+				mu.Lock()
+				over := size > int64(b.cfg.MaxAnswerBytes)
+				mu.Unlock()
+				if over {
+					return
+				}
+				var part T
+				n := fill(i, &part)
+				mu.Lock()
+				defer mu.Unlock()
+				size += n
+				if short = short || !b.growTo(rc, size, again); !short {
+					parts[i] = part
+				}
+			}
+		}
+		inParallel(b.cfg.Clock, work, parallelLookups)
+		if err := b.checkAnswerSize(rc, size); err != nil || !short {
+			return err
+		}
+		clear(parts)
+		b.releaseAbove(rc, 0) // so that the request does not wait for its own memory
+		if err := b.reserve(ctx, rc, size); err != nil {
+			return err
+		}
 	}
-	b.releaseAbove(rc, 0)
-	return b.reserveAnswer(ctx, rc, n)
 }
+
+// growTo has a request hold at least n bytes, if that needs no waiting. With force it takes them
+// even beyond the limit.
+func (b *Broker) growTo(rc *RequestContext, n int64, force bool) bool {
+	switch {
+	case n < decodedMin || n <= rc.held:
+		return true
+	case force:
+		b.answers.Add(n - rc.held)
+	case !b.answers.TryAcquire(n - rc.held):
+		return false
+	}
+	rc.held = n
+	return true
+}
+
+// itemBytes is the approximate memory of a member, a topic or an entry of a list in an answer,
+// without its strings.
+const itemBytes = 100
 
 // checkAnswerSize refuses an answer of n bytes if that is more than MaxAnswerBytes.
 func (b *Broker) checkAnswerSize(rc *RequestContext, n int64) error {
 	if most := int64(b.cfg.MaxAnswerBytes); n > most {
-		return fmt.Errorf("%s: the answer would have about %d KiB, and the limit is %d: ask for less at a time", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)
+		return answerTooLarge(rc, n, most)
 	}
 	return nil
+}
+
+func answerTooLarge(rc *RequestContext, n, most int64) error {
+	return fmt.Errorf("%s: the answer would have about %d KiB, and the limit is %d: ask for less at a time", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)
 }
 
 // releaseAbove releases the memory reserved beyond n bytes.

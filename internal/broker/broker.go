@@ -179,7 +179,7 @@ type Broker struct {
 	incarnations  proxy.Incarnations
 	leaderChanges proxy.LeaderChanges // while one is recent, requests are forwarded to the new leader
 	leaderless    proxy.LeaderChanges // while one is recent, produced batches wait for the partition's next leader
-	proxied       atomic.Int32        // requests of consumer groups that wait for other nodes
+	proxied       proxiedRequests
 	forwarded     *proxy.Receiver
 	txnCalls      *transactionCalls
 

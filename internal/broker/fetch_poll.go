@@ -46,17 +46,23 @@ func (op *fetchOp) run(ctx context.Context) {
 	}
 	poll := b.cfg.Partitions.NewPoll()
 	defer poll.Cancel()
-	var remote <-chan struct{}
-	if op.remote != nil {
-		var end func()
-		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
-		defer end()
-	}
 	until := op.rc.Received.Add(wait)
 	endSoon := func() {
 		if t := clk.Now().Add(errorPause); t.Before(until) {
 			until = t
 		}
+	}
+	var remote <-chan struct{}
+	switch {
+	case op.remote == nil:
+	case b.proxied.polls.Add(1) > maxProxiedPolls:
+		b.proxied.polls.Add(-1)
+		endSoon() // the client's next fetch asks the other nodes again
+	default:
+		defer b.proxied.polls.Add(-1)
+		var end func()
+		remote, end = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
+		defer end()
 	}
 	for {
 		// These waits begin after the read, from the high watermark that it saw, so that no change

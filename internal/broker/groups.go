@@ -117,18 +117,14 @@ func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 	return b.cfg.Cluster.Image(), nil
 }
 
-// maxProxied bounds the requests of consumer groups that wait for other nodes. Most of them are
-// joins.
-const maxProxied = 4096
-
 // askCoordinator forwards a client's request to another node. The error is one that the client can
 // be answered with.
 func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
-	if b.proxied.Add(1) > maxProxied {
-		b.proxied.Add(-1)
+	if b.proxied.groups.Add(1) > maxProxied {
+		b.proxied.groups.Add(-1)
 		return nil, group.ErrNotAvailable
 	}
-	defer b.proxied.Add(-1)
+	defer b.proxied.groups.Add(-1)
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, bound)
 	g := clock.Group{Clock: b.cfg.Clock}
 	defer func() { cancel(); g.Wait() }()
@@ -155,15 +151,6 @@ const (
 	reachWait  = 3 * time.Second
 	reachPause = 50 * time.Millisecond
 )
-
-// eachGroup calls f for every group of a request, several at a time.
-func (b *Broker) eachGroup(ids []string, f func(i int, id string)) {
-	var work []func()
-	for i, id := range ids {
-		work = append(work, func() { f(i, id) })
-	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
-}
 
 // fromCoordinator forwards req to the group's coordinator if that is necessary, and returns the
 // answer. If answer is nil, this node must answer: with err if that is set, otherwise from its own

@@ -21,9 +21,9 @@ import (
 // A node lists nothing for a partition that it does not lead, and reports no error. This node's
 // knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
 // leaders in the same epochs before and after these leaders are asked.
-func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, id func(*T) string, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
-		return list(ctx, b.cfg.Cluster.NodeID())
+		return listOf(b, ctx, rc, []int32{b.cfg.Cluster.NodeID()}, id, list)
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()
@@ -44,17 +44,31 @@ func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic st
 		return nil, err
 	}
 	slices.Sort(nodes)
-	nodes = slices.Compact(nodes)
-	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
-	var work []func()
-	for i, node := range nodes {
-		work = append(work, func() { lists[i], errs[i] = list(ctx, node) })
-	}
-	inParallel(b.cfg.Clock, work, parallelLookups)
-	if err := cmp.Or(errs...); err != nil {
+	all, err := listOf(b, ctx, rc, slices.Compact(nodes), id, list)
+	if err != nil {
 		return nil, err
 	}
 	if err := confirmLeaders(b, ctx, img, t, leaders); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// listOf joins the lists of nodes, and reserves their memory. id returns the name of an entry.
+func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []int32, id func(*T) string, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
+	err := collect(b, ctx, rc, lists, func(i int, out *[]T) (size int64) {
+		*out, errs[i] = list(ctx, nodes[i])
+		for j := range *out {
+			size += int64(itemBytes + len(id(&(*out)[j])))
+		}
+		return size
+	})
+	if err != nil {
+		b.complain("a list of groups or transactions finds no memory; its client is told to retry", "error", err)
+		return nil, fmt.Errorf("%w: %v", coord.ErrNotAvailable, err)
+	}
+	if err := cmp.Or(errs...); err != nil {
 		return nil, err
 	}
 	return slices.Concat(lists...), nil

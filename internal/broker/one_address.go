@@ -27,7 +27,7 @@ import (
 //     request again.
 
 // frontID returns the id of the broker that clients in one-address mode see: 1, or the id of the
-// only node. It stays the same when nodes of a cluster join or are removed. Clients open another
+// only node. It stays the same while the cluster has several nodes, or node 1. Clients open another
 // connection for another id, and new batches on it could overtake those on the first.
 func frontID(img *metadata.Image) int32 {
 	if len(img.Nodes) == 1 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +21,15 @@ import (
 // again. They do not check permissions, because this node has done that.
 
 var errNoPermit = errors.New("broker: a request was to be forwarded, and nothing has decided whether the client may make it")
+
+// proxiedRequests counts the requests that may wait long at other nodes. A connection between nodes
+// carries 8,192 calls at a time. The two limits leave room there for all other calls.
+type proxiedRequests struct {
+	groups atomic.Int32 // requests of consumer groups, mostly joins; maxProxied at most
+	polls  atomic.Int32 // fetches, with one long poll at each node; maxProxiedPolls at most
+}
+
+const maxProxied, maxProxiedPolls = 4096, 3072
 
 // askPeer sends req to a node and returns its answer.
 func (b *Broker) askPeer(ctx context.Context, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
@@ -47,7 +57,8 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	switch method {
 	case proxy.MethodRequest, proxy.MethodRequestAs, proxy.MethodRequestFor:
 	case proxy.MethodConsole:
-		return b.handleConsole(ctx, body)
+		answer, err := b.handleConsole(ctx, body)
+		return holdUntilSent(ctx, b.answers, answer), err
 	case proxy.MethodReadable:
 		return b.handleReadable(ctx, body)
 	case proxy.MethodJoin:
@@ -86,17 +97,30 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	defer b.releaseAbove(rc, 0)
 	resp, err := a.handle(b, ctx, rc, req)
 	if err != nil {
-		return nil, err
+		return nil, b.refuseCall(ctx, from, err)
 	}
 	resp.SetVersion(asked.Version)
 	f, ok := resp.(*fetchResponse)
 	if !ok {
-		return holdUntilSent(ctx, b.answers, resp.AppendTo(nil)), nil
+		answer := resp.AppendTo(nil)
+		if len(answer) > transport.MaxBodyBytes {
+			return nil, b.refuseCall(ctx, from, answerTooLarge(rc, int64(len(answer)), transport.MaxBodyBytes))
+		}
+		return holdUntilSent(ctx, b.answers, answer), nil
 	}
 	// The transport keeps the buffer, so it can't come from a pool. It is allocated once, in the
 	// right size.
 	defer f.free()
 	return holdUntilSent(ctx, b.fetchHeld, f.AppendTo(make([]byte, 0, f.encodedBound()))), nil
+}
+
+// refuseCall logs and returns the error of a forwarded request. The client does not get its text:
+// the asking node tells it to retry.
+func (b *Broker) refuseCall(ctx context.Context, from int32, err error) error {
+	if ctx.Err() == nil {
+		b.complain("a request that another node has forwarded gets no answer; its client is told to retry", "node", from, "error", err)
+	}
+	return err
 }
 
 // holdUntilSent counts a large answer to a call while it waits for the link, and returns it.

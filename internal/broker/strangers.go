@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // checkStrangers refuses a change that begins to enforce ACLs while a node accepts every program as
@@ -27,9 +29,9 @@ func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alte
 	if next, err := b.accessAfter(img, a); err != nil || next.mode != config.AuthorizerEnforce {
 		return err
 	}
-	open := b.openNodes(ctx, img)
+	open, err := b.openNodes(ctx, img)
 	if len(open) == 0 {
-		return nil
+		return err
 	}
 	return coded(kerr.InvalidRequest, fmt.Sprintf("ACLs would protect nothing: any program that reaches the port for other nodes (--raft-addr) of node %s can join the cluster without a certificate, and read everything. "+
 		"Start every node with --certs-dir (chronik cert node makes certificates), and without --peer-tls=optional. Then try again.", strings.Join(open, ", ")))
@@ -37,23 +39,23 @@ func (b *Broker) checkStrangers(ctx context.Context, img *metadata.Image, a alte
 
 // openNodes returns the ids of the live nodes that accept any program as a node of the cluster.
 // Nodes of earlier releases do not report this.
-func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []string) {
-	values := b.configOfNodes(ctx, img, config.NodePorts)
+func (b *Broker) openNodes(ctx context.Context, img *metadata.Image) (open []string, err error) {
+	values, err := b.configOfNodes(ctx, img, config.NodePorts)
 	for _, id := range slices.Sorted(maps.Keys(values)) {
 		if slices.ContainsFunc(values[id], config.AdmitsStrangers) {
 			open = append(open, strconv.Itoa(int(id)))
 		}
 	}
-	return open
+	return open, err
 }
 
 // configOfNodes returns the values that a broker config has been given on each live node, whether
-// they are in force or not. It has none for nodes that do not answer in time.
-func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name string) map[int32][]string {
+// they are in force or not. It returns an error as well if a live node does not answer in time.
+func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name string) (all map[int32][]string, silent error) {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, configsVisible)
 	defer cancel()
 	var mu sync.Mutex
-	all := map[int32][]string{}
+	all = map[int32][]string{}
 	var asks []func()
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		if id == b.cfg.Cluster.NodeID() || !b.cfg.Cluster.Live(id) {
@@ -61,12 +63,13 @@ func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name st
 		}
 		asks = append(asks, func() {
 			values, err := b.configOfNode(ctx, id, name)
-			if err != nil {
-				b.log.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
-			}
 			mu.Lock()
 			defer mu.Unlock()
 			all[id] = values
+			if err != nil && b.cfg.Cluster.Live(id) {
+				b.log.Warn("can't read a config of another node, which a decision about permissions needs", "node", id, "config", name, "error", err)
+				silent = coded(kerr.RequestTimedOut, fmt.Sprintf("Node %d has not told its config %s, on which this change depends. Try again.", id, name))
+			}
 		})
 	}
 	inParallel(b.cfg.Clock, asks, parallelLookups)
@@ -76,7 +79,7 @@ func (b *Broker) configOfNodes(ctx context.Context, img *metadata.Image, name st
 			all[b.cfg.Cluster.NodeID()] = append(all[b.cfg.Cluster.NodeID()], v)
 		}
 	}
-	return all
+	return all, silent
 }
 
 func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (values []string, err error) {
@@ -85,6 +88,16 @@ func (b *Broker) configOfNode(ctx context.Context, node int32, name string) (val
 	req.IncludeSynonyms = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(node)), ConfigNames: []string{name}}}
 	answer, err := b.askPeer(ctx, ownPermit, node, req)
+	// A node that has just started may be live before this node has connected to it.
+	for errors.Is(err, transport.ErrPeerDown) && b.cfg.Cluster.Live(node) && ctx.Err() == nil {
+		next, stop := clock.After(b.cfg.Clock, reachPause)
+		clock.Select(b.cfg.Clock, next, ctx.Done())
+		stop()
+		answer, err = b.askPeer(ctx, ownPermit, node, req)
+	}
+	if _, refused := errors.AsType[*transport.RemoteError](err); refused && b.cfg.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
+		return nil, nil // nodes of an earlier release answer such a request only to clients
+	}
 	if err != nil {
 		return nil, err
 	}

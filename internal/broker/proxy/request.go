@@ -91,7 +91,7 @@ func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg
 // DecodeAnswer decodes the answer of another node. It is walked first, like a request, so that no
 // node can make this one run out of memory.
 func DecodeAnswer(resp kmsg.Response, shape *wire.Shape, b []byte) error {
-	if _, _, err := shape.Walk(resp.GetVersion(), resp.IsFlexible(), b); err != nil {
+	if _, _, err := shape.WalkAnswer(resp.GetVersion(), resp.IsFlexible(), b); err != nil {
 		return err
 	}
 	return resp.ReadFrom(b)

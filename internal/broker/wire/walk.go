@@ -23,22 +23,37 @@ const MaxString = 1<<15 - 1
 // 100,000 partitions.
 const maxElements = 250_000
 
+// maxAnswerElements is the same for the answer of another node, which may list all its groups,
+// transactional ids or producers. That is one element for each 16 bytes of the largest message.
+const maxAnswerElements = 4 << 20
+
 var (
 	errShort    = errors.New("it ends too early")
-	errElements = fmt.Errorf("it holds more than %d array elements and tagged fields", maxElements)
+	errElements = errors.New("it holds too many array elements and tagged fields")
 	errString   = fmt.Errorf("it holds a string of more than %d bytes", MaxString)
 )
 
-// Walk checks that body begins with a request or an answer of this shape, in the given version. It
-// returns the bytes that follow, and the number of array elements and tagged fields. flexible says
-// whether the version has tagged fields.
+// Walk checks that body begins with a request of this shape, in the given version. It returns the
+// bytes that follow, and the number of array elements and tagged fields. flexible says whether the
+// version has tagged fields.
 func (sh *Shape) Walk(version int16, flexible bool, body []byte) (rest []byte, elements int, err error) {
+	return sh.walk(version, flexible, body, maxElements)
+}
+
+// WalkAnswer is Walk for the answer of another node.
+func (sh *Shape) WalkAnswer(version int16, flexible bool, body []byte) (rest []byte, elements int, err error) {
+	return sh.walk(version, flexible, body, maxAnswerElements)
+}
+
+func (sh *Shape) walk(version int16, flexible bool, body []byte, most int) (rest []byte, elements int, err error) {
 	if sh == nil {
 		return nil, 0, errors.New("its shape is not known")
 	}
-	s := scanner{src: body, version: version, flexible: flexible, elements: maxElements}
-	s.fields(sh)
-	return s.src, maxElements - s.elements, s.err
+	s := scanner{src: body, version: version, flexible: flexible, elements: most}
+	if s.fields(sh); s.err == errElements {
+		s.err = fmt.Errorf("%w: more than %d", errElements, most)
+	}
+	return s.src, most - s.elements, s.err
 }
 
 // ClientID reads the part of a request's header that follows the correlation id: the client id,
