@@ -353,6 +353,7 @@ func crashRun(t *testing.T, seed uint64, placed *uint64) (cuts, recycled int) {
 			}
 		})
 		o := simOptions(disk)
+		o.Tag += 1 + uint64(round) // each start has its own
 		if seed%3 > 0 {
 			o.Limits = anyLimits(rng)
 		}
