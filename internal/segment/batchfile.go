@@ -101,7 +101,7 @@ func (f *batchFile) read(b []byte, pos int64) error {
 
 // resync finds the first sound batch behind damage at pos: one whose CRC matches and whose offset
 // is not below next. If the header at pos can be read, it tries the place behind that batch first,
-// because then only records may be damaged. Otherwise it tries every byte.
+// because then only records may be damaged. Otherwise it tries every byte (see continuation).
 //
 // at is the batch's position, and n how many bytes were searched. ok is false if there is none in
 // the file.
@@ -122,29 +122,73 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 			}
 		}
 	}
+	found := continuation{at: -1}
 	window := make([]byte, scanChunk+record.BatchOverhead)
-	for from := pos + 1; f.size-from >= record.BatchOverhead; from += scanChunk {
+	for from := pos + 1; f.size-from >= record.BatchOverhead && !found.settled(f, from); {
 		w := window[:min(int64(len(window)), f.size-from)]
-		if err := f.read(w, from); err != nil {
-			if damageOf(err) != nil {
-				return h, 0, from - pos, false, nil // the file ends here
-			}
+		if err := f.read(w, from); damageOf(err) != nil {
+			break // the file ends here
+		} else if err != nil {
 			return h, 0, 0, false, err
 		}
-		for i := 0; i < scanChunk && i+record.BatchOverhead <= len(w); i++ {
+		i := 0
+		for ; i+record.BatchOverhead <= len(w); i++ {
 			if w[i+magicAt] != record.MagicV2 { // cheaper than the error that CheckHeader returns for almost every byte
 				continue
 			}
+			p := from + int64(i)
+			if found.settled(f, p) {
+				break
+			}
 			c, err := record.CheckHeader(w[i:])
-			if err != nil || !f.mayContinue(c, next) || f.place(c, from+int64(i), -1) != nil {
+			if err != nil || !f.mayContinue(c, next) || f.place(c, p, -1) != nil {
 				continue
 			}
-			if ok, err := sound(from + int64(i)); ok || err != nil {
-				return h, from + int64(i), from + int64(i) - pos, ok, err
+			if ok, err := sound(p); err != nil {
+				return h, 0, 0, false, err
+			} else if ok {
+				found.add(c, p, f.holes)
+				i += c.Size() - 1
 			}
 		}
+		from += int64(i)
 	}
-	return h, 0, f.size - pos, false, nil
+	if found.at < 0 {
+		return h, 0, f.size - pos, false, nil
+	}
+	return found.first, found.at, found.at - pos, true, nil
+}
+
+// continuation is the place where a search believes that the log continues behind damage. The
+// records of the damaged batch may hold batches of another log, with valid CRCs. Other bytes follow
+// such batches, and then the log's own batches. So a later batch that claims the same offsets, or
+// lower ones, is preferred.
+type continuation struct {
+	first     record.Header
+	at        int64 // of first; -1 until a batch is found
+	end, next int64 // position and offset behind the batches that follow first without other bytes
+	seen      int64 // position behind the last batch that was added
+	stop      bool  // a changed offset was found, so that later batches prove nothing
+}
+
+// add takes the next sound batch of the file, which is at pos.
+func (c *continuation) add(h record.Header, pos, holes int64) {
+	behind := pos + int64(h.Size())
+	switch {
+	case c.at < 0 || pos > c.seen && h.BaseOffset < c.next:
+		c.first, c.at, c.end, c.next = h, pos, behind, h.LastOffset()+1
+	case pos == c.end:
+		c.stop = !mayFollow(h.BaseOffset, c.next, holes)
+		c.end, c.next = behind, h.LastOffset()+1
+	}
+	c.seen = behind
+}
+
+// settled reports whether the search need not look at the bytes from pos on. It looks scanChunk
+// bytes ahead, about the default limit of a batch, and never behind the flushed batches.
+func (c *continuation) settled(f *batchFile, pos int64) bool {
+	last := f.end >= 0 && c.next >= f.end || f.resyncLimit > 0 && c.next >= f.resyncLimit
+	return c.at >= 0 && (c.stop || last || pos-c.at > scanChunk)
 }
 
 // next returns the first batch from pos on that is sound and whose offset can be right, when the
