@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // AlterConfigs (key 33), 0–2. KIP-133; superseded by IncrementalAlterConfigs.
@@ -16,7 +18,8 @@ import (
 // v2  flexible
 //
 // The request replaces everything that is set on a resource: configs that it does not name return
-// to their defaults. A null value is error 42.
+// to their defaults. An internal topic's cleanup.policy returns to compact. A null value is error
+// 42.
 
 func init() {
 	serve(api{
@@ -36,6 +39,11 @@ func handleAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r km
 		a.kind, a.name, a.replace = in.ResourceType, in.ResourceName, true
 		for _, c := range in.Configs {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: c.Name, Value: c.Value})
+		}
+		internal := a.kind == kmsg.ConfigResourceTypeTopic && metadata.IsInternal(a.name)
+		if internal && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == "cleanup.policy" }) {
+			compact := "compact" // Retention would delete state that a coordinator needs.
+			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: "cleanup.policy", Value: &compact})
 		}
 	}
 	for i, err := range b.alterConfigs(ctx, rc, changes, req.ValidateOnly) {
