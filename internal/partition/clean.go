@@ -55,12 +55,14 @@ func (u *upkeep) compactable(l *segment.Log, end int64) bool {
 }
 
 // askCleaned asks how far the other replicas have compacted, if tombstones or markers wait for
-// that.
+// that. It also asks after each pass that has kept some: DeleteAt is the time of the youngest one,
+// and never comes in a log that keeps getting new ones.
 func (u *upkeep) askCleaned(now time.Time) {
 	waits := false
 	_ = u.p.store.With(func(l *segment.Log) error {
 		at := l.CleanPoint()
-		waits = at.Horizon > 0 || at.DeleteAt >= 0 && now.UnixMilli() >= at.DeleteAt
+		waits = at.Horizon > 0 || at.DeleteAt >= 0 && (now.UnixMilli() >= at.DeleteAt || at.Clean != u.askedClean)
+		u.askedClean = at.Clean
 		return nil
 	})
 	if waits {

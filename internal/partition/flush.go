@@ -26,6 +26,7 @@ type upkeep struct {
 	savedAt      time.Time // of the last checkpoint given to the write-ahead log
 	removedBelow int64     // log start up to which files have been removed
 	retentionAt  time.Time // when retention was last looked at
+	askedClean   int64     // segment.CleanPoint.Clean at the last call of askCleaned
 }
 
 // flush makes the segments durable up to the last applied entry. Only then does it give the

@@ -148,6 +148,7 @@ func (c *Cleaned) step() {
 	if c.term != term {
 		c.term, c.round, c.waiting = term, 0, nil
 	}
+	c.dropRoundOfRemoved(peers)
 	c.more--
 	if len(c.waiting) == 0 {
 		c.round++
@@ -164,6 +165,21 @@ func (c *Cleaned) step() {
 		}
 	}
 	c.endRound()
+}
+
+// dropRoundOfRemoved gives up a round that waits for a replica which is no member any more. The
+// other answers do not count, because a replica may have fetched from that one after its answer.
+// The next round's number leaves a gap, so that it follows no answer. mu is held.
+func (c *Cleaned) dropRoundOfRemoved(peers []multiraft.Peer) {
+	members := 0
+	for _, peer := range peers {
+		if c.waiting[peer.Replica] {
+			members++
+		}
+	}
+	if members < len(c.waiting) {
+		c.round, c.waiting, c.more = c.round+1, nil, 2
+	}
 }
 
 // answer returns this replica's answer in a round of a leader's term. A repeated request for a

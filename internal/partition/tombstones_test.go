@@ -1,0 +1,78 @@
+package partition
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// deleteKey writes a record, its tombstone and enough to seal their segments, on all replicas.
+func (c *cluster) deleteKey(key string) {
+	c.t.Helper()
+	c.write(key, []byte("old"))
+	for i := range 30 { // they stay, so that the tombstone is in another segment
+		c.write(fmt.Sprint("stays", key, i), make([]byte, 100))
+	}
+	c.write(key, nil)
+	for range 30 {
+		c.write("k", make([]byte, 100))
+	}
+	c.flow()
+	c.advance(10 * time.Second)
+}
+
+// Each pass over a busy topic meets new tombstones, so that the time of the youngest never comes.
+// The older ones must go all the same.
+func TestOldTombstonesGoWhileNewOnesCome(t *testing.T) {
+	for _, replicas := range []int{1, 3} {
+		c := newCluster(t, replicas, func(c *cluster) {
+			c.cfg.Compaction = Compaction{Enabled: true, Only: true, DeleteRetention: 5 * time.Minute}
+		})
+		c.elect(0, false)
+		for i := range 4 {
+			c.deleteKey(fmt.Sprint("gone", i))
+			c.cleanedByAll()
+		}
+		for _, nd := range c.nodes {
+			if nd.has("gone0=") || !nd.has("gone1=") {
+				t.Errorf("node %d of %d has the expired tombstone: %v, the next one: %v", nd.id, replicas, nd.has("gone0="), nd.has("gone1="))
+			}
+		}
+	}
+}
+
+// A replica that does not answer is removed. It must no longer hold up tombstones under the same
+// leader. But another replica may have fetched a deleted record from it since its own answer.
+func TestARemovedReplicaHoldsUpNoTombstone(t *testing.T) {
+	for _, repaired := range []bool{false, true} {
+		c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+		c.elect(0, false)
+		l, f := c.nodes[0], c.nodes[1]
+		c.deleteKey("gone")
+		l.clean()
+		f.clean()
+		c.advance(3 * time.Minute)
+		c.drop = func(env transport.Envelope) int {
+			if env.Kind == transport.KindProof && env.To == 102 || env.Kind == transport.KindDeltaRequest && env.To == 100 {
+				return 0
+			}
+			return 1
+		}
+		c.advance(2 * time.Minute)
+		if repaired {
+			f.damageAt(1) // together with the gap in front of it
+			c.advance(5 * time.Minute)
+			if len(f.p.Damage()) > 0 || !f.has("gone=old") {
+				t.Fatalf("the repair has not brought the record back: %+v", f.p.Damage())
+			}
+		}
+		c.nodes[2].stop()
+		c.nodes = c.nodes[:2]
+		c.advance(3 * time.Minute)
+		if l.clean(); l.has("gone=") != repaired {
+			t.Errorf("repaired=%v: the leader has the tombstone: %v", repaired, !repaired)
+		}
+	}
+}
