@@ -345,3 +345,29 @@ func TestAKilledNodeLooksIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 		}
 	}
 }
+
+// The file of a segment whose times are in doubt vanishes. A lookup must fail with the damage, and
+// must not have the segment read again and again.
+func TestALookupEndsAtAnOldSegmentThatIsLost(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	now := c.clk.Now().UnixMilli()
+	for i := range int64(30) {
+		c.accepted(makeBatch(t, batchSpec{records: 3, ts: now + 1000*i, value: string(make([]byte, 200))}))
+	}
+	nd := c.nodes[0]
+	name, _ := nd.position(0)
+	nd.olderRelease()
+	c.elect(0, false)
+	if _, _, _, err := nd.p.current().OffsetForTimestamp(now, 90); err == nil { // loads the index
+		t.Fatal("the times are not in doubt")
+	}
+	if err := nd.fs.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	if off, err := nd.listed(ctx, now); !errors.Is(err, ErrDamaged) {
+		t.Errorf("offset %d, %v", off, err)
+	}
+}

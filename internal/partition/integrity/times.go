@@ -70,12 +70,16 @@ func (t *TimeChecks) want(base int64, wait chan error) {
 // Lookup runs a lookup by time. Where that needs the timestamps of a segment that has yet to be
 // read, it waits for them, as long as ctx allows, and runs it again.
 func (t *TimeChecks) Lookup(ctx context.Context, lookup func(l *segment.Log) error) error {
-	for {
+	for checked := int64(-1); ; {
 		err := t.cfg.Store.With(lookup)
 		var unsure *segment.UnsureError
 		if !errors.As(err, &unsure) {
 			return err
 		}
+		if d, damaged := t.health.firstFrom(checked); damaged && unsure.Base == checked {
+			return t.health.error(d) // the check has ended at damage, and so would the next one
+		}
+		checked = unsure.Base
 		read := make(chan error, 1)
 		t.want(unsure.Base, read)
 		err, late := clock.Recv(t.cfg.Node.Clock, ctx, read)
