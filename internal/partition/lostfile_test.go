@@ -318,3 +318,41 @@ func TestADamagedLastBatchIsNoLostFile(t *testing.T) {
 		t.Errorf("offset %d, not %d: %v", got, young, err)
 	}
 }
+
+// A replica is killed after a full copy, and loses the first file. The next start flushes, and is
+// killed before its checkpoint is durable. The loss must still not pass for a later log start.
+func TestALostFirstFileOfAFullCopyOutlivesAFlush(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	write := func() {
+		c.send(batchSpec{value: string(make([]byte, 3<<10))}) // one batch in each file
+		c.propose(false)
+		c.commit()
+		c.leader.apply()
+	}
+	for range 3 {
+		write()
+	}
+	c.leader.p.DeleteRecords(1, func(int64, error) {})
+	c.propose(false)
+	c.commit()
+	c.leader.apply()
+	f := c.nodes[1]
+	snap, r := c.stage(1, 0)
+	c.fetched(r)
+	f.mark(snap)
+	name := path.Join(f.p.store.Path(snap.Metadata.Index), "00000000000000000001.log")
+	f.down(1, true)
+	if err := f.fs.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	f.open()
+	c.drop, f.holdCP = nothing, true
+	write()
+	f.apply()
+	f.flush()
+	f.crash(0, true)
+	if d := f.p.Damage(); len(d) == 0 || f.p.LogStart() != 1 {
+		t.Errorf("the log starts at %d, damage %+v", f.p.LogStart(), d)
+	}
+}

@@ -45,7 +45,7 @@ type Log struct {
 	summaries int          // entries in summaryFile, 0 or less if it must be rewritten; flushMu guards it
 	damage    *DamageError // see Damage
 	lost      []Lost       // see Lost
-	frontLost bool         // see FrontLost
+	front     summary      // of the last segment that is missing at the front: see FrontLost
 	failed    error
 	closed    bool
 
@@ -92,7 +92,7 @@ func (l *Log) Lost() []Lost { l.mu.RLock(); defer l.mu.RUnlock(); return l.lost 
 
 // FrontLost reports whether Open has found that the first segments of the log are missing, although
 // they reached above the log start.
-func (l *Log) FrontLost() bool { return l.frontLost }
+func (l *Log) FrontLost() bool { return l.front.end > 0 }
 
 // Replaced returns how often segments were mended, or replaced by batches that the caller provided.
 func (l *Log) Replaced() int { l.mu.RLock(); defer l.mu.RUnlock(); return l.replaced }

@@ -222,6 +222,9 @@ func (l *Log) addSummaries(list ...summary) error {
 	var all summaries
 	l.mu.RLock()
 	all.holes = l.cleaned.Holes
+	if l.FrontLost() && len(l.segs) > 0 && l.front.end <= l.segs[0].base {
+		all.put(l.front) // the next start needs this proof too
+	}
 	for _, s := range l.segs {
 		if s.summed {
 			all.put(s.summary)
@@ -268,7 +271,7 @@ func (r *recovery) checkSummaries() error {
 	l := r.l
 	for _, x := range r.summaries.list {
 		if len(l.segs) > 0 && r.logStart >= 0 && x.end > r.logStart && x.end <= l.segs[0].base {
-			l.frontLost = true
+			l.front = x
 		}
 	}
 	if len(l.segs) < 2 {
