@@ -137,7 +137,7 @@ type RequestContext struct {
 	FromPeer bool
 	// Received is when the last byte of the request arrived.
 	Received time.Time
-	// who is the client that makes the request, and policy holds the permissions. They are nil if
+	// who identifies the requesting client, and policy holds the permissions. They are nil if
 	// another node asks, and policy is nil while ACLs are off.
 	who    *caller
 	policy *auth.Policy

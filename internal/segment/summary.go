@@ -26,7 +26,7 @@ const (
 	summarySize  = 44
 	maxSummaries = 1 << 30 // bytes of the file
 
-	// staleSummaries in Log.summaries says that the next flush must write the file anew.
+	// staleSummaries in Log.summaries says that the next flush must write the whole file.
 	staleSummaries = -2
 )
 
