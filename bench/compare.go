@@ -106,7 +106,9 @@ func (c *comparison) space(speed float64) (int64, error) {
 func (c *comparison) estimate() time.Duration {
 	total := time.Since(c.began)
 	if c.warms() {
-		total += c.warmUp + c.warmUp/6*time.Duration(len(c.systems)-1)
+		for _, s := range c.systems {
+			total += c.warmUpOf(s)
+		}
 	}
 	for _, r := range c.rows {
 		if r.once {
@@ -142,7 +144,12 @@ func (c *comparison) expected(r row) time.Duration {
 
 // start starts the systems that can be measured here, and leaves them paused.
 func (c *comparison) start(ctx context.Context, bin string, serverFlags []string) error {
-	systems := []*system{chronik(bin, serverFlags, c.tls), kafka(c.tls)}
+	var systems []*system
+	for _, tls := range []bool{false, true} {
+		if slices.ContainsFunc(c.rows, func(r row) bool { return (r.tls || c.tls) == tls }) {
+			systems = append(systems, chronik(bin, serverFlags, tls), kafka(tls))
+		}
+	}
 	if !c.tls && slices.ContainsFunc(c.rows, func(r row) bool { return r.nats }) {
 		systems = append(systems, nats())
 	}
@@ -243,7 +250,7 @@ type turn struct {
 func (c *comparison) columnsOf(r row) []turn {
 	var out []turn
 	for _, s := range c.systems {
-		if r.alone && s.column != ours {
+		if r.alone && s.column != ours || s.tls != (r.tls || c.tls) {
 			continue
 		}
 		if s.column != jet || r.nats {
@@ -259,18 +266,24 @@ func (c *comparison) columnsOf(r row) []turn {
 	return out
 }
 
+// warmUpOf returns how long a system is warmed.
+func (c *comparison) warmUpOf(s *system) time.Duration {
+	if s.column == theirs {
+		return c.warmUp
+	}
+	return c.warmUp / 6
+}
+
 // warm has a system do a mix of everything, in all of its modes, for the time that it needs.
 func (c *comparison) warm(ctx context.Context, s *system) error {
-	d := c.warmUp / 6
-	if s.column == theirs {
-		d = c.warmUp
-	}
+	d := c.warmUpOf(s)
 	c.logf("warming %s for %v", s.name, d)
 	for end, i := time.Now().Add(d), 0; time.Now().Before(end); i++ {
 		rows, err := chosen(warmUpMix[i%len(warmUpMix)])
 		if err != nil {
 			return err
 		}
+		rows[0].tls = s.tls
 		turns := slices.DeleteFunc(c.columnsOf(rows[0]), func(t turn) bool { return t.system != s })
 		if len(turns) == 0 {
 			continue // not for this system
@@ -359,8 +372,10 @@ func (c *comparison) conditions(disk string) {
 		version = strings.TrimSpace(string(out))
 	}
 	measured := []string{"Chronik " + version}
-	for _, s := range c.systems[1:] {
-		measured = append(measured, s.name+" "+s.version)
+	for _, s := range c.systems {
+		if name := s.name + " " + s.version; s.column != ours && !slices.Contains(measured, name) {
+			measured = append(measured, name)
+		}
 	}
 	fmt.Printf("Measured with `go run ./bench %s`: %s. %s; %s; %s. Medians of up to %d rounds, with the least and the largest.",
 		strings.Join(os.Args[1:], " "), strings.Join(measured, ", "), machine(), disk, runtime.Version(), c.rounds)

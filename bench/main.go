@@ -147,7 +147,7 @@ func (p *program) run(ctx context.Context, names []string) error {
 		if err != nil && name != "compare" && name != "growth" {
 			return err
 		}
-		todo = append(todo, r)
+		todo, p.tls = append(todo, r), p.tls || r.tls
 	}
 	b := &bench{printf: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
 	if p.caching {

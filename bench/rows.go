@@ -14,6 +14,7 @@ type row struct {
 	nats      bool     // NATS JetStream does the same job
 	once      bool     // it takes too long to be measured in every round
 	fresh     bool     // it needs a cluster for itself
+	tls       bool     // it is measured on clusters that encrypt all connections
 	alone     bool     // only Chronik is measured
 }
 
@@ -36,12 +37,14 @@ func (r row) inBothModes() row { r.bothModes = true; return r }
 func (r row) withNATS() row    { r.nats = true; return r }
 func (r row) onlyOnce() row    { r.once = true; return r }
 func (r row) onFresh() row     { r.fresh = true; return r }
+func (r row) overTLS() row     { r.tls = true; return r }
 func (r row) onlyOurs() row    { r.alone = true; return r }
 
 // rows is the table.
 var rows = []row{
 	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS(),
-	line("produce-30s", "the same for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),
+	line("produce-tls", "the same over TLS", "produce").overTLS(),
+	line("produce-30s", "1 KB, 6 partitions, for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),
 	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").inBothModes(),
 	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce").inBothModes(),
 	line("produce-1000p", "1 KB, 1,000 partitions", "-partitions 1000 produce").inBothModes(),

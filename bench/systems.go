@@ -27,6 +27,7 @@ type system struct {
 	make    func(ctx context.Context, dir string) (*harness.Cluster, error) // returns a new cluster, which is not started
 	ready   func(ctx context.Context, c *harness.Cluster) error             // waits until all servers are members of the cluster
 	run     func(ctx context.Context, b *bench, workload string) error      // nil if the system speaks Kafka's protocol
+	tls     bool                                                            // all connections are encrypted
 	dir     string
 	cluster *harness.Cluster
 }
@@ -35,7 +36,9 @@ type system struct {
 var errLeftOut = errors.New("left out")
 
 func (s *system) start(ctx context.Context, dir string) (err error) {
-	s.dir = filepath.Join(dir, strings.ToLower(s.name))
+	if s.dir = filepath.Join(dir, strings.ToLower(s.name)); s.tls {
+		s.dir += "-tls"
+	}
 	if s.cluster, err = s.launch(ctx, s.dir); err != nil {
 		return fmt.Errorf("%s: %w", s.name, err)
 	}
@@ -169,7 +172,7 @@ func knowsAll(ctx context.Context, addr string, servers int) bool {
 
 // chronik makes clusters of Chronik from a server's path.
 func chronik(bin string, flags []string, overTLS bool) *system {
-	return &system{name: "Chronik", column: ours, ready: awaitBrokers, make: func(_ context.Context, dir string) (*harness.Cluster, error) {
+	return &system{name: "Chronik", column: ours, tls: overTLS, ready: awaitBrokers, make: func(_ context.Context, dir string) (*harness.Cluster, error) {
 		c, err := harness.New(bin, dir, 3, flags...)
 		if err == nil && overTLS {
 			err = secure(c, dir)
@@ -181,7 +184,7 @@ func chronik(bin string, flags []string, overTLS bool) *system {
 // kafka makes clusters of Apache Kafka with test/kafka/kafka.sh, which gets its jars from the Maven
 // registry.
 func kafka(overTLS bool) *system {
-	s := &system{name: "Kafka", column: theirs, ready: awaitBrokers}
+	s := &system{name: "Kafka", column: theirs, tls: overTLS, ready: awaitBrokers}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
 		script, err := inModule("test/kafka/kafka.sh")
 		if err != nil {
