@@ -14,6 +14,8 @@ type upkeep struct {
 	dirty     atomic.Bool  // something was applied since the last checkpoint
 	unflushed atomic.Int64 // bytes appended since the last flush
 	unwritten atomic.Int64 // bytes appended since the kernel was asked to write
+	// readAt is Partition.Written at the last fetch of records, 0 if there was none.
+	readAt atomic.Int64
 	// savedStart and savedEnd are the log's start and end in the last checkpoint that is known to
 	// be durable.
 	savedStart, savedEnd atomic.Int64
@@ -128,10 +130,23 @@ func raise(v *atomic.Int64, n int64) {
 // writeback asks the kernel to begin writing, so that the next flush has little left to do.
 func (u *upkeep) writeback() {
 	p := u.p
+	unread := u.unread()
 	_ = p.store.With(func(l *segment.Log) error {
-		l.Writeback()
+		l.Writeback(unread)
 		return nil
 	})
+}
+
+// cachedAfterRead is how many bytes a follower writes after a client's fetch until it counts as
+// unread.
+const cachedAfterRead = 256 << 20
+
+// unread says whether this replica's records may leave the page cache once they are on disk. That
+// is so for a follower that neither clients nor compaction read. Then the cache holds the records
+// of leaders for longer, and the next writes reuse the freed pages.
+func (u *upkeep) unread() bool {
+	p, at := u.p, u.readAt.Load()
+	return p.leading.Load() == 0 && (at == 0 || p.Written()-at > cachedAfterRead) && !p.m.topicConfig(p.topic).Compaction.Enabled
 }
 
 // removeRetired removes the generations that are no longer needed.

@@ -80,7 +80,10 @@ func (t *traffic) leave(p *Partition) {
 }
 
 // NoteFetched counts bytes of records that this replica has sent to clients.
-func (p *Partition) NoteFetched(bytes int) { p.counters().fetched.Add(int64(bytes)) }
+func (p *Partition) NoteFetched(bytes int) {
+	p.counters().fetched.Add(int64(bytes))
+	p.upkeep.readAt.Store(max(p.Written(), 1))
+}
 
 // noteProduced counts records that this replica has committed as the leader.
 func (p *Partition) noteProduced(bytes, records int) {

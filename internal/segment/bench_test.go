@@ -32,7 +32,7 @@ func BenchmarkAppend(b *testing.B) {
 				if err := l.Append(batch); err != nil {
 					b.Fatal(err)
 				}
-				l.Writeback()
+				l.Writeback(false)
 				if unflushed += len(batch); unflushed >= 64<<20 {
 					flush(b, l)
 					unflushed = 0
@@ -62,7 +62,7 @@ func BenchmarkReadSequential(b *testing.B) {
 		if err := l.Append(batch); err != nil {
 			b.Fatal(err)
 		}
-		l.Writeback()
+		l.Writeback(false)
 	}
 	flush(b, l)
 	for _, checked := range []bool{false, true} {

@@ -81,8 +81,9 @@ func (l *Log) spill(s *segment) error {
 }
 
 // Writeback asks the kernel to begin writing the appended bytes, so that the next Flush finds
-// little to do. It is cheap and promises nothing; call it as often as appending.
-func (l *Log) Writeback() {
+// little to do. It is cheap and promises nothing; call it as often as appending. With unread, the
+// active segment's bytes of earlier calls leave the page cache, as far as they are on disk.
+func (l *Log) Writeback(unread bool) {
 	l.mu.Lock()
 	s := l.activeLocked()
 	if s == nil || l.closed || s.size-s.writtenBack < writebackBytes {
@@ -99,6 +100,9 @@ func (l *Log) Writeback() {
 	}
 	defer s.log.release()
 	_ = f.StartWriteback(from, n)
+	if unread {
+		vfs.DropCache(f, 0, from)
+	}
 }
 
 // writeAhead writes a piece of a file that is synced once it is whole, and has the kernel begin

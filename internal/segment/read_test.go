@@ -292,7 +292,7 @@ func TestReadsBesideAppendFlushAndDeletion(t *testing.T) {
 				t.Errorf("flush: %d, %v", end, err)
 				return
 			}
-			l.Writeback()
+			l.Writeback(true)
 		}
 	}()
 	for i := range 800 {

@@ -183,7 +183,7 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 	if err := g.Advance(c.End); err != nil {
 		return false, s.inUse("staging into", err)
 	}
-	g.Writeback() // else Flush would find all of it, and hold up the log's writes
+	g.Writeback(false) // else Flush would find all of it, and hold up the log's writes
 	a.next = g.EndOffset()
 	return true, nil
 }
@@ -225,7 +225,7 @@ func (s *Stager) appendFull(a *attempt, c *Chunk, first int64) error {
 		return s.failure("filling", err)
 	}
 	a.gen.SetStartOffset(a.start)
-	a.gen.Writeback()
+	a.gen.Writeback(false)
 	a.next = a.gen.EndOffset()
 	return nil
 }
