@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
@@ -46,7 +47,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 			topics[i].Topic = &req.TopicNames[i]
 		}
 	}
-	img := b.cfg.Cluster.Image()
+	img, errUnknownID := imageWithIDs(b, ctx, topics)
 	disabled := strings.EqualFold(b.configLayers(img).BrokerValue("delete.topic.enable"), "false")
 	exceeded := rc.mayMutate(5)
 	dup := findDuplicates(topics, img)
@@ -63,13 +64,17 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		out := kmsg.NewDeleteTopicsResponseTopic()
 		out.Topic, out.TopicID = t.Topic, t.TopicID
 		err := checkDelete(t, dup[i], disabled, rc.Version)
-		if name, known := deletedName(img, t); err == nil && known && !b.may(rc, auth.Delete, auth.Topic, name) {
+		name, known := deletedName(img, t)
+		if err == nil && !known {
+			err = errUnknownID
+		}
+		if err == nil && !b.may(rc, auth.Delete, auth.Topic, name) {
 			err = errTopicAccess
 			if b.sees(rc, auth.Describe, auth.Topic, name) {
 				out.Topic = &name
 			}
 		}
-		if err == nil && internalTopic(img, t) {
+		if err == nil && metadata.IsInternal(name) {
 			err = coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the committed offsets of consumer groups.")
 		}
 		if err == nil {
@@ -126,13 +131,22 @@ func deletedName(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (name st
 	return nameOf(img, true, "", t.TopicID)
 }
 
-// internalTopic says whether a topic exists and is internal.
-func internalTopic(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) bool {
-	known := img.TopicsByID.At(t.TopicID)
-	if t.Topic != nil {
-		known = img.Topics.At(*t.Topic)
+// imageWithIDs returns an image for a request, and the error for an id that the image lacks. Such
+// an id must not reach the controller, because the checks of a deletion need the topic's name. This
+// node's image may be too old for the id, so imageWithIDs reads the latest one then.
+func imageWithIDs(b *Broker, ctx context.Context, topics []kmsg.DeleteTopicsRequestTopic) (img *metadata.Image, unknown error) {
+	img = b.cfg.Cluster.Image()
+	lacks := func(t kmsg.DeleteTopicsRequestTopic) bool {
+		return t.Topic == nil && t.TopicID != uuid.Nil && img.TopicsByID.At(t.TopicID) == nil
 	}
-	return known != nil && known.Internal
+	if slices.ContainsFunc(topics, lacks) {
+		latest, err := b.cfg.Controller.Read(ctx)
+		if err != nil {
+			return img, err
+		}
+		img = latest
+	}
+	return img, coded(kerr.UnknownTopicID, "there is no topic with this id")
 }
 
 // checkDelete refuses requests that are invalid regardless of which topics exist.

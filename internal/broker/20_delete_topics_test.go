@@ -7,6 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
@@ -106,4 +107,44 @@ func TestDeleteTopicsAnswersWhenEveryLiveNodeKnows(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitsFor(t, done, "node 2's image", func() { c.edit(func(*metadata.Image) { delete(c.indexes, 2) }) })
+}
+
+// lateNode is a node whose metadata is older than the controller's.
+type lateNode struct {
+	*adminCluster
+	old *metadata.Image
+}
+
+func (c lateNode) Image() *metadata.Image { return c.old }
+
+// A node that does not know a topic yet must not leave the decision to the controller, which checks
+// neither permissions nor whether the topic is internal.
+func TestDeleteTopicsOnANodeThatIsBehind(t *testing.T) {
+	offsets := metadata.OffsetsTopic
+	idOf := func(name string) uuid.UUID { return uuid.NewSHA1(uuid.Nil, []byte(name)) }
+	for name, test := range map[string]struct {
+		topic  kmsg.DeleteTopicsRequestTopic
+		policy *auth.Policy
+		want   int16
+	}{
+		"internal, by name":  {kmsg.DeleteTopicsRequestTopic{Topic: &offsets}, nil, 17},
+		"internal, by id":    {kmsg.DeleteTopicsRequestTopic{TopicID: idOf(offsets)}, nil, 17},
+		"without permission": {kmsg.DeleteTopicsRequestTopic{TopicID: idOf("a")}, &auth.Policy{}, 29},
+		"allowed":            {kmsg.DeleteTopicsRequestTopic{TopicID: idOf("a")}, nil, 0},
+	} {
+		c := newAdminCluster()
+		b := c.broker(t)
+		b.cfg.Cluster = lateNode{c, c.Image()}
+		c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1); c.addTopic(img, offsets, 1, 1).Internal = true })
+		req := &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{test.topic}}
+		rc := &RequestContext{Key: req.Key(), Version: 6, policy: test.policy, who: newCaller(auth.Anonymous, "127.0.0.1")}
+		resp, err := handleDeleteTopics(b, t.Context(), rc, req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, deleted := resp.(*kmsg.DeleteTopicsResponse).Topics[0].ErrorCode, c.Image().Topics.Len() < 2
+		if got != test.want || deleted != (test.want == 0) {
+			t.Errorf("%s: code %d, want %d; deleted: %v", name, got, test.want, deleted)
+		}
+	}
 }
