@@ -151,9 +151,7 @@ func newTopic(t *kmsg.CreateTopicsRequestTopic) (controller.NewTopic, error) {
 		}
 	}
 	nt.Configs = make(map[string]string, len(t.Configs))
-	if metadata.IsInternal(t.Topic) { // Retention would delete state that a coordinator needs.
-		nt.Configs["cleanup.policy"] = "compact"
-	}
+	metadata.KeepCompacted(t.Topic, nt.Configs)
 	for _, c := range t.Configs {
 		if c.Value == nil {
 			return nt, coded(kerr.InvalidConfig, "Null value not supported for topic configs: "+c.Name)

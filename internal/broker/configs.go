@@ -174,6 +174,7 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 			return nil, coded(kerr.UnknownTopicOrPartition, "")
 		}
 		set, err = config.AlterTopic(a.base(currentConfigs(img, a)), a.edits, layers)
+		metadata.KeepCompacted(a.name, set)
 	case kmsg.ConfigResourceTypeBroker:
 		if a.name != "" {
 			id, e := strconv.ParseInt(a.name, 10, 32)

@@ -97,6 +97,9 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 			return nil, err
 		}
 	}
+	if res.Type == ResourceTopic {
+		metadata.KeepCompacted(res.Name, want)
+	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if old, ok := have[name]; !ok || old != want[name] {
 			u.Set = append(u.Set, &controllerpb.Config{Name: name, Value: want[name]})

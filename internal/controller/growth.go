@@ -40,12 +40,14 @@ type growth struct {
 
 // Grow takes the next step if the cluster's own data should be on other nodes, and this node leads.
 // It is to be called every few seconds, by one goroutine. factors says how many replicas the
-// partitions of internal topics should have; there is at most one on each node.
+// partitions of internal topics should have; there is at most one on each node. Grow also gives
+// these topics a cleanup.policy if they have none.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
 		c.growth.away = nil // another leader may have seen these nodes since
 		return nil
 	}
+	restorePolicies(ctx, c, slices.Sorted(maps.Keys(factors)))
 	img := c.machine.Image()
 	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // a node that is drained gets nothing new
 	if nodes := c.growth.voters(img, live, c.cfg.Clock.Now()); nodes != nil {
@@ -63,6 +65,24 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 		}
 	}
 	return nil
+}
+
+// restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier
+// releases allowed. The change is empty, and configUpdate adds the policy. So a policy that an
+// operator sets at the same time stays. A change that fails is tried again with the next call.
+func restorePolicies(ctx context.Context, c *Controller, topics []string) {
+	for _, name := range topics {
+		t := c.machine.Image().Topics.At(name)
+		if t == nil {
+			continue
+		}
+		if _, named := t.Configs["cleanup.policy"]; named {
+			continue
+		}
+		if c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{ResourceTopic, name}}}, false)[0].Err == nil {
+			c.log.Warn("an internal topic had no cleanup.policy, and is compacted from now on", "topic", name)
+		}
+	}
 }
 
 // voters returns the nodes that should vote on the metadata, or nil if these are the ones that do.

@@ -109,3 +109,20 @@ func TestWhatIsOrderedDuringAPlanStays(t *testing.T) {
 		t.Errorf("the partition is to be on %+v, and not on node 3 as ordered", got)
 	}
 }
+
+// Earlier releases let clients create an internal topic without a cleanup.policy, or remove it.
+func TestInternalTopicsWithoutAPolicyGetOne(t *testing.T) {
+	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Live = func() []int32 { return []int32{1} } })
+	c := fc.ctl(1)
+	mustCreate(t, c,
+		NewTopic{Name: metadata.OffsetsTopic, Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"segment.ms": "60000"}},
+		NewTopic{Name: metadata.TransactionTopic, Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"cleanup.policy": "delete"}})
+	wantErr(t, "growing", c.Grow(testContext(t), map[string]int{metadata.OffsetsTopic: 3, metadata.TransactionTopic: 3}), nil)
+	topics := c.machine.Image().Topics
+	if got := topics.At(metadata.OffsetsTopic).Configs; got["cleanup.policy"] != "compact" || got["segment.ms"] != "60000" {
+		t.Errorf("the topic without a policy has the configs %v", got)
+	}
+	if got := topics.At(metadata.TransactionTopic).Configs; got["cleanup.policy"] != "delete" {
+		t.Errorf("the topic with an operator's policy has the configs %v", got)
+	}
+}

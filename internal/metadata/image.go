@@ -31,6 +31,14 @@ const OffsetsTopic = "__consumer_offsets"
 // IsInternal says whether only coordinators write to a topic.
 func IsInternal(topic string) bool { return topic == OffsetsTopic || topic == TransactionTopic }
 
+// KeepCompacted adds cleanup.policy=compact to the configs of an internal topic if they name no
+// policy. By the default policy, retention would delete state that a coordinator needs.
+func KeepCompacted(topic string, configs map[string]string) {
+	if _, named := configs["cleanup.policy"]; !named && configs != nil && IsInternal(topic) {
+		configs["cleanup.policy"] = "compact"
+	}
+}
+
 // Fold returns the same text for all topic names that collide. In the names of Kafka's metrics, '.'
 // becomes '_'.
 func Fold(name string) string { return strings.ReplaceAll(name, ".", "_") }

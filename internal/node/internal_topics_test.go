@@ -1,8 +1,10 @@
 package node
 
 import (
+	"context"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -41,5 +43,36 @@ func TestInternalTopicsThatClientsCreateAreCompacted(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Retention must not delete committed offsets because an internal topic has no cleanup.policy.
+func TestInternalTopicsKeepACleanupPolicy(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1, quickGroups)
+	n.start()
+	c, core, ctx := client(t, []*testNode{n}), n.core.Load(), testContext(t)
+	admin, topic := kadm.NewClient(c), metadata.OffsetsTopic
+	createTopics(t, c, 1, 1, topic)
+	for _, step := range []struct {
+		name  string
+		alter func(context.Context, []kadm.AlterConfig, ...string) (kadm.AlterConfigsResponses, error)
+		op    kadm.AlterConfig
+		only  bool // compaction without retention
+	}{
+		{"AlterConfigs replaces all configs", admin.AlterTopicConfigsState, set("segment.ms", "3600000"), true},
+		{"an operator asks for retention", admin.AlterTopicConfigs, set("cleanup.policy", "compact,delete"), false},
+		{"another config changes", admin.AlterTopicConfigs, set("segment.ms", "60000"), false},
+		{"the policy is reset", admin.AlterTopicConfigs, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: "cleanup.policy"}, true},
+	} {
+		if r, err := step.alter(ctx, []kadm.AlterConfig{step.op}, topic); err != nil || r[0].Err != nil {
+			t.Fatal(step.name, r, err)
+		}
+		if _, err := core.controller.Read(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if got := core.configs.topic(topic); got.Compaction.Only != step.only {
+			t.Errorf("%s: configs %v, retention after %v", step.name, n.image().Topics.At(topic).Configs, got.Segment.RetentionAge)
+		}
 	}
 }
