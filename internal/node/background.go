@@ -47,11 +47,14 @@ func (c *Core) newCleaner() *cleaner.Cleaner {
 	})
 }
 
+// cleanerSettings returns the settings in force. Nothing is compacted while the image is outdated,
+// because an operator may have turned a topic's compaction off since.
 func (c *Core) cleanerSettings() cleaner.Settings {
+	current := !c.configs.outdated.Load()
 	l := layers(c.cfg, c.configs.static, c.metadata.Image())
 	rate, _ := strconv.ParseFloat(l.BrokerValue(config.CleanerRate), 64) // the value was validated when it was set
 	return cleaner.Settings{
-		Enabled: !strings.EqualFold(strings.TrimSpace(l.BrokerValue("log.cleaner.enable")), "false"), BytesPerSecond: rate,
+		Enabled: current && !strings.EqualFold(strings.TrimSpace(l.BrokerValue("log.cleaner.enable")), "false"), BytesPerSecond: rate,
 		MapBytes:  c.cleanerMemory(),
 		StepBytes: c.configs.number(config.CleanerStepBytes),
 		Backoff:   config.Milliseconds(c.configs.number(config.CleanerBackoff)),

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,6 +23,8 @@ type configs struct {
 	cfg    *config.Node
 	source metadata.Source
 	static map[string]string
+	// outdated is set from the node's start until its image has everything that was decided before.
+	outdated atomic.Bool
 
 	mu              sync.RWMutex
 	index           uint64            // of the latest image seen
@@ -44,8 +47,19 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 	return config.Layers{Broker: img.BrokerConfigs[cfg.ID()], Cluster: img.BrokerConfigs[-1], Static: static}
 }
 
-// topic returns a topic's current configuration, or the defaults if there is no such topic.
+// topic returns a topic's current configuration, or the defaults if there is no such topic. It has
+// no retention while the image is outdated, because an operator may have raised the limits since.
 func (c *configs) topic(name string) partition.TopicConfig {
+	outdated := c.outdated.Load() // before the image is read
+	v := c.inImage(name)
+	if outdated {
+		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1
+	}
+	return v
+}
+
+// inImage returns a topic's configuration by the node's image.
+func (c *configs) inImage(name string) partition.TopicConfig {
 	img := c.source.Image()
 	t := img.Topics.At(name)
 	if t == nil {

@@ -93,6 +93,7 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	if err != nil {
 		return err
 	}
+	c.configs.outdated.Store(false)
 	c.reconciler.Registered()
 	c.stage("the node's partitions")
 	return c.reconciler.Await(ctx, c.metadata.Image().Index)

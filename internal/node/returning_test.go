@@ -1,0 +1,73 @@
+package node
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/partition"
+)
+
+// A node starts with the metadata that it has saved. An operator may have raised a topic's
+// retention since, or turned its compaction off.
+func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	others, n := nodes[:2], nodes[2]
+	n.tune = &Tuning{Partitions: func(c *partition.ManagerConfig) { c.Limits.MaintenanceInterval = time.Hour }}
+	startAll(nodes)
+	createOn(t, nodes, "orders", n.cfg.ID())
+	old := &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-8 * 24 * time.Hour)}
+	if err := client(t, nodes, kgo.RecordDeliveryTimeout(0)).ProduceSync(testContext(t), old).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	n.stop()
+	alter(t, others, "orders", set("retention.ms", "-1"))
+	stopAll(others)
+
+	var asked atomic.Int64 // Each maintenance asks for the configuration.
+	n.tune = &Tuning{Partitions: func(c *partition.ManagerConfig) {
+		c.Limits.MaintenanceInterval, c.Limits.RetentionInterval = 5*time.Millisecond, time.Millisecond
+		configs := c.Configs
+		c.Configs = func(topic string) partition.TopicConfig {
+			if topic == "orders" {
+				asked.Add(1)
+			}
+			return configs(topic)
+		}
+	}}
+	if err := n.open(); err != nil {
+		t.Fatal(err)
+	}
+	var p *partition.Partition
+	until(t, "the only replica leads", func() bool {
+		if core := n.core.Load(); core != nil {
+			p, _ = core.partitions.Lookup("orders", 0)
+		}
+		return p != nil && p.Leading() != 0
+	})
+	before := asked.Load()
+	until(t, "several rounds of maintenance", func() bool { return asked.Load() > before+20 })
+	if n.core.Load().cleanerSettings().Enabled {
+		t.Error("the node compacts by its old metadata")
+	}
+	for _, o := range others {
+		if err := o.open(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, o := range nodes {
+		o.awaitReady()
+	}
+	if p.LogStart() != 0 {
+		t.Fatalf("the log starts at %d, although the topic keeps its records for ever", p.LogStart())
+	}
+
+	alter(t, nodes, "orders", set("retention.ms", "1000"))
+	until(t, "retention works again", func() bool { return p.LogStart() == 1 })
+	if !n.core.Load().cleanerSettings().Enabled {
+		t.Error("the node does not compact")
+	}
+}
