@@ -4,17 +4,29 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/broker/capacity"
 )
 
 // An answer may be much larger than its request, even without records. Its memory is reserved
 // before it is built, and released when it has been sent.
+
+// answerMemory returns the limit that a request's answer counts against. A client's request may
+// hold memory while it asks another node. So the requests of other nodes have a limit of their own,
+// or two nodes could wait for each other's memory.
+func answerMemory(b *Broker, rc *RequestContext) *capacity.Limit {
+	if rc.FromPeer {
+		return b.proxied.answers
+	}
+	return b.answers
+}
 
 // reserve takes n bytes for an answer before it is built. Small answers do not count.
 func (b *Broker) reserve(ctx context.Context, rc *RequestContext, n int64) error {
 	if n < decodedMin {
 		return nil
 	}
-	if !b.answers.Acquire(ctx, n, memoryTimeout, nil) {
+	if !answerMemory(b, rc).Acquire(ctx, n, memoryTimeout, nil) {
 		b.metrics.starved(rc.Key)
 		return fmt.Errorf("%s: an answer of about %d KiB: %w", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, errBusy)
 	}
@@ -81,8 +93,8 @@ func (b *Broker) growTo(rc *RequestContext, n int64, force bool) bool {
 	case n < decodedMin || n <= rc.held:
 		return true
 	case force:
-		b.answers.Add(n - rc.held)
-	case !b.answers.TryAcquire(n - rc.held):
+		answerMemory(b, rc).Add(n - rc.held)
+	case !answerMemory(b, rc).TryAcquire(n - rc.held):
 		return false
 	}
 	rc.held = n
@@ -109,7 +121,7 @@ func answerTooLarge(rc *RequestContext, n, most int64) error {
 func (b *Broker) releaseAbove(rc *RequestContext, n int64) {
 	if over := rc.held - n; over > 0 {
 		rc.held = n
-		b.answers.Release(over)
+		answerMemory(b, rc).Release(over)
 	}
 }
 

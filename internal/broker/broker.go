@@ -96,7 +96,7 @@ type Config struct {
 	// too long. Default 64 MiB.
 	DecodedBytes int
 	// AnswerBytes bounds the memory of large answers other than Fetch responses until they are
-	// sent, in the same way. Default 64 MiB.
+	// sent, in the same way. A quarter is for the requests of other nodes. Default 64 MiB.
 	AnswerBytes int
 	// MaxAnswerBytes bounds one such answer together with the data that it is built from. Default
 	// 256 MiB, and eight times AnswerBytes at most.
@@ -144,7 +144,7 @@ type RequestContext struct {
 
 	clientHost string // the client's address as the asking node gave it; empty if the client is connected to this node
 	conn       *conn  // the client's connection to this node; nil if another node asks
-	held       int64  // bytes of Broker.answers that the answer holds
+	held       int64  // bytes of answerMemory that the answer holds
 
 	timed bool          // the client has a quota for the time of its requests
 	busy  time.Duration // the request's processor time, if timed
@@ -188,7 +188,7 @@ type Broker struct {
 	streams   *capacity.Adaptive // those of them that are forwarded, by node
 	fetchHeld *capacity.Limit    // buffers under Fetch responses
 	decoded   *capacity.Limit    // large requests
-	answers   *capacity.Limit    // large answers other than records
+	answers   *capacity.Limit    // large answers to clients, other than records
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -217,7 +217,8 @@ func New(cfg Config) (*Broker, error) {
 		streams:   capacity.NewAdaptive(cfg.Clock, int64(cfg.ForwardBytes), int64(cfg.ForwardBytes), int64(cfg.ForwardBytes)),
 		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
-		answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes)),
+		answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
+		proxied:   proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {

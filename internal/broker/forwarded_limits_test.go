@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/txn"
 )
@@ -143,6 +144,80 @@ func TestLargeAnswersOfOtherNodesCount(t *testing.T) {
 	}
 }
 
+// gathered holds back calls until each of its nodes has begun one.
+type gathered struct {
+	Forwarder
+	arrive func()
+	all    *sync.WaitGroup
+}
+
+func (g gathered) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
+	g.arrive()
+	g.all.Wait()
+	return g.Forwarder.Call(ctx, node, method, body)
+}
+
+// A request holds memory while it asks another node for a part of its answer. A request on that
+// node may do the same in the other direction.
+func TestTwoNodesDoNotWaitForEachOthersMemory(t *testing.T) {
+	const partitions = 20
+	f := newGroupFleet(t, 2)
+	f.topic("t", partitions)
+	var groups []kmsg.OffsetFetchRequestGroup
+	var calls, requests sync.WaitGroup
+	for id := int32(1); id <= 2; id++ {
+		n, name := f.nodes[id], idOf(id, "g")
+		n.b.answers = capacity.NewLimit(clock.System{}, 100<<10) // for one group's offsets
+		calls.Add(1)
+		n.b.cfg.Forwarder = gathered{n, sync.OnceFunc(calls.Done), &calls}
+		c := n.dial(t)
+		findCoordinator(c, 4, name)
+		topic := kmsg.OffsetCommitRequestTopic{Topic: "t"}
+		for i := range int32(partitions) {
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: i, Metadata: kmsg.StringPtr(strings.Repeat("m", 4000))})
+		}
+		commit := &kmsg.OffsetCommitRequest{Group: name, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{topic}}
+		until(t, "committed", func() bool {
+			return ask[*kmsg.OffsetCommitResponse](c, 8, commit).Topics[0].Partitions[0].ErrorCode == 0
+		})
+		groups = append(groups, kmsg.OffsetFetchRequestGroup{Group: name, MemberEpoch: -1})
+	}
+	for id, n := range f.nodes {
+		requests.Go(func() {
+			req := &kmsg.OffsetFetchRequest{Version: 8, Groups: slices.Clone(groups)}
+			rc := oneAddressRequest(req)
+			defer n.b.releaseAbove(rc, 0)
+			resp, err := handleOffsetFetch(n.b, t.Context(), rc, req)
+			if err != nil {
+				t.Errorf("node %d: %v", id, err)
+				return
+			}
+			for _, g := range resp.(*kmsg.OffsetFetchResponse).Groups {
+				if len(g.Topics) != 1 || len(g.Topics[0].Partitions) != partitions {
+					t.Errorf("node %d lacks offsets of group %s: error %d", id, g.Group, g.ErrorCode)
+				}
+			}
+		})
+	}
+	requests.Wait()
+	for id, n := range f.nodes {
+		if own, others := n.b.answers.InUse(), n.b.proxied.answers.InUse(); own != 0 || others != 0 {
+			t.Errorf("node %d holds %d bytes for its clients, and %d for other nodes", id, own, others)
+		}
+	}
+}
+
+func TestTheSearchForAHangingTransactionGivesItsMemoryBack(t *testing.T) {
+	f := newDryFleet(t, 2)
+	f.coordinateTransactions(t)
+	f.topic(txn.Topic, 1, 1)
+	n, open := f.nodes[2], listedTransaction{TransactionalID: strings.Repeat("x", maxTransactionalID), TransactionState: "Ongoing"}
+	n.alwaysGets(&kmsg.ListTransactionsResponse{TransactionStates: slices.Repeat([]listedTransaction{open}, decodedMin/maxTransactionalID)})
+	if ended, err := n.b.EndHanging(t.Context(), 0, partition.ProducerState{}); ended || err != nil || n.b.answers.InUse() != 0 {
+		t.Errorf("ended: %v, %v; %d bytes are held", ended, err, n.b.answers.InUse())
+	}
+}
+
 // The client's node can only tell the client to retry. So the log must name the cause.
 func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 	f := newGroupFleet(t, 2)
@@ -161,7 +236,7 @@ func TestAnAnswerThatIsTooLargeToForwardIsLogged(t *testing.T) {
 	if _, err := f.nodes[1].b.askPeer(t.Context(), ownPermit, 2, req); err == nil || !strings.Contains(log.String(), "ask for less") {
 		t.Errorf("%v, and the log has %q", err, log.String())
 	}
-	if held := n.b.answers.InUse(); held != 0 {
+	if held := n.b.proxied.answers.InUse(); held != 0 {
 		t.Errorf("%d bytes are held", held)
 	}
 }

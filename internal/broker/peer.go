@@ -22,11 +22,14 @@ import (
 
 var errNoPermit = errors.New("broker: a request was to be forwarded, and nothing has decided whether the client may make it")
 
-// proxiedRequests counts the requests that may wait long at other nodes. A connection between nodes
-// carries 8,192 calls at a time. The two limits leave room there for all other calls.
+// proxiedRequests has the limits of forwarded requests.
 type proxiedRequests struct {
+	// These requests may wait long at other nodes. A connection between nodes carries 8,192 calls
+	// at a time. The two limits leave room there for all other calls.
 	groups atomic.Int32 // requests of consumer groups, mostly joins; maxProxied at most
 	polls  atomic.Int32 // fetches, with one long poll at each node; maxProxiedPolls at most
+
+	answers *capacity.Limit // large answers to other nodes, other than records (answerMemory)
 }
 
 const maxProxied, maxProxiedPolls = 4096, 3072
@@ -106,7 +109,7 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 		if len(answer) > transport.MaxBodyBytes {
 			return nil, b.refuseCall(ctx, from, answerTooLarge(rc, int64(len(answer)), transport.MaxBodyBytes))
 		}
-		return holdUntilSent(ctx, b.answers, answer), nil
+		return holdUntilSent(ctx, b.proxied.answers, answer), nil
 	}
 	// The transport keeps the buffer, so it can't come from a pool. It is allocated once, in the
 	// right size.
