@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -73,5 +74,47 @@ func TestALookupWhileItsSegmentIsReplaced(t *testing.T) {
 	mem.SetHook(nil)
 	if err := l.usable(); !replaced || !found || err != nil {
 		t.Errorf("replaced %v, found %v, the log: %v", replaced, found, err)
+	}
+}
+
+// The operator restores the file that a report names. So the start, the scrubber and VerifyDir name
+// a lost file, and not the sound file in front of it.
+func TestALostFileIsNamed(t *testing.T) {
+	for _, pointLost := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, IndexIntervalBytes: 1, SegmentAge: math.MaxInt64}, start: 0}
+		l := o.open()
+		for i := int64(0); len(l.segs) < 4; i++ {
+			if err := l.Append(batchesAt(t, i)[0]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		name, end := l.segs[1].log.path(), l.EndOffset()
+		closeLog(t, l)
+		if err := mem.Remove(name); err != nil {
+			t.Fatal(err)
+		}
+		if pointLost { // the start reads all segments
+			if err := mem.Remove(l.file(pointFile)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		check := func(finder string, found []Lost) {
+			t.Helper()
+			if len(found) == 0 || slices.ContainsFunc(found, func(x Lost) bool { return x.File != name }) {
+				t.Errorf("point lost %v: %s finds %+v, want %s", pointLost, finder, found, name)
+			}
+		}
+		rep, err := VerifyDir(mem, o.dir, 0, end)
+		if err != nil {
+			t.Fatal(err)
+		}
+		check("VerifyDir", rep.Files[0].Lost)
+		if l, err = Open(NewFiles(mem, 64), clock.System{}, o.dir, o.cfg, 0, end, quiet); err != nil {
+			t.Fatal(err)
+		}
+		check("the start", l.Lost())
+		check("the scrubber", scrub(t, l).Lost)
+		closeLog(t, l)
 	}
 }

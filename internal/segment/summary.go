@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
+	"path/filepath"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -35,6 +36,16 @@ type summary struct {
 	base, end int64 // offsets: the next segment begins at end
 	bytes     int64
 	tally
+}
+
+// blame takes a loss at the end of the segment. It names the next file instead if the segment's
+// file is complete.
+func (x summary) blame(lost Lost) Lost {
+	if lost.Offset == x.bytes && lost.From <= x.end && x.end < lost.To {
+		lost.File = filepath.Join(filepath.Dir(lost.File), fileName(x.end, logExt))
+		lost.Offset, lost.Reason = 0, "file is missing"
+	}
+	return lost
 }
 
 // tally counts the batches of a segment.

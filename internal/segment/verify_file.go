@@ -100,6 +100,10 @@ func (f *fileCheck) end() {
 		r.Torn = r.Bytes
 	case gapLost:
 		f.lost(r.End, missingAtEnd)
+		if x, ok := f.summaries.of(r.Base); ok {
+			last := &r.Lost[len(r.Lost)-1]
+			*last = x.blame(*last)
+		}
 	default:
 		if f.compareSummary(); len(r.Lost) == 0 {
 			f.comparePoint(r.End)
