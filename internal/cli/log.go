@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -95,6 +97,9 @@ func (o *dumpOptions) dump(path string) error {
 		case ".log", ".swap", ".cleaned":
 			return o.segment(path)
 		case ".wal":
+			if !wal.IsFile(filepath.Base(path)) {
+				return fmt.Errorf("%s: a file of the write-ahead log can only be read under its own name, such as 0000000001.wal", path)
+			}
 			return o.wal(filepath.Dir(path), path)
 		}
 		return fmt.Errorf("%s is neither a segment (.log) nor a file of the write-ahead log (.wal)", path)
@@ -196,12 +201,27 @@ type batchLine struct {
 	Txn       bool   `json:"transactional,omitempty"`
 }
 
+// recordLine gives bytes that are not UTF-8 as ops.Record does. Headers has only the last header of
+// each name, as text; List has all of them unchanged.
 type recordLine struct {
 	Offset    int64             `json:"offset"`
 	Timestamp int64             `json:"timestamp"`
 	Key       *string           `json:"key"`
+	KeyBytes  []byte            `json:"key_base64,omitempty"`
 	Value     *string           `json:"value"`
+	Bytes     []byte            `json:"value_base64,omitempty"`
 	Headers   map[string]string `json:"headers,omitempty"`
+	List      []ops.Header      `json:"header_list,omitempty"`
+}
+
+func newRecordLine(offset int64, r record.Record) recordLine {
+	whole, byName := kgo.Record{Key: r.Key, Value: r.Value}, map[string]string{}
+	for _, x := range r.Headers {
+		whole.Headers = append(whole.Headers, kgo.RecordHeader{Key: string(x.Key), Value: x.Value})
+		byName[string(x.Key)] = string(x.Value)
+	}
+	j := ops.NewRecord(&whole)
+	return recordLine{offset, r.Timestamp, j.Key, j.KeyBytes, j.Value, j.Bytes, byName, j.Headers}
 }
 
 // maxDecompressed bounds the size of a batch's records, in bytes. No broker accepts as much.
@@ -225,14 +245,8 @@ func (o *dumpOptions) segment(name string) error {
 			if h.BaseOffset+int64(r.OffsetDelta) < o.from {
 				return nil
 			}
-			l := recordLine{Offset: h.BaseOffset + int64(r.OffsetDelta), Timestamp: r.Timestamp, Key: text(r.Key), Value: text(r.Value)}
-			for _, x := range r.Headers {
-				if l.Headers == nil {
-					l.Headers = map[string]string{}
-				}
-				l.Headers[string(x.Key)] = string(x.Value)
-			}
-			return o.line(fmt.Sprintf("%d  %s  key %s  value %s", l.Offset, when(l.Timestamp), quoted(l.Key), quoted(l.Value)), l)
+			l := newRecordLine(h.BaseOffset+int64(r.OffsetDelta), r)
+			return o.line(fmt.Sprintf("%d  %s  key %s  value %s", l.Offset, when(l.Timestamp), quoted(r.Key), quoted(r.Value)), l)
 		})
 		if errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge) {
 			return o.line(fmt.Sprintf("UNREADABLE  records of offsets %d-%d, as their producer sent them: %v", h.BaseOffset, h.LastOffset(), err),
@@ -242,19 +256,11 @@ func (o *dumpOptions) segment(name string) error {
 	})
 }
 
-func text(b []byte) *string {
+func quoted(b []byte) string {
 	if b == nil {
-		return nil
-	}
-	s := string(b)
-	return &s
-}
-
-func quoted(s *string) string {
-	if s == nil {
 		return "null"
 	}
-	return strconv.Quote(*s)
+	return strconv.Quote(string(b))
 }
 
 func when(ms int64) string {
@@ -278,8 +284,9 @@ type walLine struct {
 
 // wal prints the records of a write-ahead log, or only those of one of its files.
 func (o *dumpOptions) wal(dir, only string) error {
-	return wal.Scan(vfs.OS{}, dir, func(r wal.Record) error {
-		if only != "" && filepath.Base(r.File) != filepath.Base(only) || r.Index != 0 && int64(r.Index) < o.from {
+	other := func(file string) bool { return only != "" && filepath.Base(file) != filepath.Base(only) }
+	err := wal.Scan(vfs.OS{}, dir, func(r wal.Record) error {
+		if other(r.File) || r.Index != 0 && int64(r.Index) < o.from {
 			return nil
 		}
 		l := walLine{r.File, r.Offset, r.Kind.String(), r.Group, r.Seq, r.Index, r.Term, r.Bytes, r.Bad}
@@ -292,6 +299,15 @@ func (o *dumpOptions) wal(dir, only string) error {
 		}
 		return o.line(s, l)
 	})
+	if err != nil {
+		return err
+	}
+	// Scan can't tell a lost file, or the lost end of one, from space that was never used.
+	rep, err := wal.Verify(vfs.OS{}, dir)
+	if c := rep.Corrupt; err == nil && c != nil && !other(c.File) {
+		return o.line(fmt.Sprintf("%s:%d  DAMAGED: %s", filepath.Base(c.File), c.Offset, c.Reason), damagedLine{c.File, c.Offset, c.Reason})
+	}
+	return err
 }
 
 var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for the remedy")

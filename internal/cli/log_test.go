@@ -321,3 +321,49 @@ func TestLogVerifyFindsALostIdentityAndAnEmptyLog(t *testing.T) {
 	}
 	damaged("without an identity")
 }
+
+// JSON strings hold only UTF-8, and an object holds a name once. The dump may be the last source of
+// the records, so it must not change or drop their bytes.
+func TestDumpAsJSONKeepsAllBytes(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "orders", "--partitions", "1")
+	const headers = `[{"name":"a","value":"1"},{"name":"a","value":null},{"name":"b","value":null,"value_base64":"/Q=="}]`
+	must(t, `{"key_base64":"/w==","value":null,"value_base64":"AP4=","headers":`+headers+"}\n", "produce", "orders", "--input", "json")
+	closeLeft(t, n)
+	out := must(t, "", "log", "dump", filepath.Join(dir, "topics", "orders"), "-o", "json")
+	for _, want := range []string{`"key_base64":"/w=="`, `"value_base64":"AP4="`, `"header_list":` + headers} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %s in %s", want, out)
+		}
+	}
+	if out := must(t, "", "log", "dump", filepath.Join(dir, "topics", "orders")); !strings.Contains(out, `key "\xff"  value "\x00\xfe"`) {
+		t.Errorf("as text: %s", out)
+	}
+}
+
+// The dump of a write-ahead log must not end early, or be empty, without saying why.
+func TestDumpNamesALostEndOfTheWriteAheadLog(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	closeLeft(t, openLeft(t, dir))
+	log := filepath.Join(dir, "wal")
+	if out := must(t, "", "log", "dump", log); strings.Contains(out, "DAMAGED") {
+		t.Errorf("a sound log:\n%s", out)
+	}
+	file := filepath.Join(log, "0000000001.wal")
+	renamed := filepath.Join(log, "copy.wal")
+	if err := os.Link(file, renamed); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, _ := chronik(t, "", "log", "dump", renamed); code == 0 {
+		t.Errorf("a renamed file: code 0\n%s", out)
+	}
+	if err := os.Truncate(file, 8192); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{log, file} {
+		if out := must(t, "", "log", "dump", path); !strings.Contains(out, "DAMAGED") {
+			t.Errorf("%s, truncated:\n%s", path, out)
+		}
+	}
+}

@@ -155,12 +155,24 @@ func openDamaged(t testing.TB, img image, m *model, exact bool) int {
 	t.Helper()
 	disk := img.disk(t, "/data/wal")
 	o := simOptions(disk)
+	rep, unverified := Verify(disk, o.Dir)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	l, err := Open(o)
 	runtime.ReadMemStats(&after)
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > 96<<20 {
 		t.Fatalf("Open allocated %d bytes", grown)
+	}
+	if refused := unverified != nil || rep.Corrupt != nil; refused != (err != nil) {
+		t.Fatalf("Verify: %v, %v; Open: %v", rep.Corrupt, unverified, err)
+	}
+	for _, g := range rep.Groups {
+		if lg := l.Group(g.Group); lg == nil || (lg.Damage() == nil) != (g.Damage == nil) {
+			t.Fatalf("Verify and Open differ about group %d; Verify finds the damage %v", g.Group, g.Damage)
+		}
+	}
+	if err == nil && len(rep.Groups) != len(l.Groups()) {
+		t.Fatalf("Verify finds %d groups, Open %v", len(rep.Groups), l.Groups())
 	}
 	if err != nil {
 		var ce *CorruptionError

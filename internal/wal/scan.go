@@ -47,6 +47,12 @@ func Scan(fsys vfs.FS, dir string, fn func(Record) error) error {
 	return nil
 }
 
+// IsFile says whether Scan reads a file with this name.
+func IsFile(name string) bool {
+	_, ok := parseName(name)
+	return ok
+}
+
 func scanFile(fsys vfs.FS, name string, seq uint32, fn func(Record) error) (err error) {
 	f, err := fsys.Open(name)
 	if err != nil {
