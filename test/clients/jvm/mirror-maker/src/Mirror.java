@@ -45,7 +45,7 @@ public final class Mirror extends Program {
             "clusters=kafka,chronik", "kafka.bootstrap.servers=" + variable("KAFKA_BROKERS"), "chronik.bootstrap.servers=" + bootstrap,
             from.name + "->" + to.name + ".enabled=true", "topics=" + topics, "groups=" + prefix.replace(".", "\\\\.") + "\\\\..*",
             "replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
-            "sync.group.offsets.enabled=true", "offset-syncs.topic.location=target", "emit.heartbeats.enabled=false",
+            "sync.group.offsets.enabled=true", "offset-syncs.topic.location=target", "emit.heartbeats.enabled=false", "sync.topic.acls.enabled=false",
             from.name + ".consumer.isolation.level=read_committed", to.name + ".producer.enable.idempotence=true", to.name + ".producer.compression.type=lz4",
             "sync.group.offsets.interval.seconds=1", "emit.checkpoints.interval.seconds=1", "refresh.groups.interval.seconds=1",
             "refresh.topics.interval.seconds=1", "sync.topic.configs.interval.seconds=1", to.name + ".offset.flush.interval.ms=1000"));
