@@ -46,10 +46,11 @@ func init() {
 func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.MetadataRequest)
 	all := req.Topics == nil || rc.Version == 0 && len(req.Topics) == 0
-	refused := b.refuseMetadata(rc, req, all)
+	checked := b.cfg.Cluster.Image()
+	refused := b.refuseMetadata(rc, checked, req, all)
 	created := map[string]error{}
 	if b.cfg.AutoCreateTopics && !all && (rc.Version < 4 || req.AllowAutoTopicCreation) {
-		created = b.autoCreate(ctx, rc, req)
+		created = b.autoCreate(ctx, rc, checked, req)
 	}
 
 	img := b.cfg.Cluster.Image()
@@ -79,6 +80,9 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 	}
 	for _, i := range asked {
 		t, missing := b.askedTopic(img, &req.Topics[i], created)
+		if t != nil && !b.sees(rc, auth.Describe, auth.Topic, t.Name) { // the checked image lacked its id
+			t, missing.ErrorCode = nil, kerr.TopicAuthorizationFailed.Code
+		}
 		if t == nil {
 			b.metrics.refusal(rc.Key, kerr.ErrorForCode(missing.ErrorCode).(*kerr.Error))
 			resp.Topics = append(resp.Topics, missing)
@@ -95,11 +99,10 @@ func handleMetadata(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.R
 // refuseMetadata takes the topics from a request that the client may not describe, and those that
 // do not exist and that it may not create. It returns the answers for them. This comes before
 // everything that takes time, so that the time says nothing about whether a topic exists.
-func (b *Broker) refuseMetadata(rc *RequestContext, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
+func (b *Broker) refuseMetadata(rc *RequestContext, img *metadata.Image, req *kmsg.MetadataRequest, all bool) (refused []kmsg.MetadataResponseTopic) {
 	if rc.policy == nil || all {
 		return nil
 	}
-	img := b.cfg.Cluster.Image()
 	creates := b.cfg.AutoCreateTopics && (rc.Version < 4 || req.AllowAutoTopicCreation)
 	answered := map[topicKey]bool{}
 	req.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(rt kmsg.MetadataRequestTopic) bool {
@@ -236,9 +239,9 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 
 // autoCreate creates the topics that are named and do not exist, all in one decision, and waits a
 // little for their leaders. It returns an error or nil for each. An internal topic gets its
-// coordinator's settings, as in Kafka.
-func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, req *kmsg.MetadataRequest) map[string]error {
-	img := b.cfg.Cluster.Image()
+// coordinator's settings, as in Kafka. img must be the image of refuseMetadata, which checks the
+// permission to create a topic only if that image lacks the topic.
+func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metadata.Image, req *kmsg.MetadataRequest) map[string]error {
 	tried := map[string]error{}
 	var topics []controller.NewTopic
 	var internal []string

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -330,6 +332,29 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (settings, error
 	return b.accessSettings(&next), nil
 }
 
+// accessConfigs are the authorization configs.
+var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
+
+// withoutAccessConfigs returns the change without any effect on accessConfigs, for a client that is
+// no super user. checkLockOut lets such a client repeat their values in img. The controller may
+// have newer values, which the repetition would overwrite.
+func (a alteration) withoutAccessConfigs(img *metadata.Image) alteration {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" {
+		return a
+	}
+	edits := slices.Clone(a.edits)
+	if a.replace {
+		for _, name := range slices.Sorted(maps.Keys(img.BrokerConfigs[-1])) {
+			_, known := config.Brokers.Lookup(name) // the controller refuses other names
+			if known && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name }) {
+				edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
+			}
+		}
+	}
+	edits = slices.DeleteFunc(edits, func(e config.Op) bool { return slices.Contains(accessConfigs, e.Name) })
+	return alteration{kind: a.kind, edits: edits}
+}
+
 // checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,
 // it refuses any change by a client that is not a super user, because the client could make itself
 // one. It also refuses a change that the client could not take back afterwards.
@@ -341,8 +366,7 @@ func (b *Broker) checkLockOut(rc *RequestContext, img *metadata.Image, a alterat
 	if err != nil {
 		return err
 	}
-	same := func(name string) bool { return set[name] == img.BrokerConfigs[-1][name] }
-	if same(config.AuthorizerMode) && same(config.SuperUsers) && same(config.AllowWithoutACL) {
+	if !slices.ContainsFunc(accessConfigs, func(name string) bool { return set[name] != img.BrokerConfigs[-1][name] }) {
 		return nil
 	}
 	if p := rc.policy; p != nil && !p.Trial && !p.Super[rc.who.principal] {

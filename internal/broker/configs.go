@@ -111,6 +111,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 		if errs[i] = b.checkStrangers(ctx, img, a); errs[i] != nil {
 			continue
 		}
+		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
+			a = a.withoutAccessConfigs(img)
+		}
 		ask = append(ask, controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace})
 		at = append(at, i)
 	}

@@ -201,7 +201,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	began := rc.begin()
 	if c.second != nil {
 		resp, err = c.second(ctx)
-	} else {
+	} else if err = c.renewPolicy(ctx); err == nil {
 		resp, err = c.handle(b, ctx, rc, c.req)
 	}
 	if err == nil && rc.unanswered {
@@ -227,6 +227,22 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	// An estimate of the answer was reserved, decoded and encoded. Only the encoded one is left.
 	b.releaseAbove(rc, int64(bytesOf(parts)))
 	return parts, func() { release(); b.releaseAbove(rc, 0) }, nil
+}
+
+// renewPolicy gives a request the present policy before its handler runs. The request may have
+// waited behind earlier ones for any time. An error closes the connection, as in stage one.
+func (c *call) renewPolicy(ctx context.Context) error {
+	b, rc := c.rc.conn.b, &c.rc
+	if rc.who.user != "" || enforced(b.policy()) {
+		if err := b.awaitCurrent(ctx); err != nil {
+			return err
+		}
+	}
+	if b.loggedOut(rc) {
+		return fmt.Errorf("%w: the user %q was deleted", errLogin, rc.who.user)
+	}
+	rc.policy = b.policy()
+	return nil
 }
 
 func bytesOf(parts []payload.Part) (n int) {
