@@ -26,6 +26,9 @@ func TestCheckpointCarriesTheMembersOfItsIndex(t *testing.T) {
 	if !done {
 		t.Fatal("the change does not end")
 	}
+	if ids := r.MemberIDs(); len(ids) != 4 || ids[3] != 99 {
+		t.Errorf("the published members: %v", ids)
+	}
 	r.Checkpoint(before.index, before.term, before.data)
 	c.settle()
 	cp := c.nodes[l].log.Group(testGroup).Checkpoint()

@@ -48,6 +48,7 @@ type cluster struct {
 	drop         func(env transport.Envelope) (copies int) // nil: one of each
 	founders     []uint64                                  // replicas that initialised the Raft group; nil: all
 	throttleable bool                                      // the Raft group commits without the replica that catches up
+	unlisted     *node                                     // a member that the others' metadata lack
 }
 
 type proposedEntry struct {
@@ -270,11 +271,20 @@ func (r replicaOf) Placed(uint64) extent.Place { return extent.Place{} }
 
 func (r replicaOf) Peers() (out []multiraft.Peer) {
 	for _, nd := range r.nd.c.nodes {
-		if nd != r.nd {
+		if nd != r.nd && nd != r.nd.c.unlisted {
 			out = append(out, r.nd.c.peer(r.nd.id, nd.id))
 		}
 	}
 	return out
+}
+
+func (r replicaOf) ID() uint64 { return uint64(100 + r.nd.id) }
+
+func (r replicaOf) MemberIDs() (ids []uint64) {
+	for _, nd := range r.nd.c.nodes {
+		ids = append(ids, replicaOf{nd}.ID())
+	}
+	return ids
 }
 
 func (r replicaOf) CheckpointSynced(index, term uint64, state []byte, done func(error)) {

@@ -33,6 +33,8 @@ func (idleReplica) Status() multiraft.Status                             { retur
 func (idleReplica) SetUnfit(bool)                                        {}
 func (idleReplica) Placed(uint64) extent.Place                           { return extent.Place{} }
 func (idleReplica) Peers() []multiraft.Peer                              { return nil }
+func (idleReplica) ID() uint64                                           { return 0 }
+func (idleReplica) MemberIDs() []uint64                                  { return nil }
 func (idleReplica) CheckpointSynced(uint64, uint64, []byte, func(error)) {}
 
 // idleManager returns a manager with n partitions that hold a few records each, lead, and do

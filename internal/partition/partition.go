@@ -34,6 +34,10 @@ type Replica interface {
 	SetUnfit(unfit bool)
 	// Peers returns the Raft group's other replicas.
 	Peers() []multiraft.Peer
+	// ID returns this replica's id.
+	ID() uint64
+	// MemberIDs returns the replicas in Raft's own configuration. Peers follows the metadata.
+	MemberIDs() []uint64
 	// Placed returns where the write-ahead log has the data of an entry in an extent; see
 	// wal.Group.
 	Placed(index uint64) extent.Place

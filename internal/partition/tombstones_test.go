@@ -76,3 +76,42 @@ func TestARemovedReplicaHoldsUpNoTombstone(t *testing.T) {
 		}
 	}
 }
+
+// A replica has joined under an earlier leader, and has fetched a record. The present leader's
+// metadata image is from before that. The record's tombstone must wait for this replica too.
+func TestATombstoneWaitsForAMemberThatTheMetadataLack(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	c.write("gone", []byte("old"))
+	c.flow()
+	joined := c.nodes[2]
+	c.unlisted = joined
+	c.elect(1, false)
+	c.write("gone", nil)
+	for range 60 {
+		c.write("k", make([]byte, 100))
+	}
+	c.nodes[0].apply()
+	c.advance(10 * time.Second)
+	c.cleanedByAll()
+	c.cleanedByAll()
+
+	c.unlisted = nil
+	snap, r := c.stage(2, 1)
+	c.fetched(r)
+	if err := joined.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	for range 60 { // they seal the segment that has got the tombstone
+		c.write("k", make([]byte, 100))
+	}
+	c.flow()
+	c.advance(10 * time.Second)
+	c.cleanedByAll()
+	c.cleanedByAll()
+	for _, nd := range c.nodes {
+		if nd.has("gone=old") || nd.has("gone=") {
+			t.Errorf("node %d has the deleted record: %v, its tombstone: %v", nd.id, nd.has("gone=old"), nd.has("gone="))
+		}
+	}
+}

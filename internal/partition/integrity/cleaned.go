@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -67,13 +68,19 @@ func (c *Cleaned) wanted() {
 }
 
 // peers returns the other replicas. ok is false if one of them is on a node of an older release,
-// which can't answer. Tombstones then stay until that node is upgraded.
+// which can't answer. Tombstones then stay until that node is upgraded. ok is also false while this
+// node's metadata lack a member of the Raft group, which may hold deleted records.
 func (c *Cleaned) peers() (all []multiraft.Peer, ok bool) {
 	r := c.cfg.Partition.Raft()
 	if r == nil {
 		return nil, false
 	}
 	all = r.Peers()
+	for _, id := range r.MemberIDs() {
+		if id != r.ID() && !slices.ContainsFunc(all, func(x multiraft.Peer) bool { return x.Replica == id }) {
+			return nil, false
+		}
+	}
 	for _, peer := range all {
 		if known := c.cfg.Node.PeerVersion; known != nil {
 			if v := known(peer.Node); v != 0 && v < transport.CleanedVersion {

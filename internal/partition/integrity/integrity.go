@@ -56,6 +56,10 @@ type Partition interface {
 type Replica interface {
 	Status() multiraft.Status
 	Peers() []multiraft.Peer
+	// ID returns this replica's id.
+	ID() uint64
+	// MemberIDs returns the replicas in Raft's own configuration. Peers follows the metadata.
+	MemberIDs() []uint64
 	// SetUnfit keeps the replica out of the leadership, or lets it back.
 	SetUnfit(unfit bool)
 }
