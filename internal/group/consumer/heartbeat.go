@@ -240,6 +240,9 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	m := *old
 	m.ClientID, m.ClientHost, m.Classic = hb.ClientID, hb.ClientHost, hb.Classic
+	if hb.Epoch == 0 { // A join has all fields that the client uses.
+		m.Topics, m.Regex, m.Assignor, m.Rack = nil, "", nil, nil
+	}
 	if hb.Instance != nil {
 		m.Instance = hb.Instance
 	}

@@ -418,3 +418,31 @@ func TestRegularExpressionsAreBounded(t *testing.T) {
 		w.ok(with(fmt.Sprint("m", i), good))
 	}
 }
+
+// A join leaves out the fields that the client does not use. A restarted static member must not get
+// them from its old incarnation: it would be assigned partitions that it does not subscribe to.
+func TestAJoinInheritsNoSubscription(t *testing.T) {
+	byName, byRegex := joinOf("", "t1"), joinOf("")
+	expression, assignor, rack := "t2", Range, "rack"
+	byRegex.Topics, byRegex.Regex, byRegex.Assignor, byRegex.Rack = nil, &expression, &assignor, &rack
+	for name, c := range map[string]struct {
+		before, after Heartbeat
+		want          Assignment
+	}{
+		"from a regex to names": {*byRegex, *byName, parts(1, 0)},
+		"from names to a regex": {*byName, *byRegex, parts(2, 0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, topic(1, 1), topic(2, 1))
+			c.before.Member, c.after.Member = "a", "restarted"
+			w.ok(static(&c.before, "i"))
+			w.ok(static(&Heartbeat{Version: 1, Group: "g", Member: "a", Epoch: -2}, "i"))
+			if a := w.ok(static(&c.after, "i")); !a.Assignment.Equal(c.want) {
+				t.Errorf("it is assigned %v, want %v", a.Assignment, c.want)
+			}
+			if m := w.g.Member("restarted"); m.Assignor != c.after.Assignor || m.Rack != c.after.Rack {
+				t.Errorf("it has the assignor or rack of its old incarnation: %+v", m)
+			}
+		})
+	}
+}
