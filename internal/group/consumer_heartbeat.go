@@ -15,6 +15,7 @@ type session struct {
 	timer     coord.Timer       // due at deadline or before
 	rebalance coord.Timer       // due when the member's rebalance timeout has passed
 	wait      wait              // the step that the member must take before rebalance is due
+	waitEnd   time.Duration     // when the time for that step ends
 	since     *consumer.Current // the member's assignment when rebalance was set
 }
 
@@ -159,7 +160,8 @@ func (s *shard) renewConsumerSession(g *group, id string) {
 func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
 	st := g.consumer.state
 	se.wait, se.since = w, st.Current(se.id)
-	s.SetTimer(&se.rebalance, s.coordinator.Now()+time.Duration(st.Member(se.id).RebalanceTimeout)*time.Millisecond)
+	se.waitEnd = s.coordinator.Now() + time.Duration(st.Member(se.id).RebalanceTimeout)*time.Millisecond
+	s.SetTimer(&se.rebalance, se.waitEnd)
 }
 
 // checkConsumerTimer is called when a timer of a member is due. It removes the member if its
@@ -219,6 +221,9 @@ func (s *shard) overdue(g *group, se *session, t *coord.Timer) bool {
 		}
 		s.log.Info("a member's session has ended", "group", g.id, "member", se.id, "epoch", cur.Epoch)
 		return true
+	}
+	if !t.IsSet() || se.waitEnd > s.coordinator.Now() {
+		return false // The member has taken its step, and may have time for the next one.
 	}
 	if hasRevoked := cur != se.since; se.wait == waitRevoke && hasRevoked {
 		s.StopTimer(t)

@@ -126,3 +126,64 @@ func TestAnOffsetThatWasLoadedOnceBelongsToItsTopic(t *testing.T) {
 	w.move(0)
 	w.is("in a new topic with the name", 0, "none", "none")
 }
+
+// A member takes its step of a rebalance in time, and its request waits for a write until its
+// rebalance timeout has passed. The member must keep the partitions that it gets in the answer.
+func TestAStepThatWaitsForAWriteKeepsItsMember(t *testing.T) {
+	start := func(t *testing.T) (*world, ConsumerAnswer) {
+		w, _ := newConsumerWorld(t, 1, map[string]int{"t": 6})
+		return w, w.consume(joining("a", "t")).ok()
+	}
+	// slowly sends requests one second before a timeout, and ends their writes one second after it.
+	slowly := func(w *world, timeout time.Duration, send func()) {
+		w.clock.Advance(timeout - time.Second)
+		w.log.hold = true
+		send()
+		w.clock.Advance(2 * time.Second)
+		w.log.release(nil)
+	}
+	join := func(w *world, id string) *call[JoinResult] {
+		req := subscribes(id, nil, "t")
+		req.RebalanceTimeout = 5000
+		return w.join(req)
+	}
+	sync := func(w *world, j JoinResult) *call[SyncResult] {
+		return w.sync(SyncRequest{Group: "g", Generation: j.Generation, Member: j.Member})
+	}
+	t.Run("sync", func(t *testing.T) {
+		w, a := start(t)
+		j := join(w, "").ok()
+		slowly(w, 5*time.Second, func() {
+			w.consume(staying("a", a))
+			sync(w, j).waits()
+		})
+		if err := w.beat(j.Member, j.Generation); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Run("join", func(t *testing.T) {
+		w, a := start(t)
+		j := join(w, "").ok()
+		w.consume(joining("b", "t")).ok()
+		sync(w, j).is(ErrRebalanceInProgress)
+		var again *call[JoinResult]
+		slowly(w, 5*time.Second, func() {
+			w.consume(staying("a", a))
+			again = join(w, j.Member)
+			again.waits()
+		})
+		sync(w, again.ok()).ok()
+	})
+	t.Run("further partitions to give up", func(t *testing.T) {
+		w, a := start(t)
+		w.consume(joining("b", "t")).ok()
+		a = w.consume(staying("a", a)).ok()
+		var gives *call[ConsumerAnswer]
+		slowly(w, 10*time.Second, func() {
+			w.consume(joining("c", "t"))
+			gives = w.consume(staying("a", a))
+			gives.waits()
+		})
+		w.consume(staying("a", gives.ok())).ok()
+	})
+}
