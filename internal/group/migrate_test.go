@@ -639,3 +639,29 @@ func TestRequestsThatWaitForAnUpgradeThatFailsBeginAnew(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+// In a consumer group each classic member is told its own first protocol, and names it in its sync.
+// A downgrade chooses one for all. ErrInconsistentProtocol would end the other applications.
+func TestASyncAfterADowngradeMayNameAnotherProtocol(t *testing.T) {
+	for _, upgradedAgain := range []bool{false, true} {
+		t.Run(fmt.Sprint("upgraded again ", upgradedAgain), func(t *testing.T) {
+			w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+			w.consume(joining("a", "t")).ok()
+			var joined []JoinResult
+			for _, names := range [][2]string{{"range", "sticky"}, {"sticky", "range"}} {
+				req := subscribes("", nil, "t")
+				meta := req.Protocols[0].Metadata
+				req.Protocols = []Protocol{{names[0], meta}, {names[1], meta}}
+				joined = append(joined, w.join(req).ok())
+			}
+			w.consume(leaving("a")).ok()
+			if upgradedAgain {
+				w.consume(joining("b", "t")).ok()
+			}
+			for _, j := range joined {
+				req := SyncRequest{Group: "g", Generation: j.Generation, Member: j.Member, Protocol: &j.Protocol}
+				w.sync(req).is(ErrRebalanceInProgress)
+			}
+		})
+	}
+}

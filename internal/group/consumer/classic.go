@@ -153,10 +153,10 @@ func (g *Group) SyncClassic(env *Env, id string, instance *string, generation in
 		return nil, ErrUnknownMember
 	case generation != c.Epoch:
 		return nil, fmt.Errorf("%w: it is %d, the member has %d", ErrIllegalGeneration, c.Epoch, generation)
-	case protocolType != nil && *protocolType != "consumer", protocol != nil && *protocol != m.Classic.Protocols[0].Name:
-		return nil, ErrInconsistentProtocol
 	case g.epoch > c.Epoch && c.State != Unrevoked:
 		return nil, ErrRebalanceInProgress
+	case protocolType != nil && *protocolType != "consumer", protocol != nil && *protocol != m.Classic.Protocols[0].Name:
+		return nil, ErrInconsistentProtocol
 	}
 	return encodeClassic(c.Assigned, env.Topics, m.Classic.Protocols[0].Metadata), nil
 }
