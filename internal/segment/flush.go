@@ -102,6 +102,7 @@ func (l *Log) Writeback(unread bool) {
 	_ = f.StartWriteback(from, n)
 	if unread {
 		vfs.DropCache(f, 0, from)
+		s.checked.forget() // the kernel's read-ahead may bring the bytes back before a fetch misses them
 	}
 }
 
