@@ -40,6 +40,7 @@ func handleAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r km
 		for _, c := range in.Configs {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: c.Name, Value: c.Value})
 		}
+		// The controller adds the policy too, unless its leader runs an earlier release.
 		internal := a.kind == kmsg.ConfigResourceTypeTopic && metadata.IsInternal(a.name)
 		if internal && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == "cleanup.policy" }) {
 			compact := "compact" // Retention would delete state that a coordinator needs.
