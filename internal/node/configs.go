@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -47,13 +48,16 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 	return config.Layers{Broker: img.BrokerConfigs[cfg.ID()], Cluster: img.BrokerConfigs[-1], Static: static}
 }
 
-// topic returns a topic's current configuration, or the defaults if there is no such topic. It has
-// no retention while the image is outdated, because an operator may have raised the limits since.
+// topic returns a topic's current configuration, or the defaults if there is no such topic. While
+// the image is outdated, the configuration gives up no records and no producers. An operator may
+// have changed these configs since.
 func (c *configs) topic(name string) partition.TopicConfig {
 	outdated := c.outdated.Load() // before the image is read
 	v := c.inImage(name)
 	if outdated {
 		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1
+		v.UncleanElections, v.SyncWithin = false, 0
+		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
 	}
 	return v
 }

@@ -8,11 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // startCaching starts a cluster with the topic t, which has write.caching.
@@ -146,4 +149,76 @@ func TestRandomPowerCutsOfAllLoseOnlyTheLastCachedRecords(t *testing.T) {
 	if lost == 0 {
 		t.Error("no record was lost: nothing was cached")
 	}
+}
+
+// setConfig sets a config of the topic t.
+func (s trial) setConfig(name, value string) {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.SetVersion(1)
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
+	}}
+	s.asClient(func(c *clients.Client) {
+		for ; ; c.Sleep(50 * ms) {
+			k := c.AnyNode()
+			if k == nil {
+				continue
+			}
+			resp, err := k.Ask(req, nil)
+			if k.Close(); err == nil && resp.(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode == 0 {
+				return
+			}
+		}
+	})
+}
+
+// An operator has turned unclean elections off again. Two replicas of three then lose cached
+// records, and start while the metadata have no leader. Their saved metadata lack the last change,
+// because its commit index was never written. They must wait for the third replica.
+func TestNoUncleanElectionByOldConfigs(t *testing.T) {
+	s := trial{t: t, Script: newScript(5, 1, func(s *settings) { s.metaEntries, s.extent = 1000, math.MaxInt64 })}
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	s.must(s.Run(time.Second))
+	s.must(s.Topic("t", 1, 3, "", 3, 1, 2))
+	s.must(s.Transfer("t", 3))
+	s.setConfig("write.caching", "true")
+	s.setConfig("flush.ms", "1000")
+	s.setConfig("unclean.leader.election.enable", "true")
+	s.setConfig("unclean.leader.election.enable", "false")
+	s.must(s.Run(time.Second))
+	acked := 0
+	s.w.NewClient(func(c *clients.Client) {
+		k := c.Dial(3)
+		defer k.Close()
+		for write(k, "t", s.batch(int32(acked), "v")) == fmt.Sprint("offset ", acked) {
+			acked++
+		}
+	})
+	s.must(s.Run(300 * ms))
+	for _, n := range s.w.Nodes[:2] {
+		n.PowerCutWith(vfs.LoseUnsynced())
+	}
+	s.must(s.Run(2 * time.Second)) // Node 3 syncs.
+	for _, n := range s.w.Nodes[2:] {
+		n.PowerCutWith(vfs.LoseUnsynced())
+	}
+	s.must(s.Start(1))
+	s.must(s.Start(2))
+	s.must(s.Run(10 * time.Second))
+	if node, _, ok := s.leads("t"); ok {
+		t.Fatalf("node %d leads with %d of %d records", node, s.replica(s.w.Nodes[node-1], "t").HighWatermark(), acked)
+	}
+
+	// The operator may still allow the election, once the metadata have a leader.
+	s.must(s.Start(4))
+	s.must(s.Run(5 * time.Second))
+	if node, _, ok := s.leads("t"); ok {
+		t.Fatalf("node %d leads without node 3", node)
+	}
+	s.w.Model.Rules.Forgets = true
+	s.setConfig("unclean.leader.election.enable", "true")
+	_, _, err := s.Leader("t")
+	s.must(err)
 }
