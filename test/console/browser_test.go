@@ -279,6 +279,7 @@ func (p *tab) until(t *testing.T, condition string) {
 // keys types a text, and then presses keys such as Tab, Enter and Escape.
 func (p *tab) keys(t *testing.T, text string, then ...string) {
 	t.Helper()
+	p.until(t, `document.readyState === "complete"`) // a page shows its text before its script listens
 	if text != "" {
 		p.must(t, p.call(p.session, "Input.insertText", obj{"text": text}, nil))
 	}
