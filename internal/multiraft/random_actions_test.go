@@ -215,7 +215,7 @@ func (m *mayhem) stage(id int32) {
 	}
 }
 
-// rest has nobody offer anything for a while, so that the group may fall asleep.
+// rest pauses the proposals for a while, so that the group may fall asleep.
 func (m *mayhem) rest(ids []int32) {
 	for range 14 + m.rnd.IntN(20) {
 		for _, id := range ids {
