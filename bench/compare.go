@@ -35,10 +35,6 @@ type comparison struct {
 	all     map[string]results
 }
 
-// warmUpMix lists the rows that systems run before they are measured: their code has to be
-// compiled, and their files to be there.
-var warmUpMix = []string{"produce", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
-
 // run measures, and writes the table to standard output, also if it is interrupted or fails.
 // Progress goes to standard error.
 func (c *comparison) run(ctx context.Context, bin string, serverFlags []string) (err error) {
@@ -108,6 +104,9 @@ func (c *comparison) estimate() time.Duration {
 	if c.warms() {
 		for _, s := range c.systems {
 			total += c.warmUpOf(s)
+			if c.settles(s) {
+				total += c.warmUp
+			}
 		}
 	}
 	for _, r := range c.rows {
@@ -178,6 +177,9 @@ func (c *comparison) measure(ctx context.Context) error {
 	if c.warms() {
 		for _, s := range c.systems {
 			if err := c.warm(ctx, s); err != nil {
+				return err
+			}
+			if err := c.settle(ctx, s); err != nil {
 				return err
 			}
 		}
@@ -264,40 +266,6 @@ func (c *comparison) columnsOf(r row) []turn {
 		}
 	}
 	return out
-}
-
-// warmUpOf returns how long a system is warmed.
-func (c *comparison) warmUpOf(s *system) time.Duration {
-	if s.column == theirs {
-		return c.warmUp
-	}
-	return c.warmUp / 6
-}
-
-// warm has a system do a mix of everything, in all of its modes, for the time that it needs.
-func (c *comparison) warm(ctx context.Context, s *system) error {
-	d := c.warmUpOf(s)
-	c.logf("warming %s for %v", s.name, d)
-	for end, i := time.Now().Add(d), 0; time.Now().Before(end); i++ {
-		rows, err := chosen(warmUpMix[i%len(warmUpMix)])
-		if err != nil {
-			return err
-		}
-		rows[0].tls = s.tls
-		turns := slices.DeleteFunc(c.columnsOf(rows[0]), func(t turn) bool { return t.system != s })
-		if len(turns) == 0 {
-			continue // not for this system
-		}
-		t := turns[i/len(warmUpMix)%len(turns)]
-		_, err = c.turn(ctx, t, rows[0], map[string]string{"duration": "4s"})
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		if err != nil {
-			c.fail(t.column, rows[0].name+" while warming up", err)
-		}
-	}
-	return nil
 }
 
 // turn runs a row on a system while all others are paused, and removes the data that it has

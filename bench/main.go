@@ -99,7 +99,7 @@ func main() {
 	flag.BoolVar(&p.tls, "tls", false, "encrypt all connections, also those between the servers; clients log in by SCRAM-SHA-512")
 	flag.BoolVar(&p.oneAddress, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
 	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
-	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures; the other systems get a sixth of it")
+	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, and then up to three times as long until its latency is steady; the other systems get a sixth of it")
 	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; a row that would take longer is skipped")
 	o.register(flag.CommandLine)
 	flag.Usage = usage
