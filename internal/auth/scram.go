@@ -136,7 +136,6 @@ type SCRAM struct {
 	nonce     func() string
 
 	user       string
-	known      bool
 	credential *Credential
 	gs2        string
 	authText   string    // the text that both sides sign, without the end of the last message
@@ -203,7 +202,7 @@ func (s *SCRAM) first(message string) ([]byte, error) {
 	}
 	users := s.users()
 	s.user, s.credential = user, users.Credential(user, s.mechanism)
-	if s.known = s.credential != nil; !s.known {
+	if s.credential == nil {
 		s.credential = users.decoy(user, s.mechanism)
 	}
 	s.gs2 = binding + "," + authzid + ","
@@ -234,7 +233,9 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 	signature := s.mechanism.mac(s.credential.StoredKey, text)
 	key := make([]byte, len(proof))
 	subtle.XORBytes(key, proof, signature)
-	if subtle.ConstantTimeCompare(s.mechanism.sum(key), s.credential.StoredKey) != 1 || !s.known {
+	// The credential may be a decoy, or may have been changed since the first message.
+	present := s.credential.same(s.users().Credential(s.user, s.mechanism))
+	if subtle.ConstantTimeCompare(s.mechanism.sum(key), s.credential.StoredKey) != 1 || !present {
 		return nil, ErrCredentials
 	}
 	return []byte("v=" + base64.StdEncoding.EncodeToString(s.mechanism.mac(s.credential.ServerKey, text))), nil

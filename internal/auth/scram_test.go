@@ -65,6 +65,21 @@ func TestSCRAMAcceptsTheRightPasswordOfARealClient(t *testing.T) {
 	}
 }
 
+// A client may take long between its two messages. The credential at the second one counts.
+func TestSCRAMRefusesAPasswordThatHasChangedMeanwhile(t *testing.T) {
+	first := usersOf(t, SCRAM256, "alice", "old")
+	for name, later := range map[string]*Users{
+		"changed": usersOf(t, SCRAM256, "alice", "new"),
+		"deleted": first.With(nil, UserChange{User: "alice", Mechanism: SCRAM256}),
+	} {
+		next := first
+		server := NewSCRAM(SCRAM256, func() (now *Users) { now, next = next, later; return now })
+		if who, err := converse(t, scram.Auth{User: "alice", Pass: "old"}.AsSha256Mechanism(), server); who != "" || !errors.Is(err, ErrCredentials) {
+			t.Errorf("%s: %q, %v", name, who, err)
+		}
+	}
+}
+
 func TestUnknownUsersGetTheSameSaltEachTime(t *testing.T) {
 	users := usersOf(t, SCRAM256, "alice", "x")
 	salt := func(u *Users, name string) string {

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/hkdf"
 	"crypto/sha256"
@@ -40,6 +41,11 @@ func (c *Credential) Valid(m Mechanism) error {
 	return nil
 }
 
+// same says whether two credentials exist and check the same password with the same salt.
+func (c *Credential) same(o *Credential) bool {
+	return c != nil && o != nil && bytes.Equal(c.StoredKey, o.StoredKey)
+}
+
 const (
 	maxSalt = 1 << 10
 	maxUser = maxPrincipal - len("User:")
@@ -63,9 +69,48 @@ func CheckUserName(name string) error {
 type Users struct {
 	// Secret makes the salts for unknown users. All nodes must make the same ones.
 	Secret []byte
-	by     cow.Map[string, map[Mechanism]*Credential]
+	by     cow.Map[string, userEntry]
 	forms  map[form]int // how many credentials look like this
 	ended  []EndedLogin // by Ends and ID
+}
+
+type userEntry struct {
+	account     *Account
+	credentials map[Mechanism]*Credential
+}
+
+// Account identifies a user from its creation to its deletion, whatever its passwords are. A later
+// user with the same name has another Account. Accounts are compared as pointers. They exist in a
+// node's memory only, like the connections that refer to them.
+type Account struct {
+	_ byte // pointers to values without a size may be equal
+}
+
+// Account returns the account of a user, nil if there is no such user.
+func (u *Users) Account(name string) *Account {
+	if u == nil {
+		return nil
+	}
+	return u.by.At(name).account
+}
+
+// Succeeding returns u with the accounts of earlier users, if the changes between the two sets are
+// unknown. A user keeps its account if it has kept a credential. Any other user may have been
+// deleted and created again.
+func (u *Users) Succeeding(earlier *Users) *Users {
+	if u == nil || earlier == nil {
+		return u
+	}
+	next, by := *u, u.by.Edit()
+	for name, now := range u.by.All() {
+		for m, c := range now.credentials {
+			if c.same(earlier.Credential(name, m)) {
+				by.Put(name, userEntry{earlier.Account(name), now.credentials})
+			}
+		}
+	}
+	next.by = by.Map()
+	return &next
 }
 
 // EndedLogin is a login to the console that was ended before its time. It is remembered until Ends,
@@ -131,10 +176,7 @@ func (u *Users) Names() []string {
 // Has says whether there is a user of that name.
 func (u *Users) Has(name string) bool { return u != nil && u.of(name) != nil }
 
-func (u *Users) of(name string) map[Mechanism]*Credential {
-	mine, _ := u.by.Get(name)
-	return mine
-}
+func (u *Users) of(name string) map[Mechanism]*Credential { return u.by.At(name).credentials }
 
 // Credential returns a user's credential for a mechanism, or nil.
 func (u *Users) Credential(name string, m Mechanism) *Credential {
@@ -164,10 +206,10 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 	}
 	by := next.by.Edit()
 	for _, c := range changes {
-		mine, _ := by.Get(c.User)
-		mine = maps.Clone(mine)
-		if mine == nil {
-			mine = map[Mechanism]*Credential{}
+		was := by.At(c.User)
+		account, mine := was.account, maps.Clone(was.credentials)
+		if account == nil {
+			account, mine = new(Account), map[Mechanism]*Credential{}
 		}
 		if old := mine[c.Mechanism]; old != nil {
 			if f := formOf(c.Mechanism, old); next.forms[f] > 1 {
@@ -183,7 +225,7 @@ func (u *Users) With(secret []byte, changes ...UserChange) *Users {
 			delete(mine, c.Mechanism)
 		}
 		if len(mine) > 0 {
-			by.Put(c.User, mine)
+			by.Put(c.User, userEntry{account, mine})
 		} else {
 			by.Delete(c.User)
 		}
@@ -221,14 +263,14 @@ func (u *Users) decoy(name string, m Mechanism) *Credential {
 	if u != nil {
 		secret = u.Secret
 	}
-	bytes := func(purpose string, n int) []byte {
+	derive := func(purpose string, n int) []byte {
 		out, _ := hkdf.Key(sha256.New, secret, nil, purpose+m.String()+" "+name, n) // fails for more than 8 KiB
 		return out
 	}
 	if u != nil {
-		as = u.someForm(as, binary.BigEndian.Uint64(bytes("form ", 8)))
+		as = u.someForm(as, binary.BigEndian.Uint64(derive("form ", 8)))
 	}
-	salt := bytes("salt ", max(as.salt, (kafkaSaltBits+7)/8))
+	salt := derive("salt ", max(as.salt, (kafkaSaltBits+7)/8))
 	if as.salt == 0 {
 		number := new(big.Int).SetBytes(salt)
 		salt = []byte(number.Rsh(number, uint(len(salt)*8-kafkaSaltBits)).Text(36))

@@ -43,6 +43,9 @@ type caller struct {
 
 	// user is the cluster's user whose password the client has shown, empty if it has shown none.
 	user string
+	// account is the account of that user. It is nil if the console names a user that this node did
+	// not know yet: such a caller makes one request.
+	account *auth.Account
 
 	mu     sync.Mutex
 	policy *auth.Policy // by which the answers below were decided
@@ -53,6 +56,16 @@ type caller struct {
 func newCaller(p auth.Principal, host string) *caller {
 	addr, _ := netip.ParseAddr(host)
 	return &caller{principal: p, host: addr.Unmap().WithZone("")}
+}
+
+// deleted says whether the caller has logged in as a user that is not among users. A later user
+// with the same name does not count.
+func (c *caller) deleted(users *auth.Users) bool {
+	if c.user == "" {
+		return false
+	}
+	now := users.Account(c.user)
+	return now == nil || c.account != nil && now != c.account
 }
 
 type resource struct {
@@ -213,7 +226,7 @@ func (b *Broker) topicsSeenBy(rc *RequestContext) func(topic string) bool {
 
 // loggedOut says whether the client has logged in as a user that was deleted since.
 func (b *Broker) loggedOut(rc *RequestContext) bool {
-	return rc.who != nil && rc.who.user != "" && !b.cfg.Cluster.Image().Users.Has(rc.who.user)
+	return rc.who != nil && rc.who.deleted(b.cfg.Cluster.Image().Users)
 }
 
 // mayCluster returns the error for a client that may not do something to the cluster, or nil.

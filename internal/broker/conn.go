@@ -36,7 +36,6 @@ type conn struct {
 	// to do so again, zero for never.
 	user, mechanism string
 	since, expires  time.Time
-	users           *auth.Users // in which user was last seen
 	again           *loginState // nil unless the client is logging in again
 	refused         error       // why the client, which has been answered, may make no further request
 
@@ -70,7 +69,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	c.who = newCaller(auth.Anonymous, c.host())
 	if client.User != "" {
 		c.user, c.who = client.User, newCaller(auth.User(client.User), c.host())
-		c.who.user = client.User
+		c.who.user, c.who.account = client.User, b.cfg.Cluster.Image().Users.Account(client.User)
 	}
 	if client.Certificate != "" {
 		c.who.principal = auth.User(client.Certificate)

@@ -50,7 +50,8 @@ type loginState struct {
 	bare      bool   // tokens come without a request around them
 	claimed   string // the name that the client claims; empty if it has sent none
 	scram     *auth.SCRAM
-	badToken  bool // the client has been told that its token is refused
+	users     *auth.Users // against which the password was last checked
+	badToken  bool        // the client has been told that its token is refused
 }
 
 // errLogin matches every error that ends a login.
@@ -138,7 +139,10 @@ func (l *loginState) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandsh
 	}
 	l.mechanism, l.bare = req.Mechanism, req.Version == 0
 	if m := auth.ParseMechanism(req.Mechanism); m != 0 {
-		l.scram = auth.NewSCRAM(m, func() *auth.Users { return l.c.b.cfg.Cluster.Image().Users })
+		l.scram = auth.NewSCRAM(m, func() *auth.Users {
+			l.users = l.c.b.cfg.Cluster.Image().Users
+			return l.users
+		})
 	}
 	return resp, nil
 }
@@ -177,10 +181,10 @@ func (l *loginState) step(ctx context.Context, token []byte) (answer []byte, in 
 		answer, user, expires, err = l.bearer(ctx, token)
 	default:
 		l.claimed = auth.PlainUser(token)
-		user, err = b.checkPlain(ctx, token)
+		user, err = l.checkPlain(ctx, token)
 	}
 	if err == nil && user != "" {
-		err = l.c.loggedIn(user, l.mechanism, expires)
+		err = l.c.loggedIn(user, l.users.Account(user), l.mechanism, expires)
 	}
 	if err != nil {
 		_ = clock.Sleep(ctx, b.cfg.Clock, loginDelay-b.cfg.Clock.Now().Sub(began))
@@ -245,8 +249,8 @@ func (l *loginState) bearer(ctx context.Context, message []byte) (answer []byte,
 var errBadToken = errors.New("the token was refused")
 
 // loggedIn makes a user the one whose requests these are. A client that logs in again must be the
-// same user. expires is zero for credentials that do not expire.
-func (c *conn) loggedIn(user, mechanism string, expires time.Time) error {
+// same user. account is nil for a token. expires is zero for credentials that do not expire.
+func (c *conn) loggedIn(user string, account *auth.Account, mechanism string, expires time.Time) error {
 	now := c.b.cfg.Clock.Now()
 	if c.user != "" && (c.user != user || c.mechanism != mechanism) {
 		return errors.New("a client that logs in again must be the same user, by the same mechanism")
@@ -263,7 +267,7 @@ func (c *conn) loggedIn(user, mechanism string, expires time.Time) error {
 	}
 	c.who = newCaller(auth.User(user), c.host())
 	if mechanism != auth.OAuthBearer {
-		c.who.user = user
+		c.who.user, c.who.account = user, account
 	}
 	return nil
 }
@@ -279,8 +283,12 @@ func (b *Broker) mechanisms(p config.Protocol) []string {
 }
 
 // checkPlain checks a token of PLAIN.
-func (b *Broker) checkPlain(ctx context.Context, token []byte) (user string, err error) {
-	err = b.inTurn(ctx, func(users *auth.Users) (err error) { user, err = auth.CheckPlain(token, users); return err })
+func (l *loginState) checkPlain(ctx context.Context, token []byte) (user string, err error) {
+	err = l.c.b.inTurn(ctx, func(users *auth.Users) (err error) {
+		l.users = users
+		user, err = auth.CheckPlain(token, users)
+		return err
+	})
 	return user, err
 }
 
@@ -334,11 +342,8 @@ func (c *conn) checkSession(ctx context.Context, key int16) error {
 }
 
 func (c *conn) sessionEnded(key int16) error {
-	if users := c.b.cfg.Cluster.Image().Users; users != c.users && c.mechanism != auth.OAuthBearer {
-		if !users.Has(c.user) {
-			return fmt.Errorf("%w: the user %q was deleted", errLogin, c.user)
-		}
-		c.users = users
+	if c.who.deleted(c.b.cfg.Cluster.Image().Users) {
+		return fmt.Errorf("%w: the user %q was deleted", errLogin, c.user)
 	}
 	if !c.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !c.b.cfg.Clock.Now().Before(c.expires) {
 		return fmt.Errorf("%w: the user %q has to log in again, and did not", errLogin, c.user)

@@ -277,6 +277,22 @@ func TestDeletedUsersLoseTheirConnections(t *testing.T) {
 	alice.closed()
 }
 
+// A connection belongs to the user that it has logged in as. It outlives that user's password, and
+// does not pass to a later user with the same name.
+func TestAUserThatIsCreatedAgainHasNoOldConnections(t *testing.T) {
+	f, login := governed(t, 1, "alice")
+	old := login("alice")
+	f.addUser("alice", "changed")
+	ask[*kmsg.MetadataResponse](old, 12, kmsg.NewPtrMetadataRequest())
+	f.editImage(func(img *metadata.Image) {
+		img.Users = img.Users.With(nil, auth.UserChange{User: "alice", Mechanism: auth.SCRAM256}, auth.UserChange{User: "alice", Mechanism: auth.SCRAM512})
+	})
+	f.addUser("alice", "x")
+	ask[*kmsg.MetadataResponse](login("alice"), 12, kmsg.NewPtrMetadataRequest())
+	old.send(12, kmsg.NewPtrMetadataRequest())
+	old.closed()
+}
+
 // FuzzLogin sends frames to a node that knows a user, and must not be let in.
 func FuzzLogin(f *testing.F) {
 	handshake := kmsg.NewPtrSASLHandshakeRequest()

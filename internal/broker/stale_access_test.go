@@ -28,6 +28,10 @@ func TestAQueuedRequestLosesItsPermission(t *testing.T) {
 		"the user is deleted": {config.AuthorizerEnforce, func(img *metadata.Image) {
 			img.Users = img.Users.With(nil, auth.UserChange{User: "operator", Mechanism: auth.SCRAM256}, auth.UserChange{User: "operator", Mechanism: auth.SCRAM512})
 		}, false},
+		"the user is created again": {config.AuthorizerEnforce, func(img *metadata.Image) {
+			again := auth.UserChange{User: "operator", Mechanism: auth.SCRAM256, Credential: img.Users.Credential("operator", auth.SCRAM256)}
+			img.Users = img.Users.With(nil, auth.UserChange{User: "operator", Mechanism: auth.SCRAM256}, auth.UserChange{User: "operator", Mechanism: auth.SCRAM512}).With(nil, again)
+		}, false},
 	} {
 		f := newDryFleet(t, 1)
 		f.addUser("operator", "x")

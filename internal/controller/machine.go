@@ -313,6 +313,7 @@ func (s *StateMachine) Install(snap raftpb.Snapshot) error {
 	if snap.Metadata.Index < old.index || img.Index < old.img.Index {
 		return &CorruptError{What: "image", Index: snap.Metadata.Index, Reason: fmt.Sprintf("the snapshot is older than the state, which is at %d", old.index)}
 	}
+	img.Users = img.Users.Succeeding(old.img.Users)
 	s.sinceEntries.Store(0)
 	s.sinceBytes.Store(0)
 	s.size.Store(int64(len(snap.Data)))

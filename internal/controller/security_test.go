@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 func credential(password string) *auth.Credential {
@@ -64,6 +67,28 @@ func TestUsersAndACLsAreOnEveryNode(t *testing.T) {
 
 // Every node learns that somebody has logged out of the console, also from a snapshot, and forgets
 // it when the login would have ended by itself.
+// Connections refer to accounts. A snapshot does not say whether a user with new credentials was
+// deleted in between.
+func TestASnapshotKeepsTheAccountsOfUnchangedUsers(t *testing.T) {
+	img := metadata.Empty()
+	img.Index, img.Users = 1, img.Users.With([]byte("secret"), user("kept", credential("a")), user("again", credential("b")))
+	m := newMachine(t, MachineConfig{}, img)
+	before := m.Image().Users
+	img.Index, img.Users = 2, img.Users.With(nil, user("again", nil), user("again", credential("c")))
+	data, err := EncodeImage(img)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Install(raftpb.Snapshot{Data: data, Metadata: raftpb.SnapshotMetadata{Index: 2, Term: 1}}); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]bool{"kept": true, "again": false} {
+		if now := m.Image().Users.Account(name); now == nil || (now == before.Account(name)) != want {
+			t.Errorf("%s has the account %p, and had %p", name, now, before.Account(name))
+		}
+	}
+}
+
 func TestEndedLoginsAreOnEveryNodeUntilTheirTime(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	ctx := testContext(t)
