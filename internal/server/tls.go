@@ -91,12 +91,12 @@ func (c *conn) describe() (auth.Connection, error) {
 		return out, nil
 	}
 	if shown := c.tls.ConnectionState().PeerCertificates; len(shown) > 0 {
+		c.shown.Store(shown[0]) // first, so that CheckCertificates can't miss an accepted one
 		name, err := l.ClientName(shown[0])
 		if err != nil {
 			return out, c.refuse(err)
 		}
 		out.Certificate = name
-		c.shown.Store(shown[0])
 	}
 	return out, nil
 }

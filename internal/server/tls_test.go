@@ -176,6 +176,26 @@ func TestRefusedCertificates(t *testing.T) {
 }
 
 // A certificate that was replaced is used by the next connection. Those that are open go on.
+// The node learns of a revocation just after it has accepted the certificate of a new connection.
+func TestACertificateIsRevokedWhileItsClientConnects(t *testing.T) {
+	ca := certstest.New(t, "ca")
+	var server atomic.Pointer[Server]
+	var revoked atomic.Bool
+	s, _, _ := startTLS(t, ca.Dir(1), certs.Required, newEcho(), func(c *Config) {
+		c.Listeners[0].ClientName = func(*x509.Certificate) (string, error) {
+			if revoked.Swap(true) {
+				return "", errors.New("revoked")
+			}
+			server.Load().CheckCertificates()
+			return "alice", nil
+		}
+	})
+	server.Store(s)
+	nc := dialTLS(t, s, ca.ClientConfig("alice", time.Hour))
+	_, _ = nc.Write(request(0, 1, nil)) // the connection may be closed already
+	closedInTime(t, nc)
+}
+
 func TestAReplacedCertificateNeedsNoRestart(t *testing.T) {
 	ca, next := certstest.New(t, "ca"), certstest.New(t, "next")
 	dir := ca.Dir(1)
