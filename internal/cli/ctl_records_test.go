@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -244,5 +245,40 @@ func TestProduceStopsWhileItWaitsForInput(t *testing.T) {
 	}
 	if err := cmd.Wait(); err == nil || !strings.Contains(errs.String(), "stopped before the end of the input") {
 		t.Errorf("%v: %s", err, &errs)
+	}
+}
+
+// A script takes exit code 0 for a complete copy, so a signal before the requested end is an error.
+// Without --count and --until-end, a signal is the usual end.
+func TestInterruptedConsumeFails(t *testing.T) {
+	single(t)
+	const records = 50_000 // more than a pipe and one poll hold
+	must(t, "", "topic", "create", "p", "-p", "1")
+	must(t, strings.Repeat("0123456789\n", records), "produce", "p")
+	for _, flag := range []string{"--until-end", fmt.Sprint("--count=", records+1), "--from=start"} {
+		var errs bytes.Buffer
+		cmd := exec.CommandContext(t.Context(), bins.chronik, "consume", "p", flag, "--timeout", bound.String())
+		cmd.Stderr = &errs
+		out, err := cmd.StdoutPipe()
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err == nil {
+			_, err = io.ReadFull(out, make([]byte, 1))
+		}
+		if err == nil {
+			err = cmd.Process.Signal(os.Interrupt)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		rest, _ := io.ReadAll(out)
+		printed := bytes.Count(rest, []byte("\n"))
+		complete := flag == "--from=start" || flag == "--until-end" && printed == records
+		if err := cmd.Wait(); !complete && (err == nil || !strings.Contains(errs.String(), "stopped after")) {
+			t.Errorf("%s: %d records, %v: %s", flag, printed, err, &errs)
+		} else if flag == "--from=start" && err != nil {
+			t.Errorf("%s: %v: %s", flag, err, &errs)
+		}
 	}
 }

@@ -216,8 +216,11 @@ func (r *reader) loop(ctx context.Context) error {
 	outside := time.Now() // since when the consumer has not been in its group
 	for !r.finished() {
 		fetches, err := r.poll(ctx)
-		if ctx.Err() != nil {
-			return nil // Ctrl-C
+		if ctx.Err() != nil { // Ctrl-C
+			if r.c.untilEnd || r.c.count > 0 {
+				return fmt.Errorf("stopped after %d records, before the requested end", r.printed)
+			}
+			return nil
 		}
 		if err != nil {
 			return err
