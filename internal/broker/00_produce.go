@@ -211,15 +211,16 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 // redirects says whether the client is told to send a batch to another node. Otherwise this node
 // forwards the batch.
 //
-// A client is redirected if it has had the time to learn of the leader by itself. There is one
-// exception: a client that pipelines batches without sequences would send the refused batch again
-// after later ones. Its batches are forwarded until it looks up the leader.
+// A client is redirected if it has had the time to learn of the leader by itself. There are two
+// exceptions, in which its batches are forwarded until it looks up the leader:
+//   - A client with acks=0 would not send the refused batch again.
+//   - A client that pipelines batches without sequences would send it again after later ones.
 func (c *produceCall) redirects(s *produceSlot) bool {
 	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.b.cfg.Cluster.NodeID()
-	if !ledElsewhere || c.rc.Mode.OneAddress || !c.b.leaderChanges.Old(s.part.Group, s.to.Epoch) {
+	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 || !c.b.leaderChanges.Old(s.part.Group, s.to.Epoch) {
 		return false
 	}
-	return s.sequence.Producer >= 0 || !c.routes().Pipelined()
+	return s.sequence.Producer >= 0 || c.routes().Redirect(s.part.Group, s.to)
 }
 
 // takeTurn puts a batch on its route, to the current leader. It returns false if the batch must
@@ -455,6 +456,9 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.leaveRoutes()
 	if c.req.Acks != 0 {
 		return c.response(), nil
+	}
+	if c.early { // This connection now waits for the quota. A new one would be refused again.
+		return nil, nil
 	}
 	for i := range c.slots {
 		if o := &c.slots[i].outcome; o.Err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -290,5 +291,52 @@ func TestErrorsThatClientsRetryBreakTheRoute(t *testing.T) {
 		if got := breaksRoute(c.err); got != want {
 			t.Errorf("%v (%s): %t", c.err, c.code.Message, got)
 		}
+	}
+}
+
+// A client without sequences has sent one batch at a time, and now sends three at once. The first
+// is redirected, and the second shows that the client pipelines. The third is read after both are
+// answered. If it were forwarded, it would overtake their retries.
+func TestNoBatchIsForwardedBehindARedirectedOne(t *testing.T) {
+	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+	f := newDryFleet(t, 2, func(_ int32, c *Config) { c.Clock = clk })
+	topic := f.topic("t", 1, 2)
+	d := f.part("t", 0)
+	_, begin, _, _ := f.nodes[1].b.Connect(auth.Connection{Listener: "PLAINTEXT"})
+	inFlight := func(batches int) {
+		var finishes []finishFunc
+		for range batches {
+			req := produceReq(topic, 0, batch(t, "a", 1), -1)
+			req.SetVersion(8)
+			finish, _, err := begin(t.Context(), 0, 8, req.AppendTo([]byte{0xff, 0xff}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			finishes = append(finishes, finish)
+		}
+		for _, finish := range finishes {
+			_, release, err := finish(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			release()
+		}
+	}
+	inFlight(1)
+	clk.Advance(time.Minute)
+	inFlight(2)
+	if d.end != 1 {
+		t.Fatalf("%d records are written before the third batch", d.end)
+	}
+	if inFlight(1); d.end != 1 {
+		t.Error("the third batch is written before the two that were refused")
+	}
+	// After the next change of leader the client is known to pipeline.
+	f.lead(d, 2, 9)
+	before := d.end
+	inFlight(1)
+	clk.Advance(time.Minute)
+	if inFlight(1); d.end != before+2 {
+		t.Errorf("%d of 2 batches are forwarded to the next leader", d.end-before)
 	}
 }

@@ -81,8 +81,12 @@ func (c *conn) serve() {
 	}
 	if err != nil {
 		c.ended(err)
-		// The client will not read the answers of requests that wait.
-		c.cancel()
+		// The client will not read the answers of requests that wait. If it has ended the
+		// connection itself, requests that need no answer go on.
+		c.unanswered()
+		if _, cut := errors.AsType[*cutError](err); cut {
+			c.cancel()
+		}
 	}
 	c.writer.Wait()
 	c.cancel()

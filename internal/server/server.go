@@ -52,6 +52,7 @@ type Finish = func(ctx context.Context) (parts []payload.Part, release func(), e
 // the connection is not read, and its earlier requests are finished. rest is the data after the
 // correlation id in the frame, and belongs to the handler. quick says that Finish will not wait.
 // Then it may be called on the reader goroutine, which can't notice a disconnect during the call.
+// ctx outlasts the client's end of the connection, so that records with acks=0 are still written.
 //
 // An error closes the connection. It counts as a bad request, unless it wraps an error with a
 // method that returns true: Overloaded() bool says that the request was valid, and there was no

@@ -34,6 +34,8 @@ type Routes struct {
 	gaps   map[gapKey]gap
 	// pipelined: a batch came while another was in flight to its partition.
 	pipelined bool
+	// redirected has the leader that the client was last sent to, by Raft group.
+	redirected map[uint64]Leader
 }
 
 // route is the state of a connection's batches to one partition, while any is in flight.
@@ -174,12 +176,27 @@ func (rs *Routes) Failed(raftGroup uint64) bool {
 	return r != nil && r.failed
 }
 
-// Pipelined says whether the client has sent a batch before the last one to the same partition was
-// answered.
-func (rs *Routes) Pipelined() bool {
+// maxRedirected bounds the redirects that a connection remembers. Beyond it all are forgotten.
+const maxRedirected = 4096
+
+// Redirect says whether a batch without a sequence is refused, so that the client sends it to the
+// leader. It is not refused if the client has sent a batch before the last one to the same
+// partition was answered. But after one refusal all batches for that leader are refused, because a
+// forwarded batch would overtake the retry.
+func (rs *Routes) Redirect(raftGroup uint64, leader Leader) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return rs.pipelined
+	if told, ok := rs.redirected[raftGroup]; ok && told == leader {
+		return true
+	}
+	if rs.pipelined {
+		return false
+	}
+	if rs.redirected == nil || len(rs.redirected) >= maxRedirected {
+		rs.redirected = map[uint64]Leader{}
+	}
+	rs.redirected[raftGroup] = leader
+	return true
 }
 
 // Leave takes a batch off its route, when its answer is on its way to the client.
