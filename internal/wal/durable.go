@@ -6,6 +6,40 @@ import (
 	"io"
 )
 
+// replayDurably is replayFiles, and makes the result durable. The kernel may drop the pages that a
+// failed sync has lost at any time until they are written again, also after the replay has read
+// them. If it has done so, the replay is repeated. The files can't change any more by then.
+func replayDurably(l *Log, all []*found, anchor pos) (r *replay, end pos, keep []*found, err error) {
+	if r, end, keep, err = l.replayFiles(all, anchor); err != nil {
+		return nil, 0, nil, err
+	}
+	if err := l.makeDurable(keep, end); err != nil {
+		return nil, 0, nil, err
+	}
+	sound, err := l.makePlacedDurable(r.unsynced)
+	if sound && r.unsyncedFrom != 0 {
+		sound, err = keep[len(keep)-1].soundBlocks(r.unsyncedFrom, end.off())
+	}
+	if sound || err != nil {
+		return r, end, keep, err
+	}
+	return l.replayFiles(all, anchor)
+}
+
+// soundBlocks reads [off, stop) from the file, and says whether it consists of sound blocks.
+func (r *reader) soundBlocks(off, stop int64) (bool, error) {
+	r.drop()
+	defer r.drop()
+	for off < stop {
+		b, ok, err := r.blockAt(off, stop, false)
+		if !ok || b.anyBad {
+			return false, err
+		}
+		off = b.end()
+	}
+	return true, nil
+}
+
 // makeDurable makes everything durable that recovery has read, because a part of it may be in the
 // page cache only. A sync alone is not enough if an earlier process stopped after a failed sync:
 // the kernel then keeps the pages that it could not write, and marks them clean, so that later

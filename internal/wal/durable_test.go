@@ -67,3 +67,46 @@ func TestRestartAfterAFailedSyncDoesNotTrustThePageCache(t *testing.T) {
 		t.Fatal("no run read what its failed sync had not written")
 	}
 }
+
+// The pages that a failed sync has lost count as clean, so the kernel may drop them at any moment
+// of the next start. The write was not acknowledged: it may be gone, but it is no damage.
+func TestAStartMayLoseThePagesOfAFailedSync(t *testing.T) {
+	for _, c := range []struct {
+		file string
+		most allKept // 0: no extents
+	}{{"*.wal", 0}, {"*.wal", 100_000}, {"*.lane", 100_000}} {
+		for before, dropped := 0, true; dropped; before++ {
+			disk := vfs.NewMem(uint64(before)) // the seed decides which sectors the sync loses
+			l, _ := busyLog(t, disk, c.most)
+			l.Append(Write{Group: 1, Entries: entries(2, 5, 1, 1000), Sync: true})
+			drain(l)
+			fault := disk.Inject(vfs.Fault{Ops: vfs.OpSync, Match: c.file})
+			l.Append(Write{Group: 1, Entries: entries(6, 9, 1, 1000), Sync: true})
+			if l.Step(); fault.Fired() == 0 {
+				t.Fatalf("no sync of %s has failed", c.file)
+			}
+			disk.Kill()
+
+			ops := 0
+			dropped = false
+			disk.SetHook(func(vfs.Op, string, time.Duration) {
+				if ops++; ops == before+1 {
+					disk.DropCaches()
+					dropped = true
+				}
+			})
+			for start := range 2 {
+				l, err := Open(simOptions(disk))
+				if disk.SetHook(nil); err != nil {
+					t.Fatalf("%v, dropped after %d operations, start %d: %v", c, before, start, err)
+				}
+				g := l.Group(1)
+				if g.Damage() != nil || g.LastIndex() < 5 {
+					t.Fatalf("%v, dropped after %d operations, start %d: last entry %d, damage %+v", c, before, start, g.LastIndex(), g.Damage())
+				}
+				checkEntries(t, g, entries(2, g.LastIndex(), 1, 1000))
+				disk.CrashWith(vfs.LoseUnsynced())
+			}
+		}
+	}
+}

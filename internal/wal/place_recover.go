@@ -119,22 +119,26 @@ type unsyncedData struct {
 	at   loc
 }
 
-// makePlacedDurable is makeDurable for extents.
-func (l *Log) makePlacedDurable(data []unsyncedData) error {
+// makePlacedDurable is makeDurable for extents. It says whether all data still has its checksum.
+func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
+	all := true
 	for _, d := range data {
 		f, err := l.opt.FS.OpenReadWrite(d.name)
 		if err != nil {
-			return fmt.Errorf("wal: %w", err)
+			return false, fmt.Errorf("wal: %w", err)
 		}
 		r := reader{lim: &l.opt.Limits, f: f, name: d.name}
 		if err = r.rewrite(int64(d.at.off), int64(d.at.off)+d.at.bytes()); err == nil {
 			err = f.SyncData()
 		}
+		if err == nil && all {
+			all, err = d.at.sound(f, d.name)
+		}
 		if err = errors.Join(err, f.Close()); err != nil {
-			return fmt.Errorf("wal: fdatasync %s: %w", d.name, err)
+			return false, fmt.Errorf("wal: fdatasync %s: %w", d.name, err)
 		}
 	}
-	return nil
+	return all, nil
 }
 
 // sound says whether the data at c, in the extent f, has its checksum.
