@@ -13,6 +13,7 @@ import (
 // is no error: recovery then reads more of the log, or trusts less of it.
 type checkpoints struct {
 	point      recoveryPoint // recovery-point
+	pointData  []byte        // its bytes, if it is usable
 	pointState fileState
 
 	epochs     epochs // leader-epoch-checkpoint
@@ -64,7 +65,7 @@ func (c *checkpoints) readPoint(fsys vfs.FS, dir string) error {
 	point, ok := decodePoint(b)
 	switch {
 	case ok:
-		c.point, c.pointState = point, fileUsable
+		c.point, c.pointData, c.pointState = point, b, fileUsable
 	case b == nil && !damaged:
 		c.pointState = fileMissing
 	case strings.Trim(string(b), "\x00") == "":

@@ -51,6 +51,10 @@ type flushState struct {
 	pointBase    int64 // base of the segment that the file names; -1 if there is none
 	pointSynced  int64 // pointBase of the version that is known to be on disk. Guarded by flushMu.
 
+	// pointData is the content of recovery-point, as it was found or written last; nil if it is not
+	// usable. Guarded by flushMu.
+	pointData []byte
+
 	// pointUnchecked: no version that a power cut may leave has a lower uncheckedBelow. Guarded by
 	// flushMu.
 	pointUnchecked int64
@@ -302,9 +306,11 @@ func (l *Log) writeOut(w *flushWork) error {
 	}
 	// With a lower uncheckedBelow a restart would believe the headers of the new batches.
 	w.syncPoint = w.syncPoint || w.point.uncheckedBelow > l.pointUnchecked
-	if err := l.point.write(false, w.point.encode(), 0); err != nil {
+	data := w.point.encode()
+	if err := l.point.write(false, data, 0); err != nil {
 		return err
 	}
+	l.pointData = data
 	if l.pointUnchecked = w.point.uncheckedBelow; !w.syncPoint {
 		return nil
 	}
@@ -370,17 +376,10 @@ func (l *Log) syncPointBeyond(end int64) error {
 
 // syncPoint makes the recovery point durable, also one that an earlier process has written. A sync
 // alone is not enough if that process stopped after a failed sync (see recovery.writeBack). The
-// caller holds flushMu.
+// bytes come from memory: the kernel may have dropped the page, and the file then has an older
+// point. The caller holds flushMu.
 func (f *flushState) syncPoint() error {
-	size, err := f.point.fileSize()
-	if err != nil {
-		return err
-	}
-	b := make([]byte, min(size, pointBytes))
-	if err := f.point.readAt(b, 0); err != nil {
-		return err
-	}
-	if err := f.point.write(false, b, 0); err != nil {
+	if err := f.point.write(false, f.pointData, 0); err != nil {
 		return err
 	}
 	return f.point.sync()

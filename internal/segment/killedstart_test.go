@@ -170,6 +170,11 @@ func interruptCut(t *testing.T, interrupt func(disk *vfs.Mem, ops int, start fun
 // The sync of the recovery point fails before a compaction, and the next process compacts. After a
 // power cut the recovery point must not name a byte of the file that was replaced.
 func TestACompactionAfterAFailedSyncLeavesNoOldRecoveryPoint(t *testing.T) {
+	t.Run("the page stays in the cache", func(t *testing.T) { compactAfterFailedSync(t, func(*vfs.Mem) {}) })
+	t.Run("the kernel drops the page", func(t *testing.T) { compactAfterFailedSync(t, (*vfs.Mem).DropCaches) })
+}
+
+func compactAfterFailedSync(t *testing.T, afterStart func(*vfs.Mem)) {
 	disk := vfs.NewMem(1)
 	o := opener{t: t, fs: disk, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20}}
 	l, m := compacted(t, o, "a", "b", "b", "b", "c")
@@ -186,6 +191,7 @@ func TestACompactionAfterAFailedSyncLeavesNoOldRecoveryPoint(t *testing.T) {
 	}
 	disk.Kill()
 	l = o.reopen(disk, end)
+	afterStart(disk)
 	clean(t, l, m.options(time.UnixMilli(t0), compact.NewOffsetMap(1<<10)))
 	want := offsetsOf(t, l)
 	disk.CrashWith(vfs.LoseUnsynced())

@@ -173,7 +173,7 @@ func (l *Log) Reset(start int64) error {
 	l.abortsFrom = -1
 	l.epochsDirty, l.newNames, l.pointCurrent = true, true, false
 	pointExists := l.pointExists
-	l.pointExists = false
+	l.pointExists, l.pointData = false, nil
 	l.pointBase, l.pointSynced = -1, -1
 	l.replaced++
 	l.times.uncheckedBelow.Store(0)
