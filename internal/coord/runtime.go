@@ -79,6 +79,10 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 // Now returns the time since the runtime was created. The deadlines of timers are on this clock.
 func (r *Runtime) Now() time.Duration { return r.cfg.Clock.Now().Sub(r.base) }
 
+// NextTick returns the next multiple of an interval on the clock of Now. Periodic work of a State
+// is due then, so that a load does not postpone it.
+func (r *Runtime) NextTick(every time.Duration) time.Duration { return r.Now().Truncate(every) + every }
+
 // WallTime returns the time in ms since 1970, for records.
 func (r *Runtime) WallTime() int64 { return r.cfg.Clock.Now().UnixMilli() }
 

@@ -157,3 +157,15 @@ func TestAGroupThatThePreviousReleaseHasDeletedStaysDeleted(t *testing.T) {
 		}
 	}
 }
+
+func TestOffsetsExpireWhileTheCoordinatorKeepsMoving(t *testing.T) {
+	c := &catalog{}
+	c.set(map[string]int{"t": 1})
+	w := newWorld(t, 2, func(cfg *Config) { cfg.Image, cfg.Settings.OffsetsRetention = c.image, time.Hour })
+	w.commit(outside(at("t", 0, 5))).ok()
+	for i := range 12 {
+		w.move((i + 1) % 2)
+		w.clock.Advance(DefaultSettings().RetentionInterval * 7 / 10)
+	}
+	w.is("after 84 minutes", 0, "none", "none")
+}

@@ -54,7 +54,7 @@ func (s *shard) Loaded(end int64) {
 	for _, t := range s.sorted() {
 		s.entered(t)
 	}
-	s.SetTimer(&s.expiry, s.coordinator.Now()+s.coordinator.cfg.Settings.ExpireInterval)
+	s.SetTimer(&s.expiry, s.coordinator.NextTick(s.coordinator.cfg.Settings.ExpireInterval))
 	s.log.Info("transactional ids loaded", "term", s.Term(), "ids", len(s.ids), "end", end)
 }
 

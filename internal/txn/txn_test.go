@@ -305,6 +305,17 @@ func TestUnusedIDsExpire(t *testing.T) {
 	}
 }
 
+func TestIDsExpireWhileTheCoordinatorKeepsMoving(t *testing.T) {
+	w, set := newWorld(t, 2), defaultSettings()
+	idle := w.init("idle", anew).ok()
+	w.clock.Advance(set.Expiration - time.Minute)
+	for i := range 4 {
+		w.lead((i + 1) % 2)
+		w.clock.Advance(set.ExpireInterval * 7 / 10)
+	}
+	w.join("idle", idle, false, 1).is(ErrUnknownProducer)
+}
+
 func TestTimeoutsOutOfRange(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, ms := range []int32{0, -1, int32(defaultSettings().MaxTimeout/time.Millisecond) + 1} {
