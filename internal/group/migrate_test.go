@@ -665,3 +665,19 @@ func TestASyncAfterADowngradeMayNameAnotherProtocol(t *testing.T) {
 		})
 	}
 }
+
+// The last classic member has left, and the rebalance still waits for a client that has an id.
+// ErrGroupNotFound would end the application of a consumer that joins then.
+func TestConsumerJoinsAClassicGroupThatIsAboutToBeEmpty(t *testing.T) {
+	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 4})
+	ids, _ := classicPair(w)
+	w.join(request("", func(r *JoinRequest) { r.RequireMemberID = true })).is(ErrMemberIDRequired)
+	if _, err := w.leave(LeaveMember{Member: ids[0]}, LeaveMember{Member: ids[1]}); err != nil {
+		t.Fatal(err)
+	}
+	w.consume(joining("a", "t")).is(ErrNotAvailable)
+	w.clock.Advance(idWait)
+	if a := w.consume(joining("a", "t")).ok(); len(a.Assignment) != 4 {
+		t.Errorf("the consumer is told %+v", a)
+	}
+}
