@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/group/consumer"
 )
 
 // JoinRequest is the request to join a group, or to join its next generation.
@@ -121,8 +122,7 @@ func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error 
 
 // fits reports whether a join is within group.max.size and the limits of memory.
 func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
-	m, most := c.members[req.Member], s.coordinator.cfg.Settings.MaxGroupSize
-	replaced := m
+	replaced, most := c.members[req.Member], s.coordinator.cfg.Settings.MaxGroupSize
 	if req.Member == "" && req.Instance != nil {
 		replaced = c.instances[*req.Instance]
 	}
@@ -142,7 +142,7 @@ func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
 	case PreparingRebalance:
 		// Members that have not joined yet do not count. They are removed if they do not join in
 		// time.
-		return m != nil && m.onJoin != nil || c.joining < most
+		return replaced != nil && replaced.onJoin != nil || c.joining < most
 	}
 	return replaced != nil || len(c.members) < most
 }
@@ -374,7 +374,8 @@ func (s *shard) failSyncAndRenew(m *member, err error) {
 // incarnation gets another member id and takes the place of the old one:
 //
 //  1. If the group is not stable, or its protocol changes, the new incarnation joins the next
-//     generation like any member.
+//     generation like any member. It also does so if the old incarnation had to give partitions
+//     up, because these have no consumer until the next generation (KIP-429).
 //  2. Otherwise the generation continues, and the other members notice nothing. The new incarnation
 //     is written and then answered. If it can't be written, the member is the old incarnation
 //     again, as in the log (staticMemberWritten).
@@ -385,11 +386,12 @@ func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, 
 	s.failSync(m, ErrFencedInstance)
 	wasLeader := c.leader == oldID
 	old := m.incarnation
+	revokes := c.protocolType == consumerProtocol && consumer.Revokes(m.metadata(c.protocol), m.assignment)
 	c.changeID(m, id)
 	same := m.sameProtocols(req.Protocols)
 	s.update(g, m, req)
 	protocolChanges := !same && c.chooseProtocol() != oldProtocol
-	if c.state != Stable || protocolChanges {
+	if c.state != Stable || protocolChanges || revokes {
 		m.written = nil // The next generation will write the new incarnation.
 		s.waitForGeneration(c, m, done)
 		m.isNew = true

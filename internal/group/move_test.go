@@ -222,3 +222,55 @@ func TestUnknownRecordsAreSkipped(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// The log can't tell assignments of 0 bytes from missing ones. The next coordinator waits for
+// syncs that do not come, and then lets the members join again.
+func TestGroupWithEmptyAssignmentsRebalancesAfterAMove(t *testing.T) {
+	w := newWorld(t, 2)
+	j := w.join(request(""))
+	w.clock.Advance(DefaultSettings().InitialRebalanceDelay)
+	r := j.ok()
+	w.sync(SyncRequest{Group: "g", Generation: r.Generation, Member: r.Member}).ok()
+	w.move(1)
+	for range 60 { // the rebalance timeout
+		if err := w.beat(r.Member, r.Generation); err != nil {
+			t.Fatal(err)
+		}
+		w.clock.Advance(time.Second)
+	}
+	if err := w.beat(r.Member, r.Generation); !errors.Is(err, ErrUnknownMember) {
+		t.Fatalf("after the rebalance timeout: %v", err)
+	}
+	if _, generation := w.stable(1); generation <= r.Generation {
+		t.Errorf("generation %d follows %d", generation, r.Generation)
+	}
+}
+
+// A member of a cooperative protocol gives partitions up and then joins again, so that other
+// members get them. If it is restarted in between, its new incarnation knows nothing of that.
+func TestStaticMemberRestartsBetweenTwoCooperativeRebalances(t *testing.T) {
+	for _, c := range []struct {
+		keeps []int32
+		moved bool
+		want  State
+	}{{[]int32{0}, false, PreparingRebalance}, {[]int32{0}, true, PreparingRebalance}, {[]int32{0, 1, 2}, false, Stable}} {
+		w := newWorld(t, 2)
+		join := func(owned []int32) *call[JoinResult] {
+			req := subscribes("", owned, "t")
+			static("i")(&req)
+			return w.join(req)
+		}
+		first, other := join([]int32{0, 1}), w.join(subscribes("", nil, "t"))
+		w.clock.Advance(2 * DefaultSettings().InitialRebalanceDelay)
+		r := first.ok()
+		shares := []Assignment{{r.Member, assignment(c.keeps...)}, {other.ok().Member, assignment()}}
+		w.sync(SyncRequest{Group: "g", Generation: r.Generation, Member: r.Member, Assignments: shares}).ok()
+		if c.moved {
+			w.move(1)
+		}
+		join(nil)
+		if got := w.state("g"); got != c.want {
+			t.Errorf("%+v: the group is %v", c, got)
+		}
+	}
+}

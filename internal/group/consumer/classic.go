@@ -30,9 +30,6 @@ func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err
 	if err != nil {
 		return Answer{}, err
 	}
-	if len(g.members) >= env.MaxSize && g.members[j.Member] == nil {
-		return Answer{}, fmt.Errorf("%w: it has %d members", ErrGroupFull, len(g.members))
-	}
 	if !g.sharesProtocol(j.Protocols) {
 		return Answer{}, ErrInconsistentProtocol
 	}

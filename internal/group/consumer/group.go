@@ -140,11 +140,14 @@ func (g *Group) Written() bool { return g.written || len(g.members) > 0 }
 // Bytes returns about how much memory the members' subscriptions, names and assignments take.
 func (g *Group) Bytes() int { return g.bytes + g.names + g.shares }
 
-// checkGrowth returns an error if the node has no memory for the group's growth. bytes and members
-// are the earlier results of Bytes and Size.
+// checkGrowth returns an error if the group has grown beyond Env.MaxSize, or if the node has no
+// memory for its growth. bytes and members are the earlier results of Bytes and Size.
 func (g *Group) checkGrowth(env *Env, bytes, members int) error {
 	free := env.ReserveBytes
 	if g.Size() > members {
+		if members >= env.MaxSize {
+			return fmt.Errorf("%w: it has %d members", ErrGroupFull, members)
+		}
 		free = env.FreeBytes
 	}
 	if g.Bytes()-bytes > free {

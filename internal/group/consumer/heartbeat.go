@@ -131,9 +131,6 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if id == "" {
 		id = env.NewID()
 	}
-	if len(g.members) >= env.MaxSize && g.members[id] == nil {
-		return nil, fmt.Errorf("%w: it has %d members", ErrGroupFull, len(g.members))
-	}
 	bytes, members := g.Bytes(), g.Size()
 	m, cur, err := g.admit(ch, hb, id)
 	if err != nil {

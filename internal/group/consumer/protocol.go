@@ -56,6 +56,26 @@ func readAssignment(b []byte, assigned func(name string, partition int32)) error
 	return r.Complete()
 }
 
+// Revokes reports whether a classic member's assignment lacks a partition that the member owns
+// according to its subscription. A member of a cooperative protocol gives such partitions up and
+// joins again. Other members report no partitions.
+func Revokes(subscription, assignment []byte) bool {
+	type named struct {
+		topic string
+		index int32
+	}
+	lost := map[named]bool{} // Its names point into subscription.
+	_, err := ReadSubscription(subscription, nil, func(name string, p int32) {
+		if len(lost) < maxOwned {
+			lost[named{name, p}] = true
+		}
+	})
+	if err == nil && len(assignment) > 0 {
+		err = readAssignment(assignment, func(name string, p int32) { delete(lost, named{name, p}) })
+	}
+	return err == nil && len(lost) > 0
+}
+
 // readNamed reads partitions by the names of their topics.
 func readNamed(r *kbin.Reader, each func(name string, partition int32)) {
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
