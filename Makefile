@@ -77,7 +77,7 @@ powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: n
 	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM)
 
 walks: ## clusters whose operator moves, removes and cancels at random, with and without checked clients, WALKS of them from FROM on
-	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
+	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
 
 chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repeats a schedule
 	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0

@@ -50,16 +50,17 @@ func TestRandomMoves(t *testing.T) {
 // load is records that clients write to t-0.
 type load struct {
 	stop  bool
+	pause time.Duration // between two records of a client
 	sent  int
 	acked []string
 }
 
 func (w *walk) load(writers int) *load {
-	l := &load{}
+	l := &load{pause: 20 * ms}
 	for range writers {
 		w.w.NewClient(func(c *clients.Client) {
 			for !l.stop {
-				c.Sleep(20 * ms)
+				c.Sleep(l.pause)
 				leader, _, ok := w.leads("t")
 				if !ok {
 					continue
@@ -133,7 +134,7 @@ func (w *walk) settled() bool {
 	}
 	for _, n := range w.w.Nodes {
 		wanted := slices.Contains(checks.NodesOf(img.Topics.At("t").Partitions[0]), n.ID)
-		if !answers(n) || wanted != (w.replica(n, "t") != nil) {
+		if !answers(n) && !w.gone[n.ID] || wanted != (w.replica(n, "t") != nil) {
 			return false
 		}
 	}

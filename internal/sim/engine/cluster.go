@@ -42,6 +42,8 @@ type Config struct {
 	// Current is true if all nodes speak the newest protocol, as they must where there are
 	// transactions.
 	Current bool
+	// Marks is true if nodes keep and exchange the marks that reveal an old copy of a disk.
+	Marks bool
 	// Configure completes the configuration of a node, Tune the values that a server does not let
 	// its users configure.
 	Configure func(*config.Node)

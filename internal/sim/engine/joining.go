@@ -104,7 +104,7 @@ func (n *Node) newUUID() io.Reader {
 
 // isRefusal returns whether an error means that the cluster does not accept a node.
 func isRefusal(err error) bool {
-	return errors.Is(err, bootstrap.ErrIdentityLost) || errors.Is(err, controller.ErrNodeIdentity)
+	return errors.Is(err, bootstrap.ErrIdentityLost) || errors.Is(err, controller.ErrNodeIdentity) || errors.Is(err, bootstrap.ErrOldCopy)
 }
 
 // isRefused ends a process whose node the cluster has refused.
@@ -114,6 +114,8 @@ func (n *Node) isRefused(err error) {
 	switch n.Standing {
 	case Wiped:
 		w.Counts["wiped nodes refused under their old id"]++
+	case Restored:
+		w.Counts["old copies refused"]++
 	case Removed:
 		w.Counts["removed nodes refused"]++
 	default:

@@ -121,7 +121,7 @@ func (n *Network) check(l *Link, after time.Duration) {
 		if l.up && (!open || l.peer != l.To.Process) {
 			n.down(l)
 		}
-		if open && !l.up {
+		if open && !l.up && shakeHands(l.From.Process, l.To.Process) {
 			l.up, l.peer = true, l.To.Process
 			l.last = [streams]time.Time{}
 			from := l.From.Process
@@ -464,7 +464,11 @@ func (p *Process) Call(ctx context.Context, to int32, method uint16, body []byte
 			hangUp()
 		}
 	}()
+	marks := p.greet(to)
 	return p.call(ctx, to, len(body), func(dest *Process, reply func([]byte, error)) {
+		if !dest.verify(marks, true) {
+			return
+		}
 		p.Node.w.Spawn(dest, func() {
 			out, err := []byte(nil), errStarting
 			if dest.Core != nil {

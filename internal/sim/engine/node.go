@@ -50,13 +50,14 @@ type Standing int
 const (
 	Member    Standing = iota
 	Wiped              // its disk was emptied: the cluster must refuse it under its old id
+	Restored           // its disk was replaced by an old copy: it must stop
 	Removed            // from the cluster, which must refuse its data directory
 	Discarded          // switched off for good
 )
 
 // String describes the node, as in "node 3 is removed".
 func (s Standing) String() string {
-	return [...]string{"a member", "a node whose disk was emptied", "removed", "switched off"}[s]
+	return [...]string{"a member", "a node whose disk was emptied", "a node with an old disk", "removed", "switched off"}[s]
 }
 
 // Process is a process of a node, from its start to its end.
@@ -72,7 +73,8 @@ type Process struct {
 	log       *wal.Log
 	// identity is that of the data directory, nil until it has been read.
 	identity *bootstrap.Identity
-	Core     *nodepkg.Core // nil until the node belongs to the cluster, and has opened its replicas
+	marks    *bootstrap.Marks // nil without Config.Marks, and until the log is open
+	Core     *nodepkg.Core    // nil until the node belongs to the cluster, and has opened its replicas
 	actors   []*actor
 	tasks    []*task
 	timers   *machineTimer // that are armed

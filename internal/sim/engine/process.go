@@ -53,6 +53,9 @@ func (p *Process) open() error {
 	if err != nil {
 		return fmt.Errorf("opening the log: %w", err)
 	}
+	if err := p.openMarks(logger); err != nil {
+		return err
+	}
 	core, err := nodepkg.OpenCore(context.Background(), nodepkg.CoreConfig{
 		Config: p.config(), Identity: *identity, FS: p.fs, Clock: clk, WAL: p.log, Peers: p, Logger: logger, Fail: fatal,
 		Tune: p.tuning(), Opened: func(c *nodepkg.Core) { p.Core = c },

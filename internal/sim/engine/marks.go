@@ -1,0 +1,105 @@
+package engine
+
+import (
+	"encoding/binary"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// This file is about old copies of disks, and about the marks that reveal them. A server keeps and
+// exchanges its bootstrap.Marks outside of its core, so this file has the same steps as
+// internal/node/marks.go and the transport.
+
+// The time between two marks of a node that writes, and between two saves of other nodes' marks.
+const (
+	markInterval  = time.Minute
+	learnInterval = 10 * time.Second
+)
+
+// CopyDisk returns an atomic snapshot of the node's disk.
+func (n *Node) CopyDisk() *vfs.Mem { return n.FS.CrashCloneWith(vfs.KeepUnsynced()) }
+
+// Restore kills the node and replaces its disk by an old copy. Config.Marks must be set, and all
+// other nodes must know a later mark.
+func (n *Node) Restore(old *vfs.Mem) {
+	n.Kill()
+	n.FS = old
+	n.w.Log("node %d: its disk is replaced by an old copy", n.ID)
+	n.w.SetStanding(n, Restored)
+}
+
+// openMarks opens the marks of the data directory, and keeps them while the process lives. It
+// returns an error if the directory was refused at an earlier start.
+func (p *Process) openMarks(logger *slog.Logger) error {
+	n, w := p.Node, p.Node.w
+	if !w.Config.Marks {
+		return nil
+	}
+	seed := [32]byte{8: byte(n.ID)}
+	binary.LittleEndian.PutUint64(seed[:], uint64(n.boots))
+	p.marks = bootstrap.OpenMarks(p.fs, dataDir, p.identity.Dir, rand.NewChaCha8(seed), logger)
+	written, passed := p.log.Stats().BytesWritten, time.Duration(0)
+	var keep func()
+	later := func() { w.After(n.simulated(learnInterval), func() { p.Callback(keep) }) }
+	keep = func() {
+		passed += learnInterval
+		if now := p.log.Stats().BytesWritten; passed >= markInterval && now != written {
+			written, passed = now, 0
+			p.marks.Add()
+		}
+		p.marks.Save()
+		later()
+	}
+	later()
+	return p.marks.Err()
+}
+
+// greeting has the marks that a process sends to a peer: its own latest one, and the latest one
+// that it knows of the peer.
+type greeting struct {
+	from       *Process
+	own, known string
+}
+
+func (p *Process) greet(peer int32) greeting {
+	if p.marks == nil {
+		return greeting{from: p}
+	}
+	return greeting{p, p.marks.Latest(), p.marks.Of(peer)}
+}
+
+// verify checks the marks that a peer has sent. If they show that this process has an old copy, the
+// process ends and verify returns false. checked says that the peer has accepted this node's marks.
+func (p *Process) verify(g greeting, checked bool) bool {
+	if p.marks == nil || g.own == "" {
+		return true
+	}
+	peer := g.from.Node.ID
+	if err := p.marks.Check(peer, g.known); err != nil {
+		if p.marks.Save(); !p.Dead {
+			p.Node.isRefused(err)
+		}
+		return false
+	}
+	if p.Node.Standing == Restored {
+		p.Node.w.Fail("node %d takes part with an old copy of its disk: node %d knows the mark %q", p.Node.ID, peer, g.known)
+	}
+	if checked {
+		registered := false
+		if p.Core != nil {
+			n := p.Core.Metadata().Image().Nodes[peer]
+			registered = n != nil && n.Dir == g.from.identity.Dir
+		}
+		p.marks.Learn(peer, g.own, registered)
+	}
+	return true
+}
+
+// shakeHands exchanges the marks of two processes that connect. It returns whether both go on.
+func shakeHands(from, to *Process) bool {
+	return to.verify(from.greet(to.Node.ID), false) && from.verify(to.greet(from.Node.ID), true)
+}
