@@ -421,6 +421,17 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+// Consumer groups and transactions work in a cluster that has all the partitions that it takes.
+func TestInternalTopicsAreCreatedBeyondTheLimitOfPartitions(t *testing.T) {
+	c := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Limits = Limits{Partitions: 8, PartitionsPerTopic: 8} }).ctl(1)
+	n := func(name string, p int32) NewTopic { return NewTopic{Name: name, Partitions: p, ReplicationFactor: 1} }
+	all := []NewTopic{n("a", 8), n("__consumer_offsets", 8), n(metadata.TransactionTopic, 9), n("b", 1)}
+	rs := c.CreateTopics(testContext(t), all, false)
+	for i, want := range []error{nil, nil, ErrInvalidPartitions, ErrPolicy} {
+		wantErr(t, rs[i].Name, rs[i].Err, want)
+	}
+}
+
 func TestReadIsCurrent(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	for i := range 10 {

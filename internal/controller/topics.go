@@ -149,13 +149,14 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 }
 
 // checkCount checks the limits on partitions for a topic that will have total partitions, of which
-// added are new.
+// added are new. The cluster's limit does not refuse the topics that consumer groups and
+// transactions need.
 func (r *round) checkCount(topic string, total, added int) *Error {
 	l := &r.c.cfg.Limits
 	if total > l.PartitionsPerTopic {
 		return refuse(ErrInvalidPartitions, "topic %q: %d partitions, at most %d are allowed", topic, total, l.PartitionsPerTopic)
 	}
-	if r.partitions+added > l.Partitions {
+	if r.partitions+added > l.Partitions && !metadata.IsInternal(topic) {
 		return refuse(ErrPolicy, "topic %q: %d more partitions; the cluster has %d and takes %d in all", topic, added, r.partitions, l.Partitions)
 	}
 	return nil
