@@ -167,8 +167,8 @@ func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
 		s.enqueue(k.g, consumerOp{run: nothing, assigned: nothing, done: func(error) {}})
 		return nil
 	}
-	subscribed := c.state.Subscribed()
+	needed := c.state.Needed()
 	return func(topic string, o *offset) (int64, bool) {
-		return max(o.committed, emptySince), !subscribed[topic]
+		return max(o.committed, emptySince), !needed(topic)
 	}
 }

@@ -91,3 +91,31 @@ func TestMembersWithOneRegexAndOtherPermissionsComeToRest(t *testing.T) {
 		t.Errorf("the epoch went from %d to %d", epoch, a.last.Epoch)
 	}
 }
+
+// The next coordinator's metadata lack a topic that a member's regular expression matches. The
+// topic has had no commit for longer than the retention time. The member still needs its offset.
+func TestOffsetsOfARegexDoNotExpireByOldMetadata(t *testing.T) {
+	c := &catalog{}
+	c.set(map[string]int{"t": 1, "u": 1})
+	current := c.img
+	w := newWorld(t, 2, func(cfg *Config) {
+		cfg.Image, cfg.Settings.OffsetsRetention = c.image, time.Hour
+		cfg.Read = func(done func(error)) { done(ErrNotAvailable) }
+	})
+	a := w.matching("a", "t.*", "t")
+	for _, topic := range []string{"t", "u"} {
+		w.commit(CommitRequest{Generation: a.last.Epoch, Member: "a", Version: 9, Partitions: at(topic, 0, 5)}).ok()
+	}
+	for range 80 {
+		w.beatForAMinute(a)
+	}
+	c.set(map[string]int{"u": 1})
+	w.move(1)
+	for range 20 {
+		w.beatForAMinute(a)
+	}
+	c.img = current
+	if got := w.fetch("g"); len(got) != 1 || got[0].Topic != "t" || got[0].Offset != 5 {
+		t.Errorf("the offsets are %+v, want that of t alone", got)
+	}
+}

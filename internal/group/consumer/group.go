@@ -3,7 +3,9 @@ package consumer
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"sync"
 )
 
 // Group is a consumer group. It is not safe for concurrent use.
@@ -386,11 +388,25 @@ func (g *Group) subscribed() []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
-// Subscribed returns the set of topics to which members subscribe.
-func (g *Group) Subscribed() map[string]bool {
-	all := map[string]bool{}
+// Needed returns the function that reports whether a member needs the offsets of a topic. It
+// matches regular expressions itself, because they may have been resolved with old metadata.
+func (g *Group) Needed() func(topic string) bool {
+	needed := map[string]bool{}
 	for _, t := range g.subscribed() {
-		all[t] = true
+		needed[t] = true
 	}
-	return all
+	compiled := sync.OnceValue(func() (all []*regexp.Regexp) {
+		for expression := range g.resolved {
+			if re, err := compileRegex(expression); err == nil {
+				all = append(all, re)
+			}
+		}
+		return all
+	})
+	return func(topic string) bool {
+		if _, known := needed[topic]; !known {
+			needed[topic] = slices.ContainsFunc(compiled(), func(re *regexp.Regexp) bool { return re.MatchString(topic) })
+		}
+		return needed[topic]
+	}
 }
