@@ -28,6 +28,7 @@ func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) 
 		}
 	}
 	var asked time.Time
+	round := 0
 	for {
 		all = slices.DeleteFunc(all, func(l leadership) bool {
 			st := l.replica.Status()
@@ -40,8 +41,9 @@ func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) 
 		if b.Clock.Now().Sub(asked) > electionTimeout {
 			asked = b.Clock.Now()
 			for i, l := range all {
-				l.replica.TransferLeadership(b.successor(l.replica, i))
+				l.replica.TransferLeadership(b.successor(l.replica, i+round))
 			}
+			round++
 		}
 		if clock.Sleep(ctx, b.Clock, 5*time.Millisecond) != nil {
 			return len(all)
@@ -52,6 +54,7 @@ func (b *Balancer) HandOver(ctx context.Context, electionTimeout time.Duration) 
 // successor returns the node that is to lead a Raft group after this one. If all members can be
 // reached it is -1, which lets Raft choose the most advanced. Otherwise it is one of those that
 // can: Raft notices a dead replica only after an election timeout, and could choose it until then.
+// The next turn gives the next of them, because a member may be a learner, or unfit to lead.
 func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
 	var reachable []int32
 	all := true

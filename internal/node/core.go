@@ -225,8 +225,19 @@ func (c *Core) Start() {
 	})
 	c.reconciler.Start(c.ctx)
 	for _, id := range c.env.Peers.Peers() {
-		if c.env.Peers.Connected(id) { // it connected before the core was open
-			c.HandlePeerUp(id)
+		tellConnection(c, id) // The peer may have connected before the core was open.
+	}
+}
+
+// tellConnection tells a core whether a peer is connected. The transport may report a change
+// between the check and the call, and the call would undo that report. So each call is followed by
+// another check.
+func tellConnection(c *Core, peer int32) {
+	for up := false; c.env.Peers.Connected(peer) != up; {
+		if up = !up; up {
+			c.HandlePeerUp(peer)
+		} else {
+			c.HandlePeerDown(peer)
 		}
 	}
 }

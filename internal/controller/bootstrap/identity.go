@@ -100,10 +100,12 @@ type OpenOptions struct {
 	Rand io.Reader
 }
 
-// Open reads the identity of the data directory, or creates one if the directory is empty. When it
-// returns, the identity is durable. The caller holds the directory's lock. The error matches
-// ErrForeignDir, ErrNewerFormat or ErrDamaged, or is the file system's; the directory is unchanged
-// then.
+// Open reads the identity of the data directory, or creates a durable one if the directory is
+// empty. The caller holds the directory's lock. The error matches ErrForeignDir, ErrNewerFormat or
+// ErrDamaged, or is the file system's; the directory is unchanged then.
+//
+// A process that was killed may have left an identity whose name is not durable. So the caller
+// syncs the directory before a peer learns the identity. Opening the write-ahead log does that.
 func Open(o OpenOptions) (*Identity, error) {
 	name := filepath.Join(o.Dir, FileName)
 	b, err := vfs.ReadFile(o.FS, name, maxIdentityBytes)
