@@ -24,7 +24,8 @@ var (
 //
 // Damage in the part that stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
-	if err := mendBeforeCut(l, offset); err != nil {
+	drift, err := mendBeforeCut(l, offset)
+	if err != nil {
 		return err
 	}
 	s, pos, ok, err := l.cutAt(offset)
@@ -70,6 +71,9 @@ func (l *Log) CutTail(offset int64) error {
 	if err != nil {
 		return l.fail(err)
 	}
+	l.mu.Lock()
+	s.indexer.sum += drift
+	l.mu.Unlock()
 	if stale {
 		probeStale.Reached()
 		if err := l.flush(true); err != nil {
@@ -106,20 +110,31 @@ func (l *Log) CutTail(offset int64) error {
 
 // mendBeforeCut mends a changed offset in a segment with gaps that is about to be cut. The cut
 // replaces the segment's sum by one that is read from the disk, and that would count the offset as
-// right.
-func mendBeforeCut(l *Log, offset int64) error {
+// right. If more has changed, drift is the difference between the two sums. The new sum must keep
+// this difference, which is the only proof of the damage.
+func mendBeforeCut(l *Log, offset int64) (drift uint64, err error) {
 	segs, _, end, holes := l.view()
 	if offset >= end || len(segs) == 0 {
-		return nil
+		return 0, nil
 	}
 	s := segs[segmentAt(segs, offset)]
 	if s.base >= min(offset, holes) {
-		return nil
+		return 0, nil
 	}
-	if _, err := l.mend(s); damageOf(err) == nil {
-		return err
+	found, err := l.mend(s)
+	if err == nil && found == mendUnsure {
+		l.mu.RLock()
+		want, size := s.knownLocked(), s.size
+		l.mu.RUnlock()
+		var read tally
+		if read, err = countHeaders(s, size); want.batches >= 0 && read.batches >= 0 {
+			drift = want.sum - read.sum
+		}
 	}
-	return nil
+	if damageOf(err) != nil {
+		err = nil
+	}
+	return drift, err
 }
 
 // syncBeforeCut makes the names and the recovery point durable before a start removes batches. Both

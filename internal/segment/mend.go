@@ -27,14 +27,9 @@ func (l *Log) mend(s *segment) (mended, error) {
 	l.mu.RLock()
 	want, size, end := s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
-	var read tally
-	whole, err := eachHeader(s, size, func(b []byte, _ int64) bool {
-		h, _ := record.ParseHeader(b)
-		read.add(h)
-		return true
-	})
+	read, err := countHeaders(s, size)
 	switch {
-	case err != nil || !whole || want.batches < 0:
+	case read.batches < 0 || want.batches < 0:
 		return mendUnsure, err
 	case want == read:
 		return mendNothing, nil
@@ -118,6 +113,20 @@ func (s *segment) sound(header []byte, pos int64) bool {
 	copy(b, header)
 	_, err := record.Check(b)
 	return err == nil
+}
+
+// countHeaders returns the tally of a segment's first size bytes as they are on the disk. It is
+// untallied after an error, or if the headers do not lead to the end.
+func countHeaders(s *segment, size int64) (read tally, err error) {
+	whole, err := eachHeader(s, size, func(b []byte, _ int64) bool {
+		h, _ := record.ParseHeader(b)
+		read.add(h)
+		return true
+	})
+	if !whole {
+		return untallied, err
+	}
+	return read, nil
 }
 
 // eachHeader calls f with the header of each batch in a segment's first size bytes, and its

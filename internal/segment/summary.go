@@ -188,15 +188,30 @@ func (l *Log) writeSummaries() error {
 }
 
 // forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one
-// new segment is about to replace them. They stay invalid if the replacement fails. The caller
-// holds flushMu.
+// new segment is about to replace them. They stay invalid if the replacement fails. Their entries
+// leave the file, or they would count again after damage to the later entries. The caller holds
+// flushMu.
 func (l *Log) forgetSummaries(base, end int64) error {
 	l.mu.Lock()
 	for _, s := range l.segs {
 		s.summed = s.summed && (s.base < base || s.base >= end)
 	}
 	l.mu.Unlock()
-	return l.addSummaries(summary{base: base, end: end, tally: untallied})
+	x := summary{base: base, end: end, tally: untallied}
+	all, err := readSummaries(l.files.fs, l.file(summaryFile))
+	if err != nil {
+		return err
+	}
+	if l.summaries > 0 && all.entries < 0 { // damaged since the start
+		l.summaries = staleSummaries
+	}
+	if l.summaries > 0 {
+		all.put(x)
+		if err := all.write(l); !DiskFull(err) { // one more entry may still fit
+			return err
+		}
+	}
+	return l.addSummaries(x)
 }
 
 // cutSummaries makes the summaries of the segment at base and of all later ones invalid, because
@@ -245,17 +260,22 @@ func (l *Log) addSummaries(list ...summary) error {
 	for _, x := range list {
 		all.put(x)
 	}
-	if all.holes > 0 {
-		all.list = append(all.list, holesSummary(all.holes))
-	}
+	return all.write(l)
+}
+
+// write replaces the log's file by one with these entries, durably. The caller holds flushMu.
+func (s *summaries) write(l *Log) error {
 	b := []byte(summaryMagic)
-	for _, x := range all.list {
+	for _, x := range s.list {
 		b = x.append(b)
 	}
-	if err := replaceFile(l.files.fs, name, b); err != nil {
+	if s.holes > 0 {
+		b = holesSummary(s.holes).append(b)
+	}
+	if err := replaceFile(l.files.fs, l.file(summaryFile), b); err != nil {
 		return err
 	}
-	l.summaries = len(all.list)
+	l.summaries = (len(b) - len(summaryMagic)) / summarySize
 	return syncDir(l.files.fs, l.dir)
 }
 

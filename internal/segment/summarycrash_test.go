@@ -2,14 +2,17 @@ package segment
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -206,5 +209,66 @@ func TestAFileThatOutlivesAnOldSummaryGetsANewOne(t *testing.T) {
 	defer closeLog(t, l)
 	if !scrub(t, l).Mended {
 		t.Error("the scrubber has not found the changed offset")
+	}
+}
+
+// The end of segment-summaries is lost or overwritten. The entries of segments that compaction has
+// replaced must not count again: they would make sound files unreadable.
+func TestLostSummariesMakeNoSoundFileDamaged(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 600, SegmentAge: math.MaxInt64}}
+	var list []string
+	for i := range 60 {
+		list = append(list, fmt.Sprint("k", i%3*i))
+	}
+	l, m := compacted(t, o, list...)
+	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
+	closeLog(t, l)
+	whole := mustRead(t, mem, l.file(summaryFile))
+	for n := len(summaryMagic); n < len(whole); n += summarySize {
+		for _, b := range [][]byte{whole[:n], slices.Concat(whole[:n], make([]byte, len(whole)-n))} {
+			disk := mem.CrashClone(1)
+			if err := vfs.WriteFileAtomic(disk, l.file(summaryFile), b); err != nil {
+				t.Fatal(err)
+			}
+			if o.fs = disk; len(o.lost()) > 0 {
+				t.Fatalf("with %d bytes of %d: %+v", n, len(whole), o.lost())
+			}
+		}
+	}
+}
+
+// Two offsets have changed, so that the sum can't tell the right ones. The damage must outlive a
+// cut of the segment.
+func TestACutDoesNotHideTwoChangedOffsets(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64}}
+		l := o.open()
+		sound := slices.Concat(batchesAt(t, 0, 10, 20, 21)...)
+		if err := errors.Join(l.AllowHoles(20, 0), l.Append(sound)); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint := flush(t, l)
+		fill(t, l, 2, 1)
+		if sealed {
+			seal(t, l)
+			flush(t, l)
+		}
+		mem.Kill()
+		h, _ := record.ParseHeader(sound)
+		name := l.file(fileName(0, logExt))
+		if err := errors.Join(mem.FlipBit(name, 7, 0), mem.FlipBit(name, int64(h.Size())+7, 0)); err != nil {
+			t.Fatal(err)
+		}
+		l = o.reopen(mem, checkpoint)
+		if err := l.CutTail(checkpoint); err != nil {
+			t.Fatal(err)
+		}
+		flush(t, l)
+		closeLog(t, l)
+		if all := o.lost(); len(all) != 1 || all[0].From != 0 || all[0].To != checkpoint {
+			t.Errorf("sealed=%v: lost %+v", sealed, all)
+		}
 	}
 }
