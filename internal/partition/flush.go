@@ -226,7 +226,7 @@ func (u *upkeep) removeOld() {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
 		start := min(p.logStart.Load(), u.savedStart.Load())
-		if start == u.removedBelow {
+		if start == u.removedBelow && len(l.Bases(0, start+1)) < 2 { // a repair may have added files
 			return nil
 		}
 		p.producerSnapshots.noteRemoval(true)

@@ -49,6 +49,7 @@ type cluster struct {
 	founders     []uint64                                  // replicas that initialised the Raft group; nil: all
 	throttleable bool                                      // the Raft group commits without the replica that catches up
 	unlisted     *node                                     // a member that the others' metadata lack
+	removed      *node                                     // no member any more, but still in the followers' metadata
 }
 
 type proposedEntry struct {
@@ -271,7 +272,7 @@ func (r replicaOf) Placed(uint64) extent.Place { return extent.Place{} }
 
 func (r replicaOf) Peers() (out []multiraft.Peer) {
 	for _, nd := range r.nd.c.nodes {
-		if nd != r.nd && nd != r.nd.c.unlisted {
+		if c := r.nd.c; nd != r.nd && nd != c.unlisted && (nd != c.removed || r.nd != c.leader) {
 			out = append(out, r.nd.c.peer(r.nd.id, nd.id))
 		}
 	}
@@ -282,7 +283,9 @@ func (r replicaOf) ID() uint64 { return uint64(100 + r.nd.id) }
 
 func (r replicaOf) MemberIDs() (ids []uint64) {
 	for _, nd := range r.nd.c.nodes {
-		ids = append(ids, replicaOf{nd}.ID())
+		if nd != r.nd.c.removed {
+			ids = append(ids, replicaOf{nd}.ID())
+		}
 	}
 	return ids
 }

@@ -356,3 +356,38 @@ func TestALostFirstFileOfAFullCopyOutlivesAFlush(t *testing.T) {
 		t.Errorf("the log starts at %d, damage %+v", f.p.LogStart(), d)
 	}
 }
+
+// The log start moves while the lost first files are fetched again. The deleted records must stay
+// deleted, and their files must go.
+func TestRecordsDeletedDuringARepairStayDeleted(t *testing.T) {
+	c, _ := oldThenYoung(t, 0)
+	nd := c.nodes[0]
+	c.loseFile(0)
+	c.loseFile(1)
+	c.advance(10 * time.Second)
+	c.drop = func(env transport.Envelope) int { // only the first batch arrives
+		if chunk, err := catchup.DecodeChunk(env.Body); env.Kind == transport.KindDeltaChunk && err == nil && chunk.From > 0 {
+			return 0
+		}
+		return 1
+	}
+	c.advance(time.Minute)
+	nd.p.DeleteRecords(1, func(_ int64, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	c.flow()
+	c.advance(time.Minute)
+	c.drop = nil
+	c.advance(3 * time.Minute)
+	if d := nd.p.Damage(); len(d) > 0 {
+		t.Fatalf("still damaged: %+v", d)
+	}
+	if offset, _, _, err := nd.p.findTime(context.Background(), 0, false); offset != 1 || err != nil {
+		t.Errorf("the oldest record is at %d, the log starts at %d: %v", offset, nd.p.LogStart(), err)
+	}
+	if bases := nd.p.current().Bases(0, 2); len(bases) != 1 {
+		t.Errorf("files begin at %v", bases)
+	}
+}

@@ -115,3 +115,34 @@ func TestATombstoneWaitsForAMemberThatTheMetadataLack(t *testing.T) {
 		}
 	}
 }
+
+// The group has removed a replica that never compacted, and then a tombstone. A follower's metadata
+// still list that replica. A repair must not fetch the deleted record from there.
+func TestARemovedReplicaIsNoSourceOfARepair(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	c.removed = c.nodes[2]
+	for range 2 {
+		l.clean()
+		f.clean()
+		c.advance(3 * time.Minute)
+	}
+	if f.has("gone=") {
+		t.Fatal("the tombstone is still there")
+	}
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind == transport.KindDeltaRequest && env.To == 100 {
+			return 0
+		}
+		return 1
+	}
+	f.damageAt(1) // together with the gap in front of it
+	c.advance(3 * time.Minute)
+	c.drop = nil
+	c.advance(3 * time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") {
+		t.Errorf("damage %+v; without any, the deleted record is back", d)
+	}
+}

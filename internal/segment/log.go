@@ -32,11 +32,12 @@ type Log struct {
 	appendMu sync.Mutex // held while writing .log and index files
 	abortsMu sync.Mutex // held while reading a segment's batches for their markers; taken before the others
 
-	mu         sync.RWMutex // guards the fields below, down to closed
-	cfg        Config
-	segs       []*segment // ascending, copied when changed; empty until the first Append to an empty directory
-	start, end int64      // the offsets that may be read: [start, end)
-	bytes      int64      // of all .log files
+	mu   sync.RWMutex // guards the fields below, down to closed
+	cfg  Config
+	segs []*segment // ascending, copied when changed; empty until the first Append to an empty directory
+	logStart
+	end        int64 // the offsets that may be read are [start, end)
+	bytes      int64 // of all .log files
 	epochs     epochs
 	cleaned    CleanPoint // the effects of compaction
 	abortsFrom int64      // no transaction was aborted by a marker below this offset; -1: none was aborted at all
@@ -53,6 +54,12 @@ type Log struct {
 	times   batchTimes
 
 	notLinked *extent.File // the last extent that could not get another name; appendMu guards it
+}
+
+// logStart is where a log begins.
+type logStart struct {
+	start   int64
+	trimmed int64 // the highest offset given to SetStartOffset; start is above it if files are lost
 }
 
 // Dir returns the directory of the log.
@@ -170,7 +177,7 @@ func (l *Log) Reset(start int64) error {
 	segs := l.segs
 	l.segs, l.epochs, l.damage, l.lost = nil, nil, nil, nil
 	l.start, l.end, l.flushed, l.bytes = start, start, start, 0
-	l.abortsFrom = -1
+	l.trimmed, l.abortsFrom = 0, -1
 	l.epochsDirty, l.newNames, l.pointCurrent = true, true, false
 	pointExists := l.pointExists
 	l.pointExists, l.pointData = false, nil

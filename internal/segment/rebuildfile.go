@@ -335,7 +335,7 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 	}
 	l.segs = slices.Concat(l.segs[:at], segs, l.segs[at+len(r.old):])
 	if r.front {
-		l.start = min(l.start, max(r.base, r.from))
+		l.start = min(l.start, max(r.base, r.from, l.trimmed))
 	}
 	l.pointCurrent = false
 	l.replaced++

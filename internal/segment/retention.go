@@ -105,6 +105,7 @@ func (l *Log) SetStartOffset(off int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	off = min(off, l.end)
+	l.trimmed = max(l.trimmed, off)
 	if off <= l.start {
 		return
 	}
