@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -141,19 +142,26 @@ type departures struct {
 }
 
 // mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
-// group in the background.
+// group in the background. The answer for a log stays until keepLogs forgets it.
 func (d *departures) mayGo(x leftover) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	may, asked := d.asked[x]
 	switch {
-	case may:
+	case may && x.replica != 0:
 		delete(d.asked, x)
 	case !asked:
 		d.asked[x] = false
 		wake(d.wake)
 	}
 	return may
+}
+
+// keepLogs forgets the questions and answers for all logs but these.
+func (d *departures) keepLogs(logs map[leftover]bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	maps.DeleteFunc(d.asked, func(x leftover, _ bool) bool { return x.replica == 0 && !logs[x] })
 }
 
 func (d *departures) run(ctx context.Context) {
@@ -191,7 +199,9 @@ func (d *departures) step(ctx context.Context) (again bool) {
 			tasks.Go(func() {
 				if d.isNoMember(ctx, x) {
 					d.mu.Lock()
-					d.asked[x] = true
+					if _, asked := d.asked[x]; asked {
+						d.asked[x] = true
+					}
 					gone++
 					d.mu.Unlock()
 				}

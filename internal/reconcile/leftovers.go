@@ -17,8 +17,8 @@ import (
 // leftovers deletes the logs and directories of replicas that the image deleted while this node was
 // down, or that the node had only partly deleted when it stopped.
 type leftovers struct {
-	cfg   *Config
-	mayGo func(leftover) bool // departures.mayGo
+	cfg        *Config
+	departures *departures
 	// logs says that there may be logs without a replica: at the start, after replicas have moved
 	// or their topics were deleted, and until none is found.
 	logs bool
@@ -57,6 +57,7 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 	var held map[uint64]bool
 	var dirs map[uint64]string
 	var gone []uint64
+	asked := map[leftover]bool{}
 	for _, log := range cfg.Logs.Groups() {
 		if log == metadata.MetadataGroup || isFoundersLog(img, log, cfg.Node, cfg.Dir) {
 			continue
@@ -83,10 +84,13 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 		if l.departs(img, raftGroup) {
 			continue // The log goes with its replica, about which the Raft group is asked already.
 		}
-		if raftGroup == 0 || l.mayGo(leftover{raftGroup: raftGroup, log: log}) {
+		x := leftover{raftGroup: raftGroup, log: log}
+		asked[x] = true
+		if raftGroup == 0 || l.departures.mayGo(x) {
 			gone = append(gone, log)
 		}
 	}
+	l.departures.keepLogs(asked)
 	if len(gone) == 0 {
 		return
 	}

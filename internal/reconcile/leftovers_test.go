@@ -6,8 +6,10 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // oneLog is a write-ahead log with the log of one replica, and its directory.
@@ -22,8 +24,8 @@ func (oneLog) Directories() (map[uint64]string, error) {
 	return map[uint64]string{70: "topics/t/0.70"}, nil
 }
 
-// The log of a replica that has moved away is deleted with the replica. A question about the log
-// alone would be repeated until the node stops, because the log is gone when the answer comes.
+// The log of a replica that has moved away is deleted with the replica, without a question of its
+// own.
 func TestALogIsNotAskedForWhileItsReplicaIsOpen(t *testing.T) {
 	img := metadata.Empty()
 	p := &metadata.Partition{Group: 7, Replicas: []metadata.Replica{{ID: 20, Node: 2}}}
@@ -33,11 +35,53 @@ func TestALogIsNotAskedForWhileItsReplicaIsOpen(t *testing.T) {
 	for _, open := range []bool{true, false} {
 		cfg := &Config{Node: 1, Dir: uuid.UUID{1}, Logger: slog.New(slog.DiscardHandler), Logs: oneLog{}, Partitions: oneLog{},
 			OpenReplica: func(uint64) (uint64, bool) { return 10, open }}
-		asked := 0
-		l := leftovers{cfg: cfg, logs: true, mayGo: func(leftover) bool { asked++; return false }}
-		l.deleteLogs(t.Context(), img)
+		l := newLocalReplicas(cfg, nil)
+		l.leftovers.deleteLogs(t.Context(), img)
+		asked := len(l.departures.asked)
 		if want := map[bool]int{true: 0, false: 1}[open]; asked != want {
 			t.Errorf("replica open %v: asked %d times, want %d", open, asked, want)
+		}
+	}
+}
+
+// slowRemoval is a write-ahead log that keeps its logs until the test removes them.
+type slowRemoval struct {
+	Logs
+	Partitions
+	logs, deleted []uint64
+}
+
+func (s *slowRemoval) Groups() []uint64                              { return s.logs }
+func (s *slowRemoval) Directories() (map[uint64]string, error)       { return nil, nil }
+func (s *slowRemoval) DeleteLogs(logs []uint64, _ map[uint64]string) { s.deleted = logs }
+
+// The removal of a log takes time, on a full disk without a bound. Each answer starts another
+// reconciliation, so a further question for that log would be a busy loop.
+func TestALogIsAskedForOnceAndThenForgotten(t *testing.T) {
+	img := metadata.Empty()
+	img.NextGroup = 100
+	p := &metadata.Partition{Group: 7, Replicas: []metadata.Replica{{ID: 20, Node: 2}}}
+	metadatatest.Put(img, &metadata.Topic{Name: "t", Partitions: []*metadata.Partition{p}})
+	for _, goneBeforeTheAnswer := range []bool{false, true} {
+		disk, questions := &slowRemoval{logs: []uint64{7}}, 0
+		r := New(Config{Node: 1, Dir: uuid.UUID{1}, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler),
+			Metadata: fakeMetadata{img}, Logs: disk, Partitions: disk, Peers: fakePeers{version: transport.MembersVersion - 1},
+			OpenReplica: func(uint64) (uint64, bool) { return 0, false },
+			Leader:      func(uint64) int32 { questions++; return 2 }})
+		for range 5 {
+			r.replicas.leftovers.deleteLogs(t.Context(), img)
+			if goneBeforeTheAnswer {
+				disk.logs = nil
+			}
+			r.departures.step(t.Context())
+		}
+		if questions != 1 || !goneBeforeTheAnswer && len(disk.deleted) != 1 {
+			t.Errorf("%d questions, and the logs %v are deleted", questions, disk.deleted)
+		}
+		disk.logs = nil
+		r.replicas.leftovers.deleteLogs(t.Context(), img)
+		if len(r.departures.asked) > 0 {
+			t.Errorf("the log is gone, and its question stays: %v", r.departures.asked)
 		}
 	}
 }
