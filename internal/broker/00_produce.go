@@ -124,7 +124,8 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 	if n == 0 {
 		close(call.done)
 	}
-	call.early = rc.owes(quota.ProduceRate) > 0
+	call.early = !rc.conn.produced && rc.owes(quota.ProduceRate) > 0
+	rc.conn.produced = true
 	i, size := 0, 0
 	for t := range req.Topics {
 		topic := &req.Topics[t]

@@ -209,7 +209,7 @@ func New(cfg Config) (*Broker, error) {
 		audit:       cfg.Audit, passwordChecks: newPasswordChecks(), current: newRecency(cfg.Clock),
 
 		leaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
-		leaderless:    proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait},
+		leaderless:    proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
 		forwarded:     proxy.NewReceiver(cfg.Clock),
 		txnCalls:      newTransactionCalls(cfg.Clock),
 

@@ -39,7 +39,8 @@ type conn struct {
 	again           *loginState // nil unless the client is logging in again
 	refused         error       // why the client, which has been answered, may make no further request
 
-	unheard unheard // of produced batches without a route
+	unheard  unheard // of produced batches without a route
+	produced bool    // a Produce request was begun, so the quota refuses no further one
 
 	routes proxy.Routes // of produced batches
 	pause  pause        // because of quotas

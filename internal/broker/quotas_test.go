@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
 	"net/netip"
 	"strings"
@@ -62,6 +63,41 @@ func TestAProducerAboveItsQuotaWaits(t *testing.T) {
 	}
 	if resp := ask[*kmsg.ProduceResponse](c, 9, produceReq(topic, 0, batch(t, "", 1), 1)); resp.ThrottleMillis == 0 {
 		t.Error("a client without anything left is not throttled")
+	}
+}
+
+// Two producers share a quota, and one of them uses it up. The other has been writing before, and
+// must wait instead of being refused: a refusal drops a batch with acks=0, and reorders pipelined
+// batches. Only a new connection is refused.
+func TestAProducerIsNotRefusedForTheBytesOfAnother(t *testing.T) {
+	for name, acks := range map[string]int16{"acks=0": 0, "acks=all": -1} {
+		t.Run(name, func(t *testing.T) {
+			f, _ := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
+			topic, n := f.topic("t", 1), f.nodes[1]
+			produce := func(c *client, value string) int16 {
+				req := produceReq(topic, 0, batch(t, value, 1), -1)
+				return firstProduced(ask[*kmsg.ProduceResponse](c, 9, req)).ErrorCode
+			}
+			modest := n.dial(t)
+			produce(modest, "a")
+			produce(n.dial(t), strings.Repeat("x", 12_000))
+			if code := produce(n.dial(t), "new"); code != kerr.NotLeaderForPartition.Code {
+				t.Errorf("a new connection: error %d", code)
+			}
+			req := produceReq(topic, 0, batch(t, "b", 1), acks)
+			if id := modest.send(9, req); acks != 0 {
+				if resp := recv[*kmsg.ProduceResponse](modest, id, req); resp.ThrottleMillis == 0 {
+					t.Error("the producer is not told to wait")
+				}
+			}
+			if err := modest.nc.(*net.TCPConn).CloseWrite(); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, modest.nc) // until the node closes the connection
+			if got := f.part("t", 0).written(); got != 3 {
+				t.Errorf("%d of 3 records are written", got)
+			}
+		})
 	}
 }
 

@@ -28,6 +28,10 @@ const (
 	resendPauseMax = 200 * time.Millisecond
 )
 
+// failuresLapse is the time after a partition's last failed batch from which the next failure
+// counts as a new one. It is well above the pause between a client's retries.
+const failuresLapse = 10 * time.Second
+
 // resend sends again the batches that may be sent again. It returns false if there are none, or if
 // the time of the request is over. round is how often it has returned true.
 func (c *produceCall) resend(ctx context.Context, round int) bool {

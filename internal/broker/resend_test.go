@@ -180,6 +180,45 @@ func TestBatchesWaitAgainOnceTheLeaderHasTakenOne(t *testing.T) {
 	}
 }
 
+// The link to a leader was down for so long that a batch was refused, and its client gave up. The
+// next batch comes much later in the same epoch, and meets a passing failure. It must be sent
+// again instead of being refused at once.
+func TestBatchesWaitAgainLongAfterTheLastFailure(t *testing.T) {
+	f := newFleet(t, 2)
+	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+	f.nodes[2].b.leaderless.Clock = clk
+	topic := f.topic("t", 1, 1)
+	var failures atomic.Int64
+	f.edit(func() {
+		f.intercept = func(_ int32, _ func(), reject func(error)) bool {
+			lost := failures.Add(-1) >= 0
+			if lost {
+				clk.Advance(time.Second)
+				reject(transport.ErrPeerDown)
+			}
+			return lost
+		}
+	})
+	c := f.nodes[2].dial(t, "one")
+	produce := func(failing int64) int16 {
+		failures.Store(failing)
+		req := produceReq(topic, 0, batch(t, "x", 1), -1)
+		return firstProduced(ask[*kmsg.ProduceResponse](c, 9, req)).ErrorCode
+	}
+	if code := produce(1000); code != 6 {
+		t.Fatalf("while the link is down: error %d", code)
+	}
+	for i := range 30 {
+		if code := produce(1); code != 6 {
+			t.Fatalf("batch %d waits although the failures go on: error %d", i, code)
+		}
+	}
+	clk.Advance(time.Minute)
+	if code := produce(1); code != 0 {
+		t.Errorf("a minute after the last failure: error %d", code)
+	}
+}
+
 // A partition refuses a batch late, for example because the coordinator of its transaction does not
 // answer. The next batch has waited for capacity, and reaches the partition before the first one is
 // sent again. A client that is told of one success and then of a wrong sequence gives up.

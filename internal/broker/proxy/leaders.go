@@ -21,14 +21,17 @@ var NoLeader = Leader{-1, -1}
 type LeaderChanges struct {
 	Clock clock.Clock
 	Age   time.Duration // from which a change is old
+	// Lapse is the time without a call of Old after which a change counts as new again. Zero means
+	// never.
+	Lapse time.Duration
 
 	mu sync.Mutex
 	m  map[uint64]leaderChange // by Raft group
 }
 
 type leaderChange struct {
-	epoch int32
-	since time.Time
+	epoch       int32
+	since, last time.Time // of the first and the latest call of Old
 }
 
 // maxLeaderChanges bounds the map. When it is full all changes are forgotten, and count as new
@@ -42,13 +45,14 @@ func (c *LeaderChanges) Old(raftGroup uint64, epoch int32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change, ok := c.m[raftGroup]
-	if !ok || change.epoch != epoch {
+	if !ok || change.epoch != epoch || c.Lapse > 0 && now.Sub(change.last) >= c.Lapse {
 		if c.m == nil || len(c.m) >= maxLeaderChanges {
 			c.m = map[uint64]leaderChange{}
 		}
-		c.m[raftGroup] = leaderChange{epoch, now}
+		c.m[raftGroup] = leaderChange{epoch, now, now}
 		return false
 	}
+	c.m[raftGroup] = leaderChange{epoch, change.since, now}
 	return now.Sub(change.since) >= c.Age
 }
 
