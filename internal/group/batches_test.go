@@ -359,3 +359,52 @@ func TestARefusedDeletionCausesNoLoad(t *testing.T) {
 		t.Errorf("the log keeps %q", keys)
 	}
 }
+
+// oldOffsetsStay checks an offset of "t" whose last commit is older than the retention time. The
+// group's only member leaves with the epoch stop, and joins again. The log takes only the first
+// batch of that join, and the check for expired offsets comes before the member's next attempt.
+func oldOffsetsStay(t *testing.T, topics map[string]int, join consumer.Heartbeat, stop int32) {
+	c := &catalog{}
+	c.set(topics)
+	w := newWorld(t, 2, func(cfg *Config) {
+		cfg.Image, cfg.Settings.OffsetsRetention, cfg.Settings.RetentionInterval = c.image, time.Minute, 10*time.Second
+	})
+	a := w.consume(join).ok()
+	w.commit(CommitRequest{Generation: a.Epoch, Member: a.Member, Version: 9, Partitions: at("t", 0, 5)}).ok()
+	for range 4 {
+		w.clock.Advance(20 * time.Second)
+		a = w.consume(staying(a.Member, a)).ok()
+	}
+	w.consume(consumer.Heartbeat{Version: 1, Group: "g", Member: a.Member, Instance: join.Instance, Epoch: stop}).ok()
+	w.log.hold, join.Member = true, "restarted"
+	w.consume(join)
+	first := w.log.held[0]
+	w.log.held = w.log.held[1:]
+	first(nil)
+	if len(w.log.held) == 0 {
+		t.Fatal("the join has only one batch")
+	}
+	w.move(1)
+	w.clock.Advance(10 * time.Second)
+	if got := w.fetch("g"); len(got) != 1 || got[0].Offset != 5 {
+		t.Errorf("the offsets are %+v", got)
+	}
+}
+
+func TestUnfinishedJoinLetsNoOffsetExpire(t *testing.T) {
+	t.Run("the log lacks the topics of a regular expression", func(t *testing.T) {
+		topics := map[string]int{}
+		for _, name := range longSubscription() {
+			topics[name] = 0
+		}
+		topics["t"] = 1
+		join := joining("a")
+		join.Regex = ptr(".*")
+		oldOffsetsStay(t, topics, join, -1)
+	})
+	t.Run("the log lacks both incarnations of a static member", func(t *testing.T) {
+		join := joining("a", longSubscription()...)
+		join.Instance = ptr("i")
+		oldOffsetsStay(t, map[string]int{"t": 1}, join, -2)
+	})
+}

@@ -388,15 +388,27 @@ func (g *Group) subscribed() []string {
 	return slices.Sorted(maps.Keys(all))
 }
 
+// expressionsOf returns the set of the members' regular expressions.
+func expressionsOf(rows []row) map[string]bool {
+	used := map[string]bool{}
+	for i := range rows {
+		if expression := rows[i].member.Regex; expression != "" {
+			used[expression] = true
+		}
+	}
+	return used
+}
+
 // Needed returns the function that reports whether a member needs the offsets of a topic. It
-// matches regular expressions itself, because they may have been resolved with old metadata.
+// matches regular expressions itself: they may have been resolved with old metadata, or the log may
+// lack the batch with their topics.
 func (g *Group) Needed() func(topic string) bool {
 	needed := map[string]bool{}
 	for _, t := range g.subscribed() {
 		needed[t] = true
 	}
 	compiled := sync.OnceValue(func() (all []*regexp.Regexp) {
-		for expression := range g.resolved {
+		for expression := range expressionsOf(g.rows) {
 			if re, err := compileRegex(expression); err == nil {
 				all = append(all, re)
 			}

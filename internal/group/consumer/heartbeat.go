@@ -217,6 +217,10 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	return m, cur, nil
 }
 
+// largeSubscription is a size in bytes. The record of a member with a smaller subscription shares
+// its batch with the few records before it.
+const largeSubscription = 64 << 10
+
 // replace replaces a static member's old incarnation by the new one, which has another id.
 func (g *Group) replace(ch *Change, old, id string) *Member {
 	m := *g.members[old]
@@ -225,6 +229,11 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 	cur.Epoch, cur.Previous = 0, 0
 	if id != old && g.members[id] != nil {
 		ch.needEpoch(g) // The client chose the id of another member, whose target is replaced.
+	}
+	if len(g.members) == 1 && m.size() > largeSubscription {
+		// The log may get the removal alone. Without a new epoch the group would then seem to have
+		// been empty since its last target (EmptySince).
+		ch.needEpoch(g)
 	}
 	ch.remove(g, old)
 	ch.member(g, id, &m)
@@ -352,12 +361,7 @@ func (g *Group) targetHasGaps(topics *Topics, subscribed []string) bool {
 // resolve determines the topics that the members' regular expressions match, and removes
 // expressions that no member uses any more.
 func (g *Group) resolve(ch *Change, env *Env) {
-	used := map[string]bool{}
-	for i := range g.rows {
-		if expression := g.rows[i].member.Regex; expression != "" {
-			used[expression] = true
-		}
-	}
+	used := expressionsOf(g.rows)
 	for _, expression := range sortedKeys(used) {
 		old := g.resolved[expression]
 		v := env.Topics.Version
