@@ -44,13 +44,15 @@ type lastAnswers []lastAnswer
 
 type lastAnswer struct {
 	request uuid.UUID
+	term    uint64 // the term that the answered attempt has named
 	answer  *controllerpb.Answer
 }
 
-// to returns the answer to a request, or nil.
-func (l lastAnswers) to(request uuid.UUID) *controllerpb.Answer {
+// to returns the answer for an attempt, or nil. An answer does not hold for an attempt that names a
+// later term: another leader may have carried the request out in between.
+func (l lastAnswers) to(d *decision) *controllerpb.Answer {
 	for _, a := range l {
-		if a.request == request {
+		if a.request == d.id && d.term <= a.term {
 			return a.answer
 		}
 	}
@@ -62,7 +64,7 @@ func (l *lastAnswers) add(d *decision) {
 	if !d.again || !d.harmsLate() {
 		return
 	}
-	all, items := append(*l, lastAnswer{d.id, d.answer()}), 0
+	all, items := append(*l, lastAnswer{d.id, d.term, d.answer()}), 0
 	for i, a := range slices.Backward(all) {
 		items += len(a.answer.Items)
 		if len(all)-i > maxLastAnswers || items > maxLastAnswerItems {

@@ -118,6 +118,48 @@ func TestALateAttemptChangesNothingInTheRoundOfItsRepetition(t *testing.T) {
 	}
 }
 
+// forgetfulCaller loses the first decisions of leaders, and calls the next of lost for each.
+type forgetfulCaller struct {
+	Caller
+	lost []func()
+}
+
+// Call implements Caller.
+func (f *forgetfulCaller) Call(ctx context.Context, to int32, m uint16, b []byte) ([]byte, error) {
+	reply, err := f.Caller.Call(ctx, to, m, b)
+	var ans controllerpb.Answer
+	if len(f.lost) == 0 || unseal(magicCall, "call", reply, &ans) != nil || ans.Status != statusDone {
+		return reply, err
+	}
+	f.lost[0]()
+	f.lost = f.lost[1:]
+	return nil, errors.New("the answer is lost")
+}
+
+// A leader refuses a request, the next leader carries it out, and the client gets neither answer.
+// Then the first node leads again. Its refusal is not true any more.
+func TestAReturningLeaderDoesNotDenyWhatAnotherHasDone(t *testing.T) {
+	caller := &forgetfulCaller{}
+	fc := newFakeCluster(t, testImage(3), 3, func(c *Config) {
+		if c.NodeID == 2 {
+			caller.Caller, c.Caller = c.Caller, caller
+		}
+	})
+	caller.lost = []func(){
+		func() {}, // A leader remembers only the answers to repetitions.
+		func() {
+			mustCreate(t, fc.ctl(1), topic("t"))
+			fc.setLeader(3)
+		},
+		func() { fc.setLeader(1) },
+	}
+	deleted := fc.ctl(2).DeleteTopics(testContext(t), []TopicKey{{Name: "t"}})
+	if fc.ctl(3).machine.Image().Topics.At("t") != nil {
+		t.Fatal("the second leader has not deleted the topic")
+	}
+	wantErr(t, "deleting", deleted[0].Err, nil)
+}
+
 // closingGroup closes its controller while a request waits for the confirmation of the leader.
 type closingGroup struct{ *fakeNode }
 

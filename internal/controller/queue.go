@@ -232,7 +232,7 @@ func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request)
 			req.finish(nil, context.Canceled)
 			continue
 		}
-		if ans := c.answers.to(req.decision.id); ans != nil {
+		if ans := c.answers.to(req.decision); ans != nil {
 			req.finish(ans, nil)
 			continue
 		}
