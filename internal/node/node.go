@@ -336,6 +336,7 @@ func (n *Node) run() error {
 	}
 	n.log.Info("serving clients", "kafka", n.KafkaAddr(), "admin", n.AdminAddr(), "replicas", len(c.partitions.Partitions()))
 	close(n.ready)
+	n.kafka.server.CheckCertificates() // a revocation before this point has closed no connection
 	n.wg.Go(func() { n.watchPartitions(c) })
 	if n.cfg.AdmitsStrangers() {
 		n.wg.Go(func() { n.watchStrangers(c) })

@@ -175,7 +175,6 @@ func TestRefusedCertificates(t *testing.T) {
 	}
 }
 
-// A certificate that was replaced is used by the next connection. Those that are open go on.
 // The node learns of a revocation just after it has accepted the certificate of a new connection.
 func TestACertificateIsRevokedWhileItsClientConnects(t *testing.T) {
 	ca := certstest.New(t, "ca")
@@ -196,6 +195,7 @@ func TestACertificateIsRevokedWhileItsClientConnects(t *testing.T) {
 	closedInTime(t, nc)
 }
 
+// A certificate that was replaced is used by the next connection. Those that are open go on.
 func TestAReplacedCertificateNeedsNoRestart(t *testing.T) {
 	ca, next := certstest.New(t, "ca"), certstest.New(t, "next")
 	dir := ca.Dir(1)

@@ -225,6 +225,12 @@ func (c peerCredentials) accept(t *tls.Conn, own []byte) (net.Conn, credentials.
 		id = unknownNode
 	}
 	conn := c.track(&securedConn{Conn: t, state: &state, node: id, own: own})
+	// A Renew since the first check has missed the connection.
+	if _, err := c.Node(state); err != nil && id != unknownNode {
+		c.report(t.RemoteAddr(), false, err)
+		_ = conn.Close()
+		return nil, nil, err
+	}
 	return conn, certified{credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, id}, nil
 }
 
