@@ -69,6 +69,11 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		}
 		return b.answerConsole(ctx, as, request)
 	}
+	if as.User != "" { // only this node can tell whether the login has ended
+		if err := b.awaitCurrent(ctx); err != nil {
+			return nil, err
+		}
+	}
 	return b.cfg.Forwarder.Call(ctx, node, proxy.MethodConsole, proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, request))
 }
 

@@ -72,3 +72,21 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	cut.Store(false)
 	until(t, "the node serves again", served)
 }
+
+// Only the node that serves a page checks the login. If that node is cut off from the majority, the
+// login may have ended, and a node that it still reaches can't tell.
+func TestACutOffNodeForwardsNothingForALogin(t *testing.T) {
+	f := newFleet(t, 2, func(id int32, c *Config) {
+		if id == 1 {
+			c.PermissionAge = 30 * time.Millisecond
+			c.Confirm = func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }
+		}
+	})
+	f.addUser("alice", "x")
+	request := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrMetadataRequest(), 7)[4:]
+	for user, want := range map[string]error{"alice": errOutdated, "": nil} {
+		if _, err := f.nodes[1].b.AnswerConsole(t.Context(), 2, auth.Connection{User: user}, request); err != want {
+			t.Errorf("user %q: %v", user, err)
+		}
+	}
+}

@@ -2,8 +2,10 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"html"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -98,6 +100,50 @@ func TestOnlyWrongPasswordsAreCalledWrong(t *testing.T) {
 		c.ServeConsole(w, r, &admin.Visitor{Secure: true, CheckPassword: func(context.Context, string, string) error { return err }})
 		if w.Code != want.status || !strings.Contains(w.Body.String(), want.text) {
 			t.Errorf("%v: %d\n%s", err, w.Code, w.Body)
+		}
+	}
+}
+
+// lagging is a node that has been cut off. It learns the present users while a request waits.
+type lagging struct {
+	lobby
+	known, present *auth.Users
+	err            error
+}
+
+func (n *lagging) Users() *auth.Users { return n.known }
+
+func (n *lagging) Answer(context.Context, int32, auth.Connection, []byte) ([]byte, error) {
+	n.known = n.present
+	return nil, n.err
+}
+
+// The requests of a page name the user only, and would count for a later user with that name.
+func TestALoginIsCheckedAgainstRecentUsers(t *testing.T) {
+	users := func(password string) *auth.Users {
+		c, err := auth.NewCredential(auth.SCRAM256, password, auth.MinIterations)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return (*auth.Users)(nil).With([]byte("secret"), auth.UserChange{User: "ann", Mechanism: auth.SCRAM256, Credential: c})
+	}
+	old := users("old")
+	login := session{user: "ann", key: old.ClientKey("ann", "old"), ends: math.MaxInt64}
+	for want, n := range map[int]*lagging{
+		http.StatusNoContent:          {known: old, present: old},
+		http.StatusUnauthorized:       {known: old, present: users("new")},
+		http.StatusServiceUnavailable: {known: old, present: old, err: errors.New("no majority")},
+	} {
+		c := New(n)
+		c.do("/change", func(*request) (string, error) { return "/", nil })
+		r := httptest.NewRequest(http.MethodPost, "/change", nil)
+		r.Header.Set("Accept", "application/json")
+		r.AddCookie(&http.Cookie{Name: c.cookieName(), Value: login.cookie(old)})
+		w := httptest.NewRecorder()
+		c.ServeConsole(w, r, &admin.Visitor{Secure: true})
+		c.Close()
+		if w.Code != want {
+			t.Errorf("%d instead of %d: %s", w.Code, want, w.Body)
 		}
 	}
 }

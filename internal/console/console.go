@@ -219,8 +219,17 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 		return
 	}
 	entered := v.Entered
-	if user != "" { // the form's password is logged when it is checked
-		entered = nil
+	if user != "" {
+		entered = nil // the form's password is logged when it is checked
+		err := c.awaitUsers(r)
+		if c.loggedIn(hr) == "" {
+			c.askLogin(w, hr, v)
+			return
+		}
+		if err != nil {
+			c.fail(w, r, failure{http.StatusServiceUnavailable, err})
+			return
+		}
 	}
 	p, err := c.people.get(r.as(), entered)
 	if err != nil {

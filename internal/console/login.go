@@ -17,6 +17,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 )
@@ -96,6 +98,14 @@ func (c *Console) loggedIn(r *http.Request) string {
 		return s.user
 	}
 	return ""
+}
+
+// awaitUsers returns nil once the node's users are recent enough to check the login of r. A node
+// answers no request of a user before that, and ApiVersions is the cheapest request.
+func (c *Console) awaitUsers(r *request) error {
+	frame := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
+	_, err := c.node.Answer(r.ctx, c.node.ID(), r.as(), frame[4:]) // without the size
+	return err
 }
 
 // login is the content of the login page.

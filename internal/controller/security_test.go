@@ -65,8 +65,6 @@ func TestUsersAndACLsAreOnEveryNode(t *testing.T) {
 	}
 }
 
-// Every node learns that somebody has logged out of the console, also from a snapshot, and forgets
-// it when the login would have ended by itself.
 // Connections refer to accounts. A snapshot does not say whether a user with new credentials was
 // deleted in between.
 func TestASnapshotKeepsTheAccountsOfUnchangedUsers(t *testing.T) {
@@ -89,6 +87,8 @@ func TestASnapshotKeepsTheAccountsOfUnchangedUsers(t *testing.T) {
 	}
 }
 
+// Every node learns that somebody has logged out of the console, also from a snapshot, and forgets
+// it when the login would have ended by itself.
 func TestEndedLoginsAreOnEveryNodeUntilTheirTime(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	ctx := testContext(t)
