@@ -191,7 +191,7 @@ func (s *fileSet) makeFile() (*file, error) {
 	}
 	f, err := open(spare)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.discard(spare))
 	}
 	nf := &file{seq: seq, tag: s.tag, name: fileName(s.dir, seq), f: f}
 	if err := s.initFile(nf, spare); err != nil {

@@ -2,6 +2,8 @@ package wal
 
 import (
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -220,5 +222,30 @@ func TestAStartOnAFullDiskKeepsTheExtentOfAnUnfinishedWrite(t *testing.T) {
 		if fired == 0 {
 			return
 		}
+	}
+}
+
+// A spare file can't be opened, for example because the process has no descriptor left. The file
+// must not stay on the disk without the log knowing of it.
+func TestASpareFileThatCannotBeOpenedIsGivenBack(t *testing.T) {
+	disk := vfs.NewMem(1)
+	l, g := busyLog(t, disk, 0)
+	for range 3 {
+		fault := disk.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: "*" + spareSuffix, Err: syscall.EMFILE})
+		for n := 0; fault.Fired() == 0; n++ {
+			if n == 1000 {
+				t.Fatal("no spare file was opened")
+			}
+			i := g.LastIndex() + 1
+			l.Append(Write{Group: 1, Entries: entries(i, i, 1, 8000), Sync: true})
+			drain(l)
+			l.Checkpoint(1, Checkpoint{Index: i, Term: 1}, nil)
+			drain(l)
+		}
+	}
+	names, err := disk.List("/data/wal")
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, spareSuffix) })
+	if err != nil || len(names) != len(l.files.spares) {
+		t.Errorf("the disk has %v, and the log knows %v: %v", names, l.files.spares, err)
 	}
 }
