@@ -165,13 +165,13 @@ func (l *Log) replaceEmpty(x *extent.File) error {
 	l.mu.RLock()
 	old := l.activeLocked()
 	l.mu.RUnlock()
-	name := fileName(old.base, logExt)
-	s := l.link(x, name+tmpExt)
+	name, tmp := fileName(old.base, logExt), fileName(old.base, linkExt)
+	s := l.link(x, tmp)
 	if s == nil {
 		return nil
 	}
-	if err := l.files.fs.Rename(l.file(name+tmpExt), l.file(name)); err != nil {
-		return errors.Join(ioErr("rename", l.file(name), err), l.removeFile(name+tmpExt)) // the temporary name is a link to the extent
+	if err := l.files.fs.Rename(l.file(tmp), l.file(name)); err != nil {
+		return errors.Join(ioErr("rename", l.file(name), err), l.removeFile(tmp))
 	}
 	probeEmpty.Reached()
 	old.forget()

@@ -427,3 +427,35 @@ func TestATailIsCutBehindDamage(t *testing.T) {
 		}
 	}
 }
+
+// A full disk may refuse both to rename and to remove the extent's temporary name. A later repair
+// of that segment must not write to the extent, which the write-ahead log still uses.
+func TestARepairDoesNotWriteToAnExtentThatKeptItsTemporaryName(t *testing.T) {
+	d := newFilled(t, 0, 5)
+	if err := d.l.Reset(0); err != nil { // begins an empty segment
+		t.Fatal(err)
+	}
+	first, want := d.batches[0], d.bytesOf(d.place.File.Name())
+	d.disk.Inject(vfs.Fault{Ops: vfs.OpRename | vfs.OpRemove, Match: "*" + tmpExt, Count: 2, Err: syscall.ENOSPC})
+	if err := d.l.AppendPlaced(first, d.place, false); !DiskFull(err) {
+		t.Fatal(err)
+	}
+	d.commit(1)
+	r, err := d.l.Rebuild(0, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(r.Append(first), r.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	if got := d.bytesOf(d.place.File.Name()); !bytes.Equal(got, want) {
+		t.Fatalf("the extent has %d other bytes, want %d", len(got), len(want))
+	}
+	d.commit(4)
+	closeLog(t, d.l)
+	d.open()
+	d.holds(want)
+	if info, err := d.disk.Stat(d.place.File.Name()); err != nil || info.Links != 1 {
+		t.Errorf("after a start the extent has %d names: %v", info.Links, err)
+	}
+}

@@ -20,6 +20,10 @@ const (
 	swapExt    = ".swap"    // a new segment that has yet to replace the old ones in its range
 
 	repairedExt = ".repaired" // the first of several new files that have yet to replace the segments in their range; the others end in .log.tmp
+
+	// linkExt ends an extent's temporary name. No other file has it: the name may stay until the
+	// next start, and creating a file under it would truncate the extent.
+	linkExt = ".link" + tmpExt
 )
 
 // segmentExts are the extensions of the files that make up a segment.
