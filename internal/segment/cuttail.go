@@ -121,6 +121,12 @@ func mendBeforeCut(l *Log, offset int64) (drift uint64, err error) {
 	if s.base >= min(offset, holes) {
 		return 0, nil
 	}
+	return mendOrDrift(l, s)
+}
+
+// mendOrDrift is mend. If more than one field has changed, drift is the expected sum less the sum
+// of the headers on the disk. It is 0 if one of the two is not known.
+func mendOrDrift(l *Log, s *segment) (drift uint64, err error) {
 	found, err := l.mend(s)
 	if err == nil && found == mendUnsure {
 		l.mu.RLock()

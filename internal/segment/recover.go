@@ -109,7 +109,12 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		})
 		if damaged := damageOf(err); damaged != nil {
 			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
-			return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which
+			var refuted bool
+			if refuted, err = mendFlushed(s, l, r.point); refuted {
+				r.noteLost(Lost{From: s.base, To: r.point.offset, File: damaged.File, Reason: headerChanged})
+			} else if err == nil {
+				return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which
+			}
 		}
 		if err != nil {
 			return nil, err

@@ -110,6 +110,22 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	return size, x.To, nil
 }
 
+// mendFlushed mends a changed offset in the segment that the recovery point p names, if that may
+// have gaps. A higher offset would pass for a gap, and the sound batches behind it for damaged or
+// torn ones. refuted says that more has changed: no offset in the flushed part can be believed.
+func mendFlushed(s *segment, l *Log, p recoveryPoint) (refuted bool, err error) {
+	if s.base >= l.cleaned.Holes {
+		return false, nil
+	}
+	size, end := s.size, s.end
+	if !s.summed || s.summary.batches < 0 {
+		s.size, s.end, s.indexer.bytes, s.indexer.tally = p.pos, p.offset, p.pos, p.tally
+	}
+	drift, err := mendOrDrift(l, s)
+	s.size, s.end = size, end
+	return drift != 0, err
+}
+
 // readAgain reads a segment from its first byte, CRCs included, after the headers in its trusted
 // part turned out to be damaged.
 func (r *recovery) readAgain(s *segment, fileSize int64) (bad, err error) {

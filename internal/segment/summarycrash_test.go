@@ -272,3 +272,47 @@ func TestACutDoesNotHideTwoChangedOffsets(t *testing.T) {
 		}
 	}
 }
+
+// A kill leaves headers that the start must read again, and an offset among them has changed to a
+// higher one that a gap allows. The sound batches behind it must not look like the damaged ones.
+func TestAStartDoesNotCutSoundBatchesBehindAChangedOffset(t *testing.T) {
+	want := []int64{0, 4, 9, 16, 20, 31, 32}
+	for _, c := range []struct {
+		bit     uint
+		changed []int // batches
+	}{{3, []int{0}}, {4, []int{1}}, {5, []int{0}}, {5, []int{3}}, {5, []int{1, 4}}} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64, IndexIntervalBytes: 100}}
+		l := o.open()
+		batches := batchesAt(t, want...)
+		if err := errors.Join(l.AllowHoles(60, 0), l.Append(slices.Concat(batches...))); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint := flush(t, l)
+		mem.Kill()
+		for _, i := range c.changed {
+			at := len(slices.Concat(batches[:i]...)) + 7
+			if err := mem.FlipBit(l.file(fileName(0, logExt)), int64(at), c.bit); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for start := range 2 {
+			l = o.reopen(mem, checkpoint)
+			if err := l.CutTail(checkpoint); err != nil {
+				t.Fatal(err)
+			}
+			lost := joinLost(append(slices.Clone(l.Lost()), scrub(t, l).Lost...))
+			if len(c.changed) > 1 { // the sum can't tell the right offsets
+				size := len(mustRead(t, mem, l.file(fileName(0, logExt))))
+				if len(lost) == 0 || size != len(slices.Concat(batches...)) {
+					t.Errorf("%v, start %d: %d bytes, lost %+v", c, start, size, lost)
+				}
+			} else if len(lost) > 0 {
+				t.Errorf("%v, start %d: lost %+v", c, start, lost)
+			} else if got := offsetsOf(t, l); !slices.Equal(got, want) {
+				t.Errorf("%v, start %d: offsets %v", c, start, got)
+			}
+			closeLog(t, l)
+		}
+	}
+}
