@@ -199,7 +199,7 @@ func TestAnImportWhoseLastRecordIsRefusedSaysHowFarItCame(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "small", "-p", "1", "-c", "max.message.bytes=2000")
 	code, _, errs := chronik(t, "text\na\nb\n"+strings.Repeat("c", 3000)+"\n", "produce", "small", "--input", "csv")
-	if code != 1 || !strings.Contains(errs, "record 3 was not acknowledged") || !strings.Contains(errs, "--skip 2 goes on") {
+	if code != 1 || !strings.Contains(errs, "record 3 was not acknowledged") || !strings.Contains(errs, "max.message.bytes") || !strings.Contains(errs, "--skip 2 goes on") {
 		t.Errorf("code %d, %s", code, errs)
 	}
 }

@@ -152,6 +152,7 @@ type reader struct {
 	printed int
 	ends    map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
+	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
 }
 
 // commit commits the records printed since the last time for the group.
@@ -225,9 +226,6 @@ func (r *reader) loop(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if r.c.untilEnd && fetches.Empty() {
-			r.skipTails(ctx)
-		}
 		if r.c.group == "" || r.c.member.Load() {
 			outside = time.Now()
 		} else if time.Since(outside) >= max(r.c.timeout, time.Second) {
@@ -245,6 +243,11 @@ func (r *reader) loop(ctx context.Context) error {
 		}
 		if err := r.out.Flush(); err != nil { // before their offsets are committed
 			return err
+		}
+		if r.c.untilEnd && !r.finished() {
+			if err := r.approachEnds(ctx, fetches); err != nil {
+				return err
+			}
 		}
 		if r.c.group != "" {
 			if err := r.commit(ctx); err != nil && ctx.Err() == nil {

@@ -195,12 +195,30 @@ func (o *options) run(work func(ctx context.Context, s *session, args []string) 
 			return err
 		}
 		defer done()
-		err = work(ctx, s, args)
+		out := &watchedWriter{Writer: s.out}
+		s.out = out
+		if err = work(ctx, s, args); err == nil {
+			err = out.failed
+		}
 		if cause := context.Cause(ctx); err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && cause != nil {
 			return cause
 		}
 		return s.withFullDisks(ctx, err)
 	}
+}
+
+// watchedWriter keeps the error of a failed write, so that a command whose output is lost fails.
+type watchedWriter struct {
+	io.Writer
+	failed error
+}
+
+func (w *watchedWriter) Write(b []byte) (int, error) {
+	n, err := w.Writer.Write(b)
+	if err != nil {
+		w.failed = err
+	}
+	return n, err
 }
 
 // withFullDisks adds the nodes with full disks to a refusal of a coordinator. Kafka's protocol has

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -26,29 +27,64 @@ const (
 	probeBytes = 1 << 20
 )
 
-// skipTails removes from r.ends the partitions that have no record left before their end. If a
-// leader does not answer, the next call tries again.
-func (r *reader) skipTails(ctx context.Context) {
+// approachEnds runs after each poll of a reader with --until-end. It returns an error if no records
+// have come for --timeout and a partition can't be read. The client would try again for ever.
+func (r *reader) approachEnds(ctx context.Context, fetches kgo.Fetches) error {
+	if !fetches.Empty() {
+		// New records of finished partitions would keep the polls from ever being empty.
+		finished := map[string][]int32{}
+		fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+			if _, open := r.ends[record.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; !open {
+				finished[p.Topic] = append(finished[p.Topic], p.Partition)
+			}
+		})
+		if len(finished) > 0 {
+			r.s.Client.PauseFetchPartitions(finished)
+		}
+		r.failing = time.Time{}
+		return nil
+	}
+	err := r.skipTails(ctx)
+	switch limit := max(r.c.timeout, time.Second); {
+	case err == nil:
+		r.failing = time.Time{}
+	case r.failing.IsZero():
+		r.failing = time.Now()
+	case time.Since(r.failing) >= limit:
+		return fmt.Errorf("stopped after %d records, because no more came for %v: %w\nTo wait longer, give --timeout", r.printed, limit, err)
+	}
+	return nil
+}
+
+// skipTails removes from r.ends the partitions that have no record left before their end. It
+// returns the error of one partition that can't be read now. The next call tries again.
+func (r *reader) skipTails(ctx context.Context) (failed error) {
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()
 	topics, err := r.s.Admin.ListTopics(ctx, r.c.topics...)
 	if err != nil {
-		return
+		return err
 	}
 	for _, tp := range slices.Collect(maps.Keys(r.ends)) {
 		t := topics[tp.Topic]
 		p, ok := t.Partitions[tp.Partition]
-		if !ok || p.Leader < 0 {
-			continue
+		again, err := ok && p.Leader >= 0, errNoLeader
+		for again {
+			again, err = r.skipTail(ctx, p, t.ID, tp)
 		}
-		for r.skipTail(ctx, p, t.ID, tp) {
+		// A request that runs out of time may have waited behind the client's fetch on a slow line.
+		if err != nil && ctx.Err() == nil {
+			failed = fmt.Errorf("%s-%d at offset %d: %w", tp.Topic, tp.Partition, r.next[tp], err)
 		}
 	}
+	return failed
 }
+
+var errNoLeader = errors.New("the partition has no leader, or was deleted")
 
 // skipTail moves a partition's position behind one response that has no records, and reports
 // whether to ask for the next one.
-func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool) {
+func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool, err error) {
 	at, end := r.next[tp], r.ends[tp]
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, probeBytes
@@ -63,11 +99,11 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.T
 	req.Topics = []kmsg.FetchRequestTopic{topic}
 	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
 	if err != nil {
-		return false
+		return false, err
 	}
 	fetched := resp.(*kmsg.FetchResponse)
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return false
+		return false, kerr.ErrorForCode(fetched.ErrorCode)
 	}
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: tp.Topic, Partition: tp.Partition, IsolationLevel: isolation},
 		&fetched.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
@@ -75,22 +111,22 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.T
 	case errors.Is(got.Err, kerr.OffsetOutOfRange): // records were deleted in the meantime
 		starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
 		if err != nil {
-			return false
+			return false, err
 		}
 		if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil {
 			next = max(at, start.Offset)
 		}
 	case got.Err != nil:
-		return false // the client gets the same error, and reports it if it persists
+		return false, got.Err
 	case len(got.Records) > 0 && got.Records[0].Offset < end:
-		return false // the client will return this record
+		return false, nil // the client will return this record
 	case len(got.Records) > 0:
 		next = end
 	}
 	if next >= end {
 		delete(r.ends, tp)
-		return false
+		return false, nil
 	}
 	r.next[tp] = next
-	return next > at
+	return next > at, nil
 }

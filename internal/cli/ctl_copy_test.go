@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ctl"
+)
+
+// A partition that ends with a transaction's marker has no record before its end. New records of
+// other partitions must not keep the command from finding that end.
+func TestConsumeEndsWhileAnotherPartitionIsWritten(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "2")
+	client := func(opts ...kgo.Opt) *kgo.Client {
+		cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(cl.Close)
+		return cl
+	}
+	txn, busy := client(kgo.TransactionalID("x")), client()
+	err := txn.BeginTransaction()
+	if err == nil {
+		err = txn.ProduceSync(t.Context(), &kgo.Record{Partition: 1, Value: []byte("last")}).FirstErr()
+	}
+	if err == nil {
+		err = txn.EndTransaction(t.Context(), kgo.TryCommit)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if _, ends := logEnds(t, "t"); ends[1] != 2 {
+			return fmt.Errorf("no marker: the log ends at %d", ends[1])
+		}
+		return nil
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), bound)
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer cancel()
+	writing.Go(func() {
+		for ctx.Err() == nil {
+			busy.ProduceSync(ctx, &kgo.Record{Value: []byte("more")})
+		}
+	})
+	out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed")
+	if ctx.Err() != nil || !strings.Contains(out, "last\n") {
+		t.Errorf("the producer: %v; printed: %.100q", ctx.Err(), out)
+	}
+}
+
+// The client asks for damaged records again and again without an error.
+func TestConsumeGivesUpBeforeAnEndThatItCannotReach(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, strings.Repeat("x", 1000), "produce", "t")
+	closeLeft(t, n)
+	files, _ := filepath.Glob(filepath.Join(dir, "topics", "t", "*", "*", "*.log"))
+	if len(files) != 1 {
+		t.Fatalf("segments: %v", files)
+	}
+	flip(t, files[0], 500)
+	defer closeLeft(t, openLeft(t, dir))
+	eventually(t, func() error { // on a busy machine, the short timeout can end an earlier step
+		code, _, errs := chronik(t, "", "consume", "t", "--until-end", "--timeout", "1s")
+		if code != 1 || !strings.Contains(errs, "t-0 at offset 0: KAFKA_STORAGE_ERROR") {
+			return fmt.Errorf("code %d, %s", code, errs)
+		}
+		return nil
+	})
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
+
+func TestLostOutputIsAnError(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	args := []string{"topic", "describe", "t", "--timeout", bound.String()}
+	if code := execute(args, strings.NewReader(""), fullDisk{}, io.Discard); code != 1 {
+		t.Errorf("code %d", code)
+	}
+}
