@@ -194,8 +194,13 @@ func (p *Partition) checkEpoch(epoch int32) error {
 // diverging returns where the client's log stops agreeing with this one, nil if all of the client's
 // log agrees. For term see epochEnd.
 func (p *Partition) diverging(req *FetchRequest, term uint64, hw int64) (*EpochEnd, error) {
-	if known := p.LeaderEpoch(); known >= 0 && req.LastFetchedEpoch > known {
+	switch known := p.LeaderEpoch(); {
+	case known >= 0 && req.LastFetchedEpoch > known:
 		return nil, fmt.Errorf("%w: last fetched epoch %d, here it is %d", ErrUnknownLeaderEpoch, req.LastFetchedEpoch, known)
+	case term == 0 && req.LastFetchedEpoch == known:
+		// The leader's epoch exists even without records, and does not end below a follower's high
+		// watermark. The caller has refused higher offsets.
+		return nil, nil
 	}
 	epoch, end, err := p.epochEnd(req.LastFetchedEpoch, term, hw)
 	switch {
@@ -231,7 +236,7 @@ func (p *Partition) epochEnd(asked int32, term uint64, hw int64) (epoch int32, e
 	switch {
 	case err != nil:
 		return -1, -1, err
-	case end < 0 && asked != -1 && term != 0:
+	case end < 0 && asked != -1:
 		return asked, hw, nil
 	case end < 0:
 		return -1, -1, nil

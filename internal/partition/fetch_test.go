@@ -3,6 +3,7 @@ package partition
 import (
 	"context"
 	"errors"
+	"reflect"
 	"testing"
 	"time"
 
@@ -201,6 +202,42 @@ func TestDivergingEpoch(t *testing.T) {
 			t.Fatalf("end of epoch %d: (%d, %d), %v", tc.asked, e, end, err)
 		}
 	}
+}
+
+// Some consumers name the current leader epoch as that of their last record. Behind one address a
+// follower answers them in the leader's place. If only the follower saw a divergence, they would
+// get no records until the partition is written to again.
+func TestAFollowerSeesTheSameDivergenceAsItsLeader(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	compare := func(when string) {
+		t.Helper()
+		c.flow()
+		leader, follower := c.leader.p, c.nodes[1].p
+		for last := range leader.LeaderEpoch() + 1 {
+			for offset := range leader.HighWatermark() + 1 {
+				req := ask(offset)
+				req.LastFetchedEpoch, req.Follower = last, true
+				want, err := leader.Fetch(req)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if got, err := follower.Fetch(req); err != nil || !reflect.DeepEqual(got, want) {
+					t.Errorf("%s, epoch %d, offset %d: %d of %d bytes, diverging %v, want %v: %v",
+						when, last, offset, len(got.Records), len(want.Records),
+						got.Diverging, want.Diverging, err)
+				}
+			}
+		}
+	}
+	c.elect(0, false)
+	compare("an empty log")
+	c.send(batchSpec{records: 3})
+	compare("an epoch with records")
+	c.elect(0, false)
+	compare("an epoch without records")
+	c.elect(0, false)
+	c.send(batchSpec{records: 2})
+	compare("a later epoch with records")
 }
 
 func TestEpochEndOfAnEmptyPartitionIsTheCurrentEpochAtZero(t *testing.T) {
