@@ -47,6 +47,8 @@ func (l *fleetLog) Read(offset int64, maxBytes int, _ []byte) ([]byte, error) {
 }
 func (l *fleetLog) Bounds() (int64, int64) { return 0, (&fakePart{l.node, l.part}).HighWatermark() }
 
+func (l *fleetLog) OpenTransactions() []int64 { return nil }
+
 func (l *fleetLog) PauseCompaction() (resume func()) { return func() {} }
 
 // newGroupFleet returns a fleet whose nodes coordinate consumer groups.

@@ -349,4 +349,13 @@ func (r *replica) Bounds() (start, end int64) { return r.log.start, r.log.end }
 
 func name(i int) string { return fmt.Sprint("name", i) }
 
+func (r *replica) OpenTransactions() (producers []int64) {
+	for _, b := range r.log.batches {
+		if h, _ := record.ParseHeader(b); h.IsTransactional() && !r.log.ended[h.ProducerID] {
+			producers = append(producers, h.ProducerID)
+		}
+	}
+	return producers
+}
+
 func (r *replica) PauseCompaction() (resume func()) { return func() {} }

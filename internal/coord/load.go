@@ -15,6 +15,8 @@ type load struct {
 	next int64 // the offset to read next; -1 before the first read
 	end  int64 // the high watermark when the load began; the load ends there
 	buf  []byte
+	// pending has the producers whose records were replayed without a later marker.
+	pending map[int64]bool
 	// resume ends the pause of compaction. Without the pause, a load could read a record and miss
 	// its tombstone or marker.
 	resume func()
@@ -53,6 +55,7 @@ func (s *Shard) loadChunk() (more bool) {
 	if l.next < l.end {
 		return true
 	}
+	s.dropUnmarked(l)
 	s.run.load = nil
 	l.resume()
 	s.run.state.Loaded(l.end)

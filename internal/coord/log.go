@@ -28,6 +28,9 @@ type Log interface {
 	Read(offset int64, maxBytes int, buf []byte) (batches []byte, err error)
 	// Bounds returns the offsets of the first record and after the last committed one.
 	Bounds() (start, end int64)
+	// OpenTransactions returns the producers whose transactions have records in the log and have
+	// not ended.
+	OpenTransactions() (producers []int64)
 	// PauseCompaction keeps the tombstone or marker of every record that Read returns from now on,
 	// until resume is called, once. Neither call blocks.
 	PauseCompaction() (resume func())
@@ -67,6 +70,14 @@ func (l partitionLog) Read(offset int64, maxBytes int, buf []byte) ([]byte, erro
 
 // Bounds implements Log.
 func (l partitionLog) Bounds() (start, end int64) { return l.p.LogStart(), l.p.HighWatermark() }
+
+// OpenTransactions implements Log.
+func (l partitionLog) OpenTransactions() (producers []int64) {
+	for _, x := range l.p.OpenTransactions() {
+		producers = append(producers, x.ID)
+	}
+	return producers
+}
 
 // PauseCompaction implements Log.
 func (l partitionLog) PauseCompaction() (resume func()) { return l.p.PauseCompaction() }

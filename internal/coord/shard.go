@@ -137,7 +137,7 @@ func (s *Shard) checkLeadership() {
 	}
 	s.unload()
 	if term != 0 {
-		s.run = &run{term: term, log: log, load: &load{next: -1, resume: log.PauseCompaction()}}
+		s.run = &run{term: term, log: log, load: &load{next: -1, pending: map[int64]bool{}, resume: log.PauseCompaction()}}
 		s.run.state = s.runtime.cfg.New(s)
 		s.runtime.scheduleLoad(s)
 	}

@@ -2,6 +2,8 @@ package coord
 
 import (
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
@@ -66,6 +68,7 @@ func (s *Shard) replayTo(h *record.Header) func(offset int64, key, value []byte)
 	if !ok {
 		return func(int64, []byte, []byte) error { return errTransactional }
 	}
+	s.run.load.pending[h.ProducerID] = true
 	return func(offset int64, key, value []byte) error { return t.ReplayPending(h.ProducerID, offset, key, value) }
 }
 
@@ -80,5 +83,18 @@ func (s *Shard) replayMarker(h *record.Header, batch []byte) {
 		s.logger.Error("a transaction marker can't be read and is skipped", "offset", h.BaseOffset, "error", err)
 		return
 	}
+	delete(s.run.load.pending, m.ProducerID)
 	t.ReplayMarker(m)
+}
+
+// dropUnmarked drops the pending records of transactions that have ended without a marker in the
+// log. A repair leaves such records if it combines two replicas, one of which has compacted the
+// records and the marker away. Later records have replaced them.
+func (s *Shard) dropUnmarked(l *load) {
+	for _, producer := range s.run.log.OpenTransactions() {
+		delete(l.pending, producer)
+	}
+	for _, producer := range slices.Sorted(maps.Keys(l.pending)) {
+		s.run.state.(Transactional).ReplayMarker(record.Marker{ProducerID: producer})
+	}
 }

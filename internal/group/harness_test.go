@@ -208,6 +208,15 @@ func (r *replica) Read(offset int64, maxBytes int, _ []byte) (out []byte, err er
 
 func (r *replica) Bounds() (int64, int64) { return 0, r.log.end }
 
+func (r *replica) OpenTransactions() (producers []int64) {
+	for id, p := range r.log.producers {
+		if p.open {
+			producers = append(producers, id)
+		}
+	}
+	return producers
+}
+
 func (r *replica) PauseCompaction() (resume func()) {
 	r.log.paused++
 	return func() { r.log.paused-- }

@@ -355,3 +355,16 @@ func TestPendingOffsetsAreLimited(t *testing.T) {
 	w.describe("g").is(ErrGroupNotFound)
 	w.commitTransactional(inTxn(many[:1])).ok()
 }
+
+// Compaction has removed a transaction's replaced offset and its marker. Then a repair brings the
+// offset back from a replica that has compacted less. No client may wait for that transaction.
+func TestAReplacedOffsetWithoutItsMarkerIsNotPending(t *testing.T) {
+	w := newWorld(t, 2)
+	w.commitTransactional(inTxn(at("t", 0, 5))).ok()
+	w.end(7, 1, true).ok()
+	w.log.batches = w.log.batches[:len(w.log.batches)-1]
+	w.commit(outside(at("t", 0, 9))).ok()
+	w.move(1)
+	w.is("after a move", 0, "9", "9")
+	w.checkMemory()
+}

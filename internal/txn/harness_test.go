@@ -239,6 +239,8 @@ func (r *replica) Read(offset int64, _ int, _ []byte) (out []byte, err error) {
 
 func (r *replica) Bounds() (start, end int64) { return 0, r.end }
 
+func (r *replica) OpenTransactions() []int64 { return nil }
+
 func (r *replica) PauseCompaction() (resume func()) { return func() {} }
 
 // defaultSettings are Kafka's defaults.

@@ -90,4 +90,6 @@ func (l *randomLog) release(err error) {
 	}
 }
 
+func (r *randomReplica) OpenTransactions() []int64 { return nil }
+
 func (r *randomReplica) PauseCompaction() (resume func()) { return func() {} }
