@@ -181,6 +181,8 @@ func (r *Rebuild) Commit() error {
 	if !refuted {
 		return nil
 	}
+	// The old entries must leave the file: see forgetSummaries.
+	l.summaries = staleSummaries
 	if err := l.fail(l.writeSummaries()); !DiskFull(err) { // else the next flush writes them
 		return err
 	}

@@ -145,6 +145,14 @@ func TestAnInterruptedRepairKeepsTheProofOfDamage(t *testing.T) {
 	if all := o.lost(); len(all) > 0 {
 		t.Errorf("after the repair: %+v", all)
 	}
+	// The old summary has left the file, or it would count again after damage to the new one.
+	whole := mustRead(t, mem, l.file(summaryFile))
+	if err := vfs.WriteFileAtomic(mem, l.file(summaryFile), whole[:len(whole)-summarySize]); err != nil {
+		t.Fatal(err)
+	}
+	if all := o.lost(); len(all) > 0 {
+		t.Errorf("without the last summary: %+v", all)
+	}
 }
 
 // An offset changes in a segment with gaps, and a start cuts that segment at the checkpoint. The
