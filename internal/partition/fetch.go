@@ -74,9 +74,21 @@ func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	}
 }
 
-// errCopied: a full copy has replaced the log between the read of the records and that of the
-// aborted transactions among them.
+// errCopied: the abortsVersion has changed between the read of the records and that of the aborted
+// transactions among them.
 var errCopied = errors.New("partition: the log was replaced during a read")
+
+// abortsVersion changes before a log's list of aborted transactions ceases to fit the batches that
+// were read earlier.
+type abortsVersion struct {
+	log      *segment.Log // a full copy replaces it
+	replaced int          // a repair may add or remove markers
+	cleaned  int64        // it rises between the removal of aborted records and that of their marker
+}
+
+func abortsVersionOf(p *Partition, l *segment.Log) abortsVersion {
+	return abortsVersion{l, l.Replaced(), p.prover.Cleaned.ByAll()}
+}
 
 // fetch is Fetch, or fails with errCopied.
 func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
@@ -116,9 +128,9 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	case req.Offset >= end:
 		return res, nil
 	}
-	var before *segment.Log
+	var before abortsVersion
 	if req.Committed {
-		_ = p.store.With(func(l *segment.Log) error { before = l; return nil })
+		_ = p.store.With(func(l *segment.Log) error { before = abortsVersionOf(p, l); return nil })
 	}
 	var span *segment.Span
 	if req.Span {
@@ -127,10 +139,10 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	records, next, err := p.health.Read(req.Offset, end, req.MaxBytes, req.Exact, req.Buf, span)
 	if err == nil && req.Committed && next > req.Offset && p.lastAbort.Load() > req.Offset {
 		err = p.store.With(func(l *segment.Log) (err error) {
-			if l != before {
+			res.Aborted, err = p.health.Aborted(l, req.Offset, next, p.lastAbort.Load())
+			if abortsVersionOf(p, l) != before {
 				return errCopied
 			}
-			res.Aborted, err = p.health.Aborted(l, req.Offset, next, p.lastAbort.Load())
 			return err
 		})
 		if err != nil && res.Span.File != nil {

@@ -35,10 +35,10 @@ const maxAborted = 8 << 10
 // lie at or above from, ascending by Last. to must not be above the last stable offset: then all of
 // them are there.
 //
-// To learn about batches that were read, call it after the read, because compaction may remove a
-// transaction's records, and later its marker, from the log and from the list. If segments were
-// deleted since, so that from lies below the first one, the error is an *OffsetError. Others are
-// *DamageError, *IOError and ErrClosed.
+// To learn about batches that were read, call it after the read. The list does not fit them if a
+// repair has ended meanwhile, or if compaction has removed records and their marker. If segments
+// were deleted since, so that from lies below the first one, the error is an *OffsetError. Others
+// are *DamageError, *IOError and ErrClosed.
 func (l *Log) Aborted(from, to int64) (out []AbortedTxn, err error) {
 	err = l.retryReplaced(func() error {
 		l.mu.RLock()
