@@ -76,8 +76,11 @@ func pendingSize(tp record.TopicPartition, o *offset) int {
 // shard.
 type transaction struct {
 	// number is the transaction's, 0 if it was written before the shard was loaded.
-	number  int64
-	writing int // commits on their way into the log
+	number     int64
+	unanswered int // commits that wait for the transaction's coordinator or for the log
+	// The producer's commits have turns in the order in which they came. came is the last turn,
+	// and written is that of the last commit that was given to the log.
+	came, written int64
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt
@@ -98,9 +101,21 @@ func (s *shard) transaction(producer int64) *transaction {
 	return t
 }
 
+// beginCommit returns the turn of a commit that has just come. The caller calls answered at its
+// end, with the shard's lock held. answered calls idle if no other commit is unanswered.
+func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
+	t.came++
+	t.unanswered++
+	return t.came, func() {
+		if t.unanswered--; t.unanswered == 0 {
+			idle()
+		}
+	}
+}
+
 // forgetUnused forgets a transaction that has nothing here.
 func (s *shard) forgetUnused(producer int64) {
-	if t := s.transactions[producer]; t != nil && t.writing == 0 && len(t.offsets) == 0 {
+	if t := s.transactions[producer]; t != nil && t.unanswered == 0 && len(t.offsets) == 0 {
 		delete(s.transactions, producer)
 	}
 }

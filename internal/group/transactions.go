@@ -53,18 +53,24 @@ func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each [
 	c.checkedTransactional(&req, done, func(asked *shard, done func([]error, error)) error {
 		join := partition.JoinRequest{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.Epoch,
 			Topic: Topic, TopicID: topicID(c.topics(), Topic), Partition: asked.Partition(), Add: req.Version >= txnCommitJoins}
+		turn, answered := asked.transaction(req.ProducerID).beginCommit(func() { asked.forgetUnused(req.ProducerID) })
+		answered = asked.Callback(answered)
+		answer := func(each []error, err error) {
+			answered()
+			done(each, err)
+		}
 		asked.Reply(func() {
 			c.cfg.Join(join, func(number int64, err error) {
 				if err != nil {
-					done(nil, joinError(err))
+					answer(nil, joinError(err))
 					return
 				}
 				// The member may have lost its partitions meanwhile.
-				c.checkedTransactional(&req, done, func(s *shard, done func([]error, error)) error {
+				c.checkedTransactional(&req, answer, func(s *shard, done func([]error, error)) error {
 					if s != asked {
 						return ErrNotCoordinator // A shard that was loaded since does not know which transactions have begun before. See writePending.
 					}
-					return s.writePending(&req, number, done)
+					return s.writePending(&req, number, turn, done)
 				})
 			})
 		})
@@ -135,14 +141,19 @@ func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 }
 
 // writePending writes the offsets of a commit that is allowed. It returns an error, or answers with
-// done. number is that of the transaction to which the coordinator has assigned the commit.
-func (s *shard) writePending(req *TxnCommitRequest, number int64, done func([]error, error)) error {
+// done. number is that of the transaction to which the coordinator has assigned the commit. turn
+// is the result of beginCommit.
+func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done func([]error, error)) error {
 	// The coordinator's answer may have been on its way for long. The partition refuses a commit
 	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
-	defer s.forgetUnused(req.ProducerID)
 	if number < t.number {
 		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
+	}
+	if turn < t.written {
+		// The producer has probably repeated this commit and gone on. Written now, the commit would
+		// take offsets back. A client that still waits for it tries again.
+		return ErrLoading
 	}
 	g, err := s.findOrCreate(req.Group)
 	if err != nil {
@@ -159,14 +170,9 @@ func (s *shard) writePending(req *TxnCommitRequest, number int64, done func([]er
 		w.bytes += pendingSize(tp, w.offsets[i])
 	}
 	w.append = func(records []coord.Record, then func(int64, error), dropped func(error)) {
-		t.number = number
-		t.writing++
+		t.number, t.written = number, turn
 		in := coord.Transaction{Transaction: partition.Transaction{ID: req.TransactionalID, Number: number}, ProducerID: req.ProducerID, Epoch: req.Epoch}
-		s.AppendTransactional(in, records, func(base int64, err error) {
-			t.writing--
-			then(base, err)
-			s.forgetUnused(req.ProducerID)
-		}, dropped)
+		s.AppendTransactional(in, records, then, dropped)
 	}
 	w.put = func(tp record.TopicPartition, o *offset) { s.putPending(req.ProducerID, g, tp, o) }
 	return s.writeCommit(g, w)

@@ -112,6 +112,7 @@ func runTxnModel(t *testing.T, seed uint64, seen map[string]int) {
 			m.act(p)
 		}
 	}
+	m.heal() // The last steps may have left answers on their way.
 	m.checkEnded()
 	for node := range m.nodes {
 		m.move(node)

@@ -232,6 +232,55 @@ func TestWhatChangesWhileTheTransactionsCoordinatorIsAsked(t *testing.T) {
 	}
 }
 
+// A producer loses its connection while the coordinator of its transaction is being asked. It
+// repeats the commit and goes on. The first attempt then gets the number of the transaction that is
+// ongoing by then: before transaction version 2, that may be a later one.
+func TestAnOvertakenCommitDoesNotTakeOffsetsBack(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		ends   bool  // transaction 1 ends before the first attempt goes on
+		second int64 // the transaction of the next commit
+		number int64 // the transaction that the first attempt is assigned to
+	}{
+		{"in the same transaction", false, 1, 1},
+		{"in the next transaction", true, 2, 2},
+		{"in a transaction without other offsets so far", true, 1, 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t, 1)
+			commit := func(offset int64) *call[[]error] {
+				return w.commitTransactional(inTxn(at("t", 0, offset), func(r *TxnCommitRequest) { r.Version = 3 }))
+			}
+			var answer func(int64, error)
+			w.asked = func(_ partition.JoinRequest, done func(int64, error)) { answer = done }
+			first := commit(10)
+			first.waits()
+			w.number(1)
+			commit(10).ok()
+			if c.second == 2 {
+				w.end(7, 1, true).ok()
+				w.number(2)
+			}
+			commit(20).ok()
+			if c.ends && c.second == 1 {
+				w.end(7, 1, true).ok()
+			}
+			answer(c.number, nil)
+			if _, err := first.get(); !errors.Is(err, ErrLoading) {
+				t.Errorf("the first attempt: %v, want an error that clients retry", err)
+			}
+			w.end(7, c.number, true).ok()
+			w.is("at the end", 0, "20", "20")
+			w.checkMemory()
+			w.lead().AskAll(func(st coord.State) {
+				if n := len(st.(*shard).transactions); n != 0 {
+					t.Errorf("%d transactions are left", n)
+				}
+			}, func(error) {})
+		})
+	}
+}
+
 func TestTransactionsCoordinatorIsAskedForTheGroupsPartition(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, c := range []struct {
