@@ -88,11 +88,14 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	if err != nil {
 		return nil, err
 	}
+	free := configBytes(have)
 	if res.Type == ResourceBroker {
 		if err := r.checkBrokerConfigs(u.Node, ch); err != nil {
 			return nil, err
 		}
-	} else if configBytes(want) > configBytes(have) {
+		free = max(free, freeBrokerConfigBytes)
+	}
+	if configBytes(want) > free {
 		if err := r.noRoom(); err != nil {
 			return nil, err
 		}
@@ -110,8 +113,15 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 			u.Remove = append(u.Remove, name)
 		}
 	}
-	return u, nil
+	if len(u.Set) == 0 {
+		return u, nil
+	}
+	return u, checkItemSize(u)
 }
+
+// freeBrokerConfigBytes is the size up to which a broker's configs grow in a full image too, so
+// that an operator can still drain a node or name a super user.
+const freeBrokerConfigBytes = 16 << 10
 
 func configBytes(configs map[string]string) (n int) {
 	for name, value := range configs {

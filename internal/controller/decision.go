@@ -160,6 +160,18 @@ func (r *round) noRoom() *Error {
 		"delete topics, configs, ACLs, users or quotas first", most>>20)
 }
 
+// maxItemBytes bounds the configs that one item sets. A full image, a full batch and one more item
+// must fit into a message together.
+const maxItemBytes = 4 << 20
+
+// checkItemSize refuses an item that sets too many bytes of configs.
+func checkItemSize(item proto.Message) *Error {
+	if size := proto.Size(item); size > maxItemBytes {
+		return refuse(ErrPolicy, "the name and the configs have %d bytes, at most %d are taken", size, maxItemBytes)
+	}
+	return nil
+}
+
 // take decides as many items of d as fit into the batch, but at least one.
 func (r *round) take(d *decision) {
 	var cmd *controllerpb.Command

@@ -41,15 +41,19 @@ func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas,
 		if err != nil {
 			return nil, 0, refuse(ErrInvalidRequest, "%v", err)
 		}
+		for _, ch := range changes {
+			if ch.Value != 0 && have.Of(ch.Entity)[ch.Kind] == 0 {
+				if err := r.noRoom(); err != nil {
+					return nil, 0, err
+				}
+			}
+		}
 		size := 0
 		for k, ch := range changes {
 			if ch.Value == 0 && have.Of(ch.Entity) == (quota.Values{}) && !added[ch.Entity] {
 				continue // there is nothing to remove
 			}
 			if have.Of(ch.Entity) == (quota.Values{}) {
-				if err := r.noRoom(); err != nil {
-					return nil, 0, err
-				}
 				added[ch.Entity] = true
 			}
 			if len(added) > 0 && have.Len()+len(added) > r.c.cfg.Limits.Quotas {

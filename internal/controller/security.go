@@ -158,12 +158,14 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 			op.Remove = append(op.Remove, ch.Credential)
 			return nil, proto.Size(ch.Credential) + 4, nil
 		}
+		if needsRoom(r.b.Users(), c) {
+			if err := r.noRoom(); err != nil {
+				return nil, 0, err
+			}
+		}
 		if !r.b.Users().Has(c.User) && !seen[c.User] {
 			if users >= r.c.cfg.Limits.Users {
 				return nil, 0, refuse(ErrPolicy, "there are %d users, which is the most that a cluster takes", users)
-			}
-			if err := r.noRoom(); err != nil {
-				return nil, 0, err
 			}
 			users++
 			seen[c.User] = true
@@ -186,6 +188,14 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 		rand.Read(op.Secret) // never fails
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeUsers{ChangeUsers: op}}
+}
+
+// needsRoom reports whether a full image must refuse a credential. A password can still be changed,
+// with a salt of a usual length.
+func needsRoom(users *auth.Users, c auth.UserChange) bool {
+	const usualSalt = 40
+	old := users.Credential(c.User, c.Mechanism)
+	return old == nil || len(c.Credential.Salt) > max(len(old.Salt), usualSalt)
 }
 
 // credentialKey identifies a credential: a user has one for each mechanism.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -57,4 +58,60 @@ func TestAFullImageTakesNoAdditions(t *testing.T) {
 	wantErr(t, "a value of the same size", alter(1, set(heartbeatConfig, "6000")), nil)
 	wantErr(t, "a removal", alter(1, unset(heartbeatConfig)), nil)
 	additions(nil)
+}
+
+// Topics, users and entities that exist can grow to a multiple of their size.
+func TestNothingGrowsInAFullImage(t *testing.T) {
+	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.ImageBytes = 10_000 })
+	c, ctx := fc.ctl(1), testContext(t)
+	password := func(m auth.Mechanism, salt int) error {
+		made := auth.FromSalted(m, make([]byte, salt), []byte("secret"), auth.MinIterations)
+		return c.ChangeUsers(ctx, []auth.UserChange{{User: "a", Mechanism: m, Credential: made}})[0].Err
+	}
+	limit := func(k quota.Kind, value float64) error {
+		change := quota.Change{Entity: quota.Entity{User: quota.Named("a")}, Kind: k, Value: value}
+		return c.ChangeQuotas(ctx, [][]quota.Change{{change}}, false)[0].Err
+	}
+	alter := func(ch ConfigChange) error { return c.AlterConfigs(ctx, []ConfigChange{ch}, false)[0].Err }
+	superUser := func(bytes int) error {
+		op := set(config.SuperUsers, "User:"+strings.Repeat("u", bytes))
+		return alter(ConfigChange{Resource: Resource{Type: ResourceBroker}, Ops: []config.Op{op}})
+	}
+	mustCreate(t, c, topic("t"))
+	wantErr(t, "the user", password(auth.SCRAM256, 16), nil)
+	wantErr(t, "the quota", limit(quota.ProduceRate, 1), nil)
+	wantErr(t, "filling the image", alter(longGroup(1, set(heartbeatConfig, "5000"))), nil)
+
+	wantErr(t, "a new password", password(auth.SCRAM256, 32), nil)
+	wantErr(t, "another rate", limit(quota.ProduceRate, 2), nil)
+	wantErr(t, "removing a quota that is not set", limit(quota.FetchRate, 0), nil)
+	wantErr(t, "a short broker config", superUser(10), nil)
+	for what, err := range map[string]error{
+		"a long broker config": superUser(100_000),
+		"a long salt":          password(auth.SCRAM256, 1000),
+		"a further mechanism":  password(auth.SCRAM512, 16),
+		"a further quota":      limit(quota.FetchRate, 1),
+		"further partitions":   c.CreatePartitions(ctx, []NewPartitions{{Name: "t", Count: 100}}, false)[0].Err,
+	} {
+		if !errors.Is(err, ErrPolicy) {
+			t.Errorf("%s: got %v, want %v", what, err, ErrPolicy)
+		}
+	}
+}
+
+// A batch takes its last item whole, and Kafka's flexible versions do not bound a string.
+func TestAHugeItemIsRefused(t *testing.T) {
+	c, ctx := newFakeCluster(t, testImage(1), 1).ctl(1), testContext(t)
+	huge := strings.Repeat("0", 5<<20)
+	big := topic("big")
+	big.Configs = map[string]string{"leader.replication.throttled.replicas": "0:" + huge}
+	changes := c.AlterConfigs(ctx, []ConfigChange{
+		{Resource: Resource{Type: ResourceBroker}, Ops: []config.Op{set(config.SuperUsers, "User:"+huge)}},
+		{Resource: Resource{Type: ResourceGroup, Name: huge}, Ops: []config.Op{set(heartbeatConfig, "5000")}},
+	}, false)
+	for i, err := range []error{changes[0].Err, changes[1].Err, c.CreateTopics(ctx, []NewTopic{big}, false)[0].Err} {
+		if !errors.Is(err, ErrPolicy) {
+			t.Errorf("item %d: got %v, want %v", i, err, ErrPolicy)
+		}
+	}
 }

@@ -114,6 +114,9 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		return nil, err
 	}
 	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs}
+	if err := checkItemSize(made); err != nil {
+		return nil, err
+	}
 	if len(t.Assignments) > 0 {
 		if t.Partitions != -1 || t.ReplicationFactor != -1 {
 			return nil, refuse(ErrInvalidRequest, "topic %q: with an assignment of replicas, partition count and replication factor must both be -1", t.Name)
@@ -277,6 +280,9 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 	more := &controllerpb.MorePartitions{Id: have.ID[:], Have: int32(n)}
 	added := int(t.Count) - n
 	if err := r.checkCount(t.Name, int(t.Count), added); err != nil {
+		return nil, err
+	}
+	if err := r.noRoom(); err != nil {
 		return nil, err
 	}
 	factor := len(have.Partitions[0].Target())
