@@ -65,10 +65,10 @@ type StateMachine struct {
 	}
 	// size estimates the bytes of the encoded image: the last encoding, and the entries since.
 	size atomic.Int64
-	// Entries and bytes applied since the last checkpoint. Only the applier adds to them;
-	// CheckpointNow resets them.
-	sinceEntries, sinceBytes atomic.Int64
-	checkpoints              atomic.Pointer[Checkpointer]
+	// checkpointed is the index of the last checkpoint, and sinceBytes the bytes applied since.
+	checkpointed atomic.Uint64
+	sinceBytes   atomic.Int64
+	checkpoints  atomic.Pointer[Checkpointer]
 
 	proposals struct {
 		sync.Mutex
@@ -115,6 +115,7 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 		}
 	}
 	s.size.Store(int64(len(state)))
+	s.checkpointed.Store(index)
 	s.state.Store(&applied{index: index, term: term, img: img})
 	return s, nil
 }
@@ -220,7 +221,6 @@ func (s *StateMachine) Apply(entries []raftpb.Entry) error {
 			s.sinceBytes.Add(int64(len(e.Data)))
 			s.size.Add(int64(len(e.Data)))
 		}
-		s.sinceEntries.Add(1)
 		next.index, next.term = e.Index, e.Term
 	}
 	next.img = b.Build()
@@ -314,7 +314,7 @@ func (s *StateMachine) Install(snap raftpb.Snapshot) error {
 		return &CorruptError{What: "image", Index: snap.Metadata.Index, Reason: fmt.Sprintf("the snapshot is older than the state, which is at %d", old.index)}
 	}
 	img.Users = img.Users.Succeeding(old.img.Users)
-	s.sinceEntries.Store(0)
+	s.checkpointed.Store(snap.Metadata.Index)
 	s.sinceBytes.Store(0)
 	s.size.Store(int64(len(snap.Data)))
 	s.publish(&applied{index: snap.Metadata.Index, term: snap.Metadata.Term, img: img})
@@ -328,11 +328,11 @@ func (s *StateMachine) Receive(transport.Envelope, multiraft.Peer) {}
 func (s *StateMachine) Close() error { return nil }
 
 func (s *StateMachine) checkpointIfDue() {
-	bytes := s.sinceBytes.Load()
-	if s.sinceEntries.Load() < int64(s.cfg.CheckpointEntries) && bytes < int64(s.cfg.CheckpointBytes) {
+	entries, bytes := s.state.Load().index-s.checkpointed.Load(), s.sinceBytes.Load()
+	if int64(entries) < int64(s.cfg.CheckpointEntries) && bytes < int64(s.cfg.CheckpointBytes) {
 		return
 	}
-	if s.sinceEntries.Load() < int64(s.cfg.CheckpointEntries) {
+	if int64(entries) < int64(s.cfg.CheckpointEntries) {
 		s.encode.Lock()
 		size := len(s.encode.bytes)
 		s.encode.Unlock()
@@ -347,15 +347,12 @@ func (s *StateMachine) checkpointIfDue() {
 // one. The node calls it before it stops, and when the write-ahead log needs a checkpoint of this
 // group to free space.
 func (s *StateMachine) CheckpointNow() {
-	c := s.checkpoints.Load()
-	if c == nil || s.sinceEntries.Load() == 0 {
+	c, st := s.checkpoints.Load(), s.state.Load()
+	if c == nil || st.index <= s.checkpointed.Load() {
 		return
 	}
-	// Entries that are applied from here on count for the next checkpoint, even if this one
-	// contains them.
-	s.sinceEntries.Store(0)
+	s.checkpointed.Store(st.index)
 	s.sinceBytes.Store(0)
-	st := s.state.Load()
 	data, err := s.encoded(st.img)
 	if err != nil {
 		s.cfg.Logger.Error("metadata checkpoint failed", "index", st.index, "error", err)
