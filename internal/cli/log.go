@@ -36,7 +36,7 @@ func logCommand() *cobra.Command {
 			return verifyDir(args[0], cmd.OutOrStdout())
 		},
 	}
-	o := dumpOptions{}
+	o := dumpOptions{reported: map[string]bool{}}
 	dump := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a partition or segment file, or the entries of a write-ahead log",
@@ -84,6 +84,8 @@ type dumpOptions struct {
 	most    int // lines still to print
 	batches bool
 	out     io.Writer
+	// reported has the segments in which the scan has found damage.
+	reported map[string]bool
 }
 
 // dump prints a file or directory of any kind.
@@ -108,12 +110,11 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
-	var inner []string
-	segments := false
+	_, err = strconv.ParseUint(info.Name(), 16, 64)
+	segments := err == nil && len(info.Name()) == 16 // a generation's directory, which may be empty
 	for _, e := range entries {
 		switch name := filepath.Join(path, e.Name()); {
 		case e.IsDir():
-			inner = append(inner, name)
 		case filepath.Ext(name) == ".wal":
 			return o.wal(path, "")
 		case filepath.Ext(name) == ".log", filepath.Ext(name) == ".swap":
@@ -122,6 +123,10 @@ func (o *dumpOptions) dump(path string) error {
 	}
 	if segments {
 		return o.segments(path)
+	}
+	inner, err := subdirs(path)
+	if err != nil {
+		return err
 	}
 	if slices.ContainsFunc(inner, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
@@ -144,15 +149,50 @@ func (o *dumpOptions) segments(dir string) error {
 	if err != nil {
 		return err
 	}
+	start := int64(-1)
 	for _, s := range plan.Segments {
 		if s.End >= 0 && s.End <= o.from {
+			start = s.End
 			continue
 		}
 		if err := o.segment(s.File); err != nil {
 			return err
 		}
 	}
+	return o.lost(dir, start)
+}
+
+// lost prints the damage that the scan of single files can't see: a lost file, or the lost end of
+// one. It leaves out the segments below start.
+func (o *dumpOptions) lost(dir string, start int64) error {
+	if o.most <= 0 {
+		return errEnough
+	}
+	rep, err := segment.VerifyDir(vfs.OS{}, dir, start, -1)
+	if err != nil {
+		return err
+	}
+	var all []*segment.DamageError
+	for i := range rep.Missing {
+		all = append(all, &rep.Missing[i])
+	}
+	for _, f := range rep.Files {
+		for _, x := range f.Lost {
+			all = append(all, x.Error())
+		}
+	}
+	for _, bad := range all {
+		if !o.reported[bad.File] {
+			if err := o.damaged(bad); err != nil {
+				return err
+			}
+		}
+	}
 	return nil
+}
+
+func (o *dumpOptions) damaged(bad *segment.DamageError) error {
+	return o.line("DAMAGED  "+bad.Error(), damagedLine{bad.File, bad.Offset, bad.Error()})
 }
 
 // line prints one line: text, or v as a JSON object.
@@ -230,7 +270,8 @@ const maxDecompressed = 1 << 30
 func (o *dumpOptions) segment(name string) error {
 	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, 0, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
 		if bad != nil {
-			return o.line("DAMAGED  "+bad.Error(), damagedLine{bad.File, bad.Offset, bad.Error()})
+			o.reported[bad.File] = true
+			return o.damaged(bad)
 		}
 		if h.LastOffset() < o.from {
 			return nil

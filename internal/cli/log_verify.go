@@ -3,20 +3,22 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"math"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -35,7 +37,7 @@ func verifyDir(dir string, out io.Writer) error {
 	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
-	_, errTopics := os.Stat(topics)
+	_, errTopics := os.Lstat(topics)
 	if errLog != nil && errTopics != nil {
 		return fmt.Errorf("%s is not a data directory: it contains neither wal nor topics", dir)
 	}
@@ -62,8 +64,8 @@ func verifyDir(dir string, out io.Writer) error {
 	if v.damaged {
 		return errDamage
 	}
-	fmt.Fprintln(out, "no damage found")
-	return nil
+	_, err := fmt.Fprintln(out, "no damage found")
+	return err
 }
 
 func (v *verifier) bad(format string, args ...any) {
@@ -98,8 +100,16 @@ func (v *verifier) wal(dir string) error {
 }
 
 func (v *verifier) topics(dir string) error {
-	for _, topic := range subdirs(dir) {
-		for _, p := range subdirs(topic) {
+	topics, err := subdirs(dir)
+	if err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		partitions, err := subdirs(topic)
+		if err != nil {
+			return err
+		}
+		for _, p := range partitions {
 			if err := v.partition(filepath.Base(topic), p); err != nil {
 				return err
 			}
@@ -121,14 +131,27 @@ func (v *verifier) missingPartitions(dir string) {
 	}
 }
 
-func subdirs(dir string) (out []string) {
-	entries, _ := os.ReadDir(dir)
+// subdirs lists the directories in dir. It follows symbolic links, as the server does. It leaves
+// out the lost+found of a mounted file system, which only root can read.
+func subdirs(dir string) (out []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
 	for _, e := range entries {
-		if e.IsDir() {
-			out = append(out, filepath.Join(dir, e.Name()))
+		name, isDir := filepath.Join(dir, e.Name()), e.IsDir()
+		if e.Type()&fs.ModeSymlink != 0 {
+			target, err := os.Stat(name)
+			if err != nil {
+				return nil, fmt.Errorf("following a symbolic link: %w", err)
+			}
+			isDir = target.IsDir()
+		}
+		if isDir && e.Name() != "lost+found" {
+			out = append(out, name)
 		}
 	}
-	return out
+	return out, nil
 }
 
 func (v *verifier) note(format string, args ...any) {
@@ -144,15 +167,17 @@ func (v *verifier) partition(topic, dir string) error {
 		v.note("%s: the write-ahead log has no group %d: if it was deleted, the next start removes %s; if its log was lost, the next start reports that", name, group, dir)
 		return nil
 	}
-	gens := map[uint64]string{}
-	for _, sub := range subdirs(dir) {
-		if gen, err := strconv.ParseUint(filepath.Base(sub), 16, 64); err == nil {
-			gens[gen] = sub
-		}
+	disk := store.New(store.Config{FS: vfs.OS{}, Dir: dir})
+	numbers, err := disk.Numbers()
+	if unusable := (*store.UnusableError)(nil); errors.As(err, &unusable) {
+		v.bad("%s: the server can't open %s: %s", name, dir, unusable.Reason)
+		return nil
+	} else if err != nil {
+		return err
 	}
 	if !known || g.Damage != nil { // already reported; without a checkpoint only the segments themselves can be checked
-		for _, gen := range slices.Sorted(maps.Keys(gens)) {
-			if err := v.generation(name, gens[gen], -1, -1); err != nil {
+		for _, gen := range numbers {
+			if err := v.generation(name, disk.Path(gen), -1, -1); err != nil {
 				return err
 			}
 		}
@@ -163,17 +188,17 @@ func (v *verifier) partition(topic, dir string) error {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
 		return nil
 	}
-	inUse, foreign, ok := s.Directory(slices.Sorted(maps.Keys(gens)))
-	for _, gen := range slices.Sorted(maps.Keys(gens)) {
+	inUse, foreign, ok := s.Directory(numbers)
+	for _, gen := range numbers {
 		if ok && gen != inUse {
-			v.note("%s: %s is not in use: the next start removes it", name, gens[gen])
+			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
 		}
 	}
-	switch sub, has := gens[inUse]; {
+	switch sub := disk.Path(inUse); {
 	case !ok:
 		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, dir, s.End)
 		return nil
-	case !has:
+	case !slices.Contains(numbers, inUse):
 		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
 		return nil
 	case s.New:

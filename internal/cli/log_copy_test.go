@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// The log commands must see the directories of a copy as the server sees them.
+func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "2")
+	must(t, "first\n", "produce", "t", "-p", "1")
+	closeLeft(t, n)
+	topic := filepath.Join(dir, "topics", "t")
+	parts, _ := filepath.Glob(filepath.Join(topic, "*"))
+	if len(parts) != 2 {
+		t.Fatalf("partitions: %v", parts)
+	}
+	empty, full := parts[0], parts[1]
+	check := func(t *testing.T, errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(t *testing.T, wantCode int, want string, args ...string) {
+		t.Helper()
+		code, out, errs := chronik(t, "", append([]string{"log"}, args...)...)
+		if code != wantCode || !strings.Contains(out+errs, want) {
+			t.Errorf("%v: code %d, want %d and %q\n%s%s", args, code, wantCode, want, out, errs)
+		}
+	}
+	// link puts a symbolic link in the place of a directory, and returns the link's target.
+	link := func(t *testing.T, name string) string {
+		aside := filepath.Join(t.TempDir(), "aside")
+		check(t, os.Rename(name, aside), os.Symlink(aside, name))
+		t.Cleanup(func() { check(t, os.Remove(name), os.Rename(aside, name)) })
+		return aside
+	}
+
+	t.Run("a foreign file keeps the partition from opening", func(t *testing.T) {
+		stray := filepath.Join(full, ".DS_Store")
+		check(t, os.WriteFile(stray, nil, 0o600))
+		defer os.Remove(stray)
+		expect(t, 1, ".DS_Store", "verify", dir)
+	})
+	t.Run("an empty partition does not end the dump", func(t *testing.T) {
+		expect(t, 0, `"first"`, "dump", topic)
+	})
+	t.Run("links are followed", func(t *testing.T) {
+		link(t, filepath.Join(full, "0000000000000000"))
+		link(t, full)
+		link(t, topic)
+		expect(t, 0, "t-1: 1 segments", "verify", dir)
+		expect(t, 0, `"first"`, "dump", topic)
+	})
+	t.Run("a link without its target", func(t *testing.T) {
+		target := link(t, empty)
+		check(t, os.Rename(target, target+"2"))
+		defer os.Rename(target+"2", target)
+		expect(t, 1, empty, "verify", dir)
+		expect(t, 1, empty, "dump", topic)
+	})
+	t.Run("a partition that can't be listed", func(t *testing.T) {
+		if os.Geteuid() == 0 {
+			t.Skip("root reads every directory")
+		}
+		check(t, os.Chmod(empty, 0))
+		defer os.Chmod(empty, 0o750)
+		expect(t, 1, "permission denied", "verify", dir)
+	})
+	t.Run("the dump names lost records", func(t *testing.T) {
+		file := filepath.Join(full, "0000000000000000", "00000000000000000000.log")
+		aside := filepath.Join(t.TempDir(), "aside")
+		check(t, os.Rename(file, aside))
+		defer os.Rename(aside, file)
+		expect(t, 0, "DAMAGED", "dump", full)
+		check(t, os.WriteFile(file, nil, 0o600))
+		expect(t, 0, "DAMAGED", "dump", full)
+	})
+	t.Run("a lost report", func(t *testing.T) {
+		if execute([]string{"log", "verify", dir}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {
+			t.Error("the code is not 1")
+		}
+	})
+}
