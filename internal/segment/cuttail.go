@@ -121,13 +121,14 @@ func mendBeforeCut(l *Log, offset int64) (drift uint64, err error) {
 	if s.base >= min(offset, holes) {
 		return 0, nil
 	}
-	return mendOrDrift(l, s)
+	_, drift, err = mendOrDrift(l, s)
+	return drift, err
 }
 
 // mendOrDrift is mend. If more than one field has changed, drift is the expected sum less the sum
 // of the headers on the disk. It is 0 if one of the two is not known.
-func mendOrDrift(l *Log, s *segment) (drift uint64, err error) {
-	found, err := l.mend(s)
+func mendOrDrift(l *Log, s *segment) (found mended, drift uint64, err error) {
+	found, err = l.mend(s)
 	if err == nil && found == mendUnsure {
 		l.mu.RLock()
 		want, size := s.knownLocked(), s.size
@@ -140,7 +141,7 @@ func mendOrDrift(l *Log, s *segment) (drift uint64, err error) {
 	if damageOf(err) != nil {
 		err = nil
 	}
-	return drift, err
+	return found, drift, err
 }
 
 // syncBeforeCut makes the names and the recovery point durable before a start removes batches. Both

@@ -211,8 +211,9 @@ func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	if s := l.activeLocked(); s != nil && s.extent != nil {
 		w.syncPoint = s.extent.OverOld()
 	}
-	// Where gaps are allowed, only the point shows that the last flushed file has become shorter.
-	w.syncPoint = w.syncPoint || l.cleaned.Holes > 0 && w.end <= l.cleaned.Holes
+	// Where gaps are allowed, only the point shows that the last flushed file has become shorter,
+	// or that one of its offsets has changed. That includes the flush that passes the last gap.
+	w.syncPoint = w.syncPoint || l.cleaned.Holes > 0 && l.flushed <= l.cleaned.Holes
 	if l.epochsDirty {
 		w.epochs = l.epochs.encode()
 		l.epochSum = int64(crc32.Checksum(w.epochs, castagnoli))

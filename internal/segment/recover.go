@@ -110,7 +110,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		if damaged := damageOf(err); damaged != nil {
 			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
 			var refuted bool
-			if refuted, err = mendFlushed(s, l, r.point); refuted {
+			if refuted, err = mendFlushed(s, l, r.point, pos, next); refuted {
 				r.noteLost(Lost{From: s.base, To: r.point.offset, File: damaged.File, Reason: headerChanged})
 			} else if err == nil {
 				return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which

@@ -112,8 +112,11 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 
 // mendFlushed mends a changed offset in the segment that the recovery point p names, if that may
 // have gaps. A higher offset would pass for a gap, and the sound batches behind it for damaged or
-// torn ones. refuted says that more has changed: no offset in the flushed part can be believed.
-func mendFlushed(s *segment, l *Log, p recoveryPoint) (refuted bool, err error) {
+// torn ones. The damage was found at pos, behind batches that end at the offset next.
+//
+// refuted says that no offset in the flushed part can be believed: more has changed, or two batches
+// overlap and no sum tells which of them is right.
+func mendFlushed(s *segment, l *Log, p recoveryPoint, pos, next int64) (refuted bool, err error) {
 	if s.base >= l.cleaned.Holes {
 		return false, nil
 	}
@@ -121,9 +124,16 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint) (refuted bool, err error) 
 	if !s.summed || s.summary.batches < 0 {
 		s.size, s.end, s.indexer.bytes, s.indexer.tally = p.pos, p.offset, p.pos, p.tally
 	}
-	drift, err := mendOrDrift(l, s)
+	found, drift, err := mendOrDrift(l, s)
 	s.size, s.end = size, end
-	return drift != 0, err
+	if err != nil || found != mendUnsure || drift != 0 || pos == 0 {
+		return drift != 0, err
+	}
+	h, err := headerAt(&s.log, pos)
+	if damageOf(err) != nil {
+		return false, nil
+	}
+	return err == nil && h.BaseOffset < next, err
 }
 
 // readAgain reads a segment from its first byte, CRCs included, after the headers in its trusted

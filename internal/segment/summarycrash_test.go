@@ -324,3 +324,93 @@ func TestAStartDoesNotCutSoundBatchesBehindAChangedOffset(t *testing.T) {
 		}
 	}
 }
+
+// One flush takes a log with gaps beyond the last of them, and the power fails. An offset has
+// changed to one that a gap allows. The start must not believe it, and must not cut sound batches.
+func TestAPowerCutDoesNotHideAChangedOffsetBelowTheLastGap(t *testing.T) {
+	want := []int64{0, 4, 9, 16, 20, 31, 32, 60, 61}
+	for _, rollAt := range []int{len(want), 4} {
+		for changed := range want[:7] {
+			for bit := range uint(6) {
+				mem := vfs.NewMem(1)
+				o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64, IndexIntervalBytes: 100}}
+				l := o.open()
+				batches := batchesAt(t, want...)
+				if err := errors.Join(l.AllowHoles(60, 0), l.Append(batches[0])); err != nil {
+					t.Fatal(err)
+				}
+				flush(t, l)
+				base, first := int64(0), 0 // of the changed batch's segment
+				for i := 1; i < len(want); i++ {
+					if i == rollAt {
+						s, err := l.roll()
+						if err != nil {
+							t.Fatal(err)
+						}
+						if changed >= i {
+							base, first = s.base, i
+						}
+					}
+					if err := l.Append(batches[i]); err != nil {
+						t.Fatal(err)
+					}
+				}
+				checkpoint := flush(t, l)
+				mem.CrashWith(vfs.LoseUnsynced())
+				at := len(slices.Concat(batches[first:changed]...)) + 7
+				if err := mem.FlipBit(l.file(fileName(base, logExt)), int64(at), bit); err != nil {
+					t.Fatal(err)
+				}
+				l = o.reopen(mem, checkpoint)
+				if err := l.CutTail(checkpoint); err != nil {
+					t.Fatal(err)
+				}
+				name := fmt.Sprintf("roll at %d, batch %d, bit %d", rollAt, changed, bit)
+				if lost := append(scrub(t, l).Lost, l.Lost()...); len(lost) > 0 {
+					t.Errorf("%s: lost %+v", name, lost)
+				} else if got := offsetsOf(t, l); !slices.Equal(got, want) {
+					t.Errorf("%s: offsets %v", name, got)
+				}
+				closeLog(t, l)
+			}
+		}
+	}
+}
+
+// An offset has changed to one behind the checkpoint, and no sum can tell: the recovery point has
+// none, or a later header is unreadable. The start must keep the batches, and report the damage.
+func TestAStartCutsNothingBehindAChangedOffsetThatNoSumCovers(t *testing.T) {
+	for _, summed := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64, IndexIntervalBytes: 100}}
+		l := o.open()
+		batches := batchesAt(t, 0, 4, 9, 16, 20, 31, 32)
+		all, name := slices.Concat(batches...), l.file(fileName(0, logExt))
+		if err := errors.Join(l.AllowHoles(60, 0), l.Append(all)); err != nil {
+			t.Fatal(err)
+		}
+		if !summed {
+			l.segs[0].indexer.bytes = 0 // as in a segment that release e197422 has begun
+		}
+		checkpoint := flush(t, l)
+		mem.Kill()
+		err := mem.FlipBit(name, int64(len(batches[0])+7), 5)
+		if summed {
+			err = errors.Join(err, mem.FlipBit(name, int64(len(slices.Concat(batches[:4]...))+8), 6))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		for start := range 2 {
+			l = o.reopen(mem, checkpoint)
+			if err := l.CutTail(checkpoint); err != nil {
+				t.Fatal(err)
+			}
+			lost := append(scrub(t, l).Lost, l.Lost()...)
+			if size := len(mustRead(t, mem, name)); len(lost) == 0 || size != len(all) {
+				t.Errorf("summed %v, start %d: %d of %d bytes, lost %+v", summed, start, size, len(all), lost)
+			}
+			closeLog(t, l)
+		}
+	}
+}
