@@ -20,4 +20,7 @@ type Connection struct {
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.
 	Local, Remote net.Addr
+	// Socket says whether the client has closed the connection, even if some of its requests are
+	// still unread. It is nil for a connection without a socket.
+	Socket interface{ ClosedByClient() bool }
 }

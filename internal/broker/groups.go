@@ -120,6 +120,11 @@ func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 // askCoordinator forwards a client's request to another node. The error is one that the client can
 // be answered with.
 func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
+	// The client may have gone on through another node while this one stood still. Its old request
+	// would then undo newer ones. ctx does not end before the connection's reader finds the end.
+	if c := rc.conn; c != nil && c.Socket != nil && c.Socket.ClosedByClient() {
+		return nil, group.ErrNotCoordinator
+	}
 	if b.proxied.groups.Add(1) > maxProxied {
 		b.proxied.groups.Add(-1)
 		return nil, group.ErrNotAvailable

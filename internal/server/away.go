@@ -1,9 +1,6 @@
 package server
 
-import (
-	"net"
-	"time"
-)
+import "time"
 
 // A connection's reader notices that the client has closed the connection when it reads the end of
 // the stream. It does not read while it waits for the client's quota, for the answers to earlier
@@ -68,7 +65,7 @@ func (c *conn) watch(now time.Time) {
 		c.cancel()
 		c.socket.Close()
 	case w.gone.IsZero():
-		if closedByClient(c.socket) {
+		if c.ClosedByClient() {
 			w.gone = now
 			c.unanswered()
 		}
@@ -93,10 +90,10 @@ func (s *Server) makeRoom(addr string) bool {
 	return false
 }
 
-// closedByClient says whether the client has closed a connection. It returns false for connections
-// that are not sockets.
-func closedByClient(nc net.Conn) (closed bool) {
-	if raw := rawConn(nc); raw != nil {
+// ClosedByClient says whether the client has closed the connection. It returns false for
+// connections that are not sockets.
+func (c *conn) ClosedByClient() (closed bool) {
+	if raw := rawConn(c.socket); raw != nil {
 		_ = raw.Control(func(fd uintptr) { closed = hungUp(fd) }) // an error says that the connection is closed here
 	}
 	return closed

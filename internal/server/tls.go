@@ -87,6 +87,7 @@ func (s *Server) explain(err error) error {
 func (c *conn) describe() (auth.Connection, error) {
 	l := &c.listener.cfg
 	out := auth.Connection{Listener: l.Name, Protocol: l.Protocol, Local: c.socket.LocalAddr(), Remote: c.socket.RemoteAddr()}
+	out.Socket = c
 	if c.tls == nil {
 		return out, nil
 	}

@@ -1,0 +1,94 @@
+//go:build linux || darwin
+
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/payload"
+	"github.com/chronik-go/chronik/internal/server"
+)
+
+// frozen is a node that stands still with the requests of one connection in its socket. After
+// resume it finishes the first request before it reads the second one.
+type frozen struct {
+	*Broker
+	connected        chan auth.Connection
+	resume, finished chan struct{}
+}
+
+func (h frozen) Connect(client auth.Connection) (server.Login, server.Begin, func(context.Context), func()) {
+	h.connected <- client
+	<-h.resume
+	login, begin, hold, closed := h.Broker.Connect(client)
+	begun := false
+	return login, func(ctx context.Context, key, version int16, rest []byte) (server.Finish, bool, error) {
+		finish, quick, err := begin(ctx, key, version, rest)
+		if begun {
+			<-h.finished
+			return finish, quick, err
+		}
+		begun = true
+		return func(ctx context.Context) ([]payload.Part, func(), error) {
+			defer close(h.finished)
+			return finish(ctx)
+		}, quick, err
+	}, hold, closed
+}
+
+// A client gives up on a node that stands still, and commits a later offset through another node.
+// The first node must not forward the earlier commit when it runs again.
+func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
+	t.Parallel()
+	f := newGroupFleet(t, 2)
+	f.topic(group.Topic, 1, 2)
+	f.topic("t", 1)
+	h := frozen{f.nodes[1].b, make(chan auth.Connection, 1), make(chan struct{}), make(chan struct{})}
+	srv, err := server.New(server.Config{
+		Listeners: []server.ListenerConfig{{Name: "one", Addr: "127.0.0.1:0"}},
+		Handler:   h, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err == nil {
+		err = srv.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	commit := func(offset int64) kmsg.Request {
+		req := kmsg.NewPtrOffsetCommitRequest()
+		req.Group, req.Generation = "g", -1
+		req.Topics = []kmsg.OffsetCommitRequestTopic{{
+			Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset}},
+		}}
+		return req
+	}
+	first := dialAddr(t, srv.Addr("one"))
+	first.send(8, commit(5))
+	first.send(0, kmsg.NewPtrApiVersionsRequest())
+	first.nc.Close()
+	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
+
+	second := f.nodes[2].dial(t, "one")
+	until(t, "committed", func() bool {
+		r := ask[*kmsg.OffsetCommitResponse](second, 8, commit(9))
+		return r.Topics[0].Partitions[0].ErrorCode == 0
+	})
+	close(h.resume)
+	<-h.finished
+	if err := srv.Shutdown(t.Context()); err != nil {
+		t.Error(err)
+	}
+
+	fetch := kmsg.NewPtrOffsetFetchRequest()
+	fetch.Group = "g"
+	fetch.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
+	if at := ask[*kmsg.OffsetFetchResponse](second, 7, fetch).Topics[0].Partitions[0].Offset; at != 9 {
+		t.Errorf("the committed offset is %d, want 9", at)
+	}
+}
