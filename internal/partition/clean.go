@@ -84,8 +84,9 @@ func (u *upkeep) saveSealed() {
 }
 
 // PauseCompaction lets no pass begin on this replica until resume is called, once. A pass that is
-// under way goes on. One pass never removes both a record and its tombstone or marker. So a reader
-// that began during the pause finds these, however short delete.retention.ms is.
+// under way goes on. One pass never removes both a record and its tombstone or marker, and the
+// other replicas do not learn of that pass during the pause. So a reader that began during the
+// pause finds these, also after a repair, however short delete.retention.ms is.
 func (p *Partition) PauseCompaction() (resume func()) {
 	p.upkeep.compactionPauses.Add(1)
 	return func() { p.upkeep.compactionPauses.Add(-1) }

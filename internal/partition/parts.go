@@ -90,6 +90,8 @@ var _ integrity.Partition = integrityEnv{}
 
 func (e integrityEnv) Copying() bool { return e.stager.Busy() }
 
+func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses.Load() > 0 }
+
 func (e integrityEnv) Fenced() bool { return e.fault.Load() != nil }
 
 func (e integrityEnv) Raft() integrity.Replica {

@@ -146,3 +146,29 @@ func TestARemovedReplicaIsNoSourceOfARepair(t *testing.T) {
 		t.Errorf("damage %+v; without any, the deleted record is back", d)
 	}
 }
+
+// A coordinator's load reads a record just before a pass removes it. The other replica must keep
+// the tombstone until the load ends, because a repair may take the rest of the log from there.
+func TestARepairDuringAPauseRemovesNoTombstone(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	const tombstone = 31
+	f.clean()
+	resume := l.p.PauseCompaction()
+	l.clean() // the pass that was under way
+	c.advance(3 * time.Minute)
+	f.clean()
+	l.damageAt(tombstone)
+	c.advance(10 * time.Second)
+	if got := l.values()[tombstone]; got != "gone=" || len(l.p.Damage()) > 0 {
+		t.Fatalf("after the repair the tombstone's offset has %q; damage: %+v", got, l.p.Damage())
+	}
+	resume()
+	c.cleanedByAll()
+	c.cleanedByAll()
+	if l.has("gone=") || f.has("gone=") {
+		t.Error("the tombstone stays after the pause")
+	}
+}

@@ -202,7 +202,10 @@ func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
 		return nil
 	})
 	follows := last.term == term && last.round == round-1 && last.log == now.log && last.replaced == now.replaced
-	if err == nil && follows && !c.health.Unfit() && !c.cfg.Partition.Copying() {
+	// During a pause a reader may hold records that the last pass has removed since. A repair must
+	// find their tombstones on the other replicas.
+	busy := c.health.Unfit() || c.cfg.Partition.Copying() || c.cfg.Partition.CompactionPaused()
+	if err == nil && follows && !busy {
 		now.to = min(last.clean, now.clean) // between the two rounds it had compacted that far
 	}
 	c.answered = now

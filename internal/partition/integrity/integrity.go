@@ -34,6 +34,8 @@ type Partition interface {
 	HighWatermark() int64
 	// Copying says that records are fetched from another replica, or wait to be installed.
 	Copying() bool
+	// CompactionPaused says that a reader needs the tombstones of the records that it has read.
+	CompactionPaused() bool
 	// Fenced says that the replica has met an error after which it must not change its files.
 	Fenced() bool
 	// Raft returns the partition's replica in its Raft group, nil before that is registered.
