@@ -129,6 +129,9 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, pos, next int64) (refuted 
 	if err != nil || found != mendUnsure || drift != 0 || pos == 0 {
 		return drift != 0, err
 	}
+	if next >= p.offset { // leaves no offset for the batch at pos
+		return true, nil
+	}
 	h, err := headerAt(&s.log, pos)
 	if damageOf(err) != nil {
 		return false, nil

@@ -380,7 +380,7 @@ func TestAPowerCutDoesNotHideAChangedOffsetBelowTheLastGap(t *testing.T) {
 // An offset has changed to one behind the checkpoint, and no sum can tell: the recovery point has
 // none, or a later header is unreadable. The start must keep the batches, and report the damage.
 func TestAStartCutsNothingBehindAChangedOffsetThatNoSumCovers(t *testing.T) {
-	for _, summed := range []bool{false, true} {
+	for _, unreadable := range []int{0, 2, 4} { // a batch; 0: none, and the point has no sum
 		mem := vfs.NewMem(1)
 		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64, IndexIntervalBytes: 100}}
 		l := o.open()
@@ -389,14 +389,14 @@ func TestAStartCutsNothingBehindAChangedOffsetThatNoSumCovers(t *testing.T) {
 		if err := errors.Join(l.AllowHoles(60, 0), l.Append(all)); err != nil {
 			t.Fatal(err)
 		}
-		if !summed {
+		if unreadable == 0 {
 			l.segs[0].indexer.bytes = 0 // as in a segment that release e197422 has begun
 		}
 		checkpoint := flush(t, l)
 		mem.Kill()
 		err := mem.FlipBit(name, int64(len(batches[0])+7), 5)
-		if summed {
-			err = errors.Join(err, mem.FlipBit(name, int64(len(slices.Concat(batches[:4]...))+8), 6))
+		if unreadable > 0 {
+			err = errors.Join(err, mem.FlipBit(name, int64(len(slices.Concat(batches[:unreadable]...))+8), 7))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -408,7 +408,7 @@ func TestAStartCutsNothingBehindAChangedOffsetThatNoSumCovers(t *testing.T) {
 			}
 			lost := append(scrub(t, l).Lost, l.Lost()...)
 			if size := len(mustRead(t, mem, name)); len(lost) == 0 || size != len(all) {
-				t.Errorf("summed %v, start %d: %d of %d bytes, lost %+v", summed, start, size, len(all), lost)
+				t.Errorf("batch %d, start %d: %d of %d bytes, lost %+v", unreadable, start, size, len(all), lost)
 			}
 			closeLog(t, l)
 		}
