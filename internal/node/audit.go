@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // openAudit opens the file for refusals, logins, and changes that affect other clients. Without a
@@ -24,4 +26,18 @@ func (n *Node) openAudit() (err error) {
 	}
 	n.audit = auth.NewOwnAudit(slog.New(handler), n.clock)
 	return nil
+}
+
+// auditsInDataDir reports whether the audit log is a file of the data directory. The node creates
+// that file before it belongs to a cluster.
+func auditsInDataDir(cfg *config.Node) bool {
+	if cfg.AuditLog == "" {
+		return false
+	}
+	parent, err := os.Stat(filepath.Dir(cfg.AuditLog))
+	if err != nil {
+		return false
+	}
+	data, err := os.Stat(cfg.DataDir)
+	return err == nil && os.SameFile(parent, data)
 }

@@ -182,6 +182,9 @@ func (n *Node) openDir() (err error) {
 
 func (n *Node) identityOptions() bootstrap.OpenOptions {
 	o := bootstrap.OpenOptions{FS: n.fs, Dir: n.cfg.DataDir, Node: n.cfg.ID(), Ignore: []string{lockName, walName}, Rand: rand.Reader}
+	if auditsInDataDir(n.cfg) {
+		o.Ignore = append(o.Ignore, filepath.Base(n.cfg.AuditLog))
+	}
 	if o.Node == 0 && len(n.cfg.Peers) == 0 {
 		o.Earlier = config.DefaultNodeID // for releases up to e197422, id 0 stood for no id
 	}
@@ -198,13 +201,14 @@ func (n *Node) foreignDir(dir string) error {
 	if err != nil || slices.Contains(names, lockName) {
 		return nil // it does not exist, or can't be read: the next steps have the better error
 	}
+	o := n.identityOptions()
 	known := func(name string) bool {
-		return name == walName || name == "lost+found" || name == bootstrap.FileName+".tmp"
+		return slices.Contains(o.Ignore, name) || name == "lost+found" || name == bootstrap.FileName+".tmp"
 	}
 	if !slices.ContainsFunc(names, func(name string) bool { return !known(name) }) {
 		return nil
 	}
-	_, err = bootstrap.Open(n.identityOptions())
+	_, err = bootstrap.Open(o)
 	return err
 }
 
