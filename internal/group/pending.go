@@ -79,8 +79,9 @@ type transaction struct {
 	number     int64
 	unanswered int // commits that wait for the transaction's coordinator or for the log
 	// The producer's commits have turns in the order in which they came. came is the last turn,
-	// and written is that of the last commit that was given to the log.
-	came, written int64
+	// and written is that of the last commit that was given to the log. marked is the last turn
+	// before the producer's last marker.
+	came, written, marked int64
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt
@@ -136,7 +137,7 @@ func (s *shard) endTransaction(producer int64, commit bool) {
 		return
 	}
 	ended := t.offsets
-	t.offsets = nil
+	t.offsets, t.marked = nil, t.came
 	s.forgetUnused(producer)
 	nameOnly := false
 	for i, p := range ended {

@@ -155,6 +155,11 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 		// take offsets back. A client that still waits for it tries again.
 		return ErrLoading
 	}
+	if turn <= t.marked && req.Version < txnCommitJoins {
+		// Such a client adds the group to a transaction only after the markers of the one before.
+		// So the commit belongs to a transaction that has ended, whatever its number is.
+		return ErrLoading
+	}
 	g, err := s.findOrCreate(req.Group)
 	if err != nil {
 		return err

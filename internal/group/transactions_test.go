@@ -281,6 +281,35 @@ func TestAnOvertakenCommitDoesNotTakeOffsetsBack(t *testing.T) {
 	}
 }
 
+// A producer gives up on a commit that waits for the transaction's coordinator, aborts, and begins
+// its next transaction. Before transaction version 2 that has the same epoch, and the coordinator
+// answers with its number. From version 2 on, a commit may come before the previous marker.
+func TestACommitThatWaitsDoesNotOutliveItsTransaction(t *testing.T) {
+	for _, c := range []struct {
+		version int16
+		err     error
+		want    string
+	}{{txnCommitJoins - 1, ErrLoading, "none"}, {txnCommitJoins, nil, "10"}} {
+		w := newWorld(t, 1)
+		version := func(r *TxnCommitRequest) { r.Version = c.version }
+		var answer func(int64, error)
+		w.asked = func(_ partition.JoinRequest, done func(int64, error)) { answer = done }
+		first := w.commitTransactional(inTxn(at("t", 0, 10), version))
+		first.waits()
+		w.end(7, 1, false).ok()
+		answer(2, nil)
+		if _, err := first.get(); !errors.Is(err, c.err) {
+			t.Errorf("version %d: %v, want %v", c.version, err, c.err)
+		}
+		w.number(2)
+		w.commitTransactional(inTxn(at("t", 1, 5), version)).ok()
+		w.end(7, 2, true).ok()
+		w.is("at the end", 0, c.want, c.want)
+		w.is("at the end", 1, "5", "5")
+		w.checkMemory()
+	}
+}
+
 func TestTransactionsCoordinatorIsAskedForTheGroupsPartition(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, c := range []struct {
