@@ -49,12 +49,14 @@ type joining struct {
 func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	id := pr.hdr.ProducerID
 	j.mu.Lock()
+	open, ended := j.p.transactionOf(&pr.hdr)
+	pr.lastEnded = ended
 	if w, ok := j.waiting[id]; ok {
 		j.waiting[id] = append(w, pr)
 		j.mu.Unlock()
 		return
 	}
-	if pr.txn.Number != 0 || j.p.inTransaction(&pr.hdr) {
+	if pr.txn.Number != 0 || open {
 		r.Enqueue(pr)
 		j.mu.Unlock()
 		return
@@ -88,6 +90,12 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	if err == nil && r == nil {
 		err = multiraft.ErrStopped
 	}
+	if _, ended := j.p.transactionOf(&first.hdr); err == nil && !first.txn.Joins && first.lastEnded < ended && ended < number {
+		// The producer adds the partition to a transaction only after the markers of the one
+		// before. So the batch belongs to the ended one, and the next one must not commit it. The
+		// batches behind it may belong to the next one, and their client sends them again.
+		err = fmt.Errorf("%w: a transaction of producer %d has ended while the batch waited", multiraft.ErrOverloaded, id)
+	}
 	j.mu.Lock()
 	all := j.waiting[id]
 	n := 0
@@ -118,11 +126,14 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	}
 }
 
-// inTransaction says whether the producer of a batch has an open transaction here, with the batch's
-// epoch.
-func (p *Partition) inTransaction(h *record.Header) bool {
+// transactionOf says whether the producer of a batch has an open transaction here, with the batch's
+// epoch. ended is the number of its last transaction that has ended here, 0 if there is none.
+func (p *Partition) transactionOf(h *record.Header) (open bool, ended int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.producer(h.ProducerID)
-	return q != nil && q.txn.open && q.epoch == h.ProducerEpoch
+	if q == nil {
+		return false, 0
+	}
+	return q.txn.open && q.epoch == h.ProducerEpoch, q.txn.ended
 }

@@ -31,7 +31,8 @@ type produceProposal struct {
 	appendTime bool   // the topic had LogAppendTime when the batch came
 	term       uint64 // the only term in which it may be proposed; 0: any
 	txn        Transaction
-	refused    bool // it did not get as far as the log
+	lastEnded  int64 // the producer's last ended transaction when the batch came
+	refused    bool  // it did not get as far as the log
 	done       func(ProduceResult)
 
 	// Under Partition.mu.

@@ -255,6 +255,32 @@ func TestBatchesWaitForTheCoordinator(t *testing.T) {
 	behind.want(t, 0, multiraft.ErrOverloaded)
 }
 
+// A producer gives up on a batch that waits for the coordinator, aborts, and adds the partition to
+// its next transaction. Before transaction version 2 that has the same epoch, and the coordinator
+// answers with its number. From version 2 on, a batch may come before the previous marker.
+func TestABatchThatWaitsDoesNotOutliveItsTransaction(t *testing.T) {
+	for _, joins := range []bool{false, true} {
+		c, x := newTransactional(t, 1)
+		x.hold = true
+		first := &result{}
+		c.leader.p.ProduceTransactional(0, Transaction{ID: "id", Joins: joins}, transactionalBatch(t, batchSpec{producer: 7}), first.done)
+		if _, err := c.end(Ending{ProducerID: 7, Number: 1}); err != nil {
+			t.Fatal(err)
+		}
+		x.hold, x.number = false, 2
+		x.held[0](2, nil)
+		c.flow()
+		if joins {
+			first.want(t, 1, nil)
+			continue
+		}
+		first.want(t, -1, multiraft.ErrOverloaded)
+		next := c.sendTxn(batchSpec{producer: 7, value: "next"})
+		c.flow()
+		next.want(t, 1, nil)
+	}
+}
+
 func TestTransactionsOutliveRestartsAndElections(t *testing.T) {
 	c, x := newTransactional(t, 3)
 	c.limits.ActiveProducers = 4
