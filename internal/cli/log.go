@@ -110,11 +110,16 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
+	inner, err := subdirs(path)
+	if err != nil {
+		return err
+	}
+	// A generation's directory may be empty. A topic may have the same name, but has directories.
 	_, err = strconv.ParseUint(info.Name(), 16, 64)
-	segments := err == nil && len(info.Name()) == 16 // a generation's directory, which may be empty
+	segments := err == nil && len(info.Name()) == 16 && len(inner) == 0
 	for _, e := range entries {
 		switch name := filepath.Join(path, e.Name()); {
-		case e.IsDir():
+		case slices.Contains(inner, name):
 		case filepath.Ext(name) == ".wal":
 			return o.wal(path, "")
 		case filepath.Ext(name) == ".log", filepath.Ext(name) == ".swap":
@@ -123,10 +128,6 @@ func (o *dumpOptions) dump(path string) error {
 	}
 	if segments {
 		return o.segments(path)
-	}
-	inner, err := subdirs(path)
-	if err != nil {
-		return err
 	}
 	if slices.ContainsFunc(inner, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))

@@ -59,6 +59,14 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 		expect(t, 0, "t-1: 1 segments", "verify", dir)
 		expect(t, 0, `"first"`, "dump", topic)
 	})
+	t.Run("a topic's name looks like that of other files", func(t *testing.T) {
+		for _, name := range []string{"0123456789abcdef", "app.log", "app.wal"} {
+			topics := t.TempDir()
+			check(t, os.Symlink(topic, filepath.Join(topics, name)))
+			expect(t, 0, `"first"`, "dump", filepath.Join(topics, name))
+			expect(t, 0, `"first"`, "dump", topics)
+		}
+	})
 	t.Run("a link without its target", func(t *testing.T) {
 		target := link(t, empty)
 		check(t, os.Rename(target, target+"2"))
