@@ -42,14 +42,10 @@ func (h frozen) Connect(client auth.Connection) (server.Login, server.Begin, fun
 	}, hold, closed
 }
 
-// A client gives up on a node that stands still, and commits a later offset through another node.
-// The first node must not forward the earlier commit when it runs again.
-func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
-	t.Parallel()
-	f := newGroupFleet(t, 2)
-	f.topic(group.Topic, 1, 2)
-	f.topic("t", 1)
-	h := frozen{f.nodes[1].b, make(chan auth.Connection, 1), make(chan struct{}), make(chan struct{})}
+// abandon sends req to a node that stands still, and closes the connection. resume lets the node
+// run until it is done with the connection.
+func abandon(t *testing.T, b *Broker, version int16, req kmsg.Request) (resume func()) {
+	h := frozen{b, make(chan auth.Connection, 1), make(chan struct{}), make(chan struct{})}
 	srv, err := server.New(server.Config{
 		Listeners: []server.ListenerConfig{{Name: "one", Addr: "127.0.0.1:0"}},
 		Handler:   h, Logger: slog.New(slog.DiscardHandler),
@@ -60,6 +56,27 @@ func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c := dialAddr(t, srv.Addr("one"))
+	c.send(version, req)
+	c.send(0, kmsg.NewPtrApiVersionsRequest())
+	c.nc.Close()
+	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
+	return func() {
+		close(h.resume)
+		<-h.finished
+		if err := srv.Shutdown(t.Context()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// A client gives up on a node that stands still, and commits a later offset through another node.
+// The first node must not forward the earlier commit when it runs again.
+func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
+	t.Parallel()
+	f := newGroupFleet(t, 2)
+	f.topic(group.Topic, 1, 2)
+	f.topic("t", 1)
 	commit := func(offset int64) kmsg.Request {
 		req := kmsg.NewPtrOffsetCommitRequest()
 		req.Group, req.Generation = "g", -1
@@ -68,27 +85,43 @@ func TestACommitOfAClosedConnectionIsNotForwarded(t *testing.T) {
 		}}
 		return req
 	}
-	first := dialAddr(t, srv.Addr("one"))
-	first.send(8, commit(5))
-	first.send(0, kmsg.NewPtrApiVersionsRequest())
-	first.nc.Close()
-	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
-
+	resume := abandon(t, f.nodes[1].b, 8, commit(5))
 	second := f.nodes[2].dial(t, "one")
 	until(t, "committed", func() bool {
 		r := ask[*kmsg.OffsetCommitResponse](second, 8, commit(9))
 		return r.Topics[0].Partitions[0].ErrorCode == 0
 	})
-	close(h.resume)
-	<-h.finished
-	if err := srv.Shutdown(t.Context()); err != nil {
-		t.Error(err)
-	}
+	resume()
 
 	fetch := kmsg.NewPtrOffsetFetchRequest()
 	fetch.Group = "g"
 	fetch.Topics = []kmsg.OffsetFetchRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 	if at := ask[*kmsg.OffsetFetchResponse](second, 7, fetch).Topics[0].Partitions[0].Offset; at != 9 {
 		t.Errorf("the committed offset is %d, want 9", at)
+	}
+}
+
+// An administrator gives up on a node that stands still, and empties a partition through another
+// node. The first node must not empty it again after producers have gone on.
+func TestADeletionOfAClosedConnectionIsNotCarriedOut(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 2)
+	topic := f.topic("t", 1, 2)
+	upTo := func(offset int64) kmsg.Request {
+		req := kmsg.NewPtrDeleteRecordsRequest()
+		req.Topics = append(req.Topics, deleteRecords("t", [2]int64{0, offset}))
+		return req
+	}
+	resume := abandon(t, f.nodes[1].b, 2, upTo(-1))
+	second := f.nodes[2].dial(t)
+	ask[*kmsg.DeleteRecordsResponse](second, 2, upTo(-1))
+	write := produceReq(topic, 0, batch(t, "a", 1), -1)
+	if p := firstProduced(ask[*kmsg.ProduceResponse](second, 9, write)); p.ErrorCode != 0 {
+		t.Fatalf("%+v", p)
+	}
+	resume()
+	got := ask[*kmsg.DeleteRecordsResponse](second, 2, upTo(0)).Topics[0].Partitions[0]
+	if got.ErrorCode != 0 || got.LowWatermark != 0 {
+		t.Errorf("the log starts at %d (error %d), want 0", got.LowWatermark, got.ErrorCode)
 	}
 }

@@ -202,7 +202,11 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	if c.second != nil {
 		resp, err = c.second(ctx)
 	} else if err = c.renewPolicy(ctx); err == nil {
-		resp, err = c.handle(b, ctx, rc, c.req)
+		if apis[rc.Key].administers() && rc.abandoned() {
+			err = errAbandoned
+		} else {
+			resp, err = c.handle(b, ctx, rc, c.req)
+		}
 	}
 	if err == nil && rc.unanswered {
 		err = errStopping
@@ -227,6 +231,23 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	// An estimate of the answer was reserved, decoded and encoded. Only the encoded one is left.
 	b.releaseAbove(rc, int64(bytesOf(parts)))
 	return parts, func() { release(); b.releaseAbove(rc, 0) }, nil
+}
+
+// errAbandoned ends a connection without an answer, and without a line in the log.
+var errAbandoned = fmt.Errorf("the client has given up its request: %w", net.ErrClosed)
+
+// abandoned says whether the client has closed the connection. The client may have gone on through
+// another node while this one stood still. Its old request would then undo newer ones. A request's
+// context does not end before the connection's reader finds the end of the stream.
+func (rc *RequestContext) abandoned() bool {
+	return rc.conn != nil && rc.conn.Socket != nil && rc.conn.Socket.ClosedByClient()
+}
+
+// administers says whether the API creates, alters or deletes something.
+func (a *api) administers() bool {
+	return slices.ContainsFunc(a.access, func(n need) bool {
+		return n.op == auth.Create || n.op == auth.Alter || n.op == auth.AlterConfigs || n.op == auth.Delete
+	})
 }
 
 // renewPolicy gives a request the present policy before its handler runs. The request may have

@@ -120,9 +120,7 @@ func (b *Broker) presentImage(ctx context.Context) (*metadata.Image, error) {
 // askCoordinator forwards a client's request to another node. The error is one that the client can
 // be answered with.
 func (b *Broker) askCoordinator(ctx context.Context, rc *RequestContext, may permit, node int32, bound time.Duration, req kmsg.Request) (kmsg.Response, error) {
-	// The client may have gone on through another node while this one stood still. Its old request
-	// would then undo newer ones. ctx does not end before the connection's reader finds the end.
-	if c := rc.conn; c != nil && c.Socket != nil && c.Socket.ClosedByClient() {
+	if rc.abandoned() {
 		return nil, group.ErrNotCoordinator
 	}
 	if b.proxied.groups.Add(1) > maxProxied {

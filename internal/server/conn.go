@@ -321,7 +321,7 @@ func (c *conn) finish(p pending) {
 	c.inFlight.done(p)
 	if err != nil && !c.dead {
 		c.dead = true
-		if c.answers.Err() != nil && c.ctx.Err() == nil {
+		if (c.answers.Err() != nil || c.ClosedByClient()) && c.ctx.Err() == nil {
 			return // the client has closed the connection, and the reader still gets the bytes that it had sent before
 		}
 		c.ended(err)
