@@ -12,7 +12,8 @@ type Cleanable struct {
 	From, To int64
 	// Dirty is the bytes of [From, To), Clean the bytes below From.
 	Dirty, Clean int64
-	// DeleteAt is that of the CleanPoint.
+	// DeleteAt is that of the CleanPoint. It is -1 while a pass would not reach the end of the
+	// clean part, because that pass would forget the tombstones beyond its own end.
 	DeleteAt int64
 	// Unsure, if not negative, is the base of a segment of which it is not known whether it is old
 	// enough. More may be cleaned once CheckTimes has read its records.
@@ -58,7 +59,9 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 			out.Dirty += sizes[i]
 		}
 	}
-	out.From = min(out.From, out.To)
+	if out.To < out.From {
+		out.From, out.DeleteAt = out.To, -1
+	}
 	return out, nil
 }
 

@@ -65,6 +65,9 @@ type Pass struct {
 	reading bool      // its first batch has been asked for
 	txns    transactions
 	out     Replacement // nil in the first phase
+	// tooLarge says that the second phase has kept a batch which consumers can read and this node
+	// can't. The later tombstones stay, because they may delete its records.
+	tooLarge bool
 
 	state    func() error // does the next piece of work
 	done     Progress
