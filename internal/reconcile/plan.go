@@ -67,6 +67,10 @@ type memberGoal struct {
 	// group follow without asking: if each had to, groups that have got one could wait for each
 	// other for ever. Nil allows it always.
 	MayAddLearner func() bool
+	// SkipsAbsent says that the change does not wait for a new voter that can't be reached, if the
+	// other future voters are more than a majority. One absent node would otherwise keep all other
+	// votes from moving. A partition must wait, because its old replicas are deleted afterwards.
+	SkipsAbsent bool
 }
 
 type stepKind uint8
@@ -172,20 +176,25 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 		}
 		changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: id})
 	}
-	for _, ch := range changes {
-		if p, ok := progressOf(c, ch.NodeID); !ok || !p.Active || p.Match < caughtUp {
-			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
-		}
-	}
-	// The new majority is needed as soon as the change is in the log. Without one the Raft group
-	// would stop.
 	reachable := 0
 	for _, id := range voters {
 		if p, ok := progressOf(c, id); ok && p.Active {
 			reachable++
 		}
 	}
-	if reachable < len(voters)/2+1 {
+	majority := len(voters)/2 + 1
+	for _, ch := range changes {
+		p, _ := progressOf(c, ch.NodeID)
+		if !p.Active && goal.SkipsAbsent && reachable > majority {
+			continue
+		}
+		if !p.Active || p.Match < caughtUp {
+			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
+		}
+	}
+	// The new majority is needed as soon as the change is in the log. Without one the Raft group
+	// would stop.
+	if reachable < majority {
 		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached"}
 	}
 	for _, id := range c.Voters {
