@@ -107,6 +107,9 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 	case stateAgreed:
 		return memberStep{Kind: stepDone}
 	}
+	if step := addLearner(c, goal); step.Kind != stepDone {
+		return step // the change of voters may wait for long, and this node gets no entries until then
+	}
 	return enterJoint(c, goal, voters, caughtUp)
 }
 
@@ -152,8 +155,13 @@ func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
 			return proposeOne("removing a learner", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
 		}
 	}
+	return addLearner(c, goal)
+}
+
+// addLearner adds a learner of goal that is no member. Without one the step is stepDone.
+func addLearner(c multiraft.Configuration, goal memberGoal) memberStep {
 	for _, id := range goal.Learners {
-		if !slices.Contains(c.Learners, id) {
+		if !slices.Contains(c.Learners, id) && !slices.Contains(c.Voters, id) {
 			return proposeOne("adding a learner that stays one", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: id})
 		}
 	}

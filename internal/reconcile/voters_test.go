@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/metadata"
@@ -36,5 +37,18 @@ func TestAPartitionWaitsForEachNewReplica(t *testing.T) {
 	g.dead[6] = true
 	if step := g.run(memberGoal{Voters: []uint64{1, 2, 3, 4, 6}}, 20); step.Kind != stepWait {
 		t.Errorf("the change does not wait: %v", g.history)
+	}
+}
+
+// Node 3 has just given its vote to node 4, and has left the Raft group for that. The next change
+// waits for node 5. Node 3 runs, and must get the metadata meanwhile.
+func TestAFormerVoterFollowsWhileTheNextChangeWaits(t *testing.T) {
+	g := newRaftGroup(t, 1, 2, 4)
+	g.dead[5] = true
+	goal := goalOfVoters(1, 4, 5)
+	goal.Learners = []uint64{2, 3}
+	g.run(goal, 20)
+	if c := g.configuration(); !slices.Contains(c.Learners, 3) || !slices.Contains(c.Voters, 2) {
+		t.Errorf("the members are %v", g.cfg)
 	}
 }
