@@ -45,7 +45,9 @@ func consumeCommand() *cobra.Command {
 	c := &consuming{options: &options{}, uncommitted: map[record.TopicPartition]*kgo.Record{}}
 	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Read records and print them", Args: cobra.MinimumNArgs(1),
 		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
-			"offsets. --from says where to begin. " + ops.PositionHelp + ".\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
+			"offsets. --from says where to begin. " + ops.PositionHelp + ".\n\n" +
+			"With --until-end, a compacted topic's output can lack the keys that are written meanwhile, unless min.compaction.lag.ms is longer than the command runs." +
+			"\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
