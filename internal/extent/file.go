@@ -126,9 +126,14 @@ func (f *File) End() error {
 // Cut truncates an extent that has ended to size bytes, because a new leader has replaced the
 // entries behind them. By then a durable block must state that the group commit with these entries
 // was durable (rule 3). No segment has them, because they were never committed.
+//
+// A cut to the present size does nothing. A segment may have taken the file over by then.
 func (f *File) Cut(size int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.state == taken && size == f.size {
+		return nil
+	}
 	if f.state != ended || size > f.size {
 		return f.refuse(fmt.Sprintf("cut from %d to %d bytes", f.size, size), f.state)
 	}

@@ -517,3 +517,45 @@ func TestReplacedEntriesAreCutOff(t *testing.T) {
 		t.Errorf("after a restart the log ends at %d, hard state %+v, damage %+v", g.LastIndex(), g.HardState(), g.Damage())
 	}
 }
+
+// A segment may take an extent over as soon as it has all of its entries. That can be in the middle
+// of a group commit which has yet to cut the extent to the size that it has already.
+func TestASegmentMayTakeOverAnExtentBeforeItsLastCut(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		disk := vfs.NewMem(1)
+		l, g := busyLog(t, disk, 1<<20)
+		other, err := l.Create(2, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		other.SetPlacer(allKept(1 << 20))
+		n := 0
+		write := func(group, from, to, term uint64, size int) {
+			l.Append(Write{Group: group, Entries: entries(from, to, term, size), Sync: true, Done: ok(t, &n)})
+		}
+		write(1, 2, 41, 1, 1000)
+		write(2, 2, 41, 1, 1000)
+		drain(l)
+		x, y := g.Placed(41).File, other.Placed(41).File
+		size, taken := x.Size(), false
+		disk.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+			if op == vfs.OpTruncate && name == y.Name() {
+				taken = x.TakeOver(size)
+			}
+		})
+		write(1, 42, 42, 1, 0)
+		write(1, 43, 43, 1, 1000)
+		write(1, 43, 43, 2, 0)
+		write(2, 42, 42, 1, 1000)
+		write(2, 41, 41, 2, 0)
+		if full { // the replaced entry never reaches the extent
+			disk.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.lane", Count: 2, Err: syscall.ENOSPC})
+		} else { // a second leader replaces an entry without data
+			write(1, 42, 42, 3, 0)
+		}
+		drain(l)
+		if err := l.Close(); err != nil || !taken {
+			t.Errorf("full %v: taken %v, %v", full, taken, err)
+		}
+	}
+}
