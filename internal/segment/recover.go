@@ -102,15 +102,16 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	// Between the last index entry and the recovery point only headers are read, because flushed
 	// data is trusted.
 	if pos < trusted {
+		last := int64(-1)
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
 			r.take(s, h, at)
-			pos, next = at+int64(h.Size()), h.LastOffset()+1
+			last, pos, next = at, at+int64(h.Size()), h.LastOffset()+1
 			return false, nil
 		})
 		if damaged := damageOf(err); damaged != nil {
 			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
 			var refuted bool
-			if refuted, err = mendFlushed(s, l, r.point, pos, next); refuted {
+			if refuted, err = mendFlushed(s, l, r.point, last, pos); refuted {
 				r.noteLost(Lost{From: s.base, To: r.point.offset, File: damaged.File, Reason: headerChanged})
 			} else if err == nil {
 				return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which

@@ -112,11 +112,11 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 
 // mendFlushed mends a changed offset in the segment that the recovery point p names, if that may
 // have gaps. A higher offset would pass for a gap, and the sound batches behind it for damaged or
-// torn ones. The damage was found at pos, behind batches that end at the offset next.
+// torn ones. The damage was found at pos, behind the batch at last; -1 if no batch was read.
 //
 // refuted says that no offset in the flushed part can be believed: more has changed, or two batches
 // overlap and no sum tells which of them is right.
-func mendFlushed(s *segment, l *Log, p recoveryPoint, pos, next int64) (refuted bool, err error) {
+func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted bool, err error) {
 	if s.base >= l.cleaned.Holes {
 		return false, nil
 	}
@@ -126,16 +126,28 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, pos, next int64) (refuted 
 	}
 	found, drift, err := mendOrDrift(l, s)
 	s.size, s.end = size, end
-	if err != nil || found != mendUnsure || drift != 0 || pos == 0 {
+	if err != nil || found != mendUnsure || drift != 0 || last < 0 {
 		return drift != 0, err
 	}
-	if next >= p.offset { // leaves no offset for the batch at pos
-		return true, nil
-	}
-	h, err := headerAt(&s.log, pos)
-	if damageOf(err) != nil {
+	if refuted, err = overlaps(s, last, pos, p.offset); damageOf(err) != nil {
 		return false, nil
 	}
+	return refuted, err
+}
+
+// overlaps reports whether the batch at last has offsets of the one at pos, which lies below the
+// offset end. The first batch must be sound: otherwise its length or its number of offsets may be
+// the changed field, and the error is a *DamageError.
+func overlaps(s *segment, last, pos, end int64) (bool, error) {
+	h, err := headerAt(&s.log, last)
+	if err == nil {
+		_, err = s.batchAt(h, last)
+	}
+	next := h.LastOffset() + 1
+	if err != nil || next >= end {
+		return err == nil, err
+	}
+	h, err = headerAt(&s.log, pos)
 	return err == nil && h.BaseOffset < next, err
 }
 

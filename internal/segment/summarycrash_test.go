@@ -414,3 +414,37 @@ func TestAStartCutsNothingBehindAChangedOffsetThatNoSumCovers(t *testing.T) {
 		}
 	}
 }
+
+// One bit of a batch's length or last offset has changed in a segment with gaps. The batch's CRC
+// shows that, so the start must not take the other batches for lost.
+func TestAChangedLengthRefutesNoOtherBatch(t *testing.T) {
+	offsets := []int64{0, 4, 9, 16, 20, 31, 32}
+	for _, summed := range []bool{true, false} {
+		for _, at := range []int{11, 26} { // the lowest bytes of the length and of the last offset delta
+			for changed := 5; changed < len(offsets); changed++ {
+				for bit := range uint(8) {
+					mem := vfs.NewMem(1)
+					o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64, IndexIntervalBytes: 100}}
+					l := o.open()
+					batches := batchesAt(t, offsets...)
+					if err := errors.Join(l.AllowHoles(60, 0), l.Append(slices.Concat(batches...))); err != nil {
+						t.Fatal(err)
+					}
+					if !summed {
+						l.segs[0].indexer.bytes = 0 // as in a segment that release e197422 has begun
+					}
+					checkpoint := flush(t, l)
+					mem.Kill()
+					if err := mem.FlipBit(l.file(fileName(0, logExt)), int64(len(slices.Concat(batches[:changed]...))+at), bit); err != nil {
+						t.Fatal(err)
+					}
+					l = o.reopen(mem, checkpoint)
+					if lost := l.Lost(); len(lost) > 0 && lost[0].From <= offsets[changed-1] {
+						t.Errorf("summed %v, batch %d, byte %d, bit %d: lost %+v", summed, changed, at, bit, lost)
+					}
+					closeLog(t, l)
+				}
+			}
+		}
+	}
+}
