@@ -85,10 +85,11 @@ func (a ACL) Check() error {
 }
 
 // hostOf reads an address in any of its forms, since Java writes IPv6 addresses in full. An IPv4
-// address that is mapped to IPv6 is the same as the IPv4 address.
+// address that is mapped to IPv6 is the same as the IPv4 address. A zone does not count, because
+// nodes may have different names for one link.
 func hostOf(s string) netip.Addr {
 	a, _ := netip.ParseAddr(s)
-	return a.Unmap()
+	return a.Unmap().WithZone("")
 }
 
 // Compare orders ACLs by resource, then by principal and host, then by operation and permission.

@@ -260,3 +260,22 @@ func TestRefusalsAndGrantsAreLogged(t *testing.T) {
 		t.Error("a password is in the log")
 	}
 }
+
+// Java writes a link-local address with its zone, and so do the ACLs that come from Kafka.
+func TestADenialForAnAddressWithAZoneApplies(t *testing.T) {
+	topic := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
+	for _, host := range []string{"fe80::1", "fe80::1%eth0", "fe80:0:0:0:0:0:0:1%2"} {
+		deny := auth.ACL{Resource: topic, Principal: "User:a", Host: host, Operation: auth.Read, Permission: auth.Deny}
+		if err := deny.Check(); err != nil {
+			t.Fatal(err)
+		}
+		allow := deny
+		allow.Host, allow.Permission = auth.Wildcard, auth.Allow
+		p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow, deny}, nil)}
+		for from, want := range map[string]bool{"fe80::1%eth0": false, "fe80::2%eth0": true} {
+			if got := newCaller("User:a", from).operations(p, auth.Topic, "t").Has(auth.Read); got != want {
+				t.Errorf("%s: a client at %s may read: %v", deny, from, got)
+			}
+		}
+	}
+}

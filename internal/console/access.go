@@ -154,7 +154,7 @@ func (p *accessPage) answer(acls []ops.ACL, values map[string]string) error {
 	asked := map[netip.Addr]bool{}
 	for _, a := range list {
 		host, err := netip.ParseAddr(a.Host)
-		if host = host.Unmap(); err != nil || asked[host] || a.Principal != who && a.Principal != auth.Everyone {
+		if host = host.Unmap().WithZone(""); err != nil || asked[host] || a.Principal != who && a.Principal != auth.Everyone {
 			continue
 		}
 		asked[host] = true

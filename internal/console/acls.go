@@ -93,10 +93,11 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	if err != nil {
 		host = netip.IPv4Unspecified()
 	}
+	host = host.Unmap().WithZone("")
 	p.Head = []string{"User", "Operation", "Effect"}
 	compare := func(name string, who auth.Principal) {
-		was := before.Allowed(who, host.Unmap(), a.Resource.Type, a.Resource.Name)
-		is := after.Allowed(who, host.Unmap(), a.Resource.Type, a.Resource.Name)
+		was := before.Allowed(who, host, a.Resource.Type, a.Resource.Name)
+		is := after.Allowed(who, host, a.Resource.Type, a.Resource.Name)
 		for _, word := range operations {
 			if op, _ := auth.ParseOperation(word); was.Has(op) != is.Has(op) {
 				p.Rows = append(p.Rows, []string{name, word, map[bool]string{true: "becomes allowed", false: "becomes refused"}[is.Has(op)]})
