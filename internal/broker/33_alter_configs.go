@@ -18,8 +18,8 @@ import (
 // v2  flexible
 //
 // The request replaces everything that is set on a resource: configs that it does not name return
-// to their defaults. An internal topic's cleanup.policy returns to compact. A null value is error
-// 42.
+// to their defaults. An internal topic's cleanup.policy returns to compact. The authorization
+// configs for all brokers stay unless the request names them. A null value is error 42.
 
 func init() {
 	serve(api{

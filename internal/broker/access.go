@@ -348,24 +348,32 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (settings, error
 // accessConfigs are the authorization configs.
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
 
-// withoutAccessConfigs returns the change without any effect on accessConfigs, for a client that is
-// no super user. checkLockOut lets such a client repeat their values in img. The controller may
-// have newer values, which the repetition would overwrite.
-func (a alteration) withoutAccessConfigs(img *metadata.Image) alteration {
-	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" {
+// keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
+// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off.
+func (a alteration) keepingAccessConfigs(img *metadata.Image) alteration {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
 		return a
 	}
 	edits := slices.Clone(a.edits)
-	if a.replace {
-		for _, name := range slices.Sorted(maps.Keys(img.BrokerConfigs[-1])) {
-			_, known := config.Brokers.Lookup(name) // the controller refuses other names
-			if known && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name }) {
-				edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
-			}
+	for _, name := range slices.Sorted(maps.Keys(img.BrokerConfigs[-1])) {
+		_, known := config.Brokers.Lookup(name) // the controller refuses other names
+		named := slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
+		if known && !named && !slices.Contains(accessConfigs, name) {
+			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
 		}
 	}
-	edits = slices.DeleteFunc(edits, func(e config.Op) bool { return slices.Contains(accessConfigs, e.Name) })
 	return alteration{kind: a.kind, edits: edits}
+}
+
+// withoutAccessConfigs returns the change without its edits of accessConfigs, for a client that is
+// no super user. checkLockOut lets such a client repeat the values that this node knows. The
+// controller may have newer values, which the repetition would overwrite.
+func (a alteration) withoutAccessConfigs() alteration {
+	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" {
+		return a
+	}
+	a.edits = slices.DeleteFunc(slices.Clone(a.edits), func(e config.Op) bool { return slices.Contains(accessConfigs, e.Name) })
+	return a
 }
 
 // checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced,

@@ -105,6 +105,8 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 		if errs[i] = b.checkAlteration(img, a); errs[i] != nil {
 			continue
 		}
+		a = a.keepingAccessConfigs(img)
+		changes[i] = a
 		if errs[i] = b.checkLockOut(rc, img, a); errs[i] != nil {
 			continue
 		}
@@ -112,7 +114,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 			continue
 		}
 		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
-			a = a.withoutAccessConfigs(img)
+			a = a.withoutAccessConfigs()
 		}
 		ask = append(ask, controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace})
 		at = append(at, i)
