@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -174,5 +176,27 @@ func TestOnePersonLeavesPlacesToOthers(t *testing.T) {
 	leave[0]()
 	if err := take("another"); err != nil {
 		t.Errorf("after one has left: %v", err)
+	}
+}
+
+// A changed password for one mechanism ends the other one. A user that Kafka's tools have created
+// has one mechanism only, and a new password must give it both.
+func TestANewPasswordSetsBothMechanisms(t *testing.T) {
+	s := serve(t)
+	for _, m := range []auth.Mechanism{auth.SCRAM256, auth.SCRAM512} {
+		req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+		u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
+		u.Name, u.Mechanism, u.Iterations, u.Salt = m.String(), int8(m), auth.MinIterations, []byte("salt")
+		u.SaltedPassword = make([]byte, map[auth.Mechanism]int{auth.SCRAM256: 32, auth.SCRAM512: 64}[m])
+		req.Upsertions = append(req.Upsertions, u)
+		resp, err := req.RequestWith(t.Context(), s.Client)
+		if s.must(err); resp.Results[0].ErrorCode != 0 {
+			t.Fatalf("%+v", resp)
+		}
+		s.must(s.SetPassword(t.Context(), u.Name, "another-one"))
+	}
+	users, err := s.Users(t.Context())
+	if s.must(err); len(users) != 2 || len(users[0].Mechanisms) != 2 || len(users[1].Mechanisms) != 2 {
+		t.Errorf("the users are %v", users)
 	}
 }

@@ -130,10 +130,24 @@ const userIterations = auth.MinIterations
 
 // SetPassword creates a user, or changes a user's password.
 func (s *Cluster) SetPassword(ctx context.Context, user, password string) error {
+	known := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest()
+	known.Users = []kmsg.DescribeUserSCRAMCredentialsRequestUser{{Name: user}}
+	resp, err := known.RequestWith(ctx, s.Client)
+	if err != nil {
+		return err
+	}
+	// A changed credential ends the other one, so a credential that exists is set first. A refused
+	// description has no credentials.
+	order := []auth.Mechanism{auth.SCRAM512, auth.SCRAM256}
+	for _, r := range resp.Results {
+		if len(r.CredentialInfos) == 1 && auth.Mechanism(r.CredentialInfos[0].Mechanism) == auth.SCRAM256 {
+			order = []auth.Mechanism{auth.SCRAM256, auth.SCRAM512}
+		}
+	}
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	// One request can change only one credential of a user. A user with the stronger mechanism
 	// alone could not use clients without it.
-	for _, m := range []auth.Mechanism{auth.SCRAM512, auth.SCRAM256} {
+	for _, m := range order {
 		u, err := salted(user, password, m)
 		if err != nil {
 			return err
