@@ -147,17 +147,15 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 	// The coordinator's answer may have been on its way for long. The partition refuses a commit
 	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
-	if number < t.number {
+	// An older client adds the group to a transaction only after the markers of the one before.
+	// So its commit from before a marker belongs to an ended transaction, whatever its number is.
+	// The error is final, because a second attempt would join the next transaction.
+	if number < t.number || turn <= t.marked && req.Version < txnCommitJoins {
 		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
 	}
 	if turn < t.written {
 		// The producer has probably repeated this commit and gone on. Written now, the commit would
 		// take offsets back. A client that still waits for it tries again.
-		return ErrLoading
-	}
-	if turn <= t.marked && req.Version < txnCommitJoins {
-		// Such a client adds the group to a transaction only after the markers of the one before.
-		// So the commit belongs to a transaction that has ended, whatever its number is.
 		return ErrLoading
 	}
 	g, err := s.findOrCreate(req.Group)

@@ -266,8 +266,12 @@ func TestAnOvertakenCommitDoesNotTakeOffsetsBack(t *testing.T) {
 				w.end(7, 1, true).ok()
 			}
 			answer(c.number, nil)
-			if _, err := first.get(); !errors.Is(err, ErrLoading) {
-				t.Errorf("the first attempt: %v, want an error that clients retry", err)
+			want := ErrLoading // Clients retry it.
+			if c.ends {
+				want = partition.ErrTransaction
+			}
+			if _, err := first.get(); !errors.Is(err, want) {
+				t.Errorf("the first attempt: %v, want %v", err, want)
 			}
 			w.end(7, c.number, true).ok()
 			w.is("at the end", 0, "20", "20")
@@ -289,7 +293,7 @@ func TestACommitThatWaitsDoesNotOutliveItsTransaction(t *testing.T) {
 		version int16
 		err     error
 		want    string
-	}{{txnCommitJoins - 1, ErrLoading, "none"}, {txnCommitJoins, nil, "10"}} {
+	}{{txnCommitJoins - 1, partition.ErrTransaction, "none"}, {txnCommitJoins, nil, "10"}} {
 		w := newWorld(t, 1)
 		version := func(r *TxnCommitRequest) { r.Version = c.version }
 		var answer func(int64, error)

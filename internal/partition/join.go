@@ -90,16 +90,16 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	if err == nil && r == nil {
 		err = multiraft.ErrStopped
 	}
-	if _, ended := j.p.transactionOf(&first.hdr); err == nil && !first.txn.Joins && first.lastEnded < ended && ended < number {
+	if _, ended := j.p.transactionOf(&first.hdr); !first.txn.Joins && first.lastEnded < ended {
 		// The producer adds the partition to a transaction only after the markers of the one
-		// before. So the batch belongs to the ended one, and the next one must not commit it. The
-		// batches behind it may belong to the next one, and their client sends them again.
-		err = fmt.Errorf("%w: a transaction of producer %d has ended while the batch waited", multiraft.ErrOverloaded, id)
+		// before. So the batch belongs to an ended one, and checkTransaction refuses it for good.
+		// A second attempt would join the next transaction.
+		number = min(number, ended)
 	}
 	j.mu.Lock()
 	all := j.waiting[id]
 	n := 0
-	for n < len(all) && all[n].hdr.ProducerEpoch == first.hdr.ProducerEpoch && all[n].txn == first.txn {
+	for n < len(all) && sameTransaction(first, all[n]) {
 		n++
 	}
 	same, rest := all[:n], all[n:]
@@ -124,6 +124,12 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	if len(rest) > 0 {
 		j.ask(rest[0])
 	}
+}
+
+// sameTransaction says whether two waiting batches of a producer belong to one transaction. Before
+// transaction version 2, only a marker between them separates two transactions.
+func sameTransaction(a, b *produceProposal) bool {
+	return a.hdr.ProducerEpoch == b.hdr.ProducerEpoch && a.txn == b.txn && (a.txn.Joins || a.lastEnded == b.lastEnded)
 }
 
 // transactionOf says whether the producer of a batch has an open transaction here, with the batch's

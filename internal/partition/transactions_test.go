@@ -274,10 +274,35 @@ func TestABatchThatWaitsDoesNotOutliveItsTransaction(t *testing.T) {
 			first.want(t, 1, nil)
 			continue
 		}
-		first.want(t, -1, multiraft.ErrOverloaded)
+		first.want(t, -1, ErrTransaction) // Sent again, it would join the next transaction.
 		next := c.sendTxn(batchSpec{producer: 7, value: "next"})
 		c.flow()
 		next.want(t, 1, nil)
+	}
+}
+
+// The first batch of the next transaction waits behind such a batch. The answer for the ended
+// transaction does not apply to it.
+func TestTheNextTransactionDoesNotShareTheAnswerOfAnEndedOne(t *testing.T) {
+	for _, answer := range []struct {
+		number int64
+		err    error
+	}{{1, nil}, {0, ErrTransaction}, {2, nil}} {
+		t.Run(fmt.Sprint(answer.number), func(t *testing.T) {
+			c, x := newTransactional(t, 1)
+			x.hold = true
+			first, second := c.sendTxn(batchSpec{producer: 7}), c.sendTxn(batchSpec{producer: 7, seq: 1})
+			if _, err := c.end(Ending{ProducerID: 7, Number: 1}); err != nil {
+				t.Fatal(err)
+			}
+			next := c.sendTxn(batchSpec{producer: 7, value: "next"})
+			x.hold, x.number = false, 2
+			x.held[0](answer.number, answer.err)
+			c.flow()
+			next.want(t, 1, nil)
+			first.want(t, -1, ErrTransaction)
+			second.want(t, -1, ErrTransaction)
+		})
 	}
 }
 
