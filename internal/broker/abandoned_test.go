@@ -42,9 +42,8 @@ func (h frozen) Connect(client auth.Connection) (server.Login, server.Begin, fun
 	}, hold, closed
 }
 
-// abandon sends req to a node that stands still, and closes the connection. resume lets the node
-// run until it is done with the connection.
-func abandon(t *testing.T, b *Broker, version int16, req kmsg.Request) (resume func()) {
+// freeze serves a broker as a node that stands still.
+func freeze(t *testing.T, b *Broker) (frozen, *server.Server) {
 	h := frozen{b, make(chan auth.Connection, 1), make(chan struct{}), make(chan struct{})}
 	srv, err := server.New(server.Config{
 		Listeners: []server.ListenerConfig{{Name: "one", Addr: "127.0.0.1:0"}},
@@ -56,6 +55,13 @@ func abandon(t *testing.T, b *Broker, version int16, req kmsg.Request) (resume f
 	if err != nil {
 		t.Fatal(err)
 	}
+	return h, srv
+}
+
+// abandon sends req to a node that stands still, and closes the connection. resume lets the node
+// run until it is done with the connection.
+func abandon(t *testing.T, b *Broker, version int16, req kmsg.Request) (resume func()) {
+	h, srv := freeze(t, b)
 	c := dialAddr(t, srv.Addr("one"))
 	c.send(version, req)
 	c.send(0, kmsg.NewPtrApiVersionsRequest())
@@ -123,5 +129,28 @@ func TestADeletionOfAClosedConnectionIsNotCarriedOut(t *testing.T) {
 	got := ask[*kmsg.DeleteRecordsResponse](second, 2, upTo(0)).Topics[0].Partitions[0]
 	if got.ErrorCode != 0 || got.LowWatermark != 0 {
 		t.Errorf("the log starts at %d (error %d), want 0", got.LowWatermark, got.ErrorCode)
+	}
+}
+
+// A client sends an admin request and records with acks=0, and closes the connection. The node
+// drops the admin request and still writes the records.
+func TestRecordsBehindADroppedAdminRequestAreWritten(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 2)
+	topic := f.topic("t", 1, 2)
+	h, srv := freeze(t, f.nodes[1].b)
+	c := dialAddr(t, srv.Addr("one"))
+	req := kmsg.NewPtrDeleteRecordsRequest()
+	req.Topics = append(req.Topics, deleteRecords("t", [2]int64{0, -1}))
+	c.send(2, req)
+	for range 200 {
+		c.send(9, produceReq(topic, 0, batch(t, "a", 1), 0))
+	}
+	c.nc.Close()
+	until(t, "the end has arrived", (<-h.connected).Socket.ClosedByClient)
+	close(h.resume)
+	until(t, "written", func() bool { return f.part("t", 0).written() == 200 })
+	if err := srv.Shutdown(t.Context()); err != nil {
+		t.Error(err)
 	}
 }
