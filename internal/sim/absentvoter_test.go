@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// voteInAbsence returns a cluster whose metadata has just entered the joint configuration from the
+// voters 1, 2 and 3 to the voters 1, 2, 4, 5 and 6. Node 3 is removed, and node 4 is down. If empty
+// is true, node 4 has stopped before it heard that it is registered.
+func voteInAbsence(t *testing.T, empty bool) trial {
+	s := newTrial(t, 3)
+	s.serves(3)
+	s.lead(1, metadata.MetadataTopic)
+	first, absent := s.w.Nodes[0], s.w.AddNode()
+	absent.Boot(-1, vfs.LoseUnsynced())
+	for id := range int32(3) {
+		s.w.Network.Link(id+1, 4).Delay = 50 * ms // so that there is a moment before the answer
+	}
+	if empty {
+		s.await("node 4 is registered", func() bool { return first.Image().Nodes[4] != nil })
+		if absent.Process.Core != nil {
+			t.Fatal("node 4 has got its answer")
+		}
+	} else {
+		s.serves(4)
+	}
+	s.Kill(4)
+	s.Kill(3)
+	answer, err := s.Remove(3)
+	s.must(err)
+	if answer != "removed" {
+		t.Fatal(answer)
+	}
+	for range 2 {
+		_, err := s.Join()
+		s.must(err)
+	}
+	s.await("the joint configuration", func() bool {
+		return slices.ContainsFunc(first.Process.Core.RaftGroups().Replicas(), func(r *multiraft.Replica) bool {
+			return r.Topic() == metadata.MetadataTopic && len(r.MemberIDs()) == 3+5
+		})
+	})
+	return s
+}
+
+// The joint configuration with an absent voter ends although another new voter fails in it, and
+// the leader loses its power.
+func TestAJointConfigurationWithAnAbsentVoterEnds(t *testing.T) {
+	s := voteInAbsence(t, false)
+	s.Kill(5)
+	s.Power(1)
+	s.must(s.Start(1))
+	s.serves(1)
+	s.must(s.Run(5 * time.Second)) // the joint configuration is left
+	s.must(s.Start(4))
+	s.serves(4)
+	s.Kill(2) // the old voters have no majority now
+	s.must(s.Topic("t", 1, 1, "", 4))
+}
+
+// A node that got its vote while it was down returns. Its vote then counts for a majority. A node
+// without metadata must register first, so it can't complete a majority with its return.
+func TestAnAbsentVoterReturns(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		empty         bool
+		before, after []int32 // the nodes that fail before and after the return
+	}{
+		{"to a leader", false, []int32{1}, []int32{2}},
+		{"without metadata", true, []int32{1}, []int32{2}},
+		{"to the new voters alone", false, []int32{1, 2}, nil},
+		{"to the old voters alone", false, []int32{5, 6}, nil},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := voteInAbsence(t, c.empty)
+			s.must(s.Run(time.Second)) // the joint configuration is left
+			for _, n := range c.before {
+				s.Kill(n)
+			}
+			s.must(s.Run(5 * time.Second)) // a leader without a majority steps down
+			s.must(s.Start(4))
+			s.serves(4)
+			for _, n := range c.after {
+				s.Kill(n)
+			}
+			s.must(s.Topic("t", 1, 1, "", 4))
+		})
+	}
+}
