@@ -97,7 +97,7 @@ func (c *cleaning) Replace(i int) compact.Replacement {
 	return &c.out
 }
 
-func (c *cleaning) Cleaned(below, deleteAt int64) error {
+func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
 	l := c.log
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -108,7 +108,10 @@ func (c *cleaning) Cleaned(below, deleteAt int64) error {
 		return ErrReplaced
 	}
 	p := l.CleanPoint()
-	p.Clean, p.DeleteAt = max(p.Clean, below), deleteAt
+	p.Clean, p.DeleteAt = max(p.Clean, min(below, unread)), deleteAt
+	if p.passed = max(p.passed, below); p.passed <= p.Clean {
+		p.passed = 0
+	}
 	return l.fail(l.setCleanPoint(p))
 }
 

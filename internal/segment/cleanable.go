@@ -37,7 +37,7 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 	if len(segs) == 0 {
 		return out, nil
 	}
-	out.From = max(c.Clean, segs[0].base)
+	out.From = max(c.dirtyFrom(), segs[0].base)
 	out.To = segs[0].base
 	for i := 0; i+1 < len(segs) && ends[i] <= min(limit, point); i++ {
 		if minLag > 0 {
@@ -69,7 +69,7 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 // the dirty part begins. It is NoTimestamp if there is none.
 func (l *Log) OldestDirty() (int64, error) {
 	l.mu.RLock()
-	segs, from := l.segs, l.cleaned.Clean
+	segs, from := l.segs, l.cleaned.dirtyFrom()
 	var s *segment
 	for i := range segs {
 		if segs[i].end > from && segs[i].size > 0 {

@@ -30,7 +30,14 @@ type CleanPoint struct {
 	// DeleteAt is when, in ms since 1970, every tombstone may be removed that was kept because it
 	// was too young; -1 if there is none.
 	DeleteAt int64
+
+	// passed is how far passes have come while an unreadable batch holds Clean back; otherwise 0.
+	// It is not stored, because a node may have the memory for that batch after a restart.
+	passed int64
 }
+
+// dirtyFrom returns the offset from which the next pass collects keys.
+func (c CleanPoint) dirtyFrom() int64 { return max(c.Clean, c.passed) }
 
 func (c CleanPoint) encode() []byte {
 	b := fmt.Appendf(nil, "0 %d %d %d %d", c.Holes, c.Horizon, c.Clean, c.DeleteAt)

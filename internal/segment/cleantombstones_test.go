@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"math"
 	"slices"
 	"testing"
@@ -64,5 +66,66 @@ func TestTombstonesGoAfterTheyWereTooYoungForAPass(t *testing.T) {
 	}
 	if slices.Contains(offsets(t, l), 1) {
 		t.Errorf("the tombstone stays, and no pass is due: %+v", l.CleanPoint())
+	}
+}
+
+// deletedAroundUnreadable returns a log with a record, a batch that deletes it and writes another
+// key, and the tombstone of that key. The batch is large, or lacks its last record.
+func deletedAroundUnreadable(t *testing.T, malformed bool) (opener, *Log, *compactModel) {
+	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
+	l, m := compacted(t, o, "early")
+	unreadable, tombstone := record.NewBuilder(), record.NewBuilder()
+	unreadable.Codec = record.Zstd
+	unreadable.Add(t0, []byte("early"), nil).Add(t0, []byte("gone"), make([]byte, 128<<10))
+	tombstone.Add(t0, []byte("gone"), nil)
+	for _, builder := range []*record.Builder{unreadable, tombstone} {
+		builder.BaseOffset, builder.LeaderEpoch = l.EndOffset(), 1
+		b, err := builder.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if malformed && builder == unreadable {
+			b[26]++                     // the last offset delta
+			b[record.BatchOverhead-1]++ // the count of records
+			binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
+		}
+		if err := l.Append(b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	seal(t, l)
+	return o, l, m
+}
+
+func TestDeletedRecordsGoWhenANodeGetsMoreMemory(t *testing.T) {
+	o, l, m := deletedAroundUnreadable(t, false)
+	keys, begin := compact.NewOffsetMap(1<<16), time.UnixMilli(t0)
+	opts := m.options(begin, keys)
+	opts.MaxInflated = 64 << 10
+	clean(t, l, opts)
+	if p := l.CleanPoint(); p.Clean > 1 {
+		t.Errorf("%+v: the other replicas would remove the tombstones", p)
+	}
+	if able, err := l.Cleanable(math.MaxInt64, begin, 0); err != nil || able.Dirty > 0 {
+		t.Errorf("%+v, %v: the batch would cause one useless pass after another", able, err)
+	}
+	closeLog(t, l)
+	l = o.open()
+	defer closeLog(t, l)
+	for hours := range time.Duration(2) {
+		clean(t, l, m.options(begin.Add((1+hours)*time.Hour), keys))
+	}
+	wantOffsets(t, l)
+}
+
+// Consumers get the records before the malformed one.
+func TestTombstonesStayBehindAMalformedBatch(t *testing.T) {
+	_, l, m := deletedAroundUnreadable(t, true)
+	defer closeLog(t, l)
+	for hours := range time.Duration(2) {
+		p := clean(t, l, m.options(time.UnixMilli(t0).Add(hours*time.Hour), compact.NewOffsetMap(1<<16)))
+		if p.Opaque != 1 || p.Tombstones != 0 {
+			t.Errorf("%+v: want one unreadable batch, and no tombstone removed", p)
+		}
 	}
 }

@@ -169,7 +169,7 @@ func (l *Log) Reset(start int64) error {
 		return err
 	}
 	c := l.CleanPoint()
-	c.Clean = 0 // the next batches have not been cleaned
+	c.Clean, c.passed = 0, 0 // the next batches have not been cleaned
 	if err := l.setCleanPoint(c); err != nil {
 		return l.fail(err)
 	}

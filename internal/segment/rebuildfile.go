@@ -228,6 +228,7 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 	c := l.CleanPoint()
 	c.Holes, c.Horizon = max(c.Holes, r.holes), max(c.Horizon, r.horizon)
 	c.Clean = min(c.Clean, r.base) // batches from another replica may not be as clean
+	c.passed = min(c.passed, r.base)
 	if err := l.setCleanPoint(c); err != nil {
 		return l.fail(err)
 	}

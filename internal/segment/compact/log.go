@@ -51,9 +51,10 @@ type Log interface {
 
 	// Replace begins the file that takes the place of a segment. The one before has ended.
 	Replace(segment int) Replacement
-	// Cleaned makes durable that all keys below an offset were compared. deleteAt is when, in ms
+	// Cleaned makes durable that all keys below an offset were compared, except those of
+	// unreadable batches. No such batch begins below the offset unread. deleteAt is when, in ms
 	// since 1970, the tombstones that were kept may all be removed; -1 if there is none.
-	Cleaned(below, deleteAt int64) error
+	Cleaned(below, unread, deleteAt int64) error
 	// Traffic returns the bytes that were read and written for the pass so far.
 	Traffic() (read, written int64)
 }

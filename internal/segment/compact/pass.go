@@ -65,9 +65,9 @@ type Pass struct {
 	reading bool      // its first batch has been asked for
 	txns    transactions
 	out     Replacement // nil in the first phase
-	// tooLarge says that the second phase has kept a batch which consumers can read and this node
-	// can't. The later tombstones stay, because they may delete its records.
-	tooLarge bool
+	// unread is the offset of the first batch that the second phase could not read, or MaxInt64.
+	// Consumers may be able to read it, so the later tombstones stay.
+	unread int64
 
 	state    func() error // does the next piece of work
 	done     Progress
@@ -81,7 +81,7 @@ var errDone = errors.New("cleaned")
 // log. The caller has reset o.Map.
 func Begin(l Log, from, to int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed(), deleteAt: -1}
-	c.done.Waits = math.MaxInt64
+	c.done.Waits, c.unread = math.MaxInt64, math.MaxInt64
 	c.state = c.confirmAborts
 	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
 		c.current++
@@ -244,7 +244,7 @@ func (c *Pass) commit() error {
 
 // finish makes durable how far the log is clean.
 func (c *Pass) finish() error {
-	if err := c.log.Cleaned(c.end, c.deleteAt); err != nil {
+	if err := c.log.Cleaned(c.end, c.unread, c.deleteAt); err != nil {
 		return err
 	}
 	return errDone

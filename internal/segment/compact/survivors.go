@@ -1,7 +1,6 @@
 package compact
 
 import (
-	"errors"
 	"math"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -44,12 +43,12 @@ func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int6
 	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Keep: f.keep})
 	if err != nil {
 		c.done.Opaque++
-		c.tooLarge = c.tooLarge || errors.Is(err, record.ErrTooLarge)
+		c.unread = min(c.unread, h.BaseOffset)
 		return b, max(f.newest, c.log.Unreadable(h, err)), nil
 	}
 	c.done.Records += f.removed
 	c.done.Tombstones += f.tombstones
-	if left.Tombstones > 0 && f.mapped && !c.tooLarge {
+	if left.Tombstones > 0 && f.mapped && h.BaseOffset < c.unread {
 		c.noteHorizon(left.Batch)
 	}
 	return left.Batch, f.newest, nil
@@ -79,7 +78,7 @@ func (c *Pass) filter(h record.Header) *recordFilter {
 	mapped := h.LastOffset() < c.end
 	horizon, hasHorizon := h.DeleteHorizon()
 	expired := mapped && hasHorizon && c.options.Now.UnixMilli() >= horizon
-	return &recordFilter{c: c, mapped: mapped, expired: expired && !c.tooLarge, newest: record.NoTimestamp}
+	return &recordFilter{c: c, mapped: mapped, expired: expired && h.BaseOffset < c.unread, newest: record.NoTimestamp}
 }
 
 // keep reports whether the record at an offset stays: the latest one of its key does, unless it is
