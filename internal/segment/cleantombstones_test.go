@@ -129,3 +129,59 @@ func TestTombstonesStayBehindAMalformedBatch(t *testing.T) {
 		}
 	}
 }
+
+// A consumer can read the deleted record until a pass can read its batch. The time of the tombstone
+// must not begin before that pass.
+func TestTombstonesBehindAnUnreadableBatchGetTheirFullTime(t *testing.T) {
+	o, l, m := deletedAroundUnreadable(t, false)
+	keys, begin := compact.NewOffsetMap(1<<16), time.UnixMilli(t0)
+	opts := m.options(begin, keys)
+	opts.MaxInflated = 64 << 10
+	clean(t, l, opts)
+	closeLog(t, l)
+	l = o.open()
+	defer closeLog(t, l)
+	wantOffsets(t, l, 0, 1, 2, 3)
+	for seconds := range time.Duration(2) {
+		opts := m.options(begin.Add(time.Hour+seconds*time.Second), keys)
+		opts.KeepTombstones = l.CleanPoint().Clean
+		clean(t, l, opts)
+	}
+	wantOffsets(t, l, 1, 3)
+}
+
+func TestPassesWithAFullMapGetPastAnUnreadableBatch(t *testing.T) {
+	o, l, m := deletedAroundUnreadable(t, true)
+	const distinct = 100
+	for range 2 {
+		builder := record.NewBuilder()
+		builder.BaseOffset, builder.LeaderEpoch = l.EndOffset(), 1
+		for key := range byte(distinct) {
+			builder.Add(t0, []byte{key}, []byte("v"))
+		}
+		b, err := builder.Build()
+		if err == nil {
+			err = l.Append(b)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	seal(t, l)
+	for _, want := range []int64{distinct, 0} { // after a restart the passes begin again
+		var to, removed, passes int64
+		for ; to < l.EndOffset(); passes++ {
+			p := clean(t, l, m.options(time.UnixMilli(t0), compact.NewOffsetMap(1<<10)))
+			if p.To <= to {
+				t.Fatalf("%+v: the pass before came to %d", p, to)
+			}
+			to, removed = p.To, removed+p.Records
+		}
+		if removed != want || passes < 2 {
+			t.Errorf("%d passes removed %d records, want several passes and %d", passes, removed, want)
+		}
+		closeLog(t, l)
+		l = o.open()
+	}
+	closeLog(t, l)
+}

@@ -66,7 +66,7 @@ type Pass struct {
 	txns    transactions
 	out     Replacement // nil in the first phase
 	// unread is the offset of the first batch that the second phase could not read, or MaxInt64.
-	// Consumers may be able to read it, so the later tombstones stay.
+	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
 	unread int64
 
 	state    func() error // does the next piece of work

@@ -48,7 +48,7 @@ func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int6
 	}
 	c.done.Records += f.removed
 	c.done.Tombstones += f.tombstones
-	if left.Tombstones > 0 && f.mapped && h.BaseOffset < c.unread {
+	if left.Tombstones > 0 && f.mapped {
 		c.noteHorizon(left.Batch)
 	}
 	return left.Batch, f.newest, nil
@@ -67,7 +67,7 @@ func (c *Pass) noteHorizon(b []byte) {
 // recordFilter decides which records of one batch stay.
 type recordFilter struct {
 	c       *Pass
-	mapped  bool // all keys of the batch are in the map; otherwise the next pass deals with its tombstones
+	mapped  bool // all keys up to its end were compared; otherwise its tombstones wait
 	expired bool // the delete horizon of the batch has passed, so that its tombstones may go
 
 	newest              int64 // largest timestamp of the records that stay
@@ -75,10 +75,10 @@ type recordFilter struct {
 }
 
 func (c *Pass) filter(h record.Header) *recordFilter {
-	mapped := h.LastOffset() < c.end
+	mapped := h.LastOffset() < min(c.end, c.unread)
 	horizon, hasHorizon := h.DeleteHorizon()
 	expired := mapped && hasHorizon && c.options.Now.UnixMilli() >= horizon
-	return &recordFilter{c: c, mapped: mapped, expired: expired && h.BaseOffset < c.unread, newest: record.NoTimestamp}
+	return &recordFilter{c: c, mapped: mapped, expired: expired, newest: record.NoTimestamp}
 }
 
 // keep reports whether the record at an offset stays: the latest one of its key does, unless it is
