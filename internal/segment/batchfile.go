@@ -123,7 +123,7 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 		}
 	}
 	found := continuation{at: -1}
-	window := make([]byte, scanChunk+record.BatchOverhead)
+	window := make([]byte, max(0, min(scanChunk+record.BatchOverhead, f.size-pos)))
 	for from := pos + 1; f.size-from >= record.BatchOverhead && !found.settled(f, from); {
 		w := window[:min(int64(len(window)), f.size-from)]
 		if err := f.read(w, from); damageOf(err) != nil {

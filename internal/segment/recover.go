@@ -105,7 +105,10 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		last := int64(-1)
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
 			r.take(s, h, at)
-			last, pos, next = at, at+int64(h.Size()), h.LastOffset()+1
+			if last = at; 0 < r.durable && r.durable <= next {
+				last = -1 // an overlap behind the checkpoint is cut, and refutes no earlier batch
+			}
+			pos, next = at+int64(h.Size()), h.LastOffset()+1
 			return false, nil
 		})
 		if damaged := damageOf(err); damaged != nil {

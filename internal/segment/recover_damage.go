@@ -112,7 +112,8 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 
 // mendFlushed mends a changed offset in the segment that the recovery point p names, if that may
 // have gaps. A higher offset would pass for a gap, and the sound batches behind it for damaged or
-// torn ones. The damage was found at pos, behind the batch at last; -1 if no batch was read.
+// torn ones. The damage was found at pos, behind the batch at last. last is -1 if no batch was
+// read, or if that batch lies behind the checkpoint.
 //
 // refuted says that no offset in the flushed part can be believed: more has changed, or two batches
 // overlap and no sum tells which of them is right.
