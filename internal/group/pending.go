@@ -82,6 +82,8 @@ type transaction struct {
 	// and written is that of the last commit that was given to the log. marked is the last turn
 	// before the producer's last marker.
 	came, written, marked int64
+	// epoch is that of the producer's last marker, 0 if no commit has waited across one.
+	epoch int16
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt

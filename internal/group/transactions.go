@@ -147,6 +147,9 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 	// The coordinator's answer may have been on its way for long. The partition refuses a commit
 	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
+	if req.Epoch < t.epoch {
+		return partition.ErrInvalidProducerEpoch // Unlike the next error, clients recover from it.
+	}
 	// An older client adds the group to a transaction only after the markers of the one before.
 	// So its commit from before a marker belongs to an ended transaction, whatever its number is.
 	// The error is final, because a second attempt would join the next transaction.
@@ -191,6 +194,7 @@ func (c *Coordinator) EndTransaction(index int32, e partition.Ending, done func(
 		answer := func(err error) { s.Reply(func() { done(struct{}{}, err) }) }
 		s.EndTransaction(e, func(at int64, err error) {
 			if err == nil && at >= 0 {
+				s.transaction(e.ProducerID).epoch = e.Epoch
 				s.endTransaction(e.ProducerID, e.Commit)
 			}
 			answer(err)

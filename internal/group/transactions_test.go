@@ -314,6 +314,35 @@ func TestACommitThatWaitsDoesNotOutliveItsTransaction(t *testing.T) {
 	}
 }
 
+// The transaction times out, or another instance of the producer starts, while a commit waits. The
+// producer has made no mistake, and must learn that it is fenced: clients recover from that.
+func TestACommitThatWaitsLearnsThatItsProducerIsFenced(t *testing.T) {
+	for _, version := range []int16{txnCommitJoins - 1, txnCommitJoins} {
+		for _, successor := range []bool{false, true} {
+			w := newWorld(t, 1)
+			commit := func(epoch int16) *call[[]error] {
+				return w.commitTransactional(inTxn(at("t", 0, 10), func(r *TxnCommitRequest) { r.Version, r.Epoch = version, epoch }))
+			}
+			var answer func(int64, error)
+			w.asked = func(_ partition.JoinRequest, done func(int64, error)) { answer = done }
+			first := commit(0)
+			first.waits()
+			marker := &call[struct{}]{t: t, what: "marker"}
+			w.lead().EndTransaction(0, partition.Ending{ProducerID: 7, Epoch: 1, Number: 1}, func(err error) { marker.done(struct{}{}, err) })
+			marker.ok()
+			if successor {
+				w.number(2)
+				commit(1).ok()
+			}
+			answer(1, nil)
+			if _, err := first.get(); !errors.Is(err, partition.ErrInvalidProducerEpoch) {
+				t.Errorf("version %d, successor %t: %v, want %v", version, successor, err, partition.ErrInvalidProducerEpoch)
+			}
+			w.checkMemory()
+		}
+	}
+}
+
 func TestTransactionsCoordinatorIsAskedForTheGroupsPartition(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, c := range []struct {
