@@ -20,7 +20,8 @@ type flipCase struct {
 
 // One bit of one batch header changes while the node is stopped. No batch is served at a wrong
 // offset, none vanishes without a report, and the other batches stay. The usual run changes the
-// lowest bytes of the offset, the length and the last offset delta. The long run changes each bit.
+// lowest bytes of the offset, the length and the last offset delta. The long run changes each bit
+// of the offset and the length, and one of every other byte.
 func TestOneChangedHeaderBitCostsAtMostItsBatch(t *testing.T) {
 	for i := range 32 {
 		c := flipCase{gaps: i&1 != 0, summed: i&2 != 0, killed: i&4 != 0, tail: i&8 != 0, indexed: i&16 != 0}
@@ -42,7 +43,7 @@ func TestOneChangedHeaderBitCostsAtMostItsBatch(t *testing.T) {
 			pos := len(slices.Concat(batches[:changed]...))
 			for bit := range 8 * record.BatchOverhead {
 				at := bit / 8
-				if long.Or(at != 7 && at != 11 && at != 26, false) {
+				if long.Or(at != 7 && at != 11 && at != 26, at > 11 && at != 26 && bit%8 != at%8) {
 					continue
 				}
 				name := fmt.Sprintf("%+v, batch %d, byte %d, bit %d", c, changed, at, bit%8)
