@@ -126,15 +126,21 @@ func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 
 // hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or
 // whose checkpoint or hard state is in the block at offset block. If there is none, it returns one
-// without a group.
+// without a group, unless one of the groups is known to be damaged: that group has forgotten its
+// records, and may have needed these bytes.
 func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason string) (out []Hit) {
 	d := Damage{File: f.name, Offset: off, Reason: reason}
+	known := false
 	for _, id := range groups {
-		if g := l.Group(id); g != nil && g.needsBytes(f.seq, off, end, block) {
+		switch g := l.Group(id); {
+		case g == nil:
+		case g.needsBytes(f.seq, off, end, block):
 			out = append(out, Hit{Group: id, Damage: d})
+		case g.Damage() != nil:
+			known = true
 		}
 	}
-	if len(out) == 0 {
+	if len(out) == 0 && !known {
 		out = append(out, Hit{Damage: d})
 	}
 	return out

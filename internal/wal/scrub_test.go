@@ -173,3 +173,43 @@ func TestScrubBlamesTheGroupWhoseRecordIsDamaged(t *testing.T) {
 		t.Fatalf("no two checkpoints share a block, or nothing was blamed (%d): this proves nothing; %v", blamed, blocks)
 	}
 }
+
+// A hit without a group tells the operator that no data is lost. That is not true of the damage
+// for which a start has taken a group out.
+func TestScrubDoesNotCallADamagedGroupsRecordsUnneeded(t *testing.T) {
+	for _, kind := range []Kind{KindEntry, KindCheckpoint} {
+		t.Run(kind.String(), func(t *testing.T) {
+			fs, o, l := threeGroups(t)
+			l.Append(Write{Group: 2, Entries: entries(2, 4, 1, 100), Sync: true})
+			l.Checkpoint(2, Checkpoint{Index: 3, Term: 1, ConfState: firstState().ConfState, State: []byte("state")}, nil)
+			for l.Step() {
+			}
+			if err := l.Close(); err != nil {
+				t.Fatal(err)
+			}
+			var last Record
+			if err := Scan(fs, o.Dir, func(r Record) error {
+				if r.Kind == kind {
+					last = r
+				}
+				return nil
+			}); err != nil {
+				t.Fatal(err)
+			}
+			if err := fs.FlipBit(last.File, last.Offset+int64(last.Bytes)/2, 1); err != nil {
+				t.Fatal(err)
+			}
+			l = mustOpen(t, o)
+			defer l.Close()
+			if l.Group(2).Damage() == nil {
+				t.Fatal("the start has not found the damage")
+			}
+			hits, _ := scrubAll(t, l)
+			for _, h := range hits {
+				if h.Group != 2 {
+					t.Errorf("the damage of group 2 is reported as %+v", h)
+				}
+			}
+		})
+	}
+}
