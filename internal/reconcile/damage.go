@@ -48,7 +48,7 @@ func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 
 func damagedMetadata(d *wal.Damage) error {
 	return fmt.Errorf("the cluster's metadata on this node is damaged (%s offset %d: %s): its vote can't be trusted; "+
-		"start the node with an empty --data-dir and a new --node-id", d.File, d.Offset, d.Reason)
+		"restart the node, and if it says so again, keep its directory and start it with an empty --data-dir and a new --node-id", d.File, d.Offset, d.Reason)
 }
 
 // beyondRepair says whether an error means that a replica must be replaced, because its log, or the
