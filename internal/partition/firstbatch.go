@@ -22,8 +22,8 @@ import (
 // begin with the lowest sequence (Java's RecordAccumulator.shouldStopDrainBatchesForPartition,
 // librdkafka's rd_kafka_idemp_drain_toppar, franz-go's recBuf.okOnSink, Sarama's partitionMuter).
 // So a batch of an unknown producer that does not begin at 0 is refused with an error that every
-// client retries. If the same batch comes again, and none with a lower sequence has come, there is
-// none before it.
+// client retries. If the same batch comes again in the same term, and none with a lower sequence
+// has come, there is none before it.
 //
 // Kafka accepts any first sequence, and from 4.5 on only 0 while a partition has never had a record
 // (KAFKA-15591). A producer that goes on in a topic that was created again may fail for good then.
@@ -67,6 +67,15 @@ func (e *earlyBatches) room(now time.Time) bool {
 
 // sequenceBefore says whether a is lower than b. Sequences wrap at 2^31.
 func sequenceBefore(a, b int32) bool { return a != b && (b-a)&0x7fffffff < 1<<30 }
+
+// refused notes a batch that is not written, for any reason. A batch with a higher sequence is then
+// not the first one when it comes again.
+func (e *earlyBatches) refused(h *record.Header) {
+	first, ok := (*e)[h.ProducerID]
+	if ok && first.epoch == h.ProducerEpoch && sequenceBefore(h.BaseSequence, first.sequence) {
+		delete(*e, h.ProducerID)
+	}
+}
 
 // check returns nil if a batch of an unknown producer may be its first one here.
 func (e *earlyBatches) check(h *record.Header, clk clock.Clock) error {

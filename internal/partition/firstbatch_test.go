@@ -1,6 +1,10 @@
 package partition
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/multiraft"
+)
 
 // resumes sends a batch of a producer that the partition has forgotten, and sends it again when it
 // is refused.
@@ -48,6 +52,50 @@ func TestAProducerWhoseFirstBatchNeverComesIsNotRefusedForEver(t *testing.T) {
 	c.send(batchSpec{producer: 7, seq: 3}).wantAfter(c, ErrEarlyBatch)
 	c.clk.Advance(2 * earlyAge)
 	c.resumes(batchSpec{producer: 7, seq: 9}).want(t, 0, nil)
+}
+
+// A forwarding node sends the batches of one attempt to different leaders. A leader that returns
+// has not seen the lower sequence that went to the others.
+func TestARefusalOfAnEarlierTermMakesNoBatchTheFirst(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	for i, leader := range []int{0, 1, 2, 1} {
+		c.elect(leader, true)
+		c.send(batchSpec{producer: 7, seq: 50 + int32(i%2)}).wantAfter(c, ErrEarlyBatch)
+	}
+	c.resumes(batchSpec{producer: 7, seq: 50}).want(t, 0, nil)
+	c.send(batchSpec{producer: 7, seq: 51}).wantAt(c, 1)
+}
+
+// The first batch is refused for a passing reason in each attempt, when the second one is already
+// under way. The second one is not accepted as the first.
+func TestNoBatchTakesThePlaceOfOneThatIsRefusedAgain(t *testing.T) {
+	t.Run("no memory for producers", func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		c.elect(0, false)
+		m := c.leader.p.m
+		for range 3 {
+			m.stats.producerBytes.Add(m.cfg.Limits.ProducerBytes) // in other partitions
+			c.send(batchSpec{producer: 7}).wantAfter(c, ErrTooManyProducers)
+			m.stats.producerBytes.Add(-m.cfg.Limits.ProducerBytes)
+			c.send(batchSpec{producer: 7, seq: 1}).wantAfter(c, ErrEarlyBatch)
+		}
+		c.send(batchSpec{producer: 7}).wantAt(c, 0)
+		c.send(batchSpec{producer: 7, seq: 1}).wantAt(c, 1)
+	})
+	t.Run("no answer from the coordinator", func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		c.elect(0, false)
+		var answer error
+		c.leader.p.m.cfg.Join = func(_ JoinRequest, done func(int64, error)) { done(1, answer) }
+		for range 3 {
+			answer = multiraft.ErrOverloaded
+			c.sendTxn(batchSpec{producer: 7}).wantAfter(c, answer)
+			answer = nil
+			c.sendTxn(batchSpec{producer: 7, seq: 1}).wantAfter(c, ErrEarlyBatch)
+		}
+		c.sendTxn(batchSpec{producer: 7}).wantAt(c, 0)
+		c.sendTxn(batchSpec{producer: 7, seq: 1}).wantAt(c, 1)
+	})
 }
 
 func (r *result) wantAfter(c *cluster, err error) {

@@ -96,6 +96,11 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 		// A second attempt would join the next transaction.
 		number = min(number, ended)
 	}
+	if err != nil {
+		j.p.mu.Lock()
+		j.p.early.refused(&first.hdr)
+		j.p.mu.Unlock()
+	}
 	j.mu.Lock()
 	all := j.waiting[id]
 	n := 0

@@ -76,7 +76,7 @@ type Partition struct {
 	mu       sync.Mutex
 	st       state
 	ov       overlay
-	early    earlyBatches // since this replica was opened, in the terms in which it has led
+	early    earlyBatches // of the last term in which this replica has led
 	lostTerm uint64       // the last term in which this replica lost the leadership
 	aging    aging        // finds the idempotent producers that have expired
 
@@ -262,6 +262,7 @@ func (p *Partition) LeaderReady(term uint64) {
 		return
 	}
 	p.ov.reset(term, p.st.end)
+	p.early = nil // batches with lower sequences may have gone to other leaders
 	p.leading.Store(term)
 	p.mu.Unlock()
 	p.logger.Info("leading", "term", term, "end", p.hw.Load())
