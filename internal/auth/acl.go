@@ -78,18 +78,23 @@ func (a ACL) Check() error {
 		return fmt.Errorf("%.64q is no principal: write it as TYPE:NAME, for example User:alice", string(a.Principal))
 	case len(a.Principal) > maxPrincipal:
 		return fmt.Errorf("the principal has %d bytes, and the limit is %d", len(a.Principal), maxPrincipal)
-	case a.Host != Wildcard && !hostOf(a.Host).IsValid():
+	case a.Host != Wildcard && !a.addr().IsValid():
 		return fmt.Errorf("%.64q is no IP address: an ACL is for one address, or for %s", a.Host, Wildcard)
 	}
 	return nil
 }
 
-// hostOf reads an address in any of its forms, since Java writes IPv6 addresses in full. An IPv4
-// address that is mapped to IPv6 is the same as the IPv4 address. A zone does not count, because
-// nodes may have different names for one link.
-func hostOf(s string) netip.Addr {
-	a, _ := netip.ParseAddr(s)
-	return a.Unmap().WithZone("")
+// addr reads the host in any of its forms, since Java writes IPv6 addresses in full. An IPv4
+// address that is mapped to IPv6 is the same as the IPv4 address.
+//
+// A client's address has no zone, because nodes may have different names for one link. So a denial
+// with a zone applies on every link, and a permission with a zone applies on none.
+func (a ACL) addr() netip.Addr {
+	host, _ := netip.ParseAddr(a.Host)
+	if a.Permission == Deny {
+		host = host.WithZone("")
+	}
+	return host.Unmap()
 }
 
 // Compare orders ACLs by resource, then by principal and host, then by operation and permission.

@@ -244,7 +244,7 @@ func newRun(acls []ACL) *run {
 		g := r.by[a.Principal]
 		if a.Host == Wildcard {
 			g.everywhere = g.everywhere.and(v)
-		} else if host := hostOf(a.Host); host.IsValid() {
+		} else if host := a.addr(); host.IsValid() {
 			if g.from == nil {
 				g.from = map[netip.Addr]verdict{}
 			}

@@ -95,7 +95,7 @@ func (r *run) explicit(who Principal, host netip.Addr, op Operation, permission 
 	}
 	for _, a := range r.acls {
 		if a.Permission == permission && (a.Operation == op || a.Operation == All) && a.Principal == who &&
-			(a.Host == Wildcard || hostOf(a.Host) == host) {
+			(a.Host == Wildcard || a.addr() == host) {
 			return true
 		}
 	}
@@ -133,7 +133,7 @@ func (p *Policy) Rule(who Principal, host netip.Addr, op Operation, kind Resourc
 		for _, p := range [...]Principal{min(who, Everyone), max(who, Everyone)} {
 			acls := r.runOf(p).acls
 			for i, a := range acls {
-				if a.Principal == p && a.granted().Has(op) && (a.Host == Wildcard || hostOf(a.Host) == host) {
+				if a.Principal == p && a.granted().Has(op) && (a.Host == Wildcard || a.addr() == host) {
 					found[a.Permission] = &acls[i]
 				}
 			}

@@ -279,3 +279,16 @@ func TestADenialForAnAddressWithAZoneApplies(t *testing.T) {
 		}
 	}
 }
+
+// A link-local address is unique on one link only. Another machine may have it on another link.
+func TestAPermissionForOneLinkDoesNotApplyOnAnother(t *testing.T) {
+	topic := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
+	allow := auth.ACL{Resource: topic, Principal: "User:a", Host: "fe80::1%eth0", Operation: auth.Write, Permission: auth.Allow}
+	p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow}, nil)}
+	for _, from := range []string{"fe80::1%eth1", ""} {
+		c := newCaller("User:a", from)
+		if c.operations(p, auth.Topic, "t").Has(auth.Write) || p.AllowedOnAny(c.principal, c.host, auth.Write, auth.Topic) {
+			t.Errorf("a client at %q may write: %s", from, p.Rule(c.principal, c.host, auth.Write, auth.Topic, "t"))
+		}
+	}
+}
