@@ -19,7 +19,8 @@ import (
 //
 // The request replaces everything that is set on a resource: configs that it does not name return
 // to their defaults. An internal topic's cleanup.policy returns to compact. The authorization
-// configs for all brokers stay unless the request names them. A null value is error 42.
+// configs for all brokers stay if the request names none of them, and an omitted authorizer.mode
+// always stays. A null value is error 42.
 
 func init() {
 	serve(api{

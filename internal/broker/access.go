@@ -349,16 +349,23 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (settings, error
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
 
 // keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
-// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off.
+// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A
+// client that names one of them takes access away by omitting the others, so only the mode stays.
 func (a alteration) keepingAccessConfigs(img *metadata.Image) alteration {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
 		return a
 	}
+	named := func(name string) bool {
+		return slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
+	}
+	replaced := slices.DeleteFunc(slices.Sorted(maps.Keys(img.BrokerConfigs[-1])), func(name string) bool { return slices.Contains(accessConfigs, name) })
+	if slices.ContainsFunc(accessConfigs, named) {
+		replaced = append(replaced, config.SuperUsers, config.AllowWithoutACL) // img may lack them yet
+	}
 	edits := slices.Clone(a.edits)
-	for _, name := range slices.Sorted(maps.Keys(img.BrokerConfigs[-1])) {
+	for _, name := range replaced {
 		_, known := config.Brokers.Lookup(name) // the controller refuses other names
-		named := slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
-		if known && !named && !slices.Contains(accessConfigs, name) {
+		if known && !named(name) {
 			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
 		}
 	}

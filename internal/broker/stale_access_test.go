@@ -138,7 +138,7 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 	latest := maps.Clone(access)
 	latest["log.retention.ms"] = "60000"
 	for name, known := range map[string]map[string]string{"a current node": latest, "a node that lags": {"log.retention.ms": "60000"}} {
-		for _, set := range []map[string]string{{}, {"log.retention.bytes": "1000000"}, {config.AuthorizerMode: config.AuthorizerTrial}} {
+		for _, set := range []map[string]string{{}, {"log.retention.bytes": "1000000"}} {
 			c := newAdminCluster()
 			c.edit(func(img *metadata.Image) { img.BrokerConfigs[-1] = known })
 			b := c.broker(t)
@@ -153,6 +153,38 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 			asked := c.alters[0][0]
 			got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
 			want := maps.Clone(access)
+			if maps.Copy(want, set); err != nil || !maps.Equal(got, want) {
+				t.Errorf("%s, %v: the configs become %v, want %v (error %v)", name, set, got, want, err)
+			}
+		}
+	}
+}
+
+// A client that names an authorization config knows these configs. It takes access away by omitting
+// the others. An omitted mode stays, because its absence would turn ACLs off.
+func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
+	latest := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:root", config.AllowWithoutACL: "true"}
+	older := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:root"}
+	for name, known := range map[string]map[string]string{"a current node": latest, "a node that lags": older} {
+		for _, set := range []map[string]string{
+			{config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "User:root"},
+			{config.AuthorizerMode: config.AuthorizerTrial},
+			{config.SuperUsers: "User:root"},
+		} {
+			c := newAdminCluster()
+			c.edit(func(img *metadata.Image) { img.BrokerConfigs[-1] = known })
+			b := c.broker(t)
+			a := alteration{kind: kmsg.ConfigResourceTypeBroker, replace: true}
+			for name, value := range set {
+				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
+			}
+			rc := &RequestContext{policy: b.policy(), who: newCaller("User:root", "127.0.0.1")}
+			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
+				t.Fatal(err)
+			}
+			asked := c.alters[0][0]
+			got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+			want := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}
 			if maps.Copy(want, set); err != nil || !maps.Equal(got, want) {
 				t.Errorf("%s, %v: the configs become %v, want %v (error %v)", name, set, got, want, err)
 			}
