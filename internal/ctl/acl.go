@@ -181,7 +181,7 @@ func aclMode(o *options) *cobra.Command {
 			}
 			return ops.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
 		})}
-	cmd.Flags().StringSliceVar(&super, "super-users", nil, "replace the super users, which may do everything")
+	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, which may do everything; quote a name with commas: '"CN=a,O=b"'`)
 	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}
 	return cmd
 }
