@@ -84,6 +84,8 @@ type CoreConfig struct {
 	// Opened is called when all parts are open, just before the core takes part in its first Raft
 	// group. Its Handle methods may be called from then on.
 	Opened func(*Core)
+	// Registered is called by Register once the image has everything that was decided before.
+	Registered func()
 }
 
 // Tuning changes limits that a node has no setting for. Nil functions change nothing.

@@ -95,6 +95,9 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	}
 	c.configs.outdated.Store(false)
 	c.reconciler.Registered()
+	if c.env.Registered != nil {
+		c.env.Registered()
+	}
 	c.stage("the node's partitions")
 	return c.reconciler.Await(ctx, c.metadata.Image().Index)
 }

@@ -49,18 +49,19 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 }
 
 // serve registers the node with the cluster and opens the ports for clients. If the kernel chooses
-// a port they are opened first, because the registration names it.
+// a port they are bound first, because the registration names it. Clients then wait for the
+// registration, because the node's image may lack the permissions that are in force.
 func (n *Node) serve(c *Core) error {
 	listeners := n.cfg.Listeners()
-	listen := func() error {
-		if err := n.kafka.server.Start(); err != nil {
+	listen := func(open func() error) error {
+		if err := open(); err != nil {
 			return fmt.Errorf("%w (another --kafka-addr)", err)
 		}
 		return nil
 	}
 	first := slices.ContainsFunc(listeners, func(l config.Listener) bool { return l.Port == 0 })
 	if first {
-		if err := listen(); err != nil {
+		if err := listen(n.kafka.server.Bind); err != nil {
 			return err
 		}
 	}
@@ -72,7 +73,7 @@ func (n *Node) serve(c *Core) error {
 		return err
 	}
 	if !first {
-		if err := listen(); err != nil {
+		if err := listen(n.kafka.server.Start); err != nil {
 			return err
 		}
 	}

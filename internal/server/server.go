@@ -210,6 +210,15 @@ func New(cfg Config) (*Server, error) {
 
 // Start binds all listeners and begins to serve. If it fails, no listener stays bound.
 func (s *Server) Start() error {
+	err := s.Bind()
+	if err == nil {
+		s.Accept()
+	}
+	return err
+}
+
+// Bind is the first half of Start. Clients that connect after it wait for Accept.
+func (s *Server) Bind() error {
 	var bound []*boundListener
 	for _, lc := range s.cfg.Listeners {
 		ls, err := listen(lc.Addr)
@@ -233,14 +242,23 @@ func (s *Server) Start() error {
 	}
 	s.listeners = bound
 	s.watcher.Go(s.watch)
-	for _, l := range bound {
-		s.wg.Add(1)
-		go s.accept(l)
-	}
 	return nil
 }
 
-// Addr returns the first address of the named listener, nil before Start or if there is no such
+// Accept is the second half of Start. It does nothing before Bind or after Shutdown.
+func (s *Server) Accept() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.draining {
+		return
+	}
+	for _, l := range s.listeners {
+		s.wg.Add(1)
+		go s.accept(l)
+	}
+}
+
+// Addr returns the first address of the named listener, nil before Bind or if there is no such
 // listener.
 func (s *Server) Addr(name string) net.Addr {
 	s.mu.Lock()
