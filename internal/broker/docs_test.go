@@ -22,7 +22,7 @@ var apiNotes = map[int16]string{
 	27: "for administrators; nodes have a call of their own",
 	29: "SECURITY_DISABLED (54) while ACLs are off",
 	32: "configs of groups need it on Group, those of brokers on Cluster",
-	33: "as 32; keeps an omitted `authorizer.mode`, and all authorization configs if it names none",
+	33: "as 32; keeps an omitted `authorizer.mode`",
 	34: "a node has one data directory; any other is not found (57)",
 	37: "refused for `__consumer_offsets` (44), because groups would lose their offsets",
 	38: "there are no tokens: 38 to 41 answer that they are disabled (61)",
