@@ -154,6 +154,15 @@ func (n *load) takes(bytes int64, mark int64) bool {
 	return n.Up && !n.Leaving && memory && (n.DiskSize <= 0 || used*100 <= n.DiskSize*mark)
 }
 
+// toCopy returns the bytes that a replica adds to a node's disk. A node that is losing its replica
+// has them already.
+func (p *Partition) toCopy(node int32) int64 {
+	if slices.Contains(p.Losing, node) {
+		return 0
+	}
+	return p.Bytes
+}
+
 // change gives a partition other nodes. The caller has checked that nothing else changes it.
 func (p *planner) change(part *Partition, nodes []int32, goal Goal, format string, args ...any) {
 	copies := false
@@ -168,8 +177,8 @@ func (p *planner) change(part *Partition, nodes []int32, goal Goal, format strin
 		if n := p.node(id); !slices.Contains(part.Nodes, id) {
 			n.replicas++
 			n.topics[part.Topic]++
-			n.DiskFree -= part.Bytes
-			copies = true
+			n.DiskFree -= part.toCopy(id)
+			copies = copies || !slices.Contains(part.Losing, id)
 		}
 	}
 	if was, is := p.node(part.Nodes[0]), p.node(nodes[0]); was != is {
@@ -209,7 +218,7 @@ func (p *planner) place(part *Partition, i int, mark int64) *load {
 	var best *load
 	var bestKey [5]int
 	for _, n := range p.nodes {
-		if slices.Contains(part.Nodes, n.ID) || !n.takes(part.Bytes, mark) {
+		if slices.Contains(part.Nodes, n.ID) || !n.takes(part.toCopy(n.ID), mark) {
 			continue
 		}
 		copies := 1

@@ -319,3 +319,23 @@ func TestSpaceIsNotGivenAwayBeforeItIsFree(t *testing.T) {
 		}
 	}
 }
+
+// A node that still has a replica needs no space to keep it.
+func TestChangeToALostNodeReturnsToAWellFilledDisk(t *testing.T) {
+	s := State{Nodes: up(1, 2, 3, 4), Partitions: topic("t", 2, 3, 1, 2, 4)}
+	s.Nodes[2].DiskSize, s.Nodes[2].DiskFree = 100, 18
+	s.Nodes[3].Up, s.Nodes[3].Leaving = false, true
+	for k := range s.Partitions {
+		p := &s.Partitions[k]
+		p.Changing, p.Gaining, p.Losing, p.Bytes = true, []int32{4}, []int32{3}, 40
+	}
+	plan := Make(s, 8)
+	if len(plan.Moves) != 2 || len(plan.Stuck) != 0 {
+		t.Fatalf("moves %+v, stuck %q", plan.Moves, plan.Stuck)
+	}
+	for _, m := range plan.Moves {
+		if !slices.Contains(m.Nodes, 3) || m.Copies {
+			t.Errorf("%+v, although node 3 still has a replica", m)
+		}
+	}
+}
