@@ -6,7 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/node/nodetest"
 )
 
 // The commands that show and change where partitions are, on a cluster of three.
@@ -79,6 +81,31 @@ func TestClusterFromTheCommandLine(t *testing.T) {
 		code, out, errs := chronik(t, "", "cluster", "status")
 		if code == 0 || !strings.Contains(out, "the cluster's metadata has no leader") || !strings.Contains(out, "node 3") {
 			return fmt.Errorf("code %d: %s%s", code, out, errs)
+		}
+		return nil
+	})
+}
+
+// The only voter on the metadata can be stopped and removed as soon as drain --wait says so.
+func TestADrainWaitsForTheVote(t *testing.T) {
+	long.TestOrRace(t)
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
+	reach(t, nodes[1].KafkaAddr())
+	must(t, "", "cluster", "drain", "1", "--wait")
+	var status struct{ Nodes []struct{ Votes bool } }
+	if err := json.Unmarshal([]byte(must(t, "", "cluster", "status", "-o", "json")), &status); err != nil {
+		t.Fatal(err)
+	}
+	if len(status.Nodes) != 2 || status.Nodes[0].Votes {
+		t.Fatalf("the metadata still needs the drained node: %+v", status.Nodes)
+	}
+	if err := nodes[0].Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if code, _, errs := chronik(t, "", "cluster", "remove", "1", "--execute"); code != 0 {
+			return fmt.Errorf("remove: %s", errs)
 		}
 		return nil
 	})

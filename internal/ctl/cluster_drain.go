@@ -99,16 +99,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 			}
 		}
 		if left == 0 {
-			if o, err = s.Overview(ctx); err == nil && o.Partial {
-				err = ops.ErrPartial
-			} else if err == nil && o.Silent(id) {
-				err = errors.New("it does not describe its disk: run the command again")
-			}
-			if err != nil {
-				return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
-			}
-			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d\n", id, id)
-			return nil
+			return s.awaitVote(ctx, id)
 		}
 		if left == len(lost) {
 			return withoutMajority(id, lost)
@@ -119,6 +110,40 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		}
 		if err := pause(ctx); err != nil {
 			return fmt.Errorf("%d replicas are left on node %d, and go on moving without this command: %w", left, id, err)
+		}
+	}
+}
+
+// voteLooks is how often awaitVote looks. A vote moves within seconds if a node can take it.
+const voteLooks = 30
+
+// awaitVote confirms that a node is empty, and waits until the metadata can do without its vote.
+// It needs two good looks in a row, because the list of voters does not show a change under way.
+func (s *session) awaitVote(ctx context.Context, id int32) error {
+	for look, good := 1, false; ; look++ {
+		o, err := s.Overview(ctx)
+		if err == nil && o.Partial {
+			err = ops.ErrPartial
+		} else if err == nil && o.Silent(id) {
+			err = errors.New("it does not describe its disk: run the command again")
+		}
+		if err != nil {
+			return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+		}
+		needed := o.NeedsVote(id)
+		switch {
+		case !needed && good:
+			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d\n", id, id)
+			return nil
+		case needed && look >= voteLooks:
+			return fmt.Errorf("node %d is empty, but the cluster's metadata has no majority without its vote: "+
+				"start the other nodes or add one, and run the command again", id)
+		case needed && look == 1:
+			fmt.Fprintf(s.errs, "waiting for another node to take the vote of node %d\n", id)
+		}
+		good = !needed
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("node %d is empty, and its vote on the metadata may still be needed: %w", id, err)
 		}
 	}
 }

@@ -192,6 +192,17 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	return "", remarks, nil
 }
 
+// NeedsVote says whether the metadata may have no majority once a running node stops.
+func (o *Overview) NeedsVote(node int32) bool {
+	n, others := o.node(node), 0
+	for _, m := range o.nodes {
+		if m != n && m.Up && m.Votes {
+			others++
+		}
+	}
+	return n != nil && n.Up && (o.headless || n.Votes && others <= len(o.quorum)/2)
+}
+
 // Plan returns the next moves, the bytes that they copy, and the partitions that can't be moved.
 func (o *Overview) Plan() (rows []PlannedMove, bytes int64, stuck []string) {
 	state := o.BalanceState()
