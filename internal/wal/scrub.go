@@ -126,8 +126,8 @@ func (l *Log) badRecords(f *file, b *block) (out []Hit) {
 
 // hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or
 // whose checkpoint or hard state is in the block at offset block. If there is none, it returns one
-// without a group, unless one of the groups is known to be damaged: that group has forgotten its
-// records, and may have needed these bytes.
+// without a group, unless damage in this file has taken one of the groups out: that group has
+// forgotten its records, and may have needed these bytes.
 func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason string) (out []Hit) {
 	d := Damage{File: f.name, Offset: off, Reason: reason}
 	known := false
@@ -136,8 +136,9 @@ func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason strin
 		case g == nil:
 		case g.needsBytes(f.seq, off, end, block):
 			out = append(out, Hit{Group: id, Damage: d})
-		case g.Damage() != nil:
-			known = true
+		default:
+			x := g.Damage()
+			known = known || x != nil && x.File == f.name
 		}
 	}
 	if len(out) == 0 && !known {

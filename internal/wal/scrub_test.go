@@ -175,7 +175,7 @@ func TestScrubBlamesTheGroupWhoseRecordIsDamaged(t *testing.T) {
 }
 
 // A hit without a group tells the operator that no data is lost. That is not true of the damage
-// for which a start has taken a group out.
+// for which a start has taken a group out. Later damage in another file must still be reported.
 func TestScrubDoesNotCallADamagedGroupsRecordsUnneeded(t *testing.T) {
 	for _, kind := range []Kind{KindEntry, KindCheckpoint} {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -209,6 +209,23 @@ func TestScrubDoesNotCallADamagedGroupsRecordsUnneeded(t *testing.T) {
 				if h.Group != 2 {
 					t.Errorf("the damage of group 2 is reported as %+v", h)
 				}
+			}
+
+			l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true})
+			drain(l)
+			block := pos(l.durableHint.Load())
+			l.Append(Write{Group: 1, Entries: entries(3, 3, 1, 100), Sync: true})
+			drain(l)
+			l.Checkpoint(1, Checkpoint{Index: 3, Term: 1, ConfState: firstState().ConfState}, nil)
+			l.Append(Write{Group: 1, Entries: entries(4, 4, 1, 100), Sync: true})
+			drain(l)
+			name := fileName(o.Dir, block.seq())
+			if err := fs.FlipBit(name, block.off(), 1); err != nil {
+				t.Fatal(err)
+			}
+			hits, _ = scrubAll(t, l)
+			if len(hits) != 1 || hits[0].Group != 0 || hits[0].Damage.File != name {
+				t.Errorf("an unneeded block of %s is damaged, and the hits are %+v", name, hits)
 			}
 		})
 	}
