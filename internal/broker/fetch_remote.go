@@ -171,9 +171,10 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (km
 			continue
 		}
 		may = r.may
-		at := slices.IndexFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return t.TopicID == r.topic.ID })
-		if at < 0 {
-			at = len(req.Topics)
+		// The order decides which partition gets its turn, so a topic may be named several times.
+		at := len(req.Topics) - 1
+		if at < 0 || req.Topics[at].TopicID != r.topic.ID {
+			at++
 			t := kmsg.NewFetchRequestTopic()
 			t.TopicID = r.topic.ID
 			req.Topics = append(req.Topics, t)

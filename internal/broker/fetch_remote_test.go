@@ -254,3 +254,27 @@ func TestAForwardedFetchFitsIntoAMessageBetweenNodes(t *testing.T) {
 		t.Errorf("error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
 	}
 }
+
+// Only the first batch of an answer may exceed its partition's limit. A session moves a busy
+// partition behind one with such a batch. The node that reads them must get them in that order,
+// even if an earlier partition has the same topic as the busy one.
+func TestAForwardedFetchKeepsTheOrderOfItsPartitions(t *testing.T) {
+	f := newFleet(t, 2, stoppedClock)
+	a, b := f.topic("a", 2, 2), f.topic("b", 1, 2)
+	fillPart(t, f, b, 0, 1, 2<<20)
+	f.nodes[1].hosted = func(string, int32) bool { return false }
+	c, req := f.nodes[1].dial(t, "one"), fetchReq(a, 0, 0, 0)
+	req.Topics = append(req.Topics, fetchReq(b, 0, 0).Topics...)
+	req.SessionEpoch = epochNewSession
+	for offset := range int64(5) {
+		fillPart(t, f, a, 1, 1, 100)
+		resp := ask[*kmsg.FetchResponse](c, 13, req)
+		if p := findFetched(resp, b.ID, 0); p != nil && len(p.RecordBatches) > 0 {
+			return
+		}
+		req = fetchReq(a, 0, 0, offset+1)
+		req.Topics[0].Partitions = req.Topics[0].Partitions[1:]
+		req.SessionID, req.SessionEpoch = resp.SessionID, int32(offset+1)
+	}
+	t.Error("the large batch is never fetched while another partition has records")
+}
