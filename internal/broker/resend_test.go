@@ -379,3 +379,53 @@ func TestNoBatchIsForwardedBehindARedirectedOne(t *testing.T) {
 		t.Errorf("%d of 2 batches are forwarded to the next leader", d.end-before)
 	}
 }
+
+// A busy producer sends its next request before the last one is answered, and does not pause after
+// an error. So its route is never empty. The partition must take its batches again all the same.
+func TestAProducerThatNeverPausesGetsPastAFailure(t *testing.T) {
+	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+	f := newDryFleet(t, 1, func(_ int32, c *Config) { c.Clock = clk })
+	topic := f.topic("t", 1)
+	d := f.part("t", 0)
+	d.fail = func(n int) error {
+		if n == 1 {
+			return multiraft.ErrUnknownOutcome
+		}
+		return nil
+	}
+	_, begin, _, _ := f.nodes[1].b.Connect(auth.Connection{Listener: "PLAINTEXT"})
+	begun := make(chan finishFunc, 1)
+	send := func() {
+		req := produceReq(topic, 0, batch(t, "a", 1), -1)
+		req.SetVersion(8)
+		finish, _, err := begin(t.Context(), 0, 8, req.AppendTo([]byte{0xff, 0xff}))
+		if err != nil {
+			t.Error(err)
+		}
+		begun <- finish
+	}
+	answer := func(finish finishFunc) {
+		_, release, err := finish(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		release()
+	}
+	const requests, interval = 100, 100 * time.Millisecond
+	send()
+	for i := range requests {
+		previous := <-begun
+		go send()
+		until(t, "the request is begun, or waits", func() bool { return len(begun)+clk.Pending() > 0 })
+		answer(previous)
+		until(t, "the request is begun", func() bool { return len(begun) > 0 })
+		if i < 5 && d.written() > 0 {
+			t.Fatalf("batch %d is written right behind the failed one", i+1)
+		}
+		clk.Advance(interval)
+	}
+	answer(<-begun)
+	if n := d.written(); n < requests*8/10 {
+		t.Errorf("%d of %d batches are written after one failure", n, requests)
+	}
+}

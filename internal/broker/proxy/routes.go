@@ -3,6 +3,7 @@ package proxy
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -18,7 +19,8 @@ import (
 //     in the log. It will be sent again when its request is finished. The client's next request
 //     waits until then: the connection is not read.
 //   - It failed for good. The batches after it fail too, until every batch on the route is
-//     answered.
+//     answered. A client that never pauses always has a batch on the route. So after failureAge
+//     its next batch waits until the route has ended, and begins a new one.
 //
 // Clock and Incarnations must be set.
 type Routes struct {
@@ -41,13 +43,24 @@ type Routes struct {
 // route is the state of a connection's batches to one partition, while any is in flight.
 type route struct {
 	outstanding int
-	broken      bool // a batch did not get through
-	failed      bool // a batch failed for good
+	broken      bool      // a batch did not get through
+	failed      bool      // a batch failed for good
+	told        time.Time // when the client was first told of that; zero before
 	leader      Leader
 	// incarnation tells the leader's node this route from the next one to the same partition.
 	incarnation uint32
 	// settled is closed when the route fails or ends; nil if no batch waits for that.
 	settled chan struct{}
+}
+
+// failureAge is how long a route fails new batches after the client was told of a failure.
+const failureAge = time.Second
+
+func (r *route) wait() <-chan struct{} {
+	if r.settled == nil {
+		r.settled = make(chan struct{})
+	}
+	return r.settled
 }
 
 func (r *route) settle() {
@@ -66,7 +79,8 @@ func (i *Incarnations) Next() uint32 { return uint32(i.n.Add(1)) }
 // Enter adds a batch to the route of its partition, to the given leader. It has one of three
 // results:
 //   - wait is not nil: the batch was not added, because one before it did not get through, or is in
-//     flight to another leader. The caller calls Enter again when wait is closed.
+//     flight to another leader, or failed long ago. The caller calls Enter again when wait is
+//     closed.
 //   - ok is false: the batch was added, and must fail because one before it failed for good.
 //   - ok is true: the batch was added, and may be sent.
 //
@@ -76,10 +90,10 @@ func (rs *Routes) Enter(raftGroup uint64, leader Leader) (incarnation uint32, ok
 	defer rs.mu.Unlock()
 	r := rs.routeLocked(raftGroup, leader)
 	if !r.failed && (r.broken || r.leader != leader) {
-		if r.settled == nil {
-			r.settled = make(chan struct{})
-		}
-		return 0, false, r.settled
+		return 0, false, r.wait()
+	}
+	if !r.told.IsZero() && rs.Clock.Now().Sub(r.told) >= failureAge {
+		return 0, false, r.wait()
 	}
 	r.outstanding++
 	rs.pipelined = rs.pipelined || r.outstanding > 1
@@ -163,7 +177,9 @@ func (rs *Routes) Fail(raftGroup uint64) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if r := rs.routes[raftGroup]; r != nil {
-		r.failed = true
+		if r.failed = true; r.told.IsZero() {
+			r.told = rs.Clock.Now()
+		}
 		r.settle()
 	}
 }
