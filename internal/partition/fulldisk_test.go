@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
@@ -101,5 +102,34 @@ func TestAnApplierUsesTheReserveThatAnotherHasFreed(t *testing.T) {
 	r.want(t, 0, nil)
 	if nd.fatal != nil {
 		t.Errorf("the node stops: %v", nd.fatal)
+	}
+}
+
+// The disk refuses one write of a repair. The repaired files must be sound all the same: the source
+// may be gone before they are read.
+func TestARefusedWriteLeavesNoTraceInARepairedFile(t *testing.T) {
+	for skip, fired := 0, true; fired; skip++ {
+		c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+		c.elect(0, false)
+		for i := range 100 {
+			key := "often"
+			if i >= 50 {
+				key = fmt.Sprint(i)
+			}
+			c.write(key, fmt.Appendf(nil, "%0100d", i))
+		}
+		f := c.nodes[1]
+		f.apply()
+		c.advance(10 * time.Second)
+		f.clean()
+		full := f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log.tmp", Skip: skip, Err: syscall.ENOSPC})
+		f.damageAt(49) // with the gap in front of it, which the source fills with several files
+		c.advance(20 * time.Second)
+		fired = full.Fired() > 0
+		c.drop = nothing
+		f.scrub()
+		if d := f.p.Damage(); len(d) > 0 {
+			t.Errorf("write %d refused: %+v", skip, d)
+		}
 	}
 }
