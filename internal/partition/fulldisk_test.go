@@ -133,3 +133,30 @@ func TestARefusedWriteLeavesNoTraceInARepairedFile(t *testing.T) {
 		}
 	}
 }
+
+// A follower has no room for the records that it fetches, and asks for them again and again.
+// Retention must not wait for it, or the disks of the other replicas fill up too.
+func TestAFullFollowerDoesNotHoldUpRetention(t *testing.T) {
+	for _, repair := range []bool{false, true} {
+		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.RetentionAge = time.Minute })
+		c.elect(0, false)
+		c.fill(100)
+		f := c.nodes[1]
+		if repair {
+			f.apply()
+			c.flushAll()
+			f.damageAt(0)
+		}
+		f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log*", Count: -1, Err: syscall.ENOSPC})
+		for range 30 {
+			if !repair {
+				c.stage(1, 0)
+			}
+			c.advance(5 * time.Second)
+		}
+		p := c.leader.p
+		if got := p.upkeep.retention(c.clk.Now(), &c.cfg); got != p.HighWatermark() {
+			t.Errorf("repair=%v: retention stops at %d of %d", repair, got, p.HighWatermark())
+		}
+	}
+}

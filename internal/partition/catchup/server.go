@@ -15,7 +15,8 @@ const (
 	// maxFollowers bounds the followers that a partition serves at a time. It never keeps more than
 	// one request of each.
 	maxFollowers = 16
-	// cursorLife is how long a follower counts as catching up after its last request.
+	// cursorLife is how long a follower counts as catching up after its last request, and while
+	// it gets no new records.
 	cursorLife = 30 * time.Second
 )
 
@@ -42,9 +43,21 @@ type offered struct {
 }
 
 type cursor struct {
-	replica uint64
-	next    int64
-	last    time.Time
+	replica  uint64
+	next     int64
+	last     time.Time
+	furthest int64     // offset up to which records were sent
+	stuck    time.Time // since when no chunk has gone beyond furthest; zero: the last one did
+}
+
+// noteChunk notes whether the chunk that was just sent had new records.
+func (c *cursor) noteChunk() {
+	switch {
+	case c.next > c.furthest:
+		c.furthest, c.stuck = c.next, time.Time{}
+	case c.stuck.IsZero():
+		c.stuck = c.last
+	}
 }
 
 // NewServer returns a server without requests.
@@ -164,7 +177,9 @@ func (s *Server) confirmed(r *Request) (done bool) {
 func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.moveCursor(r, next)
+	if c := s.moveCursor(r, next); c != nil {
+		c.noteChunk()
+	}
 	for i, q := range s.queue {
 		if q.peer.Replica != r.peer.Replica || q.Session != r.Session || q.From != r.From || q.Chunks != r.Chunks {
 			continue // another's, or a newer one of the same replica
@@ -283,36 +298,40 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	return c, next
 }
 
-// moveCursor notes how far a follower has got. mu is held.
-func (s *Server) moveCursor(r *Request, next int64) {
+// moveCursor notes how far a follower has got, and returns its cursor, if it has one. mu is held.
+func (s *Server) moveCursor(r *Request, next int64) *cursor {
 	if r.State != 0 {
-		return // next is a position in the state
+		return nil // next is a position in the state
 	}
 	now, replica := s.cfg.Node.Clock.Now(), r.peer.Replica
-	for i := range s.cursors {
-		c := &s.cursors[i]
-		if c.replica != replica {
-			continue
+	s.dropOldCursors(now)
+	i := slices.IndexFunc(s.cursors, func(c cursor) bool { return c.replica == replica })
+	if i < 0 {
+		if i = len(s.cursors); i >= maxFollowers {
+			return nil
 		}
-		c.next, c.last = next, now
-		return
+		s.cursors = append(s.cursors, cursor{replica: replica})
 	}
-	if len(s.cursors) < maxFollowers {
-		s.cursors = append(s.cursors, cursor{replica, next, now})
-	}
+	c := &s.cursors[i]
+	c.next, c.last = next, now
+	return c
 }
 
-// Pinned returns the lowest offset that a follower still has to fetch, or limit.
+// dropOldCursors forgets the followers that have stopped asking. mu is held.
+func (s *Server) dropOldCursors(now time.Time) {
+	s.cursors = slices.DeleteFunc(s.cursors, func(c cursor) bool { return now.Sub(c.last) >= cursorLife })
+}
+
+// Pinned returns the lowest offset that a follower still has to fetch, or limit. A follower does
+// not count if it keeps asking for the same records, as one with a full disk does.
 func (s *Server) Pinned(now time.Time, limit int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keep := s.cursors[:0]
+	s.dropOldCursors(now)
 	for _, c := range s.cursors {
-		if now.Sub(c.last) < cursorLife {
-			keep = append(keep, c)
+		if c.stuck.IsZero() || now.Sub(c.stuck) < cursorLife {
 			limit = min(limit, c.next)
 		}
 	}
-	s.cursors = keep
 	return limit
 }
