@@ -189,3 +189,26 @@ func TestTrimmedDamageCostsNothingMore(t *testing.T) {
 		t.Error("compaction has removed nothing")
 	}
 }
+
+// The only replica is damaged in two files. A lookup by time meets the second place, and can only
+// name the file. The sound batch at the beginning of that file must become readable again.
+func TestASoundBatchBetweenTwoLostOnesStaysReadable(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	nd, begin := c.nodes[0], c.clk.Now().UnixMilli()
+	for i := range int64(100) {
+		c.send(batchSpec{records: 1, ts: begin + i, value: fmt.Sprintf("%0100d", i)})
+		c.flow()
+	}
+	c.flushAll()
+	nd.damageAt(5)
+	nd.damageAt(60)
+	c.advance(2 * time.Minute)
+	if _, _, _, err := nd.p.findTime(t.Context(), begin+60, false); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("the lookup returns %v", err)
+	}
+	c.advance(2 * time.Minute)
+	if got := nd.unreadable(); len(got) != 2 {
+		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+}
