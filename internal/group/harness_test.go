@@ -198,8 +198,11 @@ func (r *replica) Read(offset int64, maxBytes int, _ []byte) (out []byte, err er
 	}
 	for _, b := range r.log.batches {
 		h, _ := record.ParseHeader(b)
-		if h.LastOffset() < offset || len(out) > 0 && len(out)+len(b) > maxBytes {
+		if h.LastOffset() < offset {
 			continue
+		}
+		if len(out) > 0 && len(out)+len(b) > maxBytes {
+			break
 		}
 		out = append(out, b...)
 	}
