@@ -491,11 +491,13 @@ func (c *produceCall) leaveRoutes() {
 		if s.part == nil {
 			continue
 		}
-		if s.outcome.BreaksRoute {
-			// Later batches on the route fail too, and so do those that its producer has already
-			// sent.
+		// Later batches that the producer has already sent must not pass this one. That holds for
+		// an early batch too: the partition may have forgotten it when they arrive.
+		if s.outcome.BreaksRoute || s.outcome.Err == kerr.NotEnoughReplicas {
 			c.routes().RecordGap(s.part.Group, s.sequence)
-			c.routes().Fail(s.part.Group)
+		}
+		if s.outcome.BreaksRoute {
+			c.routes().Fail(s.part.Group) // later batches on the route fail too
 		} else {
 			c.b.leaderless.Forget(s.part.Group) // a leader has answered
 		}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/record"
@@ -23,18 +24,8 @@ func TestABatchThatWasLongInTheSocketOvertakesNoFailedOne(t *testing.T) {
 		}
 		return nil
 	}
-	request := func(sequence int32) *kmsg.ProduceRequest {
-		b := record.NewBuilder()
-		b.ProducerID, b.ProducerEpoch, b.BaseSequence = 7, 0, sequence
-		b.Add(1000, nil, []byte(strings.Repeat("x", 20_000)))
-		records, err := b.Build()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return produceReq(topic, 0, records, -1)
-	}
 	c := f.nodes[1].dial(t)
-	one, two := request(0), request(1)
+	one, two := sequencedReq(t, topic, 0, 20_000), sequencedReq(t, topic, 1, 20_000)
 	a, b := c.send(9, one), c.send(9, two)
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, a, one)); p.ErrorCode != 56 {
 		t.Fatalf("first batch: error %d", p.ErrorCode)
@@ -45,4 +36,52 @@ func TestABatchThatWasLongInTheSocketOvertakesNoFailedOne(t *testing.T) {
 	if p := firstProduced(recv[*kmsg.ProduceResponse](c, b, two)); p.ErrorCode != 6 {
 		t.Errorf("second batch: error %d, offset %d", p.ErrorCode, p.BaseOffset)
 	}
+}
+
+// A partition has forgotten a producer, and a quota keeps each of its batches in the socket for
+// over a minute. If the second batch reached the partition, it would replace the first one as the
+// early batch in every attempt, and neither would ever be written.
+func TestAForgottenProducerGoesOnUnderAQuota(t *testing.T) {
+	f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 100})
+	topic := f.topic("t", 1)
+	// The rule of partition.earlyBatches for batches that are over a minute apart.
+	known, early := false, int32(-1)
+	f.part("t", 0).intercept = func(h record.Header, reject func(error)) bool {
+		if known = known || h.BaseSequence == early; !known {
+			early = h.BaseSequence
+			reject(partition.ErrEarlyBatch)
+		}
+		return !known
+	}
+	c := f.nodes[1].dial(t)
+	release := func() {
+		until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
+		at, _ := clk.NextDeadline()
+		clk.RunUntil(at)
+	}
+	for attempt := range 2 {
+		for i := range int32(2) {
+			req := sequencedReq(t, topic, 50+i, 8000)
+			corr := c.send(9, req)
+			if attempt > 0 || i > 0 {
+				release()
+			}
+			p := firstProduced(recv[*kmsg.ProduceResponse](c, corr, req))
+			if attempt > 0 && (p.ErrorCode != 0 || p.BaseOffset != int64(i)) {
+				t.Errorf("second attempt of batch %d: error %d, offset %d", i, p.ErrorCode, p.BaseOffset)
+			}
+		}
+	}
+}
+
+// sequencedReq returns a request with a batch of an idempotent producer, of about size bytes.
+func sequencedReq(t *testing.T, topic *metadata.Topic, sequence int32, size int) *kmsg.ProduceRequest {
+	t.Helper()
+	b := record.NewBuilder()
+	b.ProducerID, b.ProducerEpoch, b.BaseSequence = 7, 0, sequence
+	records, err := b.Add(1000, nil, []byte(strings.Repeat("x", size))).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return produceReq(topic, 0, records, -1)
 }
