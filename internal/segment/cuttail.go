@@ -97,7 +97,7 @@ func (l *Log) CutTail(offset int64) error {
 		return l.fail(err)
 	}
 	l.mu.Lock()
-	s.dirty = true
+	s.dirty, l.newNames = true, true // the flush above does not cover the removals below
 	l.mu.Unlock()
 	for j := len(rest) - 1; j >= 0; j-- {
 		if err := l.deleteSegment(rest[j]); err != nil {

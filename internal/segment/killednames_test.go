@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -51,5 +52,47 @@ func TestAFlushMakesTheNamesOfAKilledProcessDurable(t *testing.T) {
 			}
 			d.holds(bytes.Join([][]byte{want, more}, nil))
 		})
+	}
+}
+
+// A start removes a segment behind the checkpoint, and the segment before it then grows beyond its
+// base. If a power cut brought the removed one back, the next start would take the other for
+// deleted as soon as the log starts there, as it does after a snapshot.
+func TestAFlushMakesTheRemovalOfATailDurable(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := opener{t: t, fs: disk, dir: "/data/t-0", cfg: small, start: -1}
+	l := o.open()
+	fill(t, l, 5, 1)
+	checkpoint := flush(t, l)
+	for l.Segments() < 2 {
+		fill(t, l, 1, 1)
+	}
+	removed := l.segs[1].base
+	flush(t, l)
+	disk.Kill()
+
+	o.cfg.SegmentBytes *= 4 // as when the removed segment was an extent
+	l = o.open()
+	if err := l.CutTail(checkpoint); err != nil {
+		t.Fatal(err)
+	}
+	for l.EndOffset() < removed {
+		fill(t, l, 1, 1)
+	}
+	start := l.EndOffset()
+	want := fill(t, l, 10, 1)
+	end := flush(t, l)
+	disk.CrashWith(vfs.LoseUnsynced())
+
+	l, err := Open(NewFiles(disk, 64), clock.System{}, o.dir, o.cfg, start, end, quiet)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeLog(t, l)
+	if lost := l.Lost(); len(lost) > 0 {
+		t.Fatalf("flushed records are lost: %+v", lost)
+	}
+	if got := readAll(t, l, start, end, 1<<20); !bytes.Equal(got, want) {
+		t.Errorf("%d bytes were read, and differ from the %d that were flushed", len(got), len(want))
 	}
 }
