@@ -133,3 +133,43 @@ func TestOfflineToolsDoNotReadTheFileThatWasWrittenOver(t *testing.T) {
 		closeLog(t, d.l)
 	}
 }
+
+// The same before the first flush of the file, when no recovery point says where its batches end.
+func TestOfflineToolsDoNotReadAFileThatWasWrittenOverAndNotFlushed(t *testing.T) {
+	other := foreign(t, 40)
+	for _, c := range []struct {
+		first   int64 // the offsets below it were flushed in an earlier file
+		damaged bool
+	}{{0, false}, {4, false}, {4, true}} {
+		d := newFilled(t, 0, int(c.first/2))
+		if c.first > 0 {
+			d.commit(int(c.first / 2))
+			flush(t, d.l)
+			if err := d.place.File.End(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d.reuse(other)
+		d.begin(c.first, 6, 1)
+		size := int64(len(bytes.Join(d.batches, nil)))
+		d.commit(6)
+		name, want := "/log/"+fileName(c.first, logExt), 6
+		if c.damaged {
+			overwrite(t, d.disk, name, size-3, []byte{0xa5, 0xa5})
+			want--
+		}
+		own, strange := 0, 0
+		err := ScanFile(d.disk, name, -1, math.MaxInt64, 0, nil, func(_ record.Header, b []byte, _ int64, bad *DamageError) error {
+			if bad == nil && bytes.Contains(other, b) {
+				strange++
+			} else if bad == nil {
+				own++
+			}
+			return nil
+		})
+		if err != nil || own != want || strange > 0 {
+			t.Errorf("%+v: %d of %d batches are read, and %d of another topic; %v", c, own, want, strange, err)
+		}
+		closeLog(t, d.l)
+	}
+}

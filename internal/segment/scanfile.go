@@ -33,13 +33,19 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	if err != nil {
 		return ioErr("stat", name, err)
 	}
-	searched := size // behind damage
 	var at checkpoints
 	if err := at.readPoint(fsys, filepath.Dir(name)); err != nil {
 		return err
 	}
-	if at.hasPoint() && at.point.base == base && at.point.offset >= flushed {
-		searched = min(size, at.point.pos) // behind it a reused file may have another log's records (flushWork.syncPoint)
+	// Only flushed bytes are searched behind damage. After them a reused file may have another
+	// log's records (flushWork.syncPoint).
+	searched := size
+	switch {
+	case !at.hasPoint():
+	case at.point.base == base && at.point.offset >= flushed:
+		searched = min(size, at.point.pos)
+	case at.point.base < base && flushed <= base:
+		searched = 0
 	}
 	w := &window{r: aroundBadPages{file}, keep: true}
 	defer w.done()
@@ -59,6 +65,9 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 			}
 			if err := fn(record.Header{}, nil, pos, d); err != nil {
 				return err
+			}
+			if !at.hasPoint() && pos > 0 && next >= flushed && endsExtent(file, pos) {
+				return nil
 			}
 			f.size = max(pos, searched)
 			_, at, _, ok, err := f.resync(pos, max(next, base), nil)
@@ -84,4 +93,12 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 		pos += int64(h.Size())
 	}
 	return nil
+}
+
+// endsExtent reports whether the file has the zeros at pos that separate an unfinished extent from
+// the old records of a reused file.
+func endsExtent(file vfs.File, pos int64) bool {
+	var b, zeros [record.BatchOverhead]byte
+	n, _ := file.ReadAt(b[:], pos)
+	return n == len(b) && b == zeros
 }
