@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // The log commands must see the directories of a copy as the server sees them.
@@ -96,4 +98,47 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 			t.Error("the code is not 1")
 		}
 	})
+}
+
+// A server believes the transaction indexes that it finds at its start. So a copy with a wrong one
+// must not pass the check, and the remedy that the check names must work.
+func TestLogVerifyFindsAWrongTransactionIndex(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1", "-c", "segment.bytes=1048576")
+	cl, err := kgo.NewClient(kgo.SeedBrokers(n.KafkaAddr()), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("t"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(cl.BeginTransaction(), cl.ProduceSync(t.Context(), kgo.StringRecord("aborted")).FirstErr(), cl.EndTransaction(t.Context(), kgo.TryAbort))
+	if cl.Close(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if _, ends := logEnds(t, "t"); ends[0] != 2 {
+			return errors.New("no marker")
+		}
+		return nil
+	})
+	for range 2 { // to end the first segment
+		must(t, strings.Repeat("x", 600_000), "produce", "t")
+	}
+	closeLeft(t, n)
+	must(t, "", "log", "verify", dir)
+	files, _ := filepath.Glob(filepath.Join(dir, "topics", "t", "*", "*", "*.txnindex"))
+	if len(files) != 1 {
+		t.Fatalf("transaction indexes: %v", files)
+	}
+	flip(t, files[0], 9) // the producer id
+	if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "delete "+files[0]) {
+		t.Errorf("code %d\n%s", code, out)
+	} else if err := os.Remove(files[0]); err != nil {
+		t.Fatal(err)
+	} else {
+		must(t, "", "log", "verify", dir)
+	}
+	defer closeLeft(t, openLeft(t, dir))
+	if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed"); strings.Contains(out, "aborted") {
+		t.Error("a reader of committed records gets an aborted one")
+	}
 }

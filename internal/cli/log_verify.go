@@ -247,7 +247,8 @@ func (v *verifier) generation(name, dir string, start, flushed int64) error {
 		v.file(name, f)
 		bytes, batches = bytes+f.Bytes, batches+f.Batches
 	}
-	if rep.Sound() && len(marked) == 0 {
+	wrongIndex := func(f segment.FileReport) bool { return f.WrongTxnIndex != "" }
+	if rep.Sound() && len(marked) == 0 && !slices.ContainsFunc(rep.Files, wrongIndex) {
 		fmt.Fprintf(v.out, "ok       %s: %d segments, %d bytes, %d batches, offsets %d to %d\n", name, len(rep.Files), bytes, batches, rep.Start, rep.End-1)
 	}
 	return nil
@@ -268,7 +269,9 @@ func (v *verifier) file(name string, f segment.FileReport) {
 	if f.Torn >= 0 {
 		v.note("%s: %s ends in an unfinished write, from byte %d on: the next start cuts it off, and the write-ahead log still has its records", name, f.File, f.Torn)
 	}
-	if f.Index != nil {
+	if f.WrongTxnIndex != "" {
+		v.bad("%s: %v; readers of committed records may get aborted ones: stop the server and delete %s, which it then makes again", name, f.Index, f.WrongTxnIndex)
+	} else if f.Index != nil {
 		v.note("%s: %s: %v; the index is rebuilt when it is needed", name, f.File, f.Index)
 	}
 }

@@ -153,9 +153,9 @@ func (o *offlineIndex) batch(h record.Header, b []byte, pos int64) {
 	}
 }
 
-// finish returns the fault in the indexes of a sealed segment, or nil. It must not be used for the
-// segment that was written last: a power cut may leave more or less of its indexes than of its
-// batches.
+// finish returns the fault in the offset and time indexes of a sealed segment, or nil. It must not
+// be used for the segment that was written last: a power cut may leave more or less of its indexes
+// than of its batches.
 func (o *offlineIndex) finish() error {
 	if o.err != nil {
 		return o.err
@@ -166,7 +166,7 @@ func (o *offlineIndex) finish() error {
 	if o.check.on && (len(o.check.entries)%indexEntrySize != 0 || len(o.check.times)%timeEntrySize != 0) {
 		return errors.New("index is not whole entries")
 	}
-	return o.finishTxns()
+	return nil
 }
 
 // finishTxns returns the fault in the transaction index, or nil if the index is sound or absent.

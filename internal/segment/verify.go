@@ -25,6 +25,9 @@ type FileReport struct {
 	Dropped string
 	// Index is the fault in the segment's indexes, or nil. They are rebuilt when they are needed.
 	Index error
+	// WrongTxnIndex names the transaction index if it has that fault. A log may believe this file
+	// until the scrubber has read the segment.
+	WrongTxnIndex string
 }
 
 // DirReport is the result of VerifyDir for a log's directory.

@@ -35,7 +35,11 @@ func (c *dirCheck) file(r *FileReport) error {
 	}
 	f.end()
 	if len(r.Lost) == 0 && r.Torn < 0 && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
-		r.Index = f.index.finish()
+		if r.Index = f.index.finishTxns(); r.Index != nil {
+			r.WrongTxnIndex = filepath.Join(c.dir, fileName(r.Base, txnExt))
+		} else {
+			r.Index = f.index.finish()
+		}
 	}
 	return nil
 }
