@@ -263,7 +263,7 @@ func TestRefusedStarts(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(n.cfg.DataDir, walName)); err != nil {
 			t.Fatal(err)
 		}
-		wantError(t, n.open(), "its log (wal) is missing", "--node-id")
+		wantError(t, n.open(), "its log (wal) is missing", "never an older copy", "--node-id")
 	})
 	t.Run("admin port in use", func(t *testing.T) {
 		wantError(t, newTestNode(t, 1, func(c *config.Node) { c.AdminAddr = taken.Addr().String() }).open(), "--admin-addr")

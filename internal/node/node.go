@@ -218,8 +218,8 @@ func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	if n.id.Member() {
 		if names, err := n.fs.List(dir); err != nil || len(names) == 0 {
-			return fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: restore it, "+
-				"or give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
+			return fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
+				"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
 		}
 	}
 	l := n.cfg.Limits

@@ -183,7 +183,7 @@ func openDamaged(t testing.TB, img image, m *model, exact bool) int {
 			t.Fatalf("Open: %v, want a *CorruptionError", err)
 		}
 		if !errors.Is(err, ErrCorrupt) || !strings.HasPrefix(ce.File, "/data/wal/") || ce.Offset < 0 ||
-			!strings.Contains(err.Error(), "wipe the node") || !strings.Contains(err.Error(), ce.File) {
+			!strings.Contains(err.Error(), "wipe the node") || !strings.Contains(err.Error(), "never restore the log alone") || !strings.Contains(err.Error(), ce.File) {
 			t.Fatalf("Open: unhelpful error %q: %+v", err, ce)
 		}
 		if now := takeImage(t, disk, "/data/wal"); exact && !maps.EqualFunc(now, img, slices.Equal[[]byte]) {
