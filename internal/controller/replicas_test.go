@@ -275,3 +275,32 @@ func TestReassignmentCopiesItsTopicOnce(t *testing.T) {
 		}
 	}
 }
+
+// A partition may have a replica on each of many nodes. It can still be moved, turned back and
+// repaired, or none of these nodes could be drained.
+func TestAPartitionWithManyReplicasChanges(t *testing.T) {
+	for _, factor := range []int32{16, 17, 40} {
+		fc := newFakeCluster(t, testImage(int(factor)+1), 1)
+		var nodes []int32
+		for id := range factor {
+			nodes = append(nodes, id+1)
+		}
+		mustCreate(t, fc.ctl(1), NewTopic{Name: "t", Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{nodes}})
+		nodes[0] = factor + 1
+		wantErr(t, "moving", fc.reassign(t, 1, moveTo(nodes...)), nil)
+		wantErr(t, "turning back", fc.reassign(t, 1, Reassignment{Topic: "t", Cancel: true}), nil)
+		p := fc.part()
+		wantErr(t, "replacing", fc.ctl(1).ReplaceReplica(testContext(t), p.Group, p.Replicas[1].ID), nil)
+	}
+}
+
+// A change that never ends must not grow without a bound. It can always be turned back.
+func TestAChangeAddsABoundedNumberOfReplicas(t *testing.T) {
+	fc := newFakeCluster(t, testImage(40), 1)
+	mustCreate(t, fc.ctl(1), NewTopic{Name: "t", Partitions: -1, ReplicationFactor: -1, Assignments: [][]int32{{1}}})
+	for node := int32(2); node <= 33; node++ {
+		wantErr(t, "another target", fc.reassign(t, 1, moveTo(node)), nil)
+	}
+	wantErr(t, "one more", fc.reassign(t, 1, moveTo(34)), ErrPolicy)
+	wantErr(t, "turning back", fc.reassign(t, 1, Reassignment{Topic: "t", Cancel: true}), nil)
+}
