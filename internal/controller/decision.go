@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 // decision holds the results decided so far for a request. The request's items are decided in
@@ -26,6 +27,8 @@ type decision struct {
 	// request. A partition that has changed since, because a client has ordered a move for example,
 	// is left as it is.
 	planned *metadata.Image
+	// members are those of the metadata's Raft group when a request to remove a node has arrived.
+	members multiraft.Configuration
 	n       int // items
 	// next is the first item that is not decided. committed is the first one whose decision is not
 	// applied yet.

@@ -207,6 +207,11 @@ func (n *fakeNode) AddLearner(_ context.Context, replica uint64, _ int32) error 
 	return nil
 }
 
+// Configuration implements Membership. Without Raft no vote is needed.
+func (n *fakeNode) Configuration(done func(multiraft.Configuration, error)) {
+	done(multiraft.Configuration{}, nil)
+}
+
 // Call implements Caller.
 func (n *fakeNode) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
 	fc := n.fc

@@ -5,8 +5,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -92,4 +96,41 @@ func TestAnAbsentVoterReturns(t *testing.T) {
 			s.must(s.Topic("t", 1, 1, "", 4))
 		})
 	}
+}
+
+// Node 3 is lost. The image has given node 2's vote to node 4, which is down, so the Raft group
+// still needs node 2. Node 2 confirms the leader for its own removal, and stops. If the removal
+// went into the log, node 2 would commit it after a restart, and no majority would be left.
+func TestANodeIsNotRemovedWhileTheRaftGroupNeedsItsVote(t *testing.T) {
+	s := newTrial(t, 4)
+	s.serves(4)
+	s.lead(1, metadata.MetadataTopic)
+	first := s.w.Nodes[0]
+	s.Kill(3)
+	s.Kill(4)
+	s.drain(2)
+	s.w.Network.Link(2, 1).Delay = 50 * ms // so that node 2's last answer arrives after its end
+	s.must(s.Run(time.Second))
+	s.w.Network.Link(1, 4).Delay = 10 * time.Second // so that node 4 runs, and does not catch up
+	s.must(s.Start(4))
+	s.await("the vote is given away", func() bool { return first.Image().Nodes[4].Voter })
+	s.Kill(4)
+	s.w.Network.Link(1, 4).Delay = 0
+	s.must(s.Run(time.Second))
+	s.w.NewClient(func(c *clients.Client) {
+		k := c.Dial(1)
+		defer k.Close()
+		req := kmsg.NewPtrUnregisterBrokerRequest()
+		req.BrokerID = 2
+		_, _ = k.Ask(req, nil) // a refusal or a timeout
+	})
+	s.must(s.Run(20 * ms))
+	s.Kill(2)
+	s.must(s.Run(5 * time.Second))
+	s.must(s.Start(2))
+	if s.w.Run(5*time.Second, func() bool { return first.Image().Nodes[2] == nil }) {
+		s.w.SetStanding(s.w.Nodes[1], engine.Removed)
+	}
+	s.must(s.Start(4))
+	s.must(s.Topic("t", 1, 1, "", 1))
 }
