@@ -82,7 +82,7 @@ func (b *bench) settle(ctx context.Context) error {
 }
 
 // consume reads a topic from its beginning with -consumers clients at once, again and again for a
-// fifth of -duration.
+// fifth of -duration. An untimed first pass brings the topic into the page cache.
 func (b *bench) consume(ctx context.Context) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {
@@ -103,6 +103,11 @@ func (b *bench) consume(ctx context.Context) error {
 		return err
 	}
 	if err := b.settle(ctx); err != nil {
+		return err
+	}
+	// A system may evict idle pages while memory is free, but only those that are on the disk. So
+	// without a first pass a server that syncs would be read from the disk, and another from memory.
+	if err := b.readAll(ctx, topic, n, new(atomic.Int64)); err != nil {
 		return err
 	}
 	var read atomic.Int64
