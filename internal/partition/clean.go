@@ -207,6 +207,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	}
 	if err != nil {
 		c.job.Abort()
+		p.upkeep.stopIfFailed(g.Log) // at once, or readers would take replaced files for damaged ones
 		return false, p.health.ReportReadError(-1, err)
 	}
 	if done {

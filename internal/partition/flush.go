@@ -162,9 +162,18 @@ func (u *upkeep) removeRetired() {
 	}
 }
 
+// stopIfFailed stops the node if background work has made the log fail (docs/raft.md, rule 11). The
+// next append would do that too, but may never come. Until a restart such a log can't be repaired,
+// compacted or trimmed, and its files may disagree with its state in memory.
+func (u *upkeep) stopIfFailed(l *segment.Log) {
+	if err := segment.Failure(l); err != nil {
+		_ = u.p.storageFailed("changing the files of", err)
+	}
+}
+
 // maintain does the periodic work:
 //
-//  1. Give the segments the topic's present configuration.
+//  1. Stop the node if the segments have failed. Give them the topic's present configuration.
 //  2. If the topic is compacted, make its records ready for that: see rollOld, saveSealed and
 //     askCleaned.
 //  3. Note which producers are quiet.
@@ -175,6 +184,7 @@ func (u *upkeep) maintain() {
 	now := p.m.cfg.Clock.Now()
 	cfg := p.m.topicConfig(p.topic)
 	_ = p.store.With(func(l *segment.Log) error {
+		u.stopIfFailed(l)
 		l.SetConfig(cfg.Segment)
 		return nil
 	})

@@ -143,6 +143,9 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
+// Failure returns the error with which a log has failed, nil if it has not.
+func Failure(l *Log) error { l.mu.RLock(); defer l.mu.RUnlock(); return l.failed }
+
 // segmentAt returns the index of the segment that offset belongs to: the last one whose base is not
 // above it.
 func segmentAt(segs []*segment, offset int64) int {
