@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +104,7 @@ func txnAbort(o *options) *cobra.Command {
 
 // abortHanging writes an abort marker for the transaction that begins at an offset.
 func (s *session) abortHanging(ctx context.Context, topic string, partition int32, start int64) error {
-	producers, err := s.openProducers(ctx, topic, []int32{partition})
+	producers, err := ops.OpenProducers(ctx, s.Cluster, topic, []int32{partition})
 	if err != nil {
 		return err
 	}
@@ -115,7 +114,7 @@ func (s *session) abortHanging(ctx context.Context, topic string, partition int3
 		}
 		req := kmsg.NewPtrWriteTxnMarkersRequest()
 		req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
-			ProducerID: p.ProducerID, ProducerEpoch: p.epoch, CoordinatorEpoch: max(p.coordinator, 0),
+			ProducerID: p.ProducerID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
 			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{partition}}},
 		}}
 		resp, err := req.RequestWith(ctx, s.Client)
@@ -136,44 +135,6 @@ func (s *session) abortHanging(ctx context.Context, topic string, partition int3
 	return fmt.Errorf("no open transaction begins at offset %d of %s-%d: chronik txn find-hanging lists them", start, topic, partition)
 }
 
-// openTransaction is a transaction that is open in a partition.
-type openTransaction struct {
-	Topic       string `json:"topic"`
-	Partition   int32  `json:"partition"`
-	Start       int64  `json:"start_offset"`
-	ProducerID  int64  `json:"producer_id"`
-	LastWrite   string `json:"last_write"`
-	epoch       int16
-	coordinator int32
-	last        time.Time
-}
-
-func (s *session) openProducers(ctx context.Context, topic string, partitions []int32) (out []openTransaction, err error) {
-	req := kmsg.NewPtrDescribeProducersRequest()
-	req.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: topic, Partitions: partitions}}
-	var errs []error
-	for _, shard := range s.Client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			errs = append(errs, shard.Err)
-			continue
-		}
-		for _, t := range shard.Resp.(*kmsg.DescribeProducersResponse).Topics {
-			for _, p := range t.Partitions {
-				if err := ops.Answer(p.ErrorCode, p.ErrorMessage); err != nil {
-					errs = append(errs, fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, err))
-				}
-				for _, a := range p.ActiveProducers {
-					if a.CurrentTxnStartOffset >= 0 {
-						last := time.UnixMilli(a.LastTimestamp)
-						out = append(out, openTransaction{t.Topic, p.Partition, a.CurrentTxnStartOffset, a.ProducerID, last.UTC().Format(time.RFC3339), int16(a.ProducerEpoch), a.CoordinatorEpoch, last})
-					}
-				}
-			}
-		}
-	}
-	return out, errors.Join(errs...)
-}
-
 func txnFindHanging(o *options) *cobra.Command {
 	var topics []string
 	var longer time.Duration
@@ -181,35 +142,13 @@ func txnFindHanging(o *options) *cobra.Command {
 		Long: "Find transactions that are open in a partition, and that no coordinator knows. Nothing would end them, and readers of committed records wait for them.",
 		Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
-			all, err := s.Admin.ListTopics(ctx, topics...)
+			rows, err := ops.Hanging(ctx, s.Cluster, topics, longer)
 			if err != nil {
 				return err
 			}
-			ongoing := kmsg.NewPtrListTransactionsRequest()
-			ongoing.DurationFilterMillis = -1
-			known, err := s.Transactions(ctx, ongoing)
-			if err != nil {
-				return err // without one coordinator's answer its transactions would seem to hang
-			}
-			open := map[int64]bool{}
-			for _, t := range known {
-				open[t.ProducerID] = open[t.ProducerID] || t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare")
-			}
-			rows, lines := []openTransaction{}, [][]string{}
-			for _, t := range all.Sorted() {
-				if t.Err != nil {
-					return fmt.Errorf("topic %s: %w", t.Topic, t.Err)
-				}
-				found, err := s.openProducers(ctx, t.Topic, t.Partitions.Numbers())
-				if err != nil {
-					return err
-				}
-				for _, p := range found {
-					if !open[p.ProducerID] && time.Since(p.last) >= longer {
-						rows = append(rows, p)
-						lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), strconv.FormatInt(p.Start, 10), fmt.Sprint(p.ProducerID), p.LastWrite})
-					}
-				}
+			var lines [][]string
+			for _, p := range rows {
+				lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), strconv.FormatInt(p.Start, 10), fmt.Sprint(p.ProducerID), p.LastWrite})
 			}
 			return s.print(rows, func() { s.table("TOPIC PARTITION START_OFFSET PRODUCER LAST_WRITE", lines) })
 		})}
