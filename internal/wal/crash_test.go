@@ -44,6 +44,7 @@ type model struct {
 	groups []*modelGroup
 	past   map[int]map[uint64]raftpb.Entry // for each group: entries that it has had, and may still have
 	ops    int
+	uneven bool // the first groups get most operations, so that the others have few records in the log
 }
 
 func (m *model) cur(i int) groupState {
@@ -82,6 +83,9 @@ func (m *model) op() {
 		m.l.opt.Clock.(*clock.Sim).Advance(time.Second)
 	}
 	i := m.rng.IntN(len(m.groups))
+	if m.uneven {
+		i = m.rng.IntN(1 + m.rng.IntN(1+i))
+	}
 	id := uint64(i + 1)
 	s := m.cur(i)
 	if !s.exists {

@@ -98,6 +98,12 @@ func (img image) disk(t testing.TB, dir string) *vfs.Mem {
 // then killed.
 func settledLog(t testing.TB, seed uint64, closed bool) (image, *model) {
 	t.Helper()
+	return settledLogWith(t, seed, closed, func(*model, *Options) {})
+}
+
+// settledLogWith is settledLog with a function that is called before each start.
+func settledLogWith(t testing.TB, seed uint64, closed bool, adjust func(*model, *Options)) (image, *model) {
+	t.Helper()
 	rng := rand.New(rand.NewPCG(seed, 77))
 	disk := vfs.NewMem(seed)
 	m := &model{rng: rng}
@@ -109,6 +115,7 @@ func settledLog(t testing.TB, seed uint64, closed bool) (image, *model) {
 		o := simOptions(disk)
 		sim := clock.NewSim(time.Unix(1e9, 0))
 		o.Clock = sim
+		adjust(m, &o)
 		l := mustOpen(t, o)
 		m.l = l
 		at, err := m.check(l)
