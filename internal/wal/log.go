@@ -71,6 +71,9 @@ type pending struct {
 type tombstone struct {
 	count *counter
 	pos   pos // of the removal record; 0: it is queued
+	// retired: that file has been freed, but the index of a file up to pos may still list the
+	// group. If its numbers began again, such an index could hide the loss of its first records.
+	retired bool
 }
 
 // item is a queued write.
@@ -122,7 +125,8 @@ func (l *Log) groupIDs() []uint64 {
 func (l *Log) Removed(group uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.removed[group] != nil
+	t := l.removed[group]
+	return t != nil && !t.retired
 }
 
 // Group returns a group, nil if there is none with this id.

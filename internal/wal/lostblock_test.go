@@ -119,3 +119,51 @@ func TestTheLossOfACopysLastEntriesIsNoticed(t *testing.T) {
 		}
 	}
 }
+
+// The index of the oldest file lists a removed group. If the group's numbers began again, the loss
+// of as many records as it had before would leave no gap behind that index.
+func TestTheLossOfARecreatedGroupsFirstRecordsIsNoticed(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		o := simOptions(vfs.NewMem(1))
+		l := mustOpen(t, o)
+		create := func(id, last uint64) {
+			if _, err := l.Create(id, firstState(), nil); err != nil {
+				t.Fatal(err)
+			}
+			l.Append(Write{Group: id, Entries: entries(2, last, 1, 100), Sync: true})
+		}
+		fillUntil := func(done func() bool) {
+			for drain(l); !done(); drain(l) {
+				i := l.Group(2).LastIndex() + 1
+				l.Append(Write{Group: 2, Entries: entries(i, i, 1, 100), Sync: true})
+				l.Checkpoint(2, Checkpoint{Index: i, Term: 1}, nil)
+			}
+		}
+		create(1, 2)
+		l.Remove(1, nil)
+		create(2, 2)
+		fillUntil(func() bool { return !l.Removed(1) })
+		if restart {
+			o.MaxBytes *= 2 // so that the oldest file stays
+			if err := l.Close(); err != nil {
+				t.Fatal(err)
+			}
+			l = mustOpen(t, o)
+		}
+		create(1, 3)
+		drain(l)
+		file := l.wr.end.seq()
+		l.Checkpoint(1, Checkpoint{Index: 2, Term: 1}, nil)
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		o.MaxBytes *= 2
+		if err := mustOpen(t, o).Close(); err != nil { // writes an index behind the block
+			t.Fatal(err)
+		}
+		l = withoutBlock(t, o, func(r Record) bool { return r.Kind == KindCreate && r.File == fileName(o.Dir, file) })
+		if g := l.Group(1); g.Damage() == nil {
+			t.Errorf("restart %v: no damage: entries up to %d, acknowledged were 3", restart, g.LastIndex())
+		}
+	}
+}

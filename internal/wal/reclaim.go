@@ -91,8 +91,8 @@ func (l *Log) freeUnneeded() bool {
 	return n > 0
 }
 
-// forget removes the locations of entries in files before seq, and the tombstones whose removal
-// record is there.
+// forget removes the locations of entries in files before seq, and retires or removes the
+// tombstones there.
 func (l *Log) forget(seq uint32) {
 	l.mu.Lock()
 	groups := make([]*Group, 0, len(l.groups))
@@ -100,8 +100,12 @@ func (l *Log) forget(seq uint32) {
 		groups = append(groups, g)
 	}
 	for id, t := range l.removed {
-		if t.pos != 0 && t.pos.seq() < seq {
+		switch {
+		case t.pos == 0 || t.pos.seq() >= seq:
+		case t.retired:
 			delete(l.removed, id)
+		default:
+			t.pos, t.retired = l.wr.end, true
 		}
 	}
 	l.mu.Unlock()
