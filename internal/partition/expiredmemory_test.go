@@ -60,3 +60,38 @@ func TestExpiredProducersGiveTheirMemoryBack(t *testing.T) {
 	}
 	runtime.KeepAlive(all)
 }
+
+// The producers of a partition without writes expire although its nodes start more often than
+// that. Otherwise they fill the memory for good, and new producers are refused.
+func TestProducersOfAnIdlePartitionExpireAcrossRestarts(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) {
+		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute
+		c.limits.ActiveProducers, c.limits.QuietProducers = 4, 1
+	})
+	c.elect(0, false)
+	c.produceFromMany(100)
+	run := func(minutes, want int) {
+		t.Helper()
+		for range minutes {
+			c.advance(time.Minute)
+			c.flow()
+		}
+		for _, nd := range c.nodes {
+			if n := nd.p.ProducerCount(); n != want {
+				t.Fatalf("node %d knows %d producers, want %d", nd.id, n, want)
+			}
+		}
+	}
+	run(40, 100)
+	for _, nd := range c.nodes {
+		nd.crash(1, true)
+		nd.apply()
+	}
+	c.elect(1, false)
+	run(15, 100)
+	run(20, 0)
+	last := c.lastIndex()
+	if run(10, 0); c.lastIndex() != last {
+		t.Errorf("%d entries were written without any producers", c.lastIndex()-last)
+	}
+}

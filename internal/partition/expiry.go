@@ -53,14 +53,20 @@ const (
 
 // expire takes a sample if it is time for one. If this replica leads, it proposes to forget the
 // producers that have expired.
+//
+// While there is an archive, each sample is followed by an entry, even if no producer has expired.
+// Only a new entry allows a new checkpoint. Without it, the producers of an idle partition would be
+// as young after each restart as they were at the last write.
 func (a *aging) expire() {
 	p := a.p
 	now, expiry := p.m.cfg.Clock.Now(), p.m.topicConfig(p.topic).ProducerExpiry
 	p.mu.Lock()
 	index := a.sample(now, expiry)
+	n := len(a.samples)
+	save := n > 0 && a.samples[n-1].at.Equal(now) && p.st.producers.quiet.n > 0
 	p.mu.Unlock()
-	if index != 0 && p.leading.Load() != 0 {
-		p.submit(&commandProposal{p: p, kind: commandExpireProducers, arg: int64(index)})
+	if (index != 0 || save) && p.leading.Load() != 0 {
+		p.submit(&commandProposal{p: p, kind: commandExpireProducers, arg: int64(index), always: save})
 	}
 }
 

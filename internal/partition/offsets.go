@@ -216,6 +216,8 @@ type commandProposal struct {
 	kind commandKind
 	arg  int64 // -1 with commandLogStart: the high watermark
 	done func(error)
+
+	always bool // commandExpireProducers is written even if it changes nothing: see aging.expire
 }
 
 // Size implements multiraft.Proposal.
@@ -244,7 +246,7 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 			return command{}, nil
 		}
 	case commandExpireProducers:
-		if oldest := p.st.producers.oldest(); oldest == 0 || oldest > uint64(arg) {
+		if oldest := p.st.producers.oldest(); !c.always && (oldest == 0 || oldest > uint64(arg)) {
 			return command{}, nil
 		}
 	}
