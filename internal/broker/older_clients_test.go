@@ -3,6 +3,7 @@ package broker
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/group"
@@ -83,6 +84,40 @@ func TestProducersBehindOneAddressNoticeThatTheirNodeStops(t *testing.T) {
 		t.Errorf("a client that knows other brokers: error %d", code)
 	}
 	one.closed()
+}
+
+// Later producers get their answer. If the first request of a connection gets none, franz-go takes
+// the node for one that requires SASL, and a transactional producer fails for good.
+func TestLaterProducersBehindOneAddressAreAnsweredWhenTheirNodeStops(t *testing.T) {
+	asked := make(chan struct{})
+	f := newGroupFleet(t, 1, func(c *group.Config) {
+		c.Join = func(partition.JoinRequest, func(int64, error)) { close(asked) }
+	})
+	node, req := f.nodes[1], txnCommit()
+	req.Topics[0].TopicID = f.topic("t", 1).ID
+	findCoordinator(node.dial(t), 0, "g")
+	until(t, "the coordinator has loaded", func() bool {
+		return ask[*kmsg.ListGroupsResponse](node.dial(t), 0, kmsg.NewPtrListGroupsRequest()).ErrorCode == 0
+	})
+	cl, err := kgo.NewClient(kgo.SeedBrokers(node.srv.Addr("one").String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	go func() {
+		select {
+		case <-asked:
+			node.b.Drain()
+		case <-t.Context().Done():
+		}
+	}()
+	resp, err := req.RequestWith(bounded(t), cl.SeedBrokers()[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	if code := resp.Topics[0].Partitions[0].ErrorCode; code != 16 {
+		t.Errorf("error %d", code)
+	}
 }
 
 // txnCommit is a commit of an offset of t-0 in a transaction, for the group g.

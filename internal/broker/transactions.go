@@ -342,14 +342,17 @@ func (b *Broker) fromTransactionCoordinator(ctx context.Context, rc *RequestCont
 // errStopping ends a connection without an answer, and without a line in the log.
 var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
 
+// versionsOfJava26 has the highest versions that Java's producer 2.6 sends, by API key: of
+// FindCoordinator, and of the requests of transactions.
+var versionsOfJava26 = map[int16]int16{10: 3, 22: 3, 24: 1, 25: 1, 26: 1, 28: 3}
+
 // leaveUnanswered closes a producer's connection without an answer, in one-address mode, if this
 // node is stopping and the answer would make the producer look for the coordinator. The connection
 // would end right after that answer. Java producers before 2.7 that see only one broker do not
-// notice this, and wait for ever (KAFKA-10520). Without an answer they connect again.
+// notice this, and wait for ever (KAFKA-10520). Without an answer they connect again. Later
+// versions are answered, because franz-go gives up if a connection's first request gets no answer.
 func (b *Broker) leaveUnanswered(rc *RequestContext, err error) {
-	switch rc.Key {
-	case 10, 22, 24, 25, 26, 28: // FindCoordinator, and the requests of transactions
-	default:
+	if last, ok := versionsOfJava26[rc.Key]; !ok || rc.Version > last {
 		return
 	}
 	if k := errorOf(err); !rc.Mode.OneAddress || k != kerr.NotCoordinator && k != kerr.CoordinatorNotAvailable {
