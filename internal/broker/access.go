@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -351,9 +352,13 @@ var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.Al
 // keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
 // accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A
 // client that names one of them takes access away by omitting the others, so only the mode stays.
-func (a alteration) keepingAccessConfigs(img *metadata.Image) alteration {
+func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (alteration, error) {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
-		return a
+		return a, nil
+	}
+	img, err := b.cfg.Controller.Read(ctx) // This node's own image may lack a config that must go.
+	if err != nil {
+		return a, err
 	}
 	named := func(name string) bool {
 		return slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
@@ -369,7 +374,7 @@ func (a alteration) keepingAccessConfigs(img *metadata.Image) alteration {
 			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
 		}
 	}
-	return alteration{kind: a.kind, edits: edits}
+	return alteration{kind: a.kind, edits: edits}, nil
 }
 
 // withoutAccessConfigs returns the change without its edits of accessConfigs, for a client that is

@@ -105,7 +105,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 		if errs[i] = b.checkAlteration(img, a); errs[i] != nil {
 			continue
 		}
-		a = a.keepingAccessConfigs(img)
+		if a, errs[i] = b.keepingAccessConfigs(ctx, a); errs[i] != nil {
+			continue
+		}
 		changes[i] = a
 		if errs[i] = b.checkLockOut(rc, img, a); errs[i] != nil {
 			continue

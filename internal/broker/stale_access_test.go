@@ -191,3 +191,22 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 		}
 	}
 }
+
+// A config for all brokers may have been set through another node. A replacement that omits it must
+// remove it, or else a retention that the operator has taken back would go on deleting records.
+func TestAlterConfigsRemovesAConfigThatItsNodeHasNotHeardOf(t *testing.T) {
+	c := newAdminCluster()
+	b := c.broker(t)
+	b.cfg.Cluster = lateNode{c, c.Image()}
+	latest := map[string]string{"log.retention.ms": "60000"}
+	c.edit(func(img *metadata.Image) { img.BrokerConfigs = map[int32]map[string]string{-1: latest} })
+	a := alteration{kind: kmsg.ConfigResourceTypeBroker, replace: true}
+	if err := b.alterConfigs(t.Context(), &RequestContext{}, []alteration{a}, false)[0]; err != nil {
+		t.Fatal(err)
+	}
+	asked := c.alters[0][0]
+	got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+	if err != nil || len(got) != 0 {
+		t.Errorf("the configs become %v, want none (error %v)", got, err)
+	}
+}
