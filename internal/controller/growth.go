@@ -180,7 +180,10 @@ func (r *round) setVoters(d *decision, op *controllerpb.SetVoters) *controllerpb
 	d.next = 1
 	item := &controllerpb.Item{}
 	d.ans.Items[0] = item
-	if err := r.refuseOlder("changes of the metadata's voters"); err != nil {
+	// A leader without a vote in the image has lost it by such a change. So the command is in use
+	// already, and a node that is down must not keep the vote because its release is unknown.
+	self := r.b.Node(r.c.cfg.NodeID)
+	if err := r.refuseOlder("changes of the metadata's voters"); err != nil && (self == nil || self.Voter) {
 		item.Error = err.proto()
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
@@ -125,4 +126,18 @@ func TestInternalTopicsWithoutAPolicyGetOne(t *testing.T) {
 	if got := topics.At(metadata.TransactionTopic).Configs; got["cleanup.policy"] != "delete" {
 		t.Errorf("the topic with an operator's policy has the configs %v", got)
 	}
+}
+
+// The image has given the only vote to node 2, which is lost before the Raft group has followed.
+// A drain takes the vote back, even if the leader has not seen node 2's release since its start.
+func TestALostNodeWithTheOnlyVoteIsRemovedAfterADrain(t *testing.T) {
+	img, l := testImage(2), &liveness{dead: []int32{2}}
+	img.Nodes[1].Voter = false
+	fc := newFakeCluster(t, img, 1, l.nodes(2), func(c *Config) { c.Current = func(nodes []int32) []int32 { return nodes } })
+	ctl, ctx := fc.ctl(1), testContext(t)
+	wantErr(t, "removing the only voter", ctl.RemoveNode(ctx, 2), ErrNodeInUse)
+	drain := ConfigChange{Resource: Resource{ResourceBroker, "2"}, Ops: []config.Op{set(config.Drain, "true")}}
+	wantErr(t, "draining", ctl.AlterConfigs(ctx, []ConfigChange{drain}, false)[0].Err, nil)
+	wantErr(t, "taking the vote back", ctl.Grow(ctx, nil), nil)
+	wantErr(t, "removing", ctl.RemoveNode(ctx, 2), nil)
 }

@@ -134,3 +134,34 @@ func TestANodeIsNotRemovedWhileTheRaftGroupNeedsItsVote(t *testing.T) {
 	s.must(s.Start(4))
 	s.must(s.Topic("t", 1, 1, "", 1))
 }
+
+// Node 1 is drained, and the image gives the only vote to node 2, which stops. Its removal is asked
+// for while the joint configuration waits for node 1's disk. If both were committed, the Raft group
+// would need a removed node for ever.
+func TestTheOnlyVoterIsNotRemovedWhileItGetsItsVote(t *testing.T) {
+	s := newTrial(t, 1)
+	s.serves(1)
+	first := s.w.Nodes[0]
+	_, err := s.Join()
+	s.must(err)
+	s.drain(1)
+	s.await("the vote is given away", func() bool { return first.Image().Nodes[2].Voter })
+	s.must(s.Run(20 * ms))
+	first.Process.StallLog(time.Second)
+	s.Kill(2)
+	s.must(s.Run(500 * ms))
+	s.w.NewClient(func(c *clients.Client) {
+		k := c.Dial(1)
+		defer k.Close()
+		req := kmsg.NewPtrUnregisterBrokerRequest()
+		req.BrokerID = 2
+		_, _ = k.Ask(req, nil) // a refusal or a timeout
+	})
+	s.must(s.Run(5 * time.Second))
+	if first.Image().Nodes[2] == nil {
+		s.w.SetStanding(s.w.Nodes[1], engine.Removed)
+	} else {
+		s.must(s.Start(2))
+	}
+	s.must(s.Topic("t", 1, 1, "", 1))
+}
