@@ -105,8 +105,8 @@ func (b *bench) consume(ctx context.Context) error {
 	if err := b.settle(ctx); err != nil {
 		return err
 	}
-	// A system may evict idle pages while memory is free, but only those that are on the disk. So
-	// without a first pass a server that syncs would be read from the disk, and another from memory.
+	// Some machines evict idle pages although memory is free, but only clean ones. Without a first
+	// pass, a server that syncs would be read from the disk, and the others from memory.
 	if err := b.readAll(ctx, topic, n, new(atomic.Int64)); err != nil {
 		return err
 	}
