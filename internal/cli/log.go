@@ -272,7 +272,9 @@ func (o *dumpOptions) segment(name string) error {
 	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, 0, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
 		if bad != nil {
 			o.reported[bad.File] = true
-			return o.damaged(bad)
+			if err := o.damaged(bad); err != nil || b == nil {
+				return err
+			}
 		}
 		if h.LastOffset() < o.from {
 			return nil

@@ -10,7 +10,7 @@ import (
 )
 
 // ScanFunc receives the result of ScanFile at a position: the batch b with the header h or, if bad
-// is not nil, damage.
+// is not nil, damage. Damage has a batch too if only that batch's offset has changed.
 type ScanFunc func(h record.Header, b []byte, pos int64, bad *DamageError) error
 
 // ScanFile reads one segment file, batch by batch. It calls fn for each sound batch, and with bad
@@ -53,7 +53,7 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	// that are damage.
 	f := &batchFile{name: name, r: w, ahead: true, base: base, size: size, end: end, holes: math.MaxInt64, check: check}
 	var buf []byte
-	next := base
+	next, least := base, base // least is next, but keeps its value behind damage
 	for pos := int64(0); pos < size; {
 		h, b, grown, err := f.batch(pos, next, buf)
 		buf = grown
@@ -80,6 +80,14 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 		if err != nil {
 			return err
 		}
+		if offsetRaised(f, h, pos, least) {
+			reason := fmt.Sprintf("batch begins at offset %d, above the next batch", h.BaseOffset)
+			if err := fn(h, b, pos, &DamageError{File: name, Offset: pos, Reason: reason}); err != nil {
+				return err
+			}
+			pos, next = pos+int64(h.Size()), -1
+			continue
+		}
 		if next >= 0 && !mayFollow(h.BaseOffset, next, holes) {
 			reason := fmt.Sprintf("batch begins at offset %d, expected %d", h.BaseOffset, next)
 			if err := fn(record.Header{}, nil, pos, &DamageError{File: name, Offset: pos, Reason: reason}); err != nil {
@@ -90,9 +98,22 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 			return err
 		}
 		next = h.LastOffset() + 1
-		pos += int64(h.Size())
+		pos, least = pos+int64(h.Size()), next
 	}
 	return nil
+}
+
+// offsetRaised reports whether the batch at pos overlaps the one behind it or lies above it,
+// although it would fit between the offset least and that batch. The CRC does not cover the offset.
+// A scan that believed it would skip all sound batches below it.
+func offsetRaised(f *batchFile, h record.Header, pos, least int64) bool {
+	var b [record.BatchOverhead]byte
+	behind := pos + int64(h.Size())
+	if h.BaseOffset <= least || f.size-behind < record.BatchOverhead || f.read(b[:], behind) != nil {
+		return false
+	}
+	follower, err := record.CheckHeader(b[:])
+	return err == nil && follower.BaseOffset <= h.LastOffset() && follower.BaseOffset > least+int64(h.LastOffsetDelta)
 }
 
 // endsExtent reports whether the file has the zeros at pos that separate an unfinished extent from
