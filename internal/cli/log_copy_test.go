@@ -142,3 +142,59 @@ func TestLogVerifyFindsAWrongTransactionIndex(t *testing.T) {
 		t.Error("a reader of committed records gets an aborted one")
 	}
 }
+
+// The CRC does not cover a batch's offset. One that has become higher must not hide the sound
+// batches behind it, because the dump may be the last source of the records.
+func TestLogCommandsGoOnBehindAChangedOffset(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	values := []string{"a", "b", "c", "d"}
+	for _, v := range values {
+		must(t, v+"\n", "produce", "t")
+	}
+	closeLeft(t, n)
+	files, _ := filepath.Glob(filepath.Join(dir, "topics", "t", "*", "*", "*.log"))
+	if len(files) != 1 {
+		t.Fatalf("segments: %v", files)
+	}
+	batchBytes := len(contentOf(t, files[0])[files[0]]) / len(values)
+	for i := range values {
+		at := int64(i*batchBytes + 5) // in the base offset
+		flip(t, files[0], at)
+		out := must(t, "", "log", "dump", filepath.Join(dir, "topics", "t"))
+		if strings.Count(out, `value "`) != len(values) || !strings.Contains(out, "DAMAGED") {
+			t.Errorf("batch %d, dump:\n%s", i, out)
+		}
+		if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || strings.Contains(out, "unfinished write") {
+			t.Errorf("batch %d, verify: code %d\n%s", i, code, out)
+		}
+		flip(t, files[0], at)
+	}
+}
+
+// The manual has the operator of an only replica with a damaged log restart the node, and then save
+// the records with the dump. So that start must not cut off the records behind the checkpoint.
+func TestAStartKeepsTheRecordsOfADamagedLog(t *testing.T) {
+	dir, crashed := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	for _, v := range []string{"first", "second", "third"} {
+		must(t, v+"\n", "produce", "t")
+	}
+	eventually(t, func() error { // a file may be renamed during the copy
+		return errors.Join(os.RemoveAll(crashed), os.CopyFS(crashed, os.DirFS(dir)))
+	})
+	closeLeft(t, n)
+	for name, content := range contentOf(t, filepath.Join(crashed, "wal")) {
+		if at := strings.Index(content, "second"); at >= 0 {
+			flip(t, name, int64(at))
+		}
+	}
+	for starts := 1; starts <= 2; starts++ {
+		closeLeft(t, openLeft(t, crashed))
+		if out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t")); strings.Count(out, `value "`) != 3 {
+			t.Fatalf("after start %d:\n%s", starts, out)
+		}
+	}
+}

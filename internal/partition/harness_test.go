@@ -632,3 +632,5 @@ func (nd *node) snapshot(base int64) []segment.ProducerEntry {
 	}
 	return out
 }
+
+func (nd *node) Damaged(uint64) bool { return false }

@@ -26,6 +26,12 @@ func (h *host) Checkpoint(log uint64) (wal.Checkpoint, bool, error) {
 	return wal.Checkpoint{}, false, nil
 }
 
+// Damaged implements Host.
+func (h *host) Damaged(log uint64) bool {
+	g := h.wal.Group(log)
+	return g != nil && g.Damage() != nil
+}
+
 // Create implements Host. It does not wait until the record is durable: all later writes of the
 // replica come after it in the same file.
 func (h *host) Create(log uint64, cp wal.Checkpoint) error {

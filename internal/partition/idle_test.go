@@ -19,6 +19,7 @@ import (
 // idleHost is a Host whose replicas receive nothing.
 type idleHost struct{}
 
+func (idleHost) Damaged(uint64) bool                             { return false }
 func (idleHost) Checkpoint(uint64) (wal.Checkpoint, bool, error) { return wal.Checkpoint{}, false, nil }
 func (idleHost) Create(uint64, wal.Checkpoint) error             { return nil }
 func (idleHost) Register(Registration) (Replica, error)          { return idleReplica{}, nil }

@@ -32,6 +32,8 @@ type Host interface {
 	// Checkpoint returns the last durable checkpoint of a replica's log. known is false if there
 	// has never been such a log. A log that was removed is an error.
 	Checkpoint(log uint64) (cp wal.Checkpoint, known bool, err error)
+	// Damaged reports whether a log is damaged, so that its replica is fenced from the start.
+	Damaged(log uint64) bool
 	// Create begins a replica's log.
 	Create(log uint64, cp wal.Checkpoint) error
 	// Register starts the replica.
