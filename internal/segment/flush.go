@@ -378,9 +378,15 @@ func (l *Log) syncPointBeyond(end int64) error {
 // syncPoint makes the recovery point durable, also one that an earlier process has written. A sync
 // alone is not enough if that process stopped after a failed sync (see recovery.writeBack). The
 // bytes come from memory: the kernel may have dropped the page, and the file then has an older
-// point. The caller holds flushMu.
+// point. A lost file is made again. The caller holds flushMu.
 func (f *flushState) syncPoint() error {
-	if err := f.point.write(false, f.pointData, 0); err != nil {
+	err := f.point.write(false, f.pointData, 0)
+	if errors.Is(err, errNotExist) && f.pointData != nil {
+		if err = replaceFile(f.point.files.fs, f.point.path(), f.pointData); err == nil {
+			err = syncDir(f.point.files.fs, *f.point.dir)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	return f.point.sync()

@@ -130,10 +130,13 @@ func (l *Log) usable() error {
 // fail returns err. If it is final, the log has failed from then on, and usable returns it. Two
 // errors are not final: after a full disk the caller may retry, because nothing was acknowledged
 // yet, and a damaged log must stay usable so that it can be repaired or Reset.
+//
+// If the log's directory is lost, fail returns that damage in place of err. It is final.
 func (l *Log) fail(err error) error {
 	if err == nil || errors.Is(err, syscall.ENOSPC) || damageOf(err) != nil {
 		return err
 	}
+	err = cmp.Or(DirLost(l), err)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failed == nil && !l.closed {
@@ -145,6 +148,14 @@ func (l *Log) fail(err error) error {
 
 // Failure returns the error with which a log has failed, nil if it has not.
 func Failure(l *Log) error { l.mu.RLock(); defer l.mu.RUnlock(); return l.failed }
+
+// DirLost returns a *DamageError if the directory of a log does not exist any more, else nil.
+func DirLost(l *Log) error {
+	if _, err := l.files.fs.Stat(l.dir); errors.Is(err, errNotExist) {
+		return &DamageError{File: l.dir, Reason: "directory is missing"}
+	}
+	return nil
+}
 
 // segmentAt returns the index of the segment that offset belongs to: the last one whose base is not
 // above it.
