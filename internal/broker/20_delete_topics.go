@@ -75,7 +75,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 			}
 		}
 		if err == nil && metadata.IsInternal(name) {
-			err = coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the committed offsets of consumer groups.")
+			err = coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the state of consumer groups or transactions.")
 		}
 		if err == nil {
 			err = exceeded

@@ -12,7 +12,7 @@ import (
 
 // A transaction hangs if it is open in a partition and no coordinator would ever end it. Readers of
 // committed records wait for it. That can't happen unless the state of its transactional id is
-// lost, for example because an operator has deleted __transaction_state.
+// lost, for example with the disks of a partition of __transaction_state.
 
 // EndHanging aborts the open transaction of a producer in a partition that this node leads, if no
 // coordinator knows of a transaction of that producer. It returns false if one does, or if the
