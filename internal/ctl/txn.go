@@ -82,7 +82,7 @@ func txnAbort(o *options) *cobra.Command {
 	var partition int32
 	var start int64
 	cmd := &cobra.Command{Use: "abort [ID]", Short: "Abort a transaction",
-		Long: "Abort the open transaction of a transactional id, and fence its producer: it can't write any more until it starts again.\n\n" +
+		Long: "Abort the open transaction of a transactional id, and fence its producer: it can't write any more until it starts again. A commit that is already decided stays.\n\n" +
 			"A transaction that find-hanging has found is aborted with --topic, --partition and --start-offset. Only do that if no producer uses it.",
 		Example: "  chronik txn abort payments-1\n  chronik txn abort --topic orders --partition 3 --start-offset 4711",
 		Args:    cobra.MaximumNArgs(1),
@@ -139,7 +139,8 @@ func txnFindHanging(o *options) *cobra.Command {
 	var topics []string
 	var longer time.Duration
 	cmd := &cobra.Command{Use: "find-hanging", Short: "Find transactions that are open in a partition, and that no coordinator knows",
-		Long: "Find transactions that are open in a partition, and that no coordinator knows. Nothing would end them, and readers of committed records wait for them.",
+		Long: "Find transactions that are open in a partition, and that no coordinator knows. Nothing would end them, and readers of committed records wait for them.\n\n" +
+			"You need permission to describe all transactional ids. Otherwise the live transactions of the others are listed too.",
 		Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			rows, err := ops.Hanging(ctx, s.Cluster, topics, longer)

@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
+
+// transactionTopic has the coordinators' state. No transaction writes to it.
+const transactionTopic = "__transaction_state"
 
 // OpenTransaction is a transaction that is open in a partition.
 type OpenTransaction struct {
@@ -58,6 +63,55 @@ func Hanging(ctx context.Context, s *Cluster, topics []string, longer time.Durat
 	if err != nil {
 		return nil, err
 	}
+	if found, err = unknownOf(ctx, s, found, longer); err != nil || len(found) == 0 {
+		return found, err
+	}
+	// No node lists the ids of a partition that has no leader, or that changes its leader
+	// meanwhile. So the coordinators are asked again, between two checks of the leaders.
+	before, err := coordinatorEpochs(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if found, err = unknownOf(ctx, s, found, longer); err != nil {
+		return nil, err
+	}
+	after, err := coordinatorEpochs(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if !maps.Equal(before, after) {
+		return nil, fmt.Errorf("a leader of %s has changed during the search: try again", transactionTopic)
+	}
+	return found, nil
+}
+
+// coordinatorEpochs returns the leader epochs of transactionTopic by partition. It returns an error
+// if a partition has no leader.
+func coordinatorEpochs(ctx context.Context, s *Cluster) (map[int32]int32, error) {
+	ends, err := s.Admin.ListEndOffsets(ctx, transactionTopic)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		s.Note("you may not describe " + transactionTopic + ": a live transaction is listed too if its coordinator is down")
+		return nil, nil
+	}
+	if err == nil {
+		if errors.Is(ends[transactionTopic][-1].Err, kerr.UnknownTopicOrPartition) {
+			return nil, nil // There are no coordinators.
+		}
+		err = ends.Error()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("not all coordinators can be asked: %s: %w", transactionTopic, err)
+	}
+	epochs := map[int32]int32{}
+	for partition, end := range ends[transactionTopic] {
+		epochs[partition] = end.LeaderEpoch
+	}
+	return epochs, nil
+}
+
+// unknownOf returns those of some transactions that are old enough, that no node lists, and that
+// are still open afterwards.
+func unknownOf(ctx context.Context, s *Cluster, found []OpenTransaction, longer time.Duration) ([]OpenTransaction, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.DurationFilterMillis = -1
 	known, err := s.Transactions(ctx, req)
@@ -85,17 +139,25 @@ func Hanging(ctx context.Context, s *Cluster, topics []string, longer time.Durat
 }
 
 // OpenTransactions returns the transactions that are open in some topics, or in all. These include
-// __consumer_offsets, where groups wait for a transaction's offsets.
+// __consumer_offsets, where groups wait for a transaction's offsets, if the user may read it.
 func OpenTransactions(ctx context.Context, s *Cluster, topics []string) (found []OpenTransaction, err error) {
 	all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
 		return nil, err
 	}
 	for _, t := range all.Sorted() {
+		unnamedInternal := t.IsInternal && len(topics) == 0
+		if unnamedInternal && t.Topic == transactionTopic {
+			continue
+		}
 		if t.Err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
 		}
 		open, err := OpenProducers(ctx, s, t.Topic, t.Partitions.Numbers())
+		if unnamedInternal && errors.Is(err, kerr.TopicAuthorizationFailed) {
+			s.Note(t.Topic + " is left out, because you may not read it")
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -58,7 +59,7 @@ func (s *Cluster) PlanSeek(ctx context.Context, group string, topics []string, p
 				if row.From < 0 {
 					continue // there is no offset to move
 				}
-				if row.To = max(row.From+by, p.Log.Start); row.To > p.Log.End {
+				if row.To = max(row.From+min(by, math.MaxInt64-row.From), p.Log.Start); row.To > p.Log.End {
 					return nil, fmt.Errorf("%s-%d: %d records after offset %d is beyond the end, which is %d. To skip all records up to now, use --to end",
 						topic, p.Partition, by, row.From, p.Log.End)
 				}

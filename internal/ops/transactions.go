@@ -54,6 +54,7 @@ type TransactionDetail struct {
 	Timeout    string                 `json:"timeout"`
 	Started    *string                `json:"started"` // null: there is no open transaction
 	Partitions []TransactionPartition `json:"partitions"`
+	timeoutMs  int32
 }
 
 type TransactionPartition struct {
@@ -78,6 +79,7 @@ func (s *Cluster) DescribeTransaction(ctx context.Context, id string) (Transacti
 		return TransactionDetail{}, err
 	}
 	d := TransactionDetail{ID: id, State: t.State, ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Timeout: (time.Duration(t.TimeoutMillis) * time.Millisecond).String(), Partitions: []TransactionPartition{}}
+	d.timeoutMs = t.TimeoutMillis
 	if open := t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare"); open && t.StartTimestamp >= 0 {
 		at := time.UnixMilli(t.StartTimestamp).UTC().Format(time.RFC3339)
 		d.Started = &at
@@ -101,11 +103,13 @@ func (s *Cluster) DescribeTransaction(ctx context.Context, id string) (Transacti
 
 // Fence begins a new instance of a producer, which aborts the open transaction of the earlier one.
 func (s *Cluster) Fence(ctx context.Context, id string) error {
-	if _, err := s.DescribeTransaction(ctx, id); err != nil { // a new id must not be made by mistake
+	d, err := s.DescribeTransaction(ctx, id) // a new id must not be made by mistake
+	if err != nil {
 		return fmt.Errorf("transactional id %s: %w", id, err)
 	}
+	timeout := min(d.timeoutMs, 60_000) // transaction.max.timeout.ms may be below a minute
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = &id, 60_000, -1, -1
+	req.TransactionalID, req.TransactionTimeoutMillis, req.ProducerID, req.ProducerEpoch = &id, timeout, -1, -1
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
