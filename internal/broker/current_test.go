@@ -2,15 +2,19 @@ package broker
 
 import (
 	"context"
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // A node that is cut off does not hear of changes. After Config.PermissionAge it serves nobody
@@ -71,6 +75,51 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
 	cut.Store(false)
 	until(t, "the node serves again", served)
+}
+
+// A producer keeps its records until a cut-off node serves again. After an orderly end of a new
+// connection, franz-go would take the node for one that requires TLS or SASL.
+func TestProducersOutlastACutOffNode(t *testing.T) {
+	for _, listener := range []string{"one", "sasl"} {
+		t.Run(listener, func(t *testing.T) {
+			var refusals atomic.Int32
+			f := newFleet(t, 1, func(_ int32, c *Config) {
+				c.Confirm = func(context.Context) error {
+					if refusals.Add(-1) >= 0 {
+						return context.DeadlineExceeded
+					}
+					return nil
+				}
+			})
+			f.topic("t", 1)
+			f.addUser("alice", "x")
+			f.set(config.SuperUsers, string(auth.Anonymous)+";User:alice")
+			f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+			addr := f.nodes[1].srv.Addr(listener).String()
+			dial := func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", addr) }
+			f.setNode(metadata.Node{ID: 1, Endpoints: []metadata.Endpoint{{Listener: "sasl", Host: "127.0.0.1", Port: int32(f.nodes[1].srv.Addr("sasl").(*net.TCPAddr).Port)}}})
+			opts := []kgo.Opt{
+				kgo.SeedBrokers(addr), kgo.Dialer(dial), kgo.DisableIdempotentWrite(),
+				kgo.MetadataMinAge(10 * time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return time.Millisecond }),
+			}
+			if listener == "sasl" {
+				opts = append(opts, kgo.SASL(scram.Auth{User: "alice", Pass: "x"}.AsSha256Mechanism()))
+			}
+			cl, err := kgo.NewClient(opts...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			if err := cl.ProduceSync(bounded(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			refusals.Store(30)
+			f.nodes[1].b.current.since.Store(nil)
+			if err := cl.ProduceSync(bounded(t), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 }
 
 // Only the node that serves a page checks the login. If that node is cut off from the majority, the

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -37,5 +38,23 @@ func TestAStoppingServerResetsWhoWasNeverAnswered(t *testing.T) {
 	_ = served.SetReadDeadline(time.Now().Add(bound))
 	if _, err := served.Read(b[:]); !errors.Is(err, io.EOF) {
 		t.Errorf("answered before: %v", err)
+	}
+}
+
+// The same holds for a first request that was begun, and that the stop ends without an answer.
+func TestAStoppingServerResetsAFirstRequestThatItCuts(t *testing.T) {
+	e := newEcho()
+	s := start(t, e, func(c *Config) { c.Handler = stubborn{e} })
+	nc := dial(t, s)
+	send(t, nc, request(1, 1, nil))
+	until(t, "the request waits", func() bool { return e.parked.Load() == 1 })
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := s.Shutdown(ctx); !errors.Is(err, context.Canceled) {
+		t.Fatal(err)
+	}
+	_ = nc.SetReadDeadline(time.Now().Add(bound))
+	if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Error(err)
 	}
 }

@@ -28,16 +28,16 @@ type conn struct {
 	begin    Begin
 	hold     func(context.Context)
 	draining atomic.Bool
+	served   atomic.Bool // the client has logged in, or a request other than ApiVersions succeeded
 	held     atomic.Bool // the client waits for its quota
 	yields   atomic.Bool // Server.makeRoom may close the connection
 	shown    atomic.Pointer[x509.Certificate]
 
 	// Used by the reader only.
-	acct      account   // of the frame that is being read
-	received  bool      // the client has sent something
-	requested bool      // the client has made a request other than ApiVersions
-	deadline  time.Time // the read deadline that is set, zero if there is none; see readPrefix
-	writer    sync.WaitGroup
+	acct     account   // of the frame that is being read
+	received bool      // the client has sent something
+	deadline time.Time // the read deadline that is set, zero if there is none; see readPrefix
+	writer   sync.WaitGroup
 
 	// Used by the goroutine that finishes requests: the reader while no request waits, otherwise
 	// the writer.
@@ -90,10 +90,7 @@ func (c *conn) serve() {
 	}
 	c.writer.Wait()
 	c.cancel()
-	if c.draining.Load() && !c.requested {
-		abort(c.socket)
-	}
-	c.nc.Close()
+	c.close(err)
 	c.in.release()
 	closed()
 }
@@ -122,9 +119,24 @@ func (c *conn) connect() (closed func(), err error) {
 	return closed, err
 }
 
-// abort closes a connection with a reset. It is used when the server stops, for clients that have
-// made no request other than ApiVersions. Such a client takes an orderly end for a broker that
-// requires SASL or TLS, and gives up. After a reset it tries another broker.
+// close closes the connection; why may be nil. A client that was not served gets a reset if the
+// reason is temporary: the server stops, or can't take a valid request now.
+func (c *conn) close(why error) {
+	if !c.served.Load() && (c.draining.Load() || isOverloaded(why)) {
+		abort(c.socket)
+	}
+	c.nc.Close()
+}
+
+// isOverloaded says whether an error of the handler is about a valid request (see Begin).
+func isOverloaded(err error) bool {
+	var busy interface{ Overloaded() bool }
+	return errors.As(err, &busy) && busy.Overloaded()
+}
+
+// abort closes a connection with a reset. A client that has no answer other than to ApiVersions
+// takes an orderly end for a broker that requires SASL or TLS, and gives up. After a reset it tries
+// again.
 func abort(nc net.Conn) {
 	if l, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
 		_ = l.SetLinger(0) // makes Close send a reset
@@ -213,12 +225,11 @@ func (c *conn) readRequest(size int) error {
 	finish, quick, err := c.begin(c.ctx, h.key, h.version, rest)
 	if err != nil {
 		c.acct.release()
-		var busy interface{ Overloaded() bool }
 		var out interface{ LoggedOut() bool }
 		switch {
 		case c.ctx.Err() != nil:
 			return err
-		case errors.As(err, &busy) && busy.Overloaded():
+		case isOverloaded(err):
 			return &cutError{cutMemory, err}
 		case errors.As(err, &out) && out.LoggedOut():
 			return &cutError{cutLogin, err}
@@ -226,8 +237,7 @@ func (c *conn) readRequest(size int) error {
 		c.s.metrics.badRequests.Inc()
 		return &cutError{cutBad, err}
 	}
-	c.requested = c.requested || h.key != apiVersions
-	c.finishInOrder(pending{finish: finish, corr: h.correlationID, size: c.acct.handOver(), of: c.acct.b}, quick)
+	c.finishInOrder(pending{finish: finish, key: h.key, corr: h.correlationID, size: c.acct.handOver(), of: c.acct.b}, quick)
 	return nil
 }
 
@@ -311,6 +321,9 @@ func (c *conn) write() {
 // finish runs the second stage of a request, and sends its answer.
 func (c *conn) finish(p pending) {
 	parts, release, err := p.finish(c.answers)
+	if err == nil && p.key != apiVersions && !c.dead {
+		c.served.Store(true)
+	}
 	if err == nil && parts != nil && !c.dead {
 		err = c.out.answer(p.corr, parts)
 	}
@@ -326,6 +339,6 @@ func (c *conn) finish(p pending) {
 		}
 		c.ended(err)
 		c.cancel()
-		c.nc.Close() // wakes up the reader
+		c.close(err) // wakes up the reader
 	}
 }

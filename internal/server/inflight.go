@@ -9,6 +9,7 @@ import (
 // pending is a request that was begun and is not finished.
 type pending struct {
 	finish Finish
+	key    int16
 	corr   int32
 	size   int64
 	of     *budget // the budget that size was taken from

@@ -52,7 +52,8 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 		}
 		in = now
 	}
-	c.deadline, c.received, c.requested = time.Time{}, true, true
+	c.deadline, c.received = time.Time{}, true
+	c.served.Store(true)
 	return true, nil
 }
 
