@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -128,4 +129,37 @@ func TestACommittedEntryIsWholeAlthoughTheDiskWasFullInItsMiddle(t *testing.T) {
 		}
 		s.close()
 	}
+}
+
+// The write-ahead log carries a group forward and releases its extent, whose last batch a new
+// leader then replaces. Nothing is produced any more. The segment must still end at its age:
+// otherwise compaction would never reach it.
+func TestASegmentInAReleasedExtentEndsAtItsAge(t *testing.T) {
+	s := newSolo(t, 1, 100, wal.Limits{})
+	defer s.close()
+	s.write(1, 1, makeBatch(t, batchSpec{value: "committed"}), makeBatch(t, batchSpec{value: "never committed"}))
+	s.work()
+	s.commit(2)
+	s.flush()
+	for x, i := s.group().Placed(3).File, uint64(2); !x.Released(); i++ { // another group fills the log
+		if i > 100 {
+			t.Fatal("the group is not carried forward")
+		}
+		s.log.Append(wal.Write{Group: otherLog, Entries: []raftpb.Entry{{Index: i, Term: 1, Data: make([]byte, 40_000)}}, Sync: true})
+		s.log.Checkpoint(otherLog, wal.Checkpoint{Index: i, Term: 1}, nil)
+		s.work()
+	}
+	s.write(2, 2, command{kind: commandLogStart}.encode(2))
+	s.work()
+	s.commit(3)
+	s.flush()
+
+	s.p.upkeep.rollOld(s.clk.Now().Add(48*time.Hour), segment.Config{SegmentAge: time.Hour})
+	if end := s.p.current().SealedEnd(); end != s.p.HighWatermark() {
+		t.Fatalf("the sealed segments end at %d, the records at %d", end, s.p.HighWatermark())
+	}
+	s.flush()
+	s.holds("after the segment has ended")
+	s.syncLog()
+	s.check(s.disk.CrashClone(1), "after a power cut")
 }
