@@ -27,8 +27,6 @@ type decision struct {
 	// request. A partition that has changed since, because a client has ordered a move for example,
 	// is left as it is.
 	planned *metadata.Image
-	// members are those of the metadata's Raft group when a request to remove a node has arrived.
-	members multiraft.Configuration
 	n       int // items
 	// next is the first item that is not decided. committed is the first one whose decision is not
 	// applied yet.
@@ -143,6 +141,8 @@ type round struct {
 	places *placer
 	// folded has the new topics of the current request, which are not in b yet, by metadata.Fold.
 	folded map[string]string
+	// members are those of the metadata's Raft group, if a request is to remove a node.
+	members multiraft.Configuration
 }
 
 func newRound(c *Controller, img *metadata.Image) *round {

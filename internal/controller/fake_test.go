@@ -207,6 +207,9 @@ func (n *fakeNode) AddLearner(_ context.Context, replica uint64, _ int32) error 
 	return nil
 }
 
+// Confirm implements Membership.
+func (n *fakeNode) Confirm(done func(error)) { done(nil) }
+
 // Configuration implements Membership. Without Raft no vote is needed.
 func (n *fakeNode) Configuration(done func(multiraft.Configuration, error)) {
 	done(multiraft.Configuration{}, nil)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/google/uuid"
@@ -86,6 +87,7 @@ type pending struct {
 	batch    *controllerpb.Batch // nil while waiting for the read index
 	answered bool                // err is set
 	err      error
+	members  multiraft.Configuration // see readMembers
 }
 
 // Step processes the queue as far as possible without waiting. A request takes these phases:
@@ -112,7 +114,7 @@ func (c *Controller) Step() (more bool) {
 	case last == nil:
 		return c.confirm()
 	case last.err == nil && last.batch == nil:
-		return c.decideAll(last.requests)
+		return c.decideAll(last.requests, last.members)
 	}
 	c.complete(last)
 	return true
@@ -137,8 +139,32 @@ func (c *Controller) confirm() (more bool) {
 	p := &pending{requests: queue}
 	c.pending = p
 	c.mu.Unlock()
-	group.ReadIndex(c.answerTo(p))
+	group.ReadIndex(func(err error) {
+		if err == nil && group.Membership != nil && slices.ContainsFunc(queue, (*request).removesNode) {
+			c.readMembers(group, p)
+			return
+		}
+		c.answerTo(p)(err)
+	})
 	return false
+}
+
+func (r *request) removesNode() bool { return r.decision.ask.GetRemoveNode() != nil }
+
+// readMembers answers p with the members of the metadata's Raft group, once its log is applied to
+// the end. The log may hold a change that gives a node the vote which the image has taken back
+// since. If that node were removed, the Raft group would need it for ever.
+func (c *Controller) readMembers(group Membership, p *pending) {
+	group.Confirm(func(err error) {
+		if err != nil {
+			c.answerTo(p)(c.notLeader(c.status())) // the outcome is known: nothing was decided
+			return
+		}
+		group.Configuration(func(members multiraft.Configuration, err error) {
+			p.members = members
+			c.answerTo(p)(err)
+		})
+	})
 }
 
 // complete answers the requests of a batch or read that the log has answered. It puts back into the
@@ -179,8 +205,9 @@ func (c *Controller) requeue(requests []*request) {
 
 // decideAll decides requests, and proposes their commands to the log as one batch. It returns
 // whether Step can go on at once.
-func (c *Controller) decideAll(requests []*request) (more bool) {
+func (c *Controller) decideAll(requests []*request, members multiraft.Configuration) (more bool) {
 	r := newRound(c, c.machine.Image())
+	r.members = members
 	decided, rest := c.fill(r, requests)
 	c.requeue(rest)
 	p := &pending{requests: decided, batch: r.batch}
@@ -217,11 +244,12 @@ func (c *Controller) answerTo(p *pending) func(error) {
 
 // fill decides requests until the round's batch is full, and returns those that it decided and
 // those that are left. Requests that their callers have abandoned are dropped. A second attempt of
-// a request ends the round, because it may need the answer to the first one.
+// a request ends the round, because it may need the answer to the first one. So does the removal
+// of a node after other commands, because the Raft group still follows the image before them.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
 	status, taken := c.status(), map[uuid.UUID]bool{}
 	for i, req := range queue {
-		if r.full() || taken[req.decision.id] {
+		if r.full() || taken[req.decision.id] || req.removesNode() && len(r.batch.Commands) > 0 {
 			return decided, queue[i:len(queue):len(queue)]
 		}
 		c.mu.Lock()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/sim/clients"
@@ -148,6 +149,52 @@ func TestTheOnlyVoterIsNotRemovedWhileItGetsItsVote(t *testing.T) {
 	s.await("the vote is given away", func() bool { return first.Image().Nodes[2].Voter })
 	s.must(s.Run(20 * ms))
 	first.Process.StallLog(time.Second)
+	s.Kill(2)
+	s.must(s.Run(500 * ms))
+	s.w.NewClient(func(c *clients.Client) {
+		k := c.Dial(1)
+		defer k.Close()
+		req := kmsg.NewPtrUnregisterBrokerRequest()
+		req.BrokerID = 2
+		_, _ = k.Ask(req, nil) // a refusal or a timeout
+	})
+	s.must(s.Run(5 * time.Second))
+	if first.Image().Nodes[2] == nil {
+		s.w.SetStanding(s.w.Nodes[1], engine.Removed)
+	} else {
+		s.must(s.Start(2))
+	}
+	s.must(s.Topic("t", 1, 1, "", 1))
+}
+
+// The image gives the only vote to node 2 and takes it back. Before node 1 has applied that, it
+// proposes the joint configuration, which waits for its disk while node 2 is to be removed.
+func TestANodeIsNotRemovedWhileItGetsAVoteThatWasTakenBack(t *testing.T) {
+	s := newTrial(t, 1)
+	s.serves(1)
+	first := s.w.Nodes[0]
+	_, err := s.Join()
+	s.must(err)
+	s.drain(1)
+	s.w.Network.Link(1, 2).Delay = 10 * time.Second // so that node 2 does not catch up
+	s.await("the vote is given away", func() bool { return first.Image().Nodes[2].Voter })
+	s.Kill(2)
+	s.w.Network.Link(1, 2).Delay = 0
+	s.asClient(func(c *clients.Client) {
+		k := c.Dial(1)
+		defer k.Close()
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: config.Drain, Op: kmsg.IncrementalAlterConfigOpDelete}}}}
+		_, err = k.Ask(req, nil)
+	})
+	s.must(err)
+	s.drain(2)
+	first.Process.StallAppliers(5 * time.Second)
+	s.must(s.Run(2500 * ms)) // the command that takes the vote back is committed
+	first.Process.StallLog(3500 * ms)
+	s.must(s.Start(2))
+	s.must(s.Run(time.Second))
 	s.Kill(2)
 	s.must(s.Run(500 * ms))
 	s.w.NewClient(func(c *clients.Client) {

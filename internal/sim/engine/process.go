@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -140,9 +141,14 @@ const (
 )
 
 // StallLog stops the writer of the write-ahead log for a while.
-func (p *Process) StallLog(d time.Duration) {
+func (p *Process) StallLog(d time.Duration) { p.stall("log", d) }
+
+// StallAppliers stops applying committed entries for a while.
+func (p *Process) StallAppliers(d time.Duration) { p.stall("applier", d) }
+
+func (p *Process) stall(actors string, d time.Duration) {
 	for _, a := range p.actors {
-		if a.name == "log" {
+		if strings.HasPrefix(a.name, actors) {
 			a.restUntil = p.Node.w.Clock.Now().Add(d)
 		}
 	}
