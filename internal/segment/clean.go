@@ -11,6 +11,7 @@ import (
 // errors of its steps are *DamageError, *IOError, ErrClosed, and ErrReplaced if segments were
 // deleted or replaced meanwhile: then begin another pass.
 func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
+	replaced := l.Replaced() // first, because a repair moves the beginning of the dirty part back
 	able, err := l.Cleanable(o.Limit, o.Now, o.MinLag)
 	if err != nil {
 		return nil, err
@@ -21,7 +22,7 @@ func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
 	if l.closed {
 		return nil, ErrClosed
 	}
-	c := &cleaning{log: l, replaced: l.replaced, removing: o.Removing}
+	c := &cleaning{log: l, replaced: replaced, removing: o.Removing}
 	for _, s := range l.segs {
 		if s.base < able.To && s.end <= able.To {
 			c.sources = append(c.sources, s)

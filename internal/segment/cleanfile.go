@@ -215,7 +215,7 @@ func (o *output) swap(holes int64) error {
 		return l.fail(err)
 	}
 	if err := fsys.Rename(o.tmp(l, logExt), swap); err != nil {
-		return ioErr("rename", swap, err)
+		return l.fail(ioErr("rename", swap, err)) // after EIO the file may have its new name
 	}
 	_ = o.f.Close() // it is synced, and has another name by now
 	o.f = nil
