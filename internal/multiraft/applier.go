@@ -57,7 +57,7 @@ func (a *applier) do(t *applyTask) {
 	case r.fenced.Load():
 		// The entries stay in the log.
 	case t.install != nil:
-		if err := r.safely(func() error { return r.sm.Install(*t.install) }); err != nil {
+		if err := safely(func() error { return r.sm.Install(*t.install) }); err != nil {
 			r.fence(fmt.Errorf("installing the snapshot at index %d: %w", t.install.Metadata.Index, err))
 			return
 		}
@@ -83,7 +83,7 @@ func (a *applier) apply(t *applyTask) {
 			noop = e.Term
 		}
 	}
-	if err := r.safely(func() error { return r.sm.Apply(t.entries) }); err != nil {
+	if err := safely(func() error { return r.sm.Apply(t.entries) }); err != nil {
 		last := t.entries[len(t.entries)-1]
 		r.fence(fmt.Errorf("applying entries %d to %d: %w", t.entries[0].Index, last.Index, err))
 		return

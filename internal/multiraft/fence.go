@@ -51,7 +51,7 @@ func damaged(raftGroup uint64, d wal.Damage) *DamagedError {
 // guard runs f on the shard and fences the replica if f panics. The raft library panics if an
 // invariant is broken or its log can't be read.
 func (r *Replica) guard(f func()) {
-	err := r.safely(func() error { f(); return nil })
+	err := safely(func() error { f(); return nil })
 	if err == nil {
 		return
 	}
@@ -62,13 +62,19 @@ func (r *Replica) guard(f func()) {
 }
 
 // safely returns f's error, or a panic of f as an error.
-func (r *Replica) safely(f func() error) (err error) {
+func safely(f func() error) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 		}
 	}()
 	return f()
+}
+
+// Fence fences the replica because its state machine has found, outside Apply, that it can't go on.
+// It does not block, and takes effect on the shard.
+func (r *Replica) Fence(err error) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.fence(err) }})
 }
 
 // fence fences the replica, logs why, and answers all waiters.

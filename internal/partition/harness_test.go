@@ -268,6 +268,8 @@ func (r replicaOf) Status() multiraft.Status {
 
 func (r replicaOf) SetUnfit(unfit bool) { r.nd.unfit = unfit }
 
+func (r replicaOf) Fence(error) {}
+
 func (r replicaOf) Placed(uint64) extent.Place { return extent.Place{} }
 
 func (r replicaOf) Peers() (out []multiraft.Peer) {

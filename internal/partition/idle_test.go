@@ -32,6 +32,7 @@ func (idleReplica) Enqueue(p multiraft.Proposal)                         { p.Don
 func (idleReplica) ReadIndex(done func(error))                           { done(multiraft.ErrStopped) }
 func (idleReplica) Status() multiraft.Status                             { return multiraft.Status{IsLeader: true, Ready: true} }
 func (idleReplica) SetUnfit(bool)                                        {}
+func (idleReplica) Fence(error)                                          {}
 func (idleReplica) Placed(uint64) extent.Place                           { return extent.Place{} }
 func (idleReplica) Peers() []multiraft.Peer                              { return nil }
 func (idleReplica) ID() uint64                                           { return 0 }

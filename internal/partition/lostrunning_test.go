@@ -1,12 +1,15 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/wal"
 )
 
 // lose removes a file from the directory of a running replica. "" is the directory itself.
@@ -82,8 +85,40 @@ func TestALostDirectoryFencesOnlyItsReplica(t *testing.T) {
 			notice(c, f)
 			c.advance(70 * time.Second)
 			if fenced := f.p.fault.Load() != nil; f.fatal != nil || !fenced {
-				t.Errorf("fenced: %v; the node stops with: %v", fenced, f.fatal)
+				t.Fatalf("fenced: %v; the node stops with: %v", fenced, f.fatal)
+			}
+			var unusable *store.UnusableError
+			if err := *f.p.fault.Load(); !errors.As(err, &unusable) {
+				t.Errorf("the node does not replace a replica for this error: %v", err)
 			}
 		})
+	}
+}
+
+// A leader with lost files refuses writes, so it never applies another entry. Raft must learn of
+// the loss without one.
+func TestALeaderWithALostDirectoryGivesWay(t *testing.T) {
+	c := newRealCluster(t, 3, 1, func(_ *wal.Options, _ *Limits, cfg *TopicConfig) {
+		cfg.Segment.SegmentBytes = 4 << 10
+	})
+	for range 5 {
+		c.mustProduce(0, batchSpec{records: 2, value: fmt.Sprintf("%01000d", 1)})
+	}
+	end := c.converge(0)
+	n, p := c.leader(0)
+	eventually(t, "a flush", func() bool { return !p.upkeep.dirty.Load() })
+	n.dead.Store(true)
+	if err := n.fs.RemoveAll(p.current().Dir()); err != nil {
+		t.Fatal(err)
+	}
+	_ = p.current().AllowHoles(1, 0) // as a compaction does before it replaces files
+	r, _ := n.svc.Lookup("r", 0)
+	eventually(t, "Raft fences the replica", r.Fenced)
+	eventually(t, "another leader", func() bool {
+		next, _ := c.tryLeader(0)
+		return next != nil && next != n
+	})
+	if at := c.mustProduce(0, batchSpec{records: 1}); at != end {
+		t.Errorf("the next record has offset %d, want %d", at, end)
 	}
 }

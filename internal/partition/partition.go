@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 )
@@ -32,6 +33,8 @@ type Replica interface {
 	// SetUnfit keeps the replica out of the leadership, or lets it back; see
 	// multiraft.Replica.SetUnfit.
 	SetUnfit(unfit bool)
+	// Fence takes the replica out of its Raft group; see multiraft.Replica.Fence.
+	Fence(err error)
 	// Peers returns the Raft group's other replicas.
 	Peers() []multiraft.Peer
 	// ID returns this replica's id.
@@ -309,9 +312,13 @@ func (p *Partition) Close() error {
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError
 	if errors.As(err, &damaged) {
-		err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, multiraft.ErrFenced, err)
+		unusable := &store.UnusableError{Dir: damaged.File, Offset: p.hw.Load(), Reason: damaged.Reason}
+		err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, unusable, err)
 		p.fault.CompareAndSwap(nil, &err)
 		p.logger.Error("this replica can't go on: its files are damaged", "error", err)
+		if r := p.raft(); r != nil {
+			r.Fence(err) // a leader refuses writes from now on, so no Apply would tell Raft
+		}
 		return err
 	}
 	err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, ErrStorage, err)
