@@ -69,6 +69,10 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 			if !at.hasPoint() && pos > 0 && next >= flushed && endsExtent(file, pos) {
 				return nil
 			}
+			if behind, ok := continuesBehind(f, pos, next); ok {
+				pos, next = behind, -1
+				continue
+			}
 			f.size = max(pos, searched)
 			_, at, _, ok, err := f.resync(pos, max(next, base), nil)
 			if err != nil || !ok {
@@ -103,17 +107,38 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	return nil
 }
 
+// continuesBehind returns the position behind the damaged batch at pos, if its header has the
+// offset next and a sound batch there continues its offsets. That needs no search, so it is safe
+// in the unflushed part of a file too.
+func continuesBehind(f *batchFile, pos, next int64) (behind int64, ok bool) {
+	h, ok := f.header(pos)
+	if !ok || h.BaseOffset != next {
+		return 0, false
+	}
+	behind = pos + int64(h.Size())
+	follower, _, _, err := f.batch(behind, -1, nil)
+	return behind, err == nil && follower.BaseOffset == h.LastOffset()+1
+}
+
+// header returns the header at pos, if there is a plausible one.
+func (f *batchFile) header(pos int64) (h record.Header, ok bool) {
+	var b [record.BatchOverhead]byte
+	if f.size-pos < record.BatchOverhead || f.read(b[:], pos) != nil {
+		return h, false
+	}
+	h, err := record.CheckHeader(b[:])
+	return h, err == nil
+}
+
 // offsetRaised reports whether the batch at pos overlaps the one behind it or lies above it,
 // although it would fit between the offset least and that batch. The CRC does not cover the offset.
 // A scan that believed it would skip all sound batches below it.
 func offsetRaised(f *batchFile, h record.Header, pos, least int64) bool {
-	var b [record.BatchOverhead]byte
-	behind := pos + int64(h.Size())
-	if h.BaseOffset <= least || f.size-behind < record.BatchOverhead || f.read(b[:], behind) != nil {
+	if h.BaseOffset <= least {
 		return false
 	}
-	follower, err := record.CheckHeader(b[:])
-	return err == nil && follower.BaseOffset <= h.LastOffset() && follower.BaseOffset > least+int64(h.LastOffsetDelta)
+	follower, ok := f.header(pos + int64(h.Size()))
+	return ok && follower.BaseOffset <= h.LastOffset() && follower.BaseOffset > least+int64(h.LastOffsetDelta)
 }
 
 // endsExtent reports whether the file has the zeros at pos that separate an unfinished extent from
