@@ -198,3 +198,44 @@ func TestAStartKeepsTheRecordsOfADamagedLog(t *testing.T) {
 		}
 	}
 }
+
+// A busy partition's segment is a file of the write-ahead log too, so one changed bit damages both.
+// Neither the start nor the dump may take it for the torn end of the segment.
+func TestAStartKeepsTheRecordsBehindDamageInAnExtent(t *testing.T) {
+	dir, crashed := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "flushed\n", "produce", "t")
+	closeLeft(t, n)
+	n = openLeft(t, dir)
+	eventually(t, func() error {
+		must(t, strings.Repeat(strings.Repeat("x", 600_000)+"\n", 8), "produce", "t")
+		if extents, _ := filepath.Glob(filepath.Join(dir, "wal", "*.lane")); len(extents) == 0 {
+			return errors.New("no extent")
+		}
+		return nil
+	})
+	for _, v := range []string{"first", "second", "third", "fourth"} {
+		must(t, v+"\n", "produce", "t")
+	}
+	eventually(t, func() error { // a file may be renamed during the copy
+		return errors.Join(os.RemoveAll(crashed), os.CopyFS(crashed, os.DirFS(dir)))
+	})
+	closeLeft(t, n)
+	for name, content := range contentOf(t, crashed) { // the copy has a file for each name
+		if at := strings.Index(content, "second"); at >= 0 {
+			flip(t, name, int64(at))
+		}
+	}
+	for starts := range 3 {
+		if starts > 0 {
+			closeLeft(t, openLeft(t, crashed))
+		}
+		out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t"))
+		for _, want := range []string{`"flushed"`, `"first"`, "DAMAGED", `"third"`, `"fourth"`} {
+			if !strings.Contains(out, want) {
+				t.Errorf("after %d starts the dump lacks %s", starts, want)
+			}
+		}
+	}
+}

@@ -237,8 +237,13 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 		cp = wal.Checkpoint{Index: 1, Term: 1}
 		cp.ConfState.Voters = founders
 	}
-	if err := p.open(cp, known); err != nil {
-		return err
+	// A replica whose log is damaged is fenced from the start, and needs no files. Opening them
+	// would cut off records that the log can't apply again. They may be the last copy, which an
+	// operator can save with `log dump`.
+	if !m.cfg.Host.Damaged(p.logID) {
+		if err := p.open(cp, known); err != nil {
+			return err
+		}
 	}
 	if !known {
 		if err := m.cfg.Host.Create(p.logID, cp); err != nil {

@@ -116,13 +116,7 @@ func (p *Partition) openGeneration(st *state, isNew, logKnown bool) (*store.Gene
 
 // cutTail removes the batches after the last checkpoint, which ends at the offset end. Some of them
 // may never have been committed. The write-ahead log has the committed ones, and so has the leader.
-//
-// If the replica's log is damaged, the batches stay: they may be the last copy, which an operator
-// can save with `log dump`. Such a replica is fenced, and never applies or serves them.
 func (p *Partition) cutTail(g *store.Generation, end int64) error {
-	if p.m.cfg.Host.Damaged(p.logID) {
-		return nil
-	}
 	if g.StartOffset() <= end {
 		return g.CutTail(end)
 	}
