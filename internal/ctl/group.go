@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -55,7 +56,11 @@ func groupDescribe(o *options) *cobra.Command {
 }
 
 func (s *session) showGroup(d ops.GroupDetail) {
-	fmt.Fprintf(s.out, "group %s: %s, protocol %s, coordinator %d, %d members, lag %d\n", d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), d.TotalLag)
+	lag := fmt.Sprint(d.TotalLag)
+	if slices.ContainsFunc(d.Partitions, func(p ops.PartitionLag) bool { return p.Lag < 0 }) {
+		lag = "unknown, at least " + lag
+	}
+	fmt.Fprintf(s.out, "group %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
 	var lines [][]string
 	for _, m := range d.Members {
 		lines = append(lines, []string{m.Member, ops.OrDash(m.Instance), ops.OrDash(m.Client), ops.OrDash(m.Host), fmt.Sprint(m.Assigned)})
