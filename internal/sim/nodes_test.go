@@ -128,8 +128,7 @@ func TestARequestWithoutAMajorityIsNotCarriedOutLater(t *testing.T) {
 		return fmt.Sprint(kerr.ErrorForCode(resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode))
 	})
 	s.must(err)
-	s.must(s.Start(2))
-	s.must(s.Start(3))
+	s.must(s.Start(2)) // with node 3 it could elect a leader without node 1's last entries
 	s.must(s.Topic("next", 1, 1, "", 1))
 	if s.w.Nodes[0].Image().Topics.At("late") != nil {
 		t.Errorf("a topic exists whose creation was answered %q", answer)
