@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -56,5 +57,32 @@ func TestAStoppingServerResetsAFirstRequestThatItCuts(t *testing.T) {
 	_ = nc.SetReadDeadline(time.Now().Add(bound))
 	if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Error(err)
+	}
+}
+
+// The same holds for a first answer that finds no memory, because other clients read slowly.
+func TestAFirstAnswerWithoutMemoryEndsInAReset(t *testing.T) {
+	s := start(t, newEcho(), func(c *Config) { c.MaxResponseBytes, c.writeStep = 1<<20, bound })
+	slow, served := dial(t, s), dial(t, s)
+	defer slow.Close()
+	send(t, served, request(0, 1, nil))
+	answer(t, served)
+	until(t, "the answer is sent", func() bool { return s.responses.Load() == 0 })
+	send(t, slow, request(2, 1, binary.BigEndian.AppendUint32(nil, 64<<20)))
+	until(t, "the slow client holds the memory", func() bool { return s.responses.Load() > 1<<20 })
+	for name, c := range map[string]struct {
+		nc   net.Conn
+		key  int16
+		want error
+	}{
+		"ApiVersions":     {dial(t, s), apiVersions, syscall.ECONNRESET},
+		"first request":   {dial(t, s), 0, syscall.ECONNRESET},
+		"answered before": {served, 0, io.EOF},
+	} {
+		send(t, c.nc, request(c.key, 2, nil))
+		_ = c.nc.SetReadDeadline(time.Now().Add(bound))
+		if _, err := c.nc.Read(make([]byte, 1)); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }

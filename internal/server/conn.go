@@ -120,9 +120,10 @@ func (c *conn) connect() (closed func(), err error) {
 }
 
 // close closes the connection; why may be nil. A client that was not served gets a reset if the
-// reason is temporary: the server stops, or can't take a valid request now.
+// reason is temporary: the server stops, or can't take or answer a valid request now.
 func (c *conn) close(why error) {
-	if !c.served.Load() && (c.draining.Load() || isOverloaded(why)) {
+	cut, ok := errors.AsType[*cutError](why)
+	if !c.served.Load() && (c.draining.Load() || isOverloaded(why) || ok && cut.reason == cutMemory) {
 		abort(c.socket)
 	}
 	c.nc.Close()
@@ -321,11 +322,11 @@ func (c *conn) write() {
 // finish runs the second stage of a request, and sends its answer.
 func (c *conn) finish(p pending) {
 	parts, release, err := p.finish(c.answers)
-	if err == nil && p.key != apiVersions && !c.dead {
-		c.served.Store(true)
-	}
 	if err == nil && parts != nil && !c.dead {
 		err = c.out.answer(p.corr, parts)
+	}
+	if err == nil && p.key != apiVersions && !c.dead {
+		c.served.Store(true)
 	}
 	if release != nil {
 		release()
