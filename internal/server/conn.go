@@ -28,7 +28,7 @@ type conn struct {
 	begin    Begin
 	hold     func(context.Context)
 	draining atomic.Bool
-	served   atomic.Bool // the client has logged in, or a request other than ApiVersions succeeded
+	served   atomic.Bool // see noteServed
 	held     atomic.Bool // the client waits for its quota
 	yields   atomic.Bool // Server.makeRoom may close the connection
 	shown    atomic.Pointer[x509.Certificate]
@@ -117,32 +117,6 @@ func (c *conn) connect() (closed func(), err error) {
 		}
 	}
 	return closed, err
-}
-
-// close closes the connection; why may be nil. A client that was not served gets a reset if the
-// reason is temporary: the server stops, or can't take or answer a valid request now.
-func (c *conn) close(why error) {
-	cut, ok := errors.AsType[*cutError](why)
-	if !c.served.Load() && (c.draining.Load() || isOverloaded(why) || ok && cut.reason == cutMemory) {
-		abort(c.socket)
-	}
-	c.nc.Close()
-}
-
-// isOverloaded says whether an error of the handler is about a valid request (see Begin).
-func isOverloaded(err error) bool {
-	var busy interface{ Overloaded() bool }
-	return errors.As(err, &busy) && busy.Overloaded()
-}
-
-// abort closes a connection with a reset. A client that has no answer other than to ApiVersions
-// takes an orderly end for a broker that requires SASL or TLS, and gives up. After a reset it tries
-// again.
-func abort(nc net.Conn) {
-	if l, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
-		_ = l.SetLinger(0) // makes Close send a reset
-	}
-	nc.Close()
 }
 
 // inThePast is a deadline that ends every read at once.
@@ -326,7 +300,7 @@ func (c *conn) finish(p pending) {
 		err = c.out.answer(p.corr, parts)
 	}
 	if err == nil && p.key != apiVersions && !c.dead {
-		c.served.Store(true)
+		c.noteServed()
 	}
 	if release != nil {
 		release()

@@ -90,12 +90,11 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 		s.mu.Unlock()
 		s.metrics.refused.WithLabelValues(reason).Inc()
 		s.log.Warn("connection refused", "remote", addr, "reason", reason)
-		if reason == refusedStopping {
-			abort(nc)
-		}
+		resetOnClose(nc, reason == refusedStopping) // a limit ends it in the orderly way, as in Kafka
 		nc.Close()
 		return
 	}
+	resetOnClose(nc, true)
 	if err := breakStalled(nc, extent.SentFor/2); err != nil {
 		s.log.Warn("a connection has no timeout for data that its client does not read", "remote", addr, "error", err)
 	}

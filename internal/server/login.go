@@ -53,7 +53,7 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 		in = now
 	}
 	c.deadline, c.received = time.Time{}, true
-	c.served.Store(true)
+	c.noteServed()
 	return true, nil
 }
 

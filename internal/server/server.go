@@ -318,9 +318,6 @@ func (s *Server) cut() {
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		s.metrics.cut.WithLabelValues(cutStopping).Inc()
-		if !c.served.Load() {
-			abort(c.socket)
-		}
 		c.socket.Close()
 	}
 }

@@ -86,3 +86,26 @@ func TestAFirstAnswerWithoutMemoryEndsInAReset(t *testing.T) {
 		}
 	}
 }
+
+// The same holds for every other way in which a socket is closed, such as the end of the process.
+// Only a client's own mistake ends in the orderly way.
+func TestOnlyAMistakeEndsANewConnectionWithoutAReset(t *testing.T) {
+	s := start(t, newEcho(), nil)
+	ends := func(name string, nc net.Conn, want error) {
+		t.Helper()
+		_ = nc.SetReadDeadline(time.Now().Add(bound))
+		if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	closed, mistaken := dial(t, s), dial(t, s)
+	until(t, "both are accepted", func() bool { return s.Connections() == 2 })
+	send(t, mistaken, []byte{0xff, 0xff, 0xff, 0xff})
+	ends("a bad size", mistaken, io.EOF)
+	s.mu.Lock()
+	for c := range s.conns {
+		c.socket.Close()
+	}
+	s.mu.Unlock()
+	ends("closed socket", closed, syscall.ECONNRESET)
+}

@@ -1,0 +1,57 @@
+package server
+
+import (
+	"errors"
+	"io"
+	"net"
+)
+
+// A client that has no answer other than to ApiVersions takes an orderly end of its connection for
+// a broker that requires SASL or TLS, and gives up its records. After a reset it tries again. So a
+// new socket is set to end with a reset, whatever closes it, even the end of the process. It ends
+// in the orderly way once the client has been served, or if the client is the cause.
+
+// resetOnClose sets whether closing nc sends a reset.
+func resetOnClose(nc net.Conn, reset bool) {
+	seconds := -1
+	if reset {
+		seconds = 0
+	}
+	if l, ok := nc.(interface{ SetLinger(seconds int) error }); ok {
+		_ = l.SetLinger(seconds) // fails only if nc is closed
+	}
+}
+
+// noteServed is called when the client has logged in, or has an answer other than to ApiVersions.
+func (c *conn) noteServed() {
+	if !c.served.Swap(true) {
+		resetOnClose(c.socket, false)
+	}
+}
+
+// close closes the connection; why may be nil.
+func (c *conn) close(why error) {
+	switch {
+	case c.served.Load():
+	case !c.draining.Load() && causedByClient(why):
+		resetOnClose(c.socket, false)
+	default:
+		c.socket.Close() // first, because TLS would announce an orderly end
+	}
+	c.nc.Close()
+}
+
+// causedByClient says whether the client has ended the connection, or has made a mistake that
+// another attempt would repeat.
+func causedByClient(why error) bool {
+	if cut, ok := errors.AsType[*cutError](why); ok {
+		return cut.reason != cutMemory && !isOverloaded(why)
+	}
+	return errors.Is(why, io.EOF)
+}
+
+// isOverloaded says whether an error of the handler is about a valid request (see Begin).
+func isOverloaded(err error) bool {
+	var busy interface{ Overloaded() bool }
+	return errors.As(err, &busy) && busy.Overloaded()
+}
