@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -101,6 +102,7 @@ func (s *solo) open() {
 	}
 	s.p, _ = s.m.Lookup("t", 0)
 	s.applied = s.group().Checkpoint().Index
+	s.committed = max(s.committed, s.applied) // a snapshot may be durable, although it was not installed
 }
 
 func (s *solo) tryOpen(stopped func(error)) (err error) {
@@ -316,9 +318,19 @@ func (s *solo) verified(where string) {
 		if g.Group != soloLog || err != nil || at.New {
 			continue
 		}
-		dir := fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, at.Generation)
+		files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprintf("/topics/t/0.%d", soloLog)})
+		numbers, err := files.Numbers()
+		number, foreign, ok := at.Directory(numbers)
+		if err != nil || !ok {
+			s.t.Fatalf("%s: none of the generations %v is that of %+v: %v", where, numbers, at, err)
+		}
+		dir := files.Path(number)
 		if _, err := s.disk.Stat(dir); errors.Is(err, fs.ErrNotExist) && at.Start == at.End {
 			continue // there was no record yet
+		}
+		// As in `log verify`: the leader may have deleted records while it sent a full copy.
+		if plan, err := segment.ReadPlan(s.disk, dir, at.Start); foreign && err == nil && len(plan.Segments) > 0 {
+			at.Start = max(at.Start, min(plan.Segments[0].Base, at.End))
 		}
 		if rep, err := segment.VerifyDir(s.disk, dir, at.Start, at.End); err != nil || !rep.Sound() {
 			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, rep)

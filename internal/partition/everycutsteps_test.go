@@ -53,6 +53,16 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 		}
 		s.write(keep, term, all...)
 	}
+	install := func(whole bool) {
+		s.work()
+		all := [][]byte{batch()}
+		for rng.IntN(4) > 0 {
+			all = append(all, batch())
+		}
+		if s.install(rng, whole, all...); rng.IntN(2) == 0 {
+			s.work()
+		}
+	}
 	return []soloStep{
 		{"write", func() { write(end(), s.now().term, 1+rng.IntN(4)) }},
 		{"write", func() { write(end(), s.now().term, 1+rng.IntN(4)); s.work() }},
@@ -115,6 +125,12 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 			s.work()
 			s.commit(end())
 		}},
+		{"another group fills the log, and this one is carried forward", func() {
+			write(end(), s.now().term, 1+rng.IntN(4))
+			s.crowdOut()
+		}},
+		{"a follower catches up by a delta", func() { install(false) }},
+		{"a follower catches up by a full copy", func() { install(true) }},
 		{"the process is killed", func() {
 			s.work()
 			s.close()
