@@ -51,6 +51,25 @@ func TestCompactionGoesOnWithoutALostSmallFile(t *testing.T) {
 	}
 }
 
+// All records are sound. A fenced replica would serve none of them, and would be deleted.
+func TestALostRecoveryPointDoesNotFenceAReplica(t *testing.T) {
+	c := overwritten(t, 2)
+	f := c.nodes[1]
+	f.stop() // so that the file is not open
+	f.open()
+	c.flow()
+	f.lose("recovery-point")
+	c.write("key", []byte("value"))
+	c.flow()
+	c.advance(10 * time.Second)
+	if err := f.p.fault.Load(); err != nil {
+		t.Fatal(*err)
+	}
+	f.crash(1, false)
+	c.flow()
+	c.agree()
+}
+
 // The directory of one replica is lost while the node runs. The node must go on, and the replica
 // must be fenced, so that another one takes its place.
 func TestALostDirectoryFencesOnlyItsReplica(t *testing.T) {

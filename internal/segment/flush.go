@@ -308,7 +308,7 @@ func (l *Log) writeOut(w *flushWork) error {
 	// With a lower uncheckedBelow a restart would believe the headers of the new batches.
 	w.syncPoint = w.syncPoint || w.point.uncheckedBelow > l.pointUnchecked
 	data := w.point.encode()
-	if err := l.point.write(false, data, 0); err != nil {
+	if err := l.writePoint(data); err != nil {
 		return err
 	}
 	l.pointData = data
@@ -378,16 +378,21 @@ func (l *Log) syncPointBeyond(end int64) error {
 // syncPoint makes the recovery point durable, also one that an earlier process has written. A sync
 // alone is not enough if that process stopped after a failed sync (see recovery.writeBack). The
 // bytes come from memory: the kernel may have dropped the page, and the file then has an older
-// point. A lost file is made again. The caller holds flushMu.
+// point. The caller holds flushMu.
 func (f *flushState) syncPoint() error {
-	err := f.point.write(false, f.pointData, 0)
-	if errors.Is(err, errNotExist) && f.pointData != nil {
-		if err = replaceFile(f.point.files.fs, f.point.path(), f.pointData); err == nil {
-			err = syncDir(f.point.files.fs, *f.point.dir)
-		}
-	}
-	if err != nil {
+	if err := f.writePoint(f.pointData); err != nil {
 		return err
 	}
 	return f.point.sync()
+}
+
+// writePoint writes the recovery point. A lost file is made again. The caller holds flushMu.
+func (f *flushState) writePoint(data []byte) error {
+	err := f.point.write(false, data, 0)
+	if errors.Is(err, errNotExist) && data != nil {
+		if err = replaceFile(f.point.files.fs, f.point.path(), data); err == nil {
+			err = syncDir(f.point.files.fs, *f.point.dir)
+		}
+	}
+	return err
 }
