@@ -142,6 +142,20 @@ func (h *Health) firstFrom(offset int64) (d Damage, ok bool) {
 	return Damage{}, false
 }
 
+// divergedTo returns where the diverged records end that begin at an offset, or the offset if there
+// are none. Their segments must be rebuilt together: the right batches may reach across the files'
+// ends.
+func (h *Health) divergedTo(offset int64) int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, d := range h.damage {
+		if d.Diverged && d.From <= offset && offset < d.To {
+			offset = d.To
+		}
+	}
+	return offset
+}
+
 func (h *Health) error(d Damage) error {
 	return &DamageError{Topic: h.cfg.Topic, Partition: h.cfg.Index, Damage: d}
 }

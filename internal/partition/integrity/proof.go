@@ -259,12 +259,24 @@ func (x *Prover) Step() (more bool) {
 // a record is unreadable, or if compaction may have changed the range here.
 func (x *Prover) answer(q *request) {
 	sum, to, err := x.sumOnDisk(q.m.From, q.m.To, maxOffset)
+	var damaged *DamageError
+	switch {
+	case errors.Is(err, errOtherEnd): // the leader's last batch ends there, so the records differ
+		sum, to, err = sum+1, q.m.To, nil
+	case errors.As(err, &damaged) && x.health.Diverged():
+		// The wrong records may go on here, and their repair needs a verdict on all of them. No
+		// other replica gives this sum, so that it adds to no majority.
+		sum, to, err = q.m.Sum+x.cfg.Partition.Raft().ID(), q.m.To, nil
+	}
 	unable := err != nil || to != q.m.To || q.m.From < x.compactedBelow()
 	m := Message{Kind: RangeSum, From: q.m.From, To: q.m.To, Sum: sum, Unable: unable}
 	q.from.Send(transport.KindProof, m.Encode())
 }
 
-var errRange = errors.New("partition: the range can't be read")
+var (
+	errRange    = errors.New("partition: the range can't be read")
+	errOtherEnd = errors.New("partition: no batch ends where the range does")
+)
 
 // sumOnDisk adds up the sums of the batches of [from, to), about most bytes of them. next is the
 // offset up to which it got. Damage is reported, and an error.
@@ -279,7 +291,7 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 			return sum, next, errors.Join(errRange, err)
 		}
 		if len(b) == 0 {
-			return sum, next, errRange
+			return sum, next, errOtherEnd
 		}
 		most -= int64(len(b))
 		err = record.Each(b, func(h record.Header, _ []byte) error {

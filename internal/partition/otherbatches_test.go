@@ -1,0 +1,68 @@
+package partition
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/integrity"
+)
+
+// recut gives a node other records at the offsets [from, to), in batches that begin at other
+// offsets: one of first records, then some of size records.
+func (nd *node) recut(from, to, first, size int64) {
+	t := nd.c.t
+	t.Helper()
+	log := nd.p.current()
+	r, err := log.Rebuild(from, to)
+	for err == nil && !r.Full() {
+		at := r.Next()
+		var b []byte
+		if b, err = log.ReadRetained(at, log.EndOffset(), 1, nil); err != nil {
+			break
+		}
+		if from <= at && at < to {
+			other := makeBatch(t, batchSpec{records: int(min(first, to-at)), value: "never committed"})
+			binary.BigEndian.PutUint64(other, uint64(at))
+			copy(other[12:16], b[12:]) // the leader epoch
+			b, first = other, size
+		}
+		err = r.Append(b)
+	}
+	if err == nil {
+		err = r.Commit()
+		_, flushed := log.Flush()
+		err = errors.Join(err, flushed)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Records that were never committed come in batches of their own sizes. These may reach across the
+// ends of the ranges that the leader compares, and of the files.
+func TestWrongRecordsInOtherBatchesAreReplaced(t *testing.T) {
+	for _, x := range [][4]int64{{8, 28, 1, 4}, {8, 100, 1, 4}, {8, 200, 3, 7}, {8, 100, 92, 1}, {100, 240, 1, 4}} {
+		// A verdict on a part of them may come alone, because messages about the others were lost.
+		for _, part := range [][2]int64{{}, {x[0], x[0] + 8}, {x[0] + 8, x[0] + 16}, {x[1] - 8, x[1]}} {
+			t.Run(fmt.Sprint(x, part), func(t *testing.T) {
+				c := newCluster(t, 3, nil)
+				c.elect(0, false)
+				for range 60 {
+					c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+					c.flow()
+				}
+				c.flushAll()
+				bad := c.nodes[2]
+				bad.recut(x[0], x[1], x[2], x[3])
+				bad.p.health.Report(integrity.Damage{From: part[0], To: part[1], Diverged: true})
+				c.advance(time.Second)
+				c.leader.scrub()
+				c.advance(time.Second)
+				c.repairAll(bad)
+			})
+		}
+	}
+}
