@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -104,11 +105,9 @@ func TestAnAnswerFromATruncatedFileEndsTheConnection(t *testing.T) {
 	}
 	s := start(t, &fromFiles{echo: newEcho(), parts: []payload.Part{{File: f, Size: 20000}}}, nil)
 	nc := dial(t, s)
-	send(t, nc, request(0, 1, nil)) // else the end is a reset
-	answer(t, nc)
-	send(t, nc, request(7, 2, nil))
+	send(t, nc, request(7, 1, nil))
 	got, err := io.ReadAll(nc)
-	if err != nil && !errors.Is(err, net.ErrClosed) || len(got) != 8+10000 || binary.BigEndian.Uint32(got) != 20004 {
+	if !errors.Is(err, syscall.ECONNRESET) || len(got) != 8+10000 || binary.BigEndian.Uint32(got) != 20004 {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
 }
