@@ -352,6 +352,9 @@ var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.Al
 // keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
 // accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A
 // client that names one of them takes access away by omitting the others, so only the mode stays.
+//
+// keepOnly also removes configs that are set while the request is on its way. The edits name the
+// present ones, because a leader of an earlier release ignores keepOnly.
 func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (alteration, error) {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
 		return a, nil
@@ -374,7 +377,7 @@ func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (altera
 			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
 		}
 	}
-	return alteration{kind: a.kind, edits: edits}, nil
+	return alteration{kind: a.kind, edits: edits, keepOnly: accessConfigs}, nil
 }
 
 // withoutAccessConfigs returns the change without its edits of accessConfigs, for a client that is

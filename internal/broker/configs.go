@@ -70,6 +70,8 @@ type alteration struct {
 	name    string
 	edits   []config.Op
 	replace bool
+	// keepOnly is controller.ConfigChange.KeepOnly.
+	keepOnly []string
 }
 
 // alterConfigs makes the changes, and returns an error or nil for each. Then it waits until all
@@ -118,7 +120,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 		if enforced(rc.policy) && !rc.policy.Super[rc.who.principal] {
 			a = a.withoutAccessConfigs()
 		}
-		ask = append(ask, controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace})
+		ask = append(ask, controller.ConfigChange{
+			Resource: controller.Resource{Type: controller.ResourceType(a.kind), Name: a.name}, Ops: a.edits, Replace: a.replace, KeepOnly: a.keepOnly,
+		})
 		at = append(at, i)
 	}
 	if len(ask) == 0 {

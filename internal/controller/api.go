@@ -93,6 +93,9 @@ type ConfigChange struct {
 	Ops      []config.Op
 	// Replace removes everything that Ops do not name, as the older AlterConfigs request does.
 	Replace bool
+	// KeepOnly, if not empty, removes the configs of a broker that neither it nor Ops name. A
+	// leader of an earlier release ignores it.
+	KeepOnly []string
 }
 
 // ConfigResult is the result of a ConfigChange. Results are in the order of the request.
@@ -158,7 +161,7 @@ func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartition
 func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, validateOnly bool) []ConfigResult {
 	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
 	for i, ch := range changes {
-		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace}
+		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly}
 		for _, op := range ch.Ops {
 			p.Ops = append(p.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
 		}

@@ -157,6 +157,13 @@ func (r *round) alteredConfigs(kind ResourceType, have map[string]string, ch *co
 	if ch.Replace {
 		have = nil
 	}
+	if len(ch.KeepOnly) > 0 {
+		have = maps.Clone(have)
+		maps.DeleteFunc(have, func(name, _ string) bool {
+			_, known := config.Brokers.Lookup(name) // a later release may have set others
+			return known && !slices.Contains(ch.KeepOnly, name)
+		})
+	}
 	ops := make([]config.Op, len(ch.Ops))
 	for i, op := range ch.Ops {
 		if op.Kind != int32(config.OpKind(op.Kind)) {

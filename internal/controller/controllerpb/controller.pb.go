@@ -1221,7 +1221,7 @@ type ChangeUsers struct {
 	Remove []*Credential          `protobuf:"bytes,2,rep,name=remove,proto3" json:"remove,omitempty"`
 	// Random bytes for the salts of unknown users. Used if the cluster has none yet.
 	Secret []byte `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
-	// The users are the first administrators, who become super users. There is one such command in the life of a cluster.
+	// The users are the first administrators, and become super users. There is one such command in the life of a cluster.
 	First bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
 	// Logins to the console that were ended before their time. Earlier releases, which have no console, ignore them.
 	EndedLogins []*EndedLogin `protobuf:"bytes,5,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
@@ -3925,8 +3925,11 @@ type AskAlterConfigs_Change struct {
 	Type     int32  `protobuf:"varint,1,opt,name=type,proto3" json:"type,omitempty"`
 	Resource string `protobuf:"bytes,2,opt,name=resource,proto3" json:"resource,omitempty"`
 	// Removes everything that ops do not name, as the older AlterConfigs request does.
-	Replace       bool                  `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
-	Ops           []*AskAlterConfigs_Op `protobuf:"bytes,4,rep,name=ops,proto3" json:"ops,omitempty"`
+	Replace bool                  `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
+	Ops     []*AskAlterConfigs_Op `protobuf:"bytes,4,rep,name=ops,proto3" json:"ops,omitempty"`
+	// If not empty, the configs that are not named here or by ops are removed. A leader of an
+	// earlier release ignores it.
+	KeepOnly      []string `protobuf:"bytes,5,rep,name=keep_only,json=keepOnly,proto3" json:"keep_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3985,6 +3988,13 @@ func (x *AskAlterConfigs_Change) GetReplace() bool {
 func (x *AskAlterConfigs_Change) GetOps() []*AskAlterConfigs_Op {
 	if x != nil {
 		return x.Ops
+	}
+	return nil
+}
+
+func (x *AskAlterConfigs_Change) GetKeepOnly() []string {
+	if x != nil {
+		return x.KeepOnly
 	}
 	return nil
 }
@@ -4542,14 +4552,15 @@ const file_controller_proto_rawDesc = "" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x05R\x05count\x12B\n" +
-	"\vassignments\x18\x03 \x03(\v2 .chronik.controller.v1.PlacementR\vassignments\"\xbf\x02\n" +
+	"\vassignments\x18\x03 \x03(\v2 .chronik.controller.v1.PlacementR\vassignments\"\xdc\x02\n" +
 	"\x0fAskAlterConfigs\x12G\n" +
-	"\achanges\x18\x01 \x03(\v2-.chronik.controller.v1.AskAlterConfigs.ChangeR\achanges\x1a\x8f\x01\n" +
+	"\achanges\x18\x01 \x03(\v2-.chronik.controller.v1.AskAlterConfigs.ChangeR\achanges\x1a\xac\x01\n" +
 	"\x06Change\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\x05R\x04type\x12\x1a\n" +
 	"\bresource\x18\x02 \x01(\tR\bresource\x12\x18\n" +
 	"\areplace\x18\x03 \x01(\bR\areplace\x12;\n" +
-	"\x03ops\x18\x04 \x03(\v2).chronik.controller.v1.AskAlterConfigs.OpR\x03ops\x1aQ\n" +
+	"\x03ops\x18\x04 \x03(\v2).chronik.controller.v1.AskAlterConfigs.OpR\x03ops\x12\x1b\n" +
+	"\tkeep_only\x18\x05 \x03(\tR\bkeepOnly\x1aQ\n" +
 	"\x02Op\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\x05R\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
