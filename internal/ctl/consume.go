@@ -237,13 +237,13 @@ func (r *reader) loop(ctx context.Context) error {
 		for it := fetches.RecordIter(); !it.Done() && !r.finished(); {
 			rec := it.Next()
 			if err := r.print(rec); err != nil {
-				return errors.Join(err, r.out.Flush())
+				return errors.Join(err, r.flush())
 			}
 			if r.c.group != "" {
 				r.c.uncommitted[record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}] = rec
 			}
 		}
-		if err := r.out.Flush(); err != nil { // before their offsets are committed
+		if err := r.flush(); err != nil { // before their offsets are committed
 			return err
 		}
 		if r.c.untilEnd && !r.finished() {
@@ -262,6 +262,16 @@ func (r *reader) loop(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// flush writes the printed records. If that fails, it is unknown which of them were written, so
+// none may be committed.
+func (r *reader) flush() error {
+	err := r.out.Flush()
+	if err != nil {
+		clear(r.c.uncommitted)
+	}
+	return err
 }
 
 var errNoCause = errors.New("chronik group describe shows its members, and chronik cluster status the cluster's problems")
