@@ -115,8 +115,7 @@ func (o *dumpOptions) dump(path string) error {
 		return err
 	}
 	// A generation's directory may be empty. A topic may have the same name, but has directories.
-	_, err = strconv.ParseUint(info.Name(), 16, 64)
-	segments := err == nil && len(info.Name()) == 16 && len(inner) == 0
+	segments := isGeneration(info.Name()) && len(inner) == 0
 	for _, e := range entries {
 		switch name := filepath.Join(path, e.Name()); {
 		case slices.Contains(inner, name):
@@ -141,6 +140,12 @@ func (o *dumpOptions) dump(path string) error {
 		}
 	}
 	return nil
+}
+
+// isGeneration reports whether a directory is named like a generation of a partition's segments.
+func isGeneration(name string) bool {
+	_, err := strconv.ParseUint(name, 16, 64)
+	return err == nil && len(name) == 16
 }
 
 // segments prints a directory of segments as the next start of the server will see it: with a
@@ -269,7 +274,12 @@ func newRecordLine(offset int64, r record.Record) recordLine {
 const maxDecompressed = 1 << 30
 
 func (o *dumpOptions) segment(name string) error {
-	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, 0, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
+	flushed := int64(0)
+	// A file that was copied to another directory has no recovery point either, and is searched.
+	if dir, err := filepath.Abs(filepath.Dir(name)); err == nil && isGeneration(filepath.Base(dir)) && !segment.EverFlushed(vfs.OS{}, dir) {
+		flushed = segment.NeverFlushed
+	}
+	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, flushed, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
 		if bad != nil {
 			o.reported[bad.File] = true
 			if err := o.damaged(bad); err != nil || b == nil {

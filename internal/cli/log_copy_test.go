@@ -254,3 +254,33 @@ func TestConsumeDoesNotCommitRecordsThatItCouldNotPrint(t *testing.T) {
 		}
 	}
 }
+
+// Before a partition's first flush no recovery point says where the batches in a reused file end.
+// The dump must not find the file's old records behind a torn batch.
+func TestTheDumpDoesNotSearchAPartitionThatWasNeverFlushed(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	content := map[string]string{}
+	for topic, count := range map[string]int{"own": 2, "old": 6} {
+		must(t, "", "topic", "create", topic, "-p", "1")
+		for range count {
+			must(t, strings.Repeat(topic, count)+"\n", "produce", topic)
+		}
+	}
+	closeLeft(t, n)
+	for _, topic := range []string{"own", "old"} {
+		files, _ := filepath.Glob(filepath.Join(dir, "topics", topic, "*", "*", "*.log"))
+		content[topic] = contentOf(t, files[0])[files[0]]
+	}
+	torn := len(content["own"]) - 4
+	generation := filepath.Join(t.TempDir(), "0000000000000000")
+	file := filepath.Join(generation, "00000000000000000000.log")
+	if err := errors.Join(os.Mkdir(generation, 0o750), os.WriteFile(file, []byte(content["own"][:torn]+"????"+content["old"][torn:]), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{generation, file} {
+		if out := must(t, "", "log", "dump", path); !strings.Contains(out, `"own`) || strings.Contains(out, `"old`) {
+			t.Errorf("%s:\n%s", path, out)
+		}
+	}
+}

@@ -173,3 +173,34 @@ func TestOfflineToolsDoNotReadAFileThatWasWrittenOverAndNotFlushed(t *testing.T)
 		closeLog(t, d.l)
 	}
 }
+
+// One changed byte in a header, in the unflushed part of a file, hides no other batch.
+func TestOfflineToolsGoOnBehindADamagedHeaderThatIsNotFlushed(t *testing.T) {
+	other := foreign(t, 40)
+	d := newFilled(t, 0, 0)
+	defer closeLog(t, d.l)
+	d.reuse(other)
+	d.begin(0, 6, 1)
+	own := bytes.Join(d.batches, nil)
+	d.commit(2)
+	flush(t, d.l)
+	name, pos := "/log/"+fileName(0, logExt), len(bytes.Join(d.batches[:3], nil))
+	for at := pos; at < pos+record.BatchOverhead; at++ {
+		for _, bits := range []byte{0x01, 0x02, 0x80} {
+			overwrite(t, d.disk, name, int64(at), []byte{own[at] ^ bits})
+			sound := 0
+			err := ScanFile(d.disk, name, -1, math.MaxInt64, 0, nil, func(_ record.Header, b []byte, _ int64, _ *DamageError) error {
+				if len(b) > 0 && bytes.Contains(own, b) {
+					sound++
+				} else if len(b) > 0 && bytes.Contains(other, b) {
+					t.Error("another topic's record is read")
+				}
+				return nil
+			})
+			if err != nil || sound != 5 {
+				t.Errorf("byte %d, bits %#x: %d of 5 sound batches, %v", at-pos, bits, sound, err)
+			}
+		}
+		overwrite(t, d.disk, name, int64(at), own[at:at+1])
+	}
+}

@@ -1,7 +1,11 @@
 package segment
 
 import (
+	"bytes"
+	"encoding/binary"
+	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"path/filepath"
 
@@ -12,6 +16,16 @@ import (
 // ScanFunc receives the result of ScanFile at a position: the batch b with the header h or, if bad
 // is not nil, damage. Damage has a batch too if only that batch's offset has changed.
 type ScanFunc func(h record.Header, b []byte, pos int64, bad *DamageError) error
+
+// NeverFlushed tells ScanFile that no byte of the file is known to be the log's own.
+const NeverFlushed = -1
+
+// EverFlushed reports whether a log's directory has one of the files that the first flush writes.
+func EverFlushed(fsys vfs.FS, dir string) bool {
+	_, point := fsys.Stat(filepath.Join(dir, pointFile))
+	_, epochs := fsys.Stat(filepath.Join(dir, epochFile))
+	return !errors.Is(point, errNotExist) || !errors.Is(epochs, errNotExist)
+}
 
 // ScanFile reads one segment file, batch by batch. It calls fn for each sound batch, and with bad
 // for each damaged place; then the next batch is the first sound one behind that. Batches are valid
@@ -41,6 +55,8 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	// log's records (flushWork.syncPoint).
 	searched := size
 	switch {
+	case flushed == NeverFlushed:
+		searched = 0
 	case !at.hasPoint():
 	case at.point.base == base && at.point.offset >= flushed:
 		searched = min(size, at.point.pos)
@@ -107,18 +123,55 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	return nil
 }
 
-// continuesBehind returns the position behind the damaged batch at pos, if its header has the
-// offset next and a sound batch there continues its offsets. That needs no search, so it is safe
-// in the unflushed part of a file too.
+// continuesBehind returns the position behind the damaged batch at pos, which should begin at the
+// offset next, if a sound batch there continues its offsets. One field of the header may be wrong.
+// The others vouch for the place, so this is safe in the unflushed part of a file too.
 func continuesBehind(f *batchFile, pos, next int64) (behind int64, ok bool) {
-	h, ok := f.header(pos)
-	if !ok || h.BaseOffset != next {
+	var b [record.BatchOverhead]byte
+	if next < 0 || f.read(b[:], pos) != nil {
 		return 0, false
 	}
-	behind = pos + int64(h.Size())
-	follower, _, _, err := f.batch(behind, -1, nil)
-	return behind, err == nil && follower.BaseOffset == h.LastOffset()+1
+	h, _ := record.ParseHeader(b[:]) // b is long enough
+	continues := func(at int64) bool {
+		follower, _, _, err := f.batch(at, -1, nil)
+		n := follower.BaseOffset - next
+		return err == nil && n > 0 && (n == int64(h.LastOffsetDelta)+1 || n == int64(h.Count))
+	}
+	if behind = pos + int64(h.Size()); h.Size() >= len(b) && continues(behind) {
+		return behind, true
+	}
+	if h.BaseOffset != next {
+		return 0, false
+	}
+	behind, ok = endByCRC(f, h, pos)
+	return behind, ok && continues(behind)
 }
+
+// endByCRC finds the end of the batch at pos without its length: the first place where the CRC
+// matches and the next offset follows.
+func endByCRC(f *batchFile, h record.Header, pos int64) (end int64, ok bool) {
+	offset := binary.BigEndian.AppendUint64(nil, uint64(h.LastOffset()+1))
+	buf := make([]byte, walkChunk)
+	var crc uint32
+	for end = pos + crcFrom; f.size-end >= record.BatchOverhead; {
+		b := buf[:min(int64(len(buf)), f.size-end)]
+		if f.read(b, end) != nil {
+			break
+		}
+		if crc == h.CRC && bytes.HasPrefix(b, offset) {
+			return end, true
+		}
+		n := len(b) - len(offset)
+		if i := bytes.Index(b[1:], offset); i >= 0 {
+			n = i + 1
+		}
+		crc, end = crc32.Update(crc, castagnoli, b[:n]), end+int64(n)
+	}
+	return 0, false
+}
+
+// crcFrom is the position in a batch from which the CRC covers it.
+const crcFrom = 21
 
 // header returns the header at pos, if there is a plausible one.
 func (f *batchFile) header(pos int64) (h record.Header, ok bool) {
