@@ -57,6 +57,11 @@ func (b *Broker) ask(ctx context.Context, may permit, node int32, client *proxy.
 
 // HandleCall answers another node's call.
 func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body []byte) ([]byte, error) {
+	// The other node has given the call up. Its client may have gone on through another node, and
+	// the old request would undo newer ones.
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
 	switch method {
 	case proxy.MethodRequest, proxy.MethodRequestAs, proxy.MethodRequestFor:
 	case proxy.MethodConsole:
