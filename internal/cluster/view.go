@@ -8,6 +8,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -43,6 +44,8 @@ type View struct {
 	wake   chan struct{} // capacity 1: Step has something to send
 	// lagWake is the same for RunLag.
 	lagWake chan struct{}
+	// latest is the highest of indexes. It is written with mu held.
+	latest atomic.Uint64
 
 	mu      sync.Mutex
 	leaders map[uint64]leadership // by Raft group
@@ -96,6 +99,9 @@ func (v *View) ImageIndex(node int32) uint64 {
 	defer v.mu.Unlock()
 	return v.indexes[node]
 }
+
+// Behind reports whether a peer is known to have later metadata than this node. It takes no lock.
+func (v *View) Behind() bool { return v.latest.Load() > v.images.Image().Index }
 
 // Leader returns the last known leader of a Raft group and its epoch. node is -1 if none is known,
 // or if the last one no longer leads.

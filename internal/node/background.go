@@ -47,10 +47,10 @@ func (c *Core) newCleaner() *cleaner.Cleaner {
 	})
 }
 
-// cleanerSettings returns the settings in force. Nothing is compacted while the image is outdated,
+// cleanerSettings returns the settings in force. Nothing is compacted unless the image is current,
 // because an operator may have turned a topic's compaction off since.
 func (c *Core) cleanerSettings() cleaner.Settings {
-	current := !c.configs.outdated.Load()
+	current := c.configs.current()
 	l := layers(c.cfg, c.configs.static, c.metadata.Image())
 	rate, _ := strconv.ParseFloat(l.BrokerValue(config.CleanerRate), 64) // the value was validated when it was set
 	return cleaner.Settings{

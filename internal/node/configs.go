@@ -26,6 +26,9 @@ type configs struct {
 	static map[string]string
 	// outdated is set from the node's start until its image has everything that was decided before.
 	outdated atomic.Bool
+	// behind reports whether a peer has a later image. A node that can't reach the leader of the
+	// metadata stays behind, and may still lead partitions.
+	behind func() bool
 
 	mu              sync.RWMutex
 	index           uint64            // of the latest image seen
@@ -41,7 +44,7 @@ type cachedTopic struct {
 func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	static := cfg.Static()
 	static[config.NodeVersion], static[config.NodePorts] = version.This().Version, config.FormatPorts(cfg.Ports())
-	return &configs{cfg: cfg, source: source, static: static, cache: map[uuid.UUID]cachedTopic{}}
+	return &configs{cfg: cfg, source: source, static: static, behind: func() bool { return false }, cache: map[uuid.UUID]cachedTopic{}}
 }
 
 func layers(cfg *config.Node, static map[string]string, img *metadata.Image) config.Layers {
@@ -49,18 +52,24 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 }
 
 // topic returns a topic's current configuration, or the defaults if there is no such topic. While
-// the image is outdated, the configuration gives up no records and no producers. An operator may
+// the image is not current, the configuration gives up no records and no producers. An operator may
 // have changed these configs since.
 func (c *configs) topic(name string) partition.TopicConfig {
-	outdated := c.outdated.Load() // before the image is read
+	outdated, current := c.outdated.Load(), c.current() // before the image is read
 	v := c.inImage(name)
-	if outdated {
+	if outdated { // A node that is only behind may be the last one that a partition has.
+		v.UncleanElections = false
+	}
+	if !current {
 		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1
-		v.UncleanElections, v.SyncWithin = false, 0
+		v.SyncWithin = 0
 		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
 	}
 	return v
 }
+
+// current reports whether the image has every decision that this node has heard of.
+func (c *configs) current() bool { return !c.outdated.Load() && !c.behind() }
 
 // inImage returns a topic's configuration by the node's image.
 func (c *configs) inImage(name string) partition.TopicConfig {

@@ -163,6 +163,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c.view = cluster.NewView(c.cfg.ID(), c.metadata, env.Peers, env.Clock)
 	c.configs = newConfigs(c.cfg, c.metadata)
 	c.configs.outdated.Store(true)
+	c.configs.behind = c.view.Behind
 	c.throttle = c.newThrottle()
 	if err := c.openRaft(); err != nil {
 		return nil, err

@@ -99,7 +99,10 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 		tc := configs(topic)
 		tc.Segment.SegmentBytes, tc.Segment.SegmentAge = s.segment.SegmentBytes, s.segment.SegmentAge
 		tc.Segment.IndexIntervalBytes = s.segment.IndexIntervalBytes
-		tc.Segment.RetentionBytes, tc.Segment.RetentionAge = s.segment.RetentionBytes, s.segment.RetentionAge
+		tc.Segment.RetentionBytes = s.segment.RetentionBytes
+		if s.segment.RetentionAge != 0 { // 0 leaves the topic's retention.ms in force
+			tc.Segment.RetentionAge = s.segment.RetentionAge
+		}
 		if tc.Compaction.Enabled && topic != group.Topic {
 			tc.Segment.SegmentBytes = s.keptSegment
 		}
