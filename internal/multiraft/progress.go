@@ -113,6 +113,8 @@ type Configuration struct {
 	Term, Commit uint64
 	// Self is the leader's own replica id.
 	Self uint64
+	// Damaged says that the leader's own records are damaged (Replica.SetUnfit), or its log.
+	Damaged bool
 	// Voters are the incoming voters if the configuration is joint. Outgoing are the old ones then.
 	Voters, Outgoing, Learners []uint64
 	Progress                   []Progress
@@ -135,7 +137,7 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 		}
 		cs := r.confs.last()
 		done(Configuration{
-			Term: v.term, Commit: r.commit.Load(), Self: r.id,
+			Term: v.term, Commit: r.commit.Load(), Self: r.id, Damaged: r.unfit,
 			Voters: slices.Clone(cs.Voters), Outgoing: slices.Clone(cs.VotersOutgoing), Learners: slices.Clone(cs.Learners),
 			Progress: r.progress(),
 		}, nil)

@@ -128,15 +128,15 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 }
 
 // replace asks the controller to replace a damaged replica. First a quorum must confirm the Raft
-// group's leader without this replica, which is fenced. Otherwise the group may still need the data
-// of this replica.
+// group's leader without this replica, which is fenced, and that leader must know of no damage of
+// its own. Otherwise this replica may have the only sound copy of some records.
 func (r *replacer) replace(ctx context.Context, d damagedReplica) error {
 	if _, exists := r.cfg.Metadata.Image().Groups.Get(d.raftGroup); !exists {
 		return nil // deleted with its topic
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, replaceTimeout)
 	defer cancel()
-	if _, _, err := r.cfg.askMembers(ctx, d.raftGroup); err != nil {
+	if _, _, err := r.cfg.askMembers(ctx, d.raftGroup, true); err != nil {
 		return fmt.Errorf("%w: the replica's records may be needed: %w", controller.ErrNoQuorum, err)
 	}
 	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica)

@@ -22,11 +22,12 @@ import (
 // leadership, and then returns the members (MembersMethod).
 
 // MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
-// members. The request is the id of the Raft group as a uvarint.
+// members. The request is the id of the Raft group as a uvarint, followed by 1 if only a leader
+// without damage is to answer. Earlier releases ignore that byte.
 //
-// The answer begins with 0 if the node does not lead, or if no quorum confirms it. Otherwise it
-// begins with 1, and has the replica id of each member and its node plus 1 (0: unknown), as
-// uvarints.
+// The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
+// it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
+// plus 1 (0: unknown), as uvarints.
 const MembersMethod uint16 = 0x0304
 
 const (
@@ -38,7 +39,10 @@ const (
 	maxQuestions = 64
 )
 
-var errNoAnswer = errors.New("no leader of the partition can be asked, or it has no majority")
+var (
+	errNoAnswer      = errors.New("no leader of the partition can be asked, or it has no majority")
+	errLeaderDamaged = errors.New("the partition's leader has damaged records")
+)
 
 // HandleMembers answers a call of MembersMethod.
 func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, error) {
@@ -48,7 +52,10 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, membersTimeout)
 	defer cancel()
-	members, err := r.cfg.confirmedMembers(ctx, id)
+	members, err := r.cfg.confirmedMembers(ctx, id, len(body) > n && body[n] == 1)
+	if errors.Is(err, errLeaderDamaged) {
+		return []byte{2}, nil
+	}
 	if err != nil {
 		return []byte{0}, nil
 	}
@@ -61,8 +68,8 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 }
 
 // confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
-// confirmed that it does.
-func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]multiraft.Member, error) {
+// confirmed that it does. With sound it refuses if the replica here is damaged.
+func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64, sound bool) ([]multiraft.Member, error) {
 	r, ok := c.RaftGroup(raftGroup)
 	if !ok {
 		return nil, errNoAnswer
@@ -79,6 +86,9 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]mult
 	got := make(chan answer, 1)
 	r.Configuration(func(conf multiraft.Configuration, err error) {
 		a := answer{err: err}
+		if sound && conf.Damaged {
+			a.err = errLeaderDamaged
+		}
 		for _, p := range conf.Progress {
 			a.members = append(a.members, p.Member)
 		}
@@ -89,24 +99,30 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]mult
 }
 
 // askMembers asks the leader of a Raft group for its members. known is false if the leader's
-// release can't tell them.
-func (c *Config) askMembers(ctx context.Context, raftGroup uint64) (members []multiraft.Member, known bool, err error) {
+// release can't tell them. With sound, a leader with damaged records refuses.
+func (c *Config) askMembers(ctx context.Context, raftGroup uint64, sound bool) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, membersTimeout)
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {
 	case leader == c.Node:
-		members, err = c.confirmedMembers(ctx, raftGroup)
+		members, err = c.confirmedMembers(ctx, raftGroup, sound)
 		return members, true, err
 	case leader < 0 || c.Peers.PeerVersion(leader) == 0:
 		return nil, true, errNoAnswer
 	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
 		return nil, false, nil
 	}
-	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(nil, raftGroup))
+	question := binary.AppendUvarint(nil, raftGroup)
+	if sound {
+		question = append(question, 1)
+	}
+	b, err := c.Peers.Call(ctx, leader, MembersMethod, question)
 	switch {
 	case err != nil:
 		return nil, true, err
+	case len(b) > 0 && b[0] == 2:
+		return nil, true, errLeaderDamaged
 	case len(b) == 0 || b[0] != 1:
 		return nil, true, errNoAnswer
 	}
@@ -216,7 +232,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 }
 
 func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
-	members, known, err := d.cfg.askMembers(ctx, x.raftGroup)
+	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, x.damaged)
 	if err != nil {
 		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
 		return false

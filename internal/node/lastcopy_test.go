@@ -1,0 +1,68 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// A replica's write-ahead log is damaged, and its segment has the only sound copy of a batch. It is
+// kept until the others have the batch again.
+func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
+	t.Parallel()
+	nodes, c := withOrders(t, 20, 0)
+	leader := leaderOf(t, nodes, "orders", 0)
+	files := map[*testNode]string{}
+	var fenced *testNode
+	for _, n := range nodes {
+		files[n] = n.segmentOf(t, "orders")
+		until(t, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+		if n != leader {
+			fenced = n
+		}
+	}
+	flip := func(n *testNode) {
+		at := strings.Index(n.read(t, files[n]), "alue 7") - 1
+		if err := n.fs.(*vfs.Mem).FlipBit(files[n], int64(at), 4); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p, _ := fenced.core.Load().partitions.Lookup("orders", 0)
+	scrubOften(t, c)
+	fenced.stop()
+	fenced.spoilLog(t, p.Group(), wal.KindCreate, wal.KindCheckpoint)
+	for _, n := range nodes {
+		if n != fenced {
+			flip(n)
+		}
+	}
+	for _, n := range nodes {
+		until(t, "the damage is found", func() bool { return n == fenced || n.core.Load().partitions.Health().Damaged > 0 })
+	}
+	fenced.start()
+	replaced := func() bool { return strings.Contains(fenced.log.String(), "any more is replaced") }
+	until(t, "the node has an answer", func() bool {
+		return replaced() || strings.Contains(fenced.log.String(), "leader has damaged records")
+	})
+	if replaced() {
+		until(t, "the file is deleted", func() bool { _, err := vfs.ReadFile(fenced.fs, files[fenced], 1<<20); return err != nil })
+		t.Fatal("the only sound copy was deleted")
+	}
+	if !strings.Contains(fenced.read(t, files[fenced]), "value 7") {
+		t.Fatal("the record is gone")
+	}
+
+	flip(leader) // the operator restores the file
+	eventually(t, func() error {
+		if now, ok := fenced.core.Load().partitions.Lookup("orders", 0); !ok || now.ReplicaID() == p.ReplicaID() {
+			return fmt.Errorf("the replica is not replaced")
+		}
+		return nil
+	})
+	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
+		t.Errorf("%d records", len(got))
+	}
+}
