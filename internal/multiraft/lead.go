@@ -61,13 +61,28 @@ func (r *Replica) health() leadership.Health {
 	return leadership.Fit
 }
 
-// reportFitness tells another replica whether this one is unfit.
+// reportFitness tells another replica whether this one is fit (0), on an unfit node (1) or damaged
+// (2). Earlier releases send 1 for damage too, and take 2 for 1.
 func (r *Replica) reportFitness(to Peer) {
 	unfit := byte(0)
-	if r.health() != leadership.Fit {
+	switch r.health() {
+	case leadership.NodeUnfit:
 		unfit = 1
+	case leadership.Damaged:
+		unfit = 2
 	}
 	to.Send(transport.KindFitness, []byte{unfit})
+}
+
+// reportedHealth decodes the message of reportFitness.
+func reportedHealth(body []byte) leadership.Health {
+	switch {
+	case len(body) != 1 || body[0] == 0:
+		return leadership.Fit
+	case body[0] == 2:
+		return leadership.Damaged
+	}
+	return leadership.NodeUnfit
 }
 
 // succeed replaces this replica's leader if it was on a node that is dead, or that it has left.

@@ -20,6 +20,8 @@ type Progress struct {
 	// Unfit says that the replica has reported not to be able to serve everything. It would refuse
 	// the leadership.
 	Unfit bool
+	// Damaged says that the replica's records or its log are known to be damaged.
+	Damaged bool
 	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the
 	// replica is known to have had everything that the leader had (KIP-836). Both are zero if that
 	// has not happened in this term, or without RegisterOptions.KeepTimes.
@@ -92,6 +94,7 @@ func (r *Replica) progress() []Progress {
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		p := Progress{Member: Member{Replica: id, Node: -1}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
 			Unfit: r.lead.Unfit(id, r.tickCount)}
+		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.unfit
 		if node, ok := r.nodeOf(id); ok {
 			p.Node = node
 		}
@@ -113,8 +116,6 @@ type Configuration struct {
 	Term, Commit uint64
 	// Self is the leader's own replica id.
 	Self uint64
-	// Damaged says that the leader's own records are damaged (Replica.SetUnfit), or its log.
-	Damaged bool
 	// Voters are the incoming voters if the configuration is joint. Outgoing are the old ones then.
 	Voters, Outgoing, Learners []uint64
 	Progress                   []Progress
@@ -137,7 +138,7 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 		}
 		cs := r.confs.last()
 		done(Configuration{
-			Term: v.term, Commit: r.commit.Load(), Self: r.id, Damaged: r.unfit,
+			Term: v.term, Commit: r.commit.Load(), Self: r.id,
 			Voters: slices.Clone(cs.Voters), Outgoing: slices.Clone(cs.VotersOutgoing), Learners: slices.Clone(cs.Learners),
 			Progress: r.progress(),
 		}, nil)

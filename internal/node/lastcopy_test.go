@@ -2,9 +2,12 @@ package node
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -62,6 +65,43 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 		}
 		return nil
 	})
+	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
+		t.Errorf("%d records", len(got))
+	}
+}
+
+// A partition is to keep only a replica whose repair takes long. The sound ones stay until it ends.
+func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
+	t.Parallel()
+	nodes, c := withOrders(t, 20, 0, steady)
+	leader := leaderOf(t, nodes, "orders", 0)
+	bad := nodes[int(leader.cfg.ID())%len(nodes)]
+	file := bad.segmentOf(t, "orders")
+	until(t, "all records are applied", func() bool { return strings.Contains(bad.read(t, file), "value 19") })
+	disk := bad.fs.(*vfs.Mem)
+	slow := disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.log.*"), Count: -1})
+	if err := disk.FlipBit(file, int64(strings.Index(bad.read(t, file), "value 7")), 4); err != nil {
+		t.Fatal(err)
+	}
+	scrubOften(t, c)
+	r, _ := leader.core.Load().RaftGroups().Group(partitionOf(leader, "orders", 0).Group)
+	until(t, "the leader knows of the damage", func() bool {
+		unfit := make(chan bool, 1)
+		r.Progress(func(_ uint64, all []multiraft.Progress, _ error) {
+			unfit <- slices.ContainsFunc(all, func(p multiraft.Progress) bool { return p.Unfit })
+		})
+		return <-unfit
+	})
+	reassign(t, leader, "orders", 0, bad.cfg.ID())
+	moved := func() error { return onNodes(nodes, "orders", 0, bad.cfg.ID()) }
+	until(t, "the change ends or waits", func() bool {
+		return moved() == nil || strings.Contains(leader.log.String(), "is repaired")
+	})
+	if moved() == nil {
+		t.Fatal("all sound copies were deleted")
+	}
+	slow.Remove()
+	eventually(t, moved)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
 		t.Errorf("%d records", len(got))
 	}

@@ -86,7 +86,7 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64, sound b
 	got := make(chan answer, 1)
 	r.Configuration(func(conf multiraft.Configuration, err error) {
 		a := answer{err: err}
-		if sound && conf.Damaged {
+		if self, _ := progressOf(conf, conf.Self); sound && self.Damaged {
 			a.err = errLeaderDamaged
 		}
 		for _, p := range conf.Progress {

@@ -205,6 +205,9 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	if reachable < majority {
 		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached"}
 	}
+	if dropsLastSound(c, voters) {
+		return memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+	}
 	for _, id := range c.Voters {
 		if !slices.Contains(voters, id) {
 			changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
@@ -212,6 +215,14 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	}
 	return memberStep{Kind: stepPropose, Why: "entering the joint configuration",
 		Change: raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}}
+}
+
+// dropsLastSound says whether there are voters without damage that can be reached, while the
+// future voters have no such replica. A repair fetches records from members only.
+func dropsLastSound(c multiraft.Configuration, voters []uint64) bool {
+	sound := func(p multiraft.Progress) bool { return p.Active && !p.Damaged && !p.Learner }
+	stays := func(p multiraft.Progress) bool { return p.Active && !p.Damaged && slices.Contains(voters, p.Replica) }
+	return slices.ContainsFunc(c.Progress, sound) && !slices.ContainsFunc(c.Progress, stays)
 }
 
 func progressOf(c multiraft.Configuration, replica uint64) (multiraft.Progress, bool) {

@@ -40,7 +40,7 @@ func campaigning(r *replica) { r.campaignUntil = 6 }
 func node(n int32, s NodeState) change { return func(r *replica) { r.Nodes[n] = s } }
 func match(i int, to uint64) change    { return func(r *replica) { r.Others[i].Match = to } }
 func silent(i int) change              { return func(r *replica) { r.Others[i].Active = false } }
-func reports(id uint64) change         { return func(r *replica) { r.HeardFitness(id, true, 1000) } }
+func reports(id uint64) change         { return func(r *replica) { r.HeardFitness(id, Damaged, 1000) } }
 
 func (d Decision) text() string {
 	if d.Do.Has(Transfer) {

@@ -54,7 +54,7 @@ type State struct {
 	answered   uint64            // a bit for each voter that has answered lately
 	majorityAt uint64            // the tick at which a majority had last answered
 	keptAt     uint64            // the tick at which silent ones were last counted as active
-	unfitUntil map[uint64]uint64 // by replica: the tick until which its report counts
+	reports    map[uint64]report // of unfit ones, by replica
 
 	yieldedAt uint64 // the tick of the last attempt to give the leadership away
 	wanted    wantedTransfer
@@ -90,20 +90,31 @@ func (s *State) HeardFollower(replica uint64, voters []uint64) {
 	}
 }
 
+// report is the health that an unfit replica has reported, and the tick until which that counts.
+type report struct {
+	health Health
+	until  uint64
+}
+
 // HeardFitness records another replica's report.
-func (s *State) HeardFitness(replica uint64, unfit bool, now uint64) {
-	if !unfit {
-		delete(s.unfitUntil, replica)
+func (s *State) HeardFitness(replica uint64, health Health, now uint64) {
+	if health == Fit {
+		delete(s.reports, replica)
 		return
 	}
-	if s.unfitUntil == nil {
-		s.unfitUntil = make(map[uint64]uint64)
+	if s.reports == nil {
+		s.reports = make(map[uint64]report)
 	}
-	s.unfitUntil[replica] = now + reportLifetime
+	s.reports[replica] = report{health, now + reportLifetime}
 }
 
 // Unfit says whether another replica has lately reported that it should not lead.
-func (s *State) Unfit(replica, now uint64) bool { return s.unfitUntil[replica] > now }
+func (s *State) Unfit(replica, now uint64) bool { return s.reports[replica].until > now }
+
+// Damaged says whether another replica has lately reported damage.
+func (s *State) Damaged(replica, now uint64) bool {
+	return s.Unfit(replica, now) && s.reports[replica].health == Damaged
+}
 
 // LeaderChanged records a new term or leader. Either may end this replica's campaigns.
 func (s *State) LeaderChanged(term, leader uint64) {
@@ -117,8 +128,8 @@ func (s *State) Woke(now uint64) { s.idleSince, s.silent = now, 0 }
 
 // NeedsTicks says whether a campaign, a transfer or a report keeps the replica from sleeping.
 func (s *State) NeedsTicks(now uint64) bool {
-	for _, until := range s.unfitUntil {
-		if until > now {
+	for _, r := range s.reports {
+		if r.until > now {
 			return true
 		}
 	}
