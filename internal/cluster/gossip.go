@@ -91,7 +91,7 @@ func (v *View) HandleGossip(from int32, body []byte) error {
 	}
 	if index > v.indexes[from] {
 		v.indexes[from] = index
-		v.latest.Store(max(v.latest.Load(), index))
+		v.raiseLatest(index)
 	}
 	if len(leads) > 0 && leads[0].raftGroup == completeMark {
 		leads = leads[1:]

@@ -46,6 +46,9 @@ type View struct {
 	lagWake chan struct{}
 	// latest is the highest of indexes. It is written with mu held.
 	latest atomic.Uint64
+	// currentAt is a time at which latest was no higher than the image's index is now. Nil: none is
+	// known. It is written with mu held.
+	currentAt atomic.Pointer[time.Time]
 
 	mu      sync.Mutex
 	leaders map[uint64]leadership // by Raft group
@@ -55,6 +58,9 @@ type View struct {
 	changed chan struct{}         // closed at the next change of the View
 	// lagging has, by leader, the nodes whose replicas lack records, by Raft group.
 	lagging map[int32]map[uint64][]int32
+	// awaited is the value that latest had at awaitedAt, which is the next currentAt.
+	awaited   uint64
+	awaitedAt *time.Time
 
 	// The state that this node tells its peers.
 	leading   map[uint64]uint64 // the Raft groups that this node leads and serves, with their terms
@@ -100,8 +106,32 @@ func (v *View) ImageIndex(node int32) uint64 {
 	return v.indexes[node]
 }
 
-// Behind reports whether a peer is known to have later metadata than this node. It takes no lock.
-func (v *View) Behind() bool { return v.latest.Load() > v.images.Image().Index }
+// imageLag is how long an image may trail those of peers and still count as current. While the
+// metadata keep changing, a node with a slower link or disk never has the latest image.
+const imageLag = 2 * time.Second
+
+// Behind reports whether a peer is known to have later metadata than this node, unless this node
+// keeps up with a series of changes within imageLag. It takes no lock.
+func (v *View) Behind() bool {
+	if v.latest.Load() <= v.images.Image().Index {
+		return false
+	}
+	at := v.currentAt.Load()
+	return at == nil || v.clk.Now().Sub(*at) >= imageLag
+}
+
+// raiseLatest records that a peer has reached a metadata index. mu is held.
+func (v *View) raiseLatest(index uint64) {
+	if index <= v.latest.Load() {
+		return
+	}
+	if v.images.Image().Index >= v.awaited {
+		now := v.clk.Now()
+		v.currentAt.Store(v.awaitedAt)
+		v.awaited, v.awaitedAt = index, &now
+	}
+	v.latest.Store(index)
+}
 
 // Leader returns the last known leader of a Raft group and its epoch. node is -1 if none is known,
 // or if the last one no longer leads.

@@ -493,3 +493,31 @@ func TestALeaderWithoutSuccessorIsForgotten(t *testing.T) {
 		expect("elected again", v, 2, 1, 7)
 	}
 }
+
+// A node that has kept up with a series of changes is behind soon after its image stands still.
+func TestBehindAllowsOnlyAShortLag(t *testing.T) {
+	imgs, clk := newImages(1, 2), &setClock{now: time.Unix(1, 0)}
+	v := NewView(1, imgs, &outbox{}, clk)
+	for i, step := range []struct {
+		after     time.Duration
+		own, told uint64
+		behind    bool
+	}{{0, 10, 11, true}, {imageLag / 2, 11, 12, false}, {imageLag / 2, 11, 13, true}, {time.Hour, 13, 13, false}, {0, 13, 14, true}} {
+		clk.now = clk.now.Add(step.after)
+		imgs.change(func(img *metadata.Image) { img.Index = step.own })
+		if err := v.HandleGossip(2, encodeGossip(step.told, nil)); err != nil {
+			t.Fatal(err)
+		}
+		if v.Behind() != step.behind {
+			t.Errorf("step %d: behind is %v", i, v.Behind())
+		}
+	}
+}
+
+// setClock tells the time that a test has set.
+type setClock struct {
+	clock.System
+	now time.Time
+}
+
+func (c *setClock) Now() time.Time { return c.now }

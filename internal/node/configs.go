@@ -68,7 +68,7 @@ func (c *configs) topic(name string) partition.TopicConfig {
 	return v
 }
 
-// current reports whether the image has every decision that this node has heard of.
+// current reports whether the image keeps up with the decisions that this node has heard of.
 func (c *configs) current() bool { return !c.outdated.Load() && !c.behind() }
 
 // inImage returns a topic's configuration by the node's image.

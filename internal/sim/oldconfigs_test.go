@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strconv"
 	"testing"
 	"time"
 
@@ -50,4 +51,43 @@ func TestALeaderWithOldMetadataDeletesNoRecords(t *testing.T) {
 	s.Cut(1, 2, false)
 	retain("5000")
 	s.await("retention works again", func() bool { return p.LogStart() == 1 })
+}
+
+// The metadata change all the time, and reach a partition's leader late. The third node always has
+// a later image.
+func TestRetentionGoesOnWhileTheMetadataKeepChanging(t *testing.T) {
+	s := trial{newScript(3, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
+	t.Cleanup(s.Close)
+	s.serves(3)
+	s.must(s.Topic("t", 1, 3, "delete", 2, 3, 1))
+	s.must(s.Topic("busy", 1, 3, "delete"))
+	s.lead(1, metadata.MetadataTopic)
+	s.lead(2, "t")
+	s.setConfig("retention.ms", "5000")
+	if got, err := s.Put(2, "t", "old"); err != nil || got != "offset 0" {
+		t.Fatal(got, err)
+	}
+	s.w.Network.Link(1, 2).Delay = 100 * ms
+	changes := 0
+	for i := range 4 {
+		s.w.NewClient(func(c *clients.Client) {
+			c.Sleep(time.Duration(i) * 30 * ms)
+			k := c.Dial(1)
+			defer k.Close()
+			for {
+				changes++
+				value := strconv.Itoa(changes)
+				req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+				req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "busy",
+					Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: &value}}}}
+				if _, err := k.Ask(req, nil); err != nil {
+					return
+				}
+			}
+		})
+	}
+	s.must(s.Run(90 * time.Second))
+	if s.replica(s.w.Nodes[2], "t").LogStart() != 1 {
+		t.Fatalf("a record is kept for 90 s with a retention of 5 s, during %d changes of another topic", changes)
+	}
 }
