@@ -154,8 +154,17 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 		out.ErrorCode, _ = b.refusal(rc, kerr.GroupAuthorizationFailed)
 		return
 	}
-	if rc.policy != nil {
-		defer b.withholdOffsets(rc, rg, out)()
+	switch {
+	case rc.policy == nil:
+	case rg.Topics == nil:
+		defer hideOffsets(b, ctx, rc, out)
+	default:
+		img, err := imageNaming(b, ctx, rc, rg.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) [16]byte { return t.TopicID })
+		if err != nil {
+			out.ErrorCode, _ = b.refusal(rc, err)
+			return
+		}
+		defer b.withholdOffsets(rc, img, rg, out)()
 	}
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.SetVersion(max(rc.Version, 8)) // so that the answer has one form for all
@@ -216,18 +225,39 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	}
 }
 
-// withholdOffsets takes the topics from the request for a group that the client may not describe.
-// restore adds refusals for them to the answer, or removes them from a list of all offsets.
-func (b *Broker) withholdOffsets(rc *RequestContext, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
+// imageNaming returns metadata with the names of topics, which permissions are checked by. In
+// one-address mode only the coordinator may have heard of an id. So an id counts as that of a
+// deleted topic only if the latest metadata lacks it. Unlike imageWith it does not change rc,
+// because the groups of a request are answered in parallel.
+func imageNaming[T any](b *Broker, ctx context.Context, rc *RequestContext, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
 	img := b.cfg.Cluster.Image()
-	if rg.Topics == nil {
-		return func() {
-			out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
-				name, known := nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
-				return !known || !b.sees(rc, auth.Describe, auth.Topic, name)
-			})
-		}
+	unknown := func(t T) bool { return img.TopicsByID.At(id(t)) == nil }
+	if rc.Version < 10 || !rc.Mode.OneAddress || !slices.ContainsFunc(topics, unknown) {
+		return img, nil
 	}
+	if latest, outdated := latestImage(b, ctx); !outdated {
+		return latest, nil
+	}
+	return nil, group.ErrNotAvailable
+}
+
+// hideOffsets removes the topics that the client may not describe from a list of all offsets.
+func hideOffsets(b *Broker, ctx context.Context, rc *RequestContext, out *kmsg.OffsetFetchResponseGroup) {
+	img, err := imageNaming(b, ctx, rc, out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) [16]byte { return t.TopicID })
+	if err != nil {
+		out.Topics = []kmsg.OffsetFetchResponseGroupTopic{}
+		out.ErrorCode, _ = b.refusal(rc, err)
+		return
+	}
+	out.Topics = slices.DeleteFunc(out.Topics, func(t kmsg.OffsetFetchResponseGroupTopic) bool {
+		name, known := nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
+		return !known || !b.sees(rc, auth.Describe, auth.Topic, name)
+	})
+}
+
+// withholdOffsets takes the topics from the request for a group that the client may not describe.
+// restore adds refusals for them to the answer.
+func (b *Broker) withholdOffsets(rc *RequestContext, img *metadata.Image, rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (restore func()) {
 	all := rg.Topics
 	_, refuse := withhold[kmsg.OffsetFetchRequestGroupTopic, kmsg.OffsetFetchResponseGroupTopic](b, rc, auth.Describe, &rg.Topics,
 		func(t *kmsg.OffsetFetchRequestGroupTopic) (string, bool) {

@@ -79,6 +79,11 @@ func (b *Broker) imageWith(ctx context.Context, rc *RequestContext, has func(*me
 		return img, false
 	}
 	defer rc.rest(rc.begin())
+	return latestImage(b, ctx)
+}
+
+// latestImage waits for the latest metadata. If that fails it returns this node's, as outdated.
+func latestImage(b *Broker, ctx context.Context) (img *metadata.Image, outdated bool) {
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
 	defer cancel()
 	if present, err := b.cfg.Controller.Read(ctx); err == nil {

@@ -54,7 +54,8 @@ func TestATopicThatIsNotKnownHereIsNotForwardedUndecided(t *testing.T) {
 	if got := resp.Groups[0].Topics; len(got) != 0 {
 		t.Errorf("the list of all offsets has those of a topic that the client may not describe: %+v", got)
 	}
-	if p := resp.Groups[1].Topics[0].Partitions[0]; p.ErrorCode != 100 || p.Offset != -1 {
+	// OffsetFetch gets the latest metadata first, and refuses the topic by its name.
+	if p := resp.Groups[1].Topics[0].Partitions[0]; p.ErrorCode != 29 || p.Offset != -1 {
 		t.Errorf("an offset by id: error %d, offset %d", p.ErrorCode, p.Offset)
 	}
 }
