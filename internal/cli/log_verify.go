@@ -177,7 +177,7 @@ func (v *verifier) partition(topic, dir string) error {
 	}
 	if !known || g.Damage != nil { // already reported; without a checkpoint only the segments themselves can be checked
 		for _, gen := range numbers {
-			if err := v.generation(name, disk.Path(gen), -1, -1); err != nil {
+			if err := v.unopened(name, disk.Path(gen)); err != nil {
 				return err
 			}
 		}
@@ -222,6 +222,32 @@ func (v *verifier) generation(name, dir string, start, flushed int64) error {
 	if err != nil {
 		return err
 	}
+	return v.report(name, dir, rep)
+}
+
+// unopened checks a directory of segments whose write-ahead log is damaged. A start does not
+// recover it, and a torn end can't be told from damage to acknowledged records.
+func (v *verifier) unopened(name, dir string) error {
+	rep, err := segment.VerifyDir(vfs.OS{}, dir, -1, -1)
+	if err != nil {
+		return err
+	}
+	rep.Removed, rep.Notes = nil, nil
+	for i := range rep.Files {
+		f := &rep.Files[i]
+		if f.Torn >= 0 {
+			rep.Missing = append(rep.Missing, segment.DamageError{File: f.File, Offset: f.Torn, Reason: "damage or an unfinished write, and the write-ahead log may lack the records: save them with `log dump`"})
+		}
+		if f.Dropped != "" {
+			v.note("%s: %s was not checked: %s", name, f.File, f.Dropped)
+		}
+		f.Torn, f.Dropped, f.Swap = -1, "", false
+	}
+	return v.report(name, dir, rep)
+}
+
+// report prints the result for a directory of segments, and the damage that the server has marked.
+func (v *verifier) report(name, dir string, rep *segment.DirReport) error {
 	marked, err := integrity.Marked(vfs.OS{}, dir)
 	if err != nil {
 		return err
