@@ -81,6 +81,8 @@ func (b *Broker) describeProducers(ctx context.Context, rc *RequestContext, may 
 		out.ErrorCode, out.ErrorMessage = b.refusal(rc, kerror)
 	case at.local == nil:
 		b.describeProducersAt(ctx, rc, may, &at, out)
+	case !at.local.Opened():
+		out.ErrorCode, out.ErrorMessage = b.refusal(rc, kerr.NotLeaderForPartition)
 	default:
 		if size = int64(at.local.ProducerCount()) * producerBytes; size > int64(b.cfg.MaxAnswerBytes) {
 			return size

@@ -76,6 +76,9 @@ type Partition interface {
 	// LastSequence returns the last sequence of an idempotent producer that was applied, and its
 	// epoch; false if there is none.
 	LastSequence(producer int64) (epoch int16, sequence int32, ok bool)
+	// Opened reports whether the replica has its state. Without it, its offsets and producers are
+	// not those of the partition.
+	Opened() bool
 	// ProducerCount returns the number of idempotent producers that are remembered.
 	ProducerCount() int
 	// Producers lists them by ascending id.

@@ -17,6 +17,8 @@ type fakeDir struct{ err error }
 
 func (fakeDir) Path() string                     { return "/data" }
 func (d fakeDir) Space() (uint64, uint64, error) { return 1000, 400, d.err }
+func (p *adminPartition) Opened() bool           { return !p.unopened }
+func (p *adminPartition) LogStart() int64        { return 0 }
 func (p *adminPartition) Size() int64            { return 77 }
 func (p *adminPartition) HighWatermark() int64   { return 5 }
 func (p *adminPartition) ProducerCount() int     { return max(1, p.producers) }
@@ -85,6 +87,18 @@ func TestDescribeProducersOfAnyReplica(t *testing.T) {
 	}
 	if code := resp.Topics[2].Partitions[0].ErrorCode; code != 17 {
 		t.Errorf("a bad name: %d", code)
+	}
+}
+
+// The offsets of a replica that has no state would show a lag of 0.
+func TestAnUnopenedReplicaHasNoEnd(t *testing.T) {
+	c := newAdminCluster()
+	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 2, 1) })
+	c.parts["a/0"], c.parts["a/1"] = &adminPartition{}, &adminPartition{unopened: true}
+	ends := []PartitionEnd{{Topic: "a"}, {Topic: "a", Partition: 1}}
+	c.broker(t).FindEnds(t.Context(), ends)
+	if ends[0].End != 5 || ends[1].End != -1 {
+		t.Errorf("%+v", ends)
 	}
 }
 

@@ -33,7 +33,7 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 			continue
 		}
 		leader, _ := b.liveLeader(img, t.Partitions[e.Partition].Group)
-		if p, ok := b.cfg.Partitions.Replica(t.Partitions[e.Partition].Group); ok {
+		if p, ok := b.cfg.Partitions.Replica(t.Partitions[e.Partition].Group); ok && p.Opened() {
 			e.Start, e.End = p.LogStart(), p.HighWatermark() // of a follower: good enough while there is no leader to ask
 		}
 		if leader < 0 || leader == b.cfg.Cluster.NodeID() {

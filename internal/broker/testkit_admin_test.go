@@ -316,6 +316,7 @@ type adminPartition struct {
 	err    error
 
 	producers int // 0 means one
+	unopened  bool
 }
 
 func (p *adminPartition) Status() multiraft.Status {

@@ -274,6 +274,9 @@ func (p *fakePart) LastSequence(int64) (int16, int32, bool) { return 0, 0, false
 // ProducerCount is 0 for the same reason.
 func (p *fakePart) ProducerCount() int { return 0 }
 
+// Opened implements Partition.
+func (p *fakePart) Opened() bool { return true }
+
 // NoteFetched implements Partition.
 func (p *fakePart) NoteFetched(int) {}
 

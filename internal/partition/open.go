@@ -56,6 +56,7 @@ func (p *Partition) open(cp wal.Checkpoint, logKnown bool) error {
 	p.mu.Unlock()
 	p.logStart.Store(st.start)
 	p.store.Use(g)
+	p.opened.Store(true)
 	return nil
 }
 

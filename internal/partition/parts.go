@@ -24,7 +24,12 @@ type parts struct {
 	stager   *catchup.Stager       // fetches the records that a snapshot describes
 
 	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
+	opened  atomic.Bool
 }
+
+// Opened reports whether the replica's files were opened, and its state was restored. Until then
+// the state is empty. It stays so if the replica's log was damaged at the start.
+func (p *parts) Opened() bool { return p.opened.Load() }
 
 // addParts makes the parts of a partition whose files are in dir.
 func (p *Partition) addParts(dir string) {
