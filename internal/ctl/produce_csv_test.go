@@ -207,6 +207,11 @@ func TestProgressCountsWhatIsWrittenWithoutAGap(t *testing.T) {
 	if got := p.howFar(); !strings.Contains(got, "the first 3 records") || !strings.Contains(got, "--skip 3") || !strings.Contains(got, "2 are written too") {
 		t.Error(got)
 	}
+	var gap progress // the number of acknowledged records is no value for --skip
+	gap.written(1)
+	if got := gap.howFar(); !strings.Contains(got, "without --skip") || !strings.Contains(got, "1 are written") {
+		t.Errorf("without the first record: %q", got)
+	}
 	if got := (&progress{}).howFar(); got != "" {
 		t.Error(got)
 	}

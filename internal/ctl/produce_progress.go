@@ -25,14 +25,17 @@ func (p *progress) written(n int) {
 	}
 }
 
-// howFar says how to go on after an attempt that has failed, "" if the first record is not written.
+// howFar says how to go on after an attempt that has failed, "" if no record is written.
 func (p *progress) howFar() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.first == 0 {
+	if p.first == 0 && len(p.beyond) == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("the first %d records of the input are written, and --skip %d goes on behind them", p.first, p.first)
+	text := "the first record of the input was not acknowledged, so begin again without --skip"
+	if p.first > 0 {
+		text = fmt.Sprintf("the first %d records of the input are written, and --skip %d goes on behind them", p.first, p.first)
+	}
 	if n := len(p.beyond); n > 0 {
 		text += fmt.Sprintf(". Of the others %d are written too, and will be there twice", n)
 	}
