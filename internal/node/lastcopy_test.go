@@ -106,3 +106,48 @@ func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
 		t.Errorf("%d records", len(got))
 	}
 }
+
+// A partition gives up a replica whose node is down, and that has the only sound copy of a batch.
+// The node returns, and keeps the files until the leader has the batch again.
+func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
+	t.Parallel()
+	nodes, c := withOrders(t, 20, 0)
+	leader := leaderOf(t, nodes, "orders", 0)
+	other, sound := nodes[int(leader.cfg.ID())%len(nodes)], nodes[int(leader.cfg.ID()+1)%len(nodes)]
+	files := map[*testNode]string{}
+	for _, n := range nodes {
+		files[n] = n.segmentOf(t, "orders")
+		until(t, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
+	}
+	flip := func(n *testNode) {
+		at := strings.Index(n.read(t, files[n]), "alue 7") - 1
+		if err := n.fs.(*vfs.Mem).FlipBit(files[n], int64(at), 4); err != nil {
+			t.Fatal(err)
+		}
+	}
+	scrubOften(t, c)
+	sound.stop()
+	stay := []*testNode{leader, other}
+	for _, n := range stay {
+		flip(n)
+	}
+	for _, n := range stay {
+		until(t, "the damage is found", func() bool { return n.core.Load().partitions.Health().Damaged > 0 })
+	}
+	reassign(t, leader, "orders", 0, leader.cfg.ID(), other.cfg.ID())
+	eventually(t, func() error { return onNodes(stay, "orders", 0, leader.cfg.ID(), other.cfg.ID()) })
+	sound.start()
+	deleted := func() bool { _, err := vfs.ReadFile(sound.fs, files[sound], 1<<20); return err != nil }
+	until(t, "the node has an answer", func() bool {
+		return deleted() || strings.Contains(sound.log.String(), "leader has damaged records")
+	})
+	if deleted() {
+		t.Fatal("the only sound copy was deleted")
+	}
+
+	flip(leader) // the operator restores the file
+	until(t, "the replica is deleted", deleted)
+	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
+		t.Errorf("%d records", len(got))
+	}
+}

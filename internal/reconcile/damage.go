@@ -136,7 +136,7 @@ func (r *replacer) replace(ctx context.Context, d damagedReplica) error {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, replaceTimeout)
 	defer cancel()
-	if _, _, err := r.cfg.askMembers(ctx, d.raftGroup, true); err != nil {
+	if _, _, err := r.cfg.askMembers(ctx, d.raftGroup); err != nil {
 		return fmt.Errorf("%w: the replica's records may be needed: %w", controller.ErrNoQuorum, err)
 	}
 	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica)

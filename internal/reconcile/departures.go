@@ -22,8 +22,7 @@ import (
 // leadership, and then returns the members (MembersMethod).
 
 // MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
-// members. The request is the id of the Raft group as a uvarint, followed by 1 if only a leader
-// without damage is to answer. Earlier releases ignore that byte.
+// members. The request is the id of the Raft group as a uvarint.
 //
 // The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
 // it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
@@ -52,7 +51,7 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, membersTimeout)
 	defer cancel()
-	members, err := r.cfg.confirmedMembers(ctx, id, len(body) > n && body[n] == 1)
+	members, err := r.cfg.confirmedMembers(ctx, id)
 	if errors.Is(err, errLeaderDamaged) {
 		return []byte{2}, nil
 	}
@@ -68,8 +67,9 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 }
 
 // confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
-// confirmed that it does. With sound it refuses if the replica here is damaged.
-func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64, sound bool) ([]multiraft.Member, error) {
+// confirmed that it does. It refuses while the replica here is damaged: the replica that is to be
+// deleted may have the only sound copy of some records.
+func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]multiraft.Member, error) {
 	r, ok := c.RaftGroup(raftGroup)
 	if !ok {
 		return nil, errNoAnswer
@@ -86,7 +86,7 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64, sound b
 	got := make(chan answer, 1)
 	r.Configuration(func(conf multiraft.Configuration, err error) {
 		a := answer{err: err}
-		if self, _ := progressOf(conf, conf.Self); sound && self.Damaged {
+		if self, _ := progressOf(conf, conf.Self); self.Damaged {
 			a.err = errLeaderDamaged
 		}
 		for _, p := range conf.Progress {
@@ -99,25 +99,21 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64, sound b
 }
 
 // askMembers asks the leader of a Raft group for its members. known is false if the leader's
-// release can't tell them. With sound, a leader with damaged records refuses.
-func (c *Config) askMembers(ctx context.Context, raftGroup uint64, sound bool) (members []multiraft.Member, known bool, err error) {
+// release can't tell them. A leader with damaged records refuses.
+func (c *Config) askMembers(ctx context.Context, raftGroup uint64) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, membersTimeout)
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {
 	case leader == c.Node:
-		members, err = c.confirmedMembers(ctx, raftGroup, sound)
+		members, err = c.confirmedMembers(ctx, raftGroup)
 		return members, true, err
 	case leader < 0 || c.Peers.PeerVersion(leader) == 0:
 		return nil, true, errNoAnswer
 	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
 		return nil, false, nil
 	}
-	question := binary.AppendUvarint(nil, raftGroup)
-	if sound {
-		question = append(question, 1)
-	}
-	b, err := c.Peers.Call(ctx, leader, MembersMethod, question)
+	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(nil, raftGroup))
 	switch {
 	case err != nil:
 		return nil, true, err
@@ -155,6 +151,8 @@ type departures struct {
 
 	mu    sync.Mutex
 	asked map[leftover]bool // true: it may be deleted
+	// warned are those of asked that were logged as kept for their leader's damage.
+	warned []leftover
 }
 
 // mayGo reports whether a leftover may be deleted. If this is not known yet, step asks the Raft
@@ -204,6 +202,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 			open = append(open, x)
 		}
 	}
+	d.warned = slices.DeleteFunc(d.warned, func(x leftover) bool { _, asked := d.asked[x]; return !asked })
 	d.mu.Unlock()
 	slices.SortFunc(open, func(a, b leftover) int {
 		return slices.Compare([]uint64{a.raftGroup, a.replica, a.log}, []uint64{b.raftGroup, b.replica, b.log})
@@ -232,7 +231,11 @@ func (d *departures) step(ctx context.Context) (again bool) {
 }
 
 func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
-	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, x.damaged)
+	members, known, err := d.cfg.askMembers(ctx, x.raftGroup)
+	if errors.Is(err, errLeaderDamaged) {
+		d.warnOnce(x, err)
+		return false
+	}
 	if err != nil {
 		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
 		return false
@@ -251,6 +254,15 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member", "group", x.raftGroup, "replica", x.replica)
 	}
 	return !stays
+}
+
+func (d *departures) warnOnce(x leftover, reason error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !slices.Contains(d.warned, x) {
+		d.warned = append(d.warned, x)
+		d.cfg.Logger.Warn("a removed replica is kept: its records may be needed", "group", x.raftGroup, "reason", reason)
+	}
 }
 
 // isHeld says whether the metadata give a replica to this node, or gave it before it was damaged.
