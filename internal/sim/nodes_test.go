@@ -268,3 +268,30 @@ func TestAVoterReturnsToAMajorityItDoesNotKnow(t *testing.T) {
 	s.must(s.Start(3))
 	s.serves(3)
 }
+
+// A node is removed while its process stands still. When it goes on, it finds its own removal in
+// the messages that have waited for it. The metadata do not change again, so no answer is later
+// than its image.
+func TestANodeThatAppliesItsOwnRemovalStops(t *testing.T) {
+	s := newTrial(t, 4)
+	for id := range int32(4) {
+		s.serves(id + 1)
+	}
+	s.lead(1, metadata.MetadataTopic)
+	first, gone := s.w.Nodes[0], s.w.Nodes[3]
+	s.Pause(4, true)
+	s.asClient(func(c *clients.Client) {
+		k := c.Dial(1)
+		defer k.Close()
+		for first.Image().Nodes[4] != nil {
+			req := kmsg.NewPtrUnregisterBrokerRequest()
+			req.BrokerID = 4
+			_, _ = k.Ask(req, nil) // refused until node 1 has noticed
+			c.Sleep(50 * ms)
+		}
+	})
+	s.w.SetStanding(gone, engine.Removed)
+	s.Pause(4, false)
+	s.await("node 4 applies its removal", func() bool { return !gone.Up() || gone.Image().Nodes[4] == nil })
+	s.must(s.Refused(4))
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -226,12 +227,16 @@ func Host(id int32) string { return fmt.Sprintf("sim-%d", id) }
 func raftAddr(id int32) string { return Host(id) + ":5001" }
 
 // endIfFatal ends a process that has reported a fatal error, as the server does, and checks that
-// its disk is the reason.
+// its disk or its removal is the reason.
 func (p *Process) endIfFatal() {
 	if p.fatal == nil || p.Dead {
 		return
 	}
 	w := p.Node.w
+	if errors.Is(p.fatal, reconcile.ErrRemoved) {
+		p.Node.isRefused(p.fatal)
+		return
+	}
 	if p.Node.Full {
 		w.Counts["stopped by a full disk"]++
 		p.Node.exit(w.between(50*time.Millisecond, time.Second))
