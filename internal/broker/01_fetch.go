@@ -199,7 +199,7 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 		}
 	}
 	switch {
-	case awaitCurrentFor(op.b, ctx, op.rc.who) != nil:
+	case (enforced(op.b.policy()) || op.rc.who != nil && op.rc.who.user != "") && op.b.awaitCurrent(ctx) != nil:
 		excludeAll(kerr.NotLeaderForPartition)
 		return
 	case op.b.loggedOut(op.rc):

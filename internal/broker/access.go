@@ -42,8 +42,6 @@ type caller struct {
 	principal auth.Principal
 	host      netip.Addr
 
-	// loggedIn says that the client has shown a password, a token or a certificate.
-	loggedIn bool
 	// user is the cluster's user whose password the client has shown, empty if it has shown none.
 	user string
 	// account is the account of that user. It is nil if the console names a user that this node did

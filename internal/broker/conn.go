@@ -78,7 +78,6 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 			b.audit.LoggedIn(c.attempt(), "certificate")
 		}
 	}
-	c.who.loggedIn = client.User != "" || client.Certificate != ""
 	if client.Protocol.SASL() {
 		login = (&loginState{c: c}).take
 	}
@@ -111,8 +110,10 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		}
 		return nil, false, notServed(key, version, rest)
 	}
-	if err := awaitCurrentFor(c.b, ctx, c.who); err != nil {
-		return nil, false, err
+	if c.user != "" || enforced(c.b.policy()) {
+		if err := c.b.awaitCurrent(ctx); err != nil {
+			return nil, false, err
+		}
 	}
 	if err := c.checkSession(ctx, key); err != nil {
 		return nil, false, err
@@ -253,8 +254,10 @@ func (a *api) administers() bool {
 // waited behind earlier ones for any time. An error closes the connection, as in stage one.
 func (c *call) renewPolicy(ctx context.Context) error {
 	b, rc := c.rc.conn.b, &c.rc
-	if err := awaitCurrentFor(b, ctx, rc.who); err != nil {
-		return err
+	if rc.who.user != "" || enforced(b.policy()) {
+		if err := b.awaitCurrent(ctx); err != nil {
+			return err
+		}
 	}
 	if b.loggedOut(rc) {
 		return fmt.Errorf("%w: the user %q was deleted", errLogin, rc.who.user)

@@ -67,15 +67,6 @@ func (outdatedError) Overloaded() bool { return true }
 // enforced says whether requests are refused by a policy.
 func enforced(p *auth.Policy) bool { return p != nil && !p.Trial }
 
-// awaitCurrentFor is awaitCurrent if ACLs are enforced, or if the client has logged in. Its user
-// may have been deleted, or ACLs may have been turned on. who may be nil.
-func awaitCurrentFor(b *Broker, ctx context.Context, who *caller) error {
-	if who != nil && who.loggedIn || enforced(b.policy()) {
-		return b.awaitCurrent(ctx)
-	}
-	return nil
-}
-
 // awaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
 // which it mostly is. It waits for a third of Config.PermissionAge at most.
 func (b *Broker) awaitCurrent(ctx context.Context) error {

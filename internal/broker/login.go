@@ -266,7 +266,6 @@ func (c *conn) loggedIn(user string, account *auth.Account, mechanism string, ex
 		c.expires = expires
 	}
 	c.who = newCaller(auth.User(user), c.host())
-	c.who.loggedIn = true
 	if mechanism != auth.OAuthBearer {
 		c.who.user, c.who.account = user, account
 	}
