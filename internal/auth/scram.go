@@ -234,7 +234,7 @@ func (s *SCRAM) last(message string) ([]byte, error) {
 	key := make([]byte, len(proof))
 	subtle.XORBytes(key, proof, signature)
 	// The credential may be a decoy, or may have been changed since the first message.
-	present := s.credential.same(s.users().Credential(s.user, s.mechanism))
+	present := s.credential.Same(s.users().Credential(s.user, s.mechanism))
 	if subtle.ConstantTimeCompare(s.mechanism.sum(key), s.credential.StoredKey) != 1 || !present {
 		return nil, ErrCredentials
 	}

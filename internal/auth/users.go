@@ -41,8 +41,8 @@ func (c *Credential) Valid(m Mechanism) error {
 	return nil
 }
 
-// same says whether two credentials exist and check the same password with the same salt.
-func (c *Credential) same(o *Credential) bool {
+// Same says whether two credentials exist and check the same password with the same salt.
+func (c *Credential) Same(o *Credential) bool {
 	return c != nil && o != nil && bytes.Equal(c.StoredKey, o.StoredKey)
 }
 
@@ -104,7 +104,7 @@ func (u *Users) Succeeding(earlier *Users) *Users {
 	next, by := *u, u.by.Edit()
 	for name, now := range u.by.All() {
 		for m, c := range now.credentials {
-			if c.same(earlier.Credential(name, m)) {
+			if c.Same(earlier.Credential(name, m)) {
 				by.Put(name, userEntry{earlier.Account(name), now.credentials})
 			}
 		}

@@ -212,9 +212,9 @@ func keyOf(c *controllerpb.Credential) credentialKey {
 // if the user has one for this mechanism already. Otherwise the change adds a mechanism, and the
 // user keeps the others. Kafka ends none (ScramControlManager), so that the old password remains
 // valid. It takes one mechanism in a request, and a tool that sets both one after the other gets
-// both.
+// both. A request that a client sends again has the same credential, and ends nothing.
 func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
-	if users.Credential(c.User, c.Mechanism) == nil {
+	if have := users.Credential(c.User, c.Mechanism); have == nil || have.Same(c.Credential) {
 		return nil
 	}
 	for _, m := range users.Mechanisms(c.User) {

@@ -189,6 +189,7 @@ func TestANewPasswordEndsTheOldOne(t *testing.T) {
 		{"the same password for the other mechanism", []auth.UserChange{salted(auth.SCRAM512, "old")}, both},
 		{"a new password", []auth.UserChange{salted(auth.SCRAM512, "new")}, both[1:]},
 		{"the new password for the other mechanism", []auth.UserChange{salted(auth.SCRAM256, "new")}, both},
+		{"the same request again, because its answer was lost", []auth.UserChange{salted(auth.SCRAM256, "new")}, both},
 		{"a new password for both at once", []auth.UserChange{salted(auth.SCRAM512, "third"), salted(auth.SCRAM256, "third")}, both},
 	} {
 		for _, r := range fc.ctl(1).ChangeUsers(testContext(t), step.changes) {
