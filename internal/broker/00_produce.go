@@ -308,7 +308,8 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		took := b.cfg.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)
 		held.Release(took, o.Err == nil)
-		if o.Err != nil && o.Leader == proxy.NoLeader {
+		// The other node names a leader without knowing that the client has only one address.
+		if o.Err != nil && (o.Leader == proxy.NoLeader || c.rc.Mode.OneAddress) {
 			o.Leader = b.otherLeader(c.img, c.rc.Mode, raftGroup)
 		}
 		c.complete(i, o)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
@@ -427,5 +428,36 @@ func TestAProducerThatNeverPausesGetsPastAFailure(t *testing.T) {
 	answer(<-begun)
 	if n := d.written(); n < requests*8/10 {
 		t.Errorf("%d of %d batches are written after one failure", n, requests)
+	}
+}
+
+// oldLeader is the cluster as seen by a node that has not heard of a change of leaders.
+type oldLeader struct {
+	Cluster
+	node, epoch int32
+}
+
+func (c oldLeader) Leader(uint64) (node, epoch int32) { return c.node, c.epoch }
+
+// The former leader names the new one when it refuses a forwarded batch. A client behind one
+// address must not be told: it would use a second connection until it next asks for metadata.
+func TestARefusedBatchNamesNoLeaderBehindOneAddress(t *testing.T) {
+	f := newFleet(t, 3, func(id int32, c *Config) {
+		if c.LeaderWait = time.Nanosecond; id == 1 {
+			c.Cluster = oldLeader{c.Cluster, 2, 2}
+		}
+	})
+	f.setNode(metadata.Node{ID: 3, Endpoints: []metadata.Endpoint{
+		{Listener: "one", Host: "lb.example", Port: 9999}, {Listener: "PLAINTEXT", Host: "h3", Port: 9092},
+	}})
+	topic := f.topic("t", 1, 3)
+	for listener, want := range map[string]struct {
+		leader  int32
+		brokers int
+	}{"one": {-1, 0}, "PLAINTEXT": {3, 1}} {
+		resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t, listener), 10, produceReq(topic, 0, batch(t, "x", 1), -1))
+		if p := firstProduced(resp); p.ErrorCode != 6 || p.CurrentLeader.LeaderID != want.leader || len(resp.Brokers) != want.brokers {
+			t.Errorf("%s: error %d, leader %d, brokers %+v", listener, p.ErrorCode, p.CurrentLeader.LeaderID, resp.Brokers)
+		}
 	}
 }
