@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,6 +42,54 @@ const latePeer = 500 * time.Millisecond
 // peerFetchBytes bounds the records that a node is asked for. Its answer must fit into a message
 // between nodes, together with the lists of partitions and of aborted transactions.
 const peerFetchBytes = transport.MaxBodyBytes / 2
+
+// A lowered limit of fetchSizes is leastFetchSize or more, and ends after fetchSizeLife. Small
+// answers do not raise it, and it could keep a large batch behind them out for ever.
+const leastFetchSize, fetchSizeLife = 128 << 10, time.Minute
+
+// fetchSizes bounds the records that each node is asked for by what arrives in time. A client
+// repeats a fetch that has failed, so over a slow or busy link it would otherwise never advance.
+type fetchSizes struct {
+	mu sync.Mutex
+	m  map[int32]fetchSize // by node
+}
+
+type fetchSize struct {
+	bytes int
+	until time.Time
+}
+
+func (s fetchSize) at(now time.Time) int {
+	if now.Before(s.until) {
+		return s.bytes
+	}
+	return peerFetchBytes
+}
+
+func (s *fetchSizes) limit(node int32, now time.Time) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.m[node].at(now)
+}
+
+// late lowers a node's limit after a request for so many bytes got no answer in time.
+func (s *fetchSizes) late(node int32, asked int, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.m == nil {
+		s.m = map[int32]fetchSize{}
+	}
+	s.m[node] = fetchSize{max(min(s.m[node].at(now), asked/4), leastFetchSize), now.Add(fetchSizeLife)}
+}
+
+// quick raises a node's limit after an answer with so many bytes took little of its time.
+func (s *fetchSizes) quick(node int32, got int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if size, ok := s.m[node]; ok {
+		s.m[node] = fetchSize{min(max(size.bytes, 2*got), peerFetchBytes), size.until}
+	}
+}
 
 func (rf *remoteFetch) add(node int32, i int) {
 	if rf.parts == nil {
@@ -155,11 +204,12 @@ func (rf *remoteFetch) takeArrived() int32 {
 
 // request returns the request for a node. It must run on the goroutine of the fetch, which changes
 // op during a long poll.
-func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (kmsg.Request, permit) {
+func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (*kmsg.FetchRequest, permit) {
 	op := rf.op
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(peerFetchVersion)
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait/time.Millisecond), int32(minBytes), int32(min(op.maxBytes, peerFetchBytes))
+	req.MaxWaitMillis, req.MinBytes = int32(wait/time.Millisecond), int32(minBytes)
+	req.MaxBytes = int32(min(op.maxBytes, op.b.proxied.sizes.limit(node, op.b.cfg.Clock.Now())))
 	req.IsolationLevel, req.SessionEpoch = op.req.IsolationLevel, epochNoSession
 	if op.starved {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
@@ -187,12 +237,28 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (km
 	return req, may
 }
 
-func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req kmsg.Request) (*kmsg.FetchResponse, error) {
-	resp, err := rf.op.b.askPeer(ctx, may, node, req)
+func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	b := rf.op.b
+	began := b.cfg.Clock.Now()
+	answer, err := b.askPeer(ctx, may, node, req)
+	took := b.cfg.Clock.Now().Sub(began)
 	if err != nil {
+		// The client may give up before remoteGrace is over.
+		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+remoteGrace/2 {
+			b.proxied.sizes.late(node, int(req.MaxBytes), began.Add(took))
+		}
 		return nil, err
 	}
-	return resp.(*kmsg.FetchResponse), nil
+	resp, got := answer.(*kmsg.FetchResponse), 0
+	if took < remoteGrace/4 {
+		for _, t := range resp.Topics {
+			for i := range t.Partitions {
+				got += len(t.Partitions[i].RecordBatches)
+			}
+		}
+		b.proxied.sizes.quick(node, got)
+	}
+	return resp, nil
 }
 
 // take puts the answer of a node into the reads, or an error if there is none.

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -277,4 +278,59 @@ func TestAForwardedFetchKeepsTheOrderOfItsPartitions(t *testing.T) {
 		req.SessionID, req.SessionEpoch = resp.SessionID, int32(offset+1)
 	}
 	t.Error("the large batch is never fetched while another partition has records")
+}
+
+// narrow is a link that carries so many bytes a second.
+type narrow struct {
+	Forwarder
+	clock *clock.Sim
+	rate  *atomic.Int64
+}
+
+func (l narrow) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
+	answer, err := l.Forwarder.Call(ctx, node, method, body)
+	takes := time.Duration(int64(len(answer)) * int64(time.Second) / l.rate.Load())
+	if l.clock.Advance(min(takes, remoteGrace)); takes >= remoteGrace {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return answer, err
+}
+
+// A client repeats a fetch that has failed. If the answer of another node is too large to arrive in
+// time, a consumer with a backlog must still advance.
+func TestAForwardedFetchAdvancesOverASlowLink(t *testing.T) {
+	n, topic := remoteRecords(t)
+	link := narrow{n.b.cfg.Forwarder, n.b.cfg.Clock.(*clock.Sim), new(atomic.Int64)}
+	n.b.cfg.Forwarder = link
+	c := n.dial(t, "one")
+	fetch := func() (bytes int) {
+		for _, size := range sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0, 0, 0))) {
+			bytes += size
+		}
+		return bytes
+	}
+	link.rate.Store(100_000)
+	for range 3 {
+		fetch()
+	}
+	for range 10 {
+		if fetch() == 0 {
+			t.Fatal("a fetch has no records, although the link carries a batch each second")
+		}
+	}
+	link.rate.Store(100_000_000)
+	for range 6 {
+		fetch()
+	}
+	if got := fetch(); got < 3_000_000 {
+		t.Errorf("%d bytes after the link has recovered", got)
+	}
+	link.rate.Store(100_000)
+	fetch()
+	link.rate.Store(100_000_000)
+	link.clock.Advance(fetchSizeLife)
+	if got := fetch(); got < 3_000_000 {
+		t.Errorf("%d bytes long after the link has recovered", got)
+	}
 }

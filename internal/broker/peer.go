@@ -30,6 +30,7 @@ type proxiedRequests struct {
 	polls  atomic.Int32 // fetches, with one long poll at each node; maxProxiedPolls at most
 
 	answers *capacity.Limit // large answers to other nodes, other than records (answerMemory)
+	sizes   fetchSizes
 }
 
 const maxProxied, maxProxiedPolls = 4096, 3072
