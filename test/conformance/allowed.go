@@ -56,7 +56,7 @@ var allowed = []allowance{
 		reason: "Chronik says why; Kafka leaves the message null."},
 	{keys: []int16{32}, paths: []string{"Resources.ErrorMessage"}, ours: "text", steps: []string{"no such topic"},
 		reason: "Chronik says why; Kafka leaves the message empty."},
-	{keys: []int16{0}, paths: []string{"Topics.Partitions.ErrorCode", "Topics.Partitions.BaseOffset"}, steps: []string{"unknown producer in the middle"},
+	{keys: []int16{0}, paths: []string{"Topics.Partitions.ErrorCode", "Topics.Partitions.BaseOffset", "Topics.Partitions.LogStartOffset"}, steps: []string{"unknown producer in the middle"},
 		reason: "Chronik takes such a batch when it is sent again. Kafka loses the producer's first batch if that comes later (KAFKA-15591)."},
 	{keys: []int16{0}, paths: []string{"Topics.Partitions.LogAppendTime"}, kafka: "about now", ours: "-1",
 		reason: "Kafka answers a duplicate with its time although the topic has CreateTime, for which the protocol asks for -1."},
