@@ -247,6 +247,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{config("log.dirs", "data"), "log.dirs is set by data-dir"},
 	} {
 		text, failed := run(t, func(t testing.TB) { chroniktest.Start(t, c.opt) })
+		text, _, _ = strings.Cut(text, "the broker's log") // a random id there may contain "--"
 		if !failed || !strings.HasPrefix(text, "chroniktest: ") || !strings.Contains(text, c.want) || strings.Contains(text, "--") {
 			t.Errorf("%q is not in: %s", c.want, text)
 		}
