@@ -124,7 +124,12 @@ func joinGroups(c *cluster, topic string, partitions int32) *members {
 	most := (int(partitions) + groupSize - 1) / groupSize // a member that owns more is about to give some up
 	m.c.eventually("every member owns its share", func(context.Context) error {
 		owned := 0
-		for _, one := range m.list {
+		for i, one := range m.list {
+			// A member that keeps its partitions learns the group's epoch with its next heartbeat.
+			_, own := one.client.GroupMetadata()
+			if _, first := m.list[i-i%groupSize].client.GroupMetadata(); own != first {
+				return fmt.Errorf("%s is in generation %d, its group's first member in %d", one.name, own, first)
+			}
 			one.mu.Lock()
 			n := len(one.next)
 			one.mu.Unlock()
