@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
 // Behind one address, a request for a producer id can reach the coordinator after its client has
@@ -24,7 +25,9 @@ func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
 			}
 		})
 		delay := func(d time.Duration) {
-			s.w.Network.Link(slow[0], slow[1]).Delay, s.w.Network.Link(slow[1], slow[0]).Delay = d, d
+			for _, l := range []*engine.Link{s.w.Network.Link(slow[0], slow[1]), s.w.Network.Link(slow[1], slow[0])} {
+				l.Delay, l.LateHangUps = d, d > 0 // a call that is known to be given up is dropped
+			}
 		}
 		delay(3 * time.Second) // longer than clients wait for an answer
 		for _, n := range topics {

@@ -49,6 +49,9 @@ type Link struct {
 	out      [streams][]transport.Envelope // sent at this instant
 	lost     []lostTo                      // losses that are yet to be reported, oldest first
 	pending  []*exchange                   // without an answer, oldest first
+
+	// LateHangUps keeps the node that is called from hearing that the caller has given up.
+	LateHangUps bool
 }
 
 // lostTo is a loss of messages of one Raft group to one of its replicas.
@@ -460,7 +463,7 @@ func (p *Process) Call(ctx context.Context, to int32, method uint16, body []byte
 	}
 	calling, hangUp := context.WithCancel(context.Background())
 	defer func() {
-		if l := p.Node.w.Network.Link(p.Node.ID, to); l != nil && !l.Cut && !l.HalfOpen {
+		if l := p.Node.w.Network.Link(p.Node.ID, to); l != nil && !l.Cut && !l.HalfOpen && !l.LateHangUps {
 			hangUp()
 		}
 	}()
