@@ -58,7 +58,9 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 		t.Fatal("the record is gone")
 	}
 
-	flip(leader) // the operator restores the file
+	leader.stop() // the operator restores the file, as docs/damage.md says
+	flip(leader)
+	leader.start()
 	eventually(t, func() error {
 		if now, ok := fenced.core.Load().partitions.Lookup("orders", 0); !ok || now.ReplicaID() == p.ReplicaID() {
 			return fmt.Errorf("the replica is not replaced")
@@ -145,7 +147,9 @@ func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 		t.Fatal("the only sound copy was deleted")
 	}
 
+	leader.stop()
 	flip(leader) // the operator restores the file
+	leader.start()
 	until(t, "the replica is deleted", deleted)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
 		t.Errorf("%d records", len(got))
