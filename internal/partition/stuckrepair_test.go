@@ -212,3 +212,27 @@ func TestASoundBatchBetweenTwoLostOnesStaysReadable(t *testing.T) {
 		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
 	}
 }
+
+// No replica can read a batch for a while, and then one of them can again. The damage must be
+// forgotten without a restart, although the repair has looked for it in vain before.
+func TestDamageThatIsGoneIsForgotten(t *testing.T) {
+	for replicas := 1; replicas <= 2; replicas++ {
+		c := overwritten(t, replicas)
+		name, at := c.nodes[0].position(5)
+		c.drop = nothing // until all damage is there
+		for _, nd := range c.nodes {
+			nd.damageAt(5)
+		}
+		c.drop = nil
+		c.advance(3 * time.Minute)
+		if err := c.nodes[0].fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
+			t.Fatal(err)
+		}
+		c.advance(3 * time.Minute)
+		for _, nd := range c.nodes {
+			if d := nd.p.Damage(); len(d) > 0 || nd.unfit {
+				t.Errorf("node %d of %d: %+v", nd.id, replicas, d)
+			}
+		}
+	}
+}
