@@ -207,7 +207,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	}
 	if err != nil {
 		c.job.Abort()
-		p.upkeep.stopIfFailed(g.Log) // at once, or readers would take replaced files for damaged ones
+		p.upkeep.stopIfFailed(g.Log) // at once: the files may no longer agree with the log in memory
 		return false, p.health.ReportReadError(-1, err)
 	}
 	if done {

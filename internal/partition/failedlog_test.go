@@ -28,8 +28,8 @@ func overwritten(t *testing.T, replicas int) *cluster {
 	return c
 }
 
-// The disk fails while a compacted file takes the place of the old ones. If the node went on, it
-// would take the removed files for lost, and remember that.
+// The disk fails while a compacted file takes the place of the old ones. The node must stop. Until
+// it has, readers must not take the removed files for lost: the node would remember that.
 func TestAFailedSwapLeavesNoFalseDamage(t *testing.T) {
 	c := overwritten(t, 1)
 	for i := range 100 { // more files than the node keeps open
@@ -46,7 +46,10 @@ func TestAFailedSwapLeavesNoFalseDamage(t *testing.T) {
 	if !errors.Is(err, syscall.EIO) {
 		t.Fatalf("the pass returns %v", err)
 	}
-	for i := 0; i < 2 && nd.fatal == nil; i++ {
+	if nd.fatal == nil {
+		t.Error("the node does not stop")
+	}
+	for range 2 {
 		nd.scrub()
 		c.advance(time.Second)
 	}

@@ -58,6 +58,8 @@ type flushState struct {
 	// pointUnchecked: no version that a power cut may leave has a lower uncheckedBelow. Guarded by
 	// flushMu.
 	pointUnchecked int64
+
+	held []*slot // files that stay open after a failure: see Log.hold. Guarded by flushMu.
 }
 
 // spill writes the waiting index entries to the index files. The caller holds appendMu, so that

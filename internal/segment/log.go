@@ -284,6 +284,10 @@ func (l *Log) shut(each func(*segment)) {
 	segs := l.segs
 	l.mu.Unlock()
 	l.cursors.clear()
+	for _, s := range l.held {
+		s.release()
+	}
+	l.held = nil
 	for _, s := range segs {
 		each(s)
 	}
