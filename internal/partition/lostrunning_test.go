@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -139,5 +140,76 @@ func TestALeaderWithALostDirectoryGivesWay(t *testing.T) {
 	})
 	if at := c.mustProduce(0, batchSpec{records: 1}); at != end {
 		t.Errorf("the next record has offset %d, want %d", at, end)
+	}
+}
+
+// No write comes that would notice the lost directory, and the replica's files are still open. If
+// it stayed a member, it would never compact again, and all replicas would keep their tombstones.
+func TestAnIdleReplicaWithALostDirectoryIsFenced(t *testing.T) {
+	for name, notice := range map[string]func(*node){
+		"compaction": func(f *node) {
+			pass, err := f.p.Clean(compact.NewOffsetMap(1<<16), f.c.clk.Now())
+			for done := false; err == nil && !done; {
+				done, err = pass.Step(1 << 10)
+			}
+		},
+		"scrubber": (*node).scrub,
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+			c.elect(0, false)
+			for i := range 40 {
+				c.write("key", fmt.Appendf(nil, "%0100d", i))
+			}
+			c.flow()
+			c.advance(10 * time.Second)
+			f := c.nodes[1]
+			f.lose("")
+			notice(f)
+			c.advance(70 * time.Second)
+			if fenced := f.p.fault.Load() != nil; f.fatal != nil || !fenced {
+				t.Fatalf("fenced: %v; the node stops with: %v", fenced, f.fatal)
+			}
+		})
+	}
+}
+
+// The file of the active segment is lost. The node must go on, and the replica must be repaired,
+// or fenced so that another one takes its place.
+func TestALostActiveFileIsRepairedOrFencesItsReplica(t *testing.T) {
+	for i := range 4 {
+		closed, written := i&1 != 0, i&2 != 0
+		t.Run(fmt.Sprintf("closed=%v,written=%v", closed, written), func(t *testing.T) {
+			c := overwritten(t, 2)
+			f := c.nodes[1]
+			name, _ := f.position(109)
+			for j := 0; closed && j < 100; j++ { // other files take its place among the open ones
+				l, err := segment.Open(f.m.cfg.Files, c.clk, fmt.Sprint("/other", j), segment.Config{}, 0, 0, nil)
+				if err == nil {
+					err = l.Reset(0)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer l.Discard()
+			}
+			f.lose(path.Base(name))
+			if written {
+				c.write("key", []byte("value"))
+				_ = f.tryApply(c.lastIndex())
+			}
+			f.scrub()
+			c.advance(70 * time.Second)
+			if f.fatal != nil {
+				t.Fatal(f.fatal)
+			}
+			if f.p.fault.Load() != nil {
+				return
+			}
+			f.crash(1, false)
+			c.flow()
+			c.advance(70 * time.Second)
+			c.agree()
+		})
 	}
 }

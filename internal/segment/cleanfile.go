@@ -112,7 +112,10 @@ func (o *output) spill() error {
 func (o *output) create(l *Log) (err error) {
 	if o.f == nil {
 		if o.f, err = l.files.fs.Create(o.tmp(l, logExt)); err != nil {
-			return ioErr("create", o.tmp(l, logExt), err)
+			if err = ioErr("create", o.tmp(l, logExt), err); DirLost(l) != nil {
+				return l.fail(err)
+			}
+			return err
 		}
 	}
 	return nil

@@ -33,6 +33,9 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	}
 	if s.gen != g {
 		s.segments, s.gen = g.Scrub(), g
+		if lost := segment.DirLost(g.Log); lost != nil && !s.cfg.Partition.Fenced() { // open files do not show it
+			_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // fences the replica
+		}
 	}
 	out, err = s.segments.Step(most)
 	s.health.scrubbed(&out)
