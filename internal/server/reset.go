@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
 )
 
 // A client that has no answer other than to ApiVersions takes an orderly end of its connection for
@@ -42,10 +43,12 @@ func (c *conn) close(why error) {
 }
 
 // causedByClient says whether the client has ended the connection, or has made a mistake that
-// another attempt would repeat.
+// another attempt would repeat. A request or a login that takes too long is no such mistake: the
+// network or this node may have stalled. An idle connection ends in the orderly way, as in Kafka.
 func causedByClient(why error) bool {
 	if cut, ok := errors.AsType[*cutError](why); ok {
-		return cut.reason != cutMemory && !isOverloaded(why)
+		stalled := cut.reason != cutIdle && errors.Is(why, os.ErrDeadlineExceeded)
+		return cut.reason != cutMemory && !isOverloaded(why) && !stalled
 	}
 	return errors.Is(why, io.EOF)
 }

@@ -109,3 +109,19 @@ func TestOnlyAMistakeEndsANewConnectionWithoutAReset(t *testing.T) {
 	s.mu.Unlock()
 	ends("closed socket", closed, syscall.ECONNRESET)
 }
+
+// A stall of the network is no mistake of the client, and the next attempt may succeed.
+func TestAStalledFirstRequestEndsInAReset(t *testing.T) {
+	s := start(t, newEcho(), func(c *Config) {
+		c.IOTimeout, c.FirstTimeout = 50*time.Millisecond, 500*time.Millisecond
+	})
+	whole := request(0, 1, []byte("records"))
+	for _, arrived := range []int{0, 2, len(whole) - 1} {
+		nc := dial(t, s)
+		send(t, nc, whole[:arrived])
+		_ = nc.SetReadDeadline(time.Now().Add(bound))
+		if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("after %d bytes: %v", arrived, err)
+		}
+	}
+}
