@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -35,6 +36,15 @@ const peerFetchVersion = 16
 // remoteGrace is how much longer a call may take than the wait that it asks for.
 const remoteGrace = 5 * time.Second
 
+// longGrace replaces remoteGrace if a node's calls still come too late after longGraceAfter,
+// because a node sends its first batch whatever the limit. It is enough for the largest batch at
+// 1 MB/s, which replication needs too. The delay lets the transport notice a dead link first.
+const longGrace, longGraceAfter = 20 * time.Second, 10 * time.Second
+
+// maxOrdered is for how many partitions a request to a node keeps their order. That may take two
+// array elements each, and a request has 250,000 at most.
+const maxOrdered = 100_000
+
 // latePeer is how long a fetch keeps the records of one node while it waits for another node, if
 // other fetches wait for memory.
 const latePeer = 500 * time.Millisecond
@@ -56,30 +66,41 @@ type fetchSizes struct {
 
 type fetchSize struct {
 	bytes int
+	grace time.Duration
+	since time.Time // of the first late call, or of the last one with longGrace
 	until time.Time
 }
 
-func (s fetchSize) at(now time.Time) int {
+func (s fetchSize) at(now time.Time) fetchSize {
 	if now.Before(s.until) {
-		return s.bytes
+		return s
 	}
-	return peerFetchBytes
+	return fetchSize{bytes: peerFetchBytes, grace: remoteGrace, since: now}
 }
 
-func (s *fetchSizes) limit(node int32, now time.Time) int {
+func (s *fetchSizes) limit(node int32, now time.Time) fetchSize {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.m[node].at(now)
 }
 
-// late lowers a node's limit after a request for so many bytes got no answer in time.
-func (s *fetchSizes) late(node int32, asked int, now time.Time) {
+// late lowers a node's limit after a request for so many bytes got no answer within its grace. If
+// longGrace has not helped, the next calls get remoteGrace again: a client may give up during
+// longGrace, and must still get the records of other nodes while this one hangs.
+func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.m == nil {
 		s.m = map[int32]fetchSize{}
 	}
-	s.m[node] = fetchSize{max(min(s.m[node].at(now), asked/4), leastFetchSize), now.Add(fetchSizeLife)}
+	size := s.m[node].at(now)
+	size.bytes, size.until = max(min(size.bytes, asked/4), leastFetchSize), now.Add(fetchSizeLife)
+	if grace == longGrace {
+		size.grace, size.since = remoteGrace, now
+	} else if now.Sub(size.since) >= longGraceAfter {
+		size.grace = longGrace
+	}
+	s.m[node] = size
 }
 
 // quick raises a node's limit after an answer with so many bytes took little of its time.
@@ -87,7 +108,8 @@ func (s *fetchSizes) quick(node int32, got int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if size, ok := s.m[node]; ok {
-		s.m[node] = fetchSize{min(max(size.bytes, 2*got), peerFetchBytes), size.until}
+		size.bytes = min(max(size.bytes, 2*got), peerFetchBytes)
+		s.m[node] = size
 	}
 }
 
@@ -142,7 +164,7 @@ func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, 
 		b.fetchHeld.Release(int64(rf.giveUp()))
 	}
 	for range left {
-		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after remoteGrace
+		clock.Select(b.cfg.Clock, arrived) // each call ends with ctx, or after its grace
 		rf.takeArrived()
 	}
 	return node, first
@@ -180,19 +202,27 @@ type peerAnswer struct {
 // takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
 func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
 	clk := rf.op.b.cfg.Clock
-	ctx, cancel := clock.WithTimeout(ctx, clk, wait+remoteGrace)
 	rf.answers = make(chan peerAnswer, len(nodes))
 	signal := make(chan struct{}, len(nodes)) // beside answers, because clock.Select takes no other type of channel
 	g := clock.Group{Clock: clk}
+	var cancels []context.CancelFunc
 	for _, node := range nodes {
-		req, may := rf.request(node, wait, minBytes)
+		limit := rf.op.b.proxied.sizes.limit(node, clk.Now())
+		req, may := rf.request(node, wait, minBytes, limit.bytes)
+		ctx, cancel := clock.WithTimeout(ctx, clk, wait+limit.grace)
+		cancels = append(cancels, cancel)
 		g.Go(func() {
-			resp, err := rf.ask(ctx, may, node, req)
+			resp, err := rf.ask(ctx, may, node, req, limit.grace)
 			rf.answers <- peerAnswer{node, resp, err}
 			signal <- struct{}{}
 		})
 	}
-	return signal, func() { cancel(); g.Wait() }
+	return signal, func() {
+		for _, cancel := range cancels {
+			cancel()
+		}
+		g.Wait()
+	}
 }
 
 // takeArrived takes an answer that has arrived, and returns its node.
@@ -204,17 +234,18 @@ func (rf *remoteFetch) takeArrived() int32 {
 
 // request returns the request for a node. It must run on the goroutine of the fetch, which changes
 // op during a long poll.
-func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (*kmsg.FetchRequest, permit) {
+func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxBytes int) (*kmsg.FetchRequest, permit) {
 	op := rf.op
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(peerFetchVersion)
 	req.MaxWaitMillis, req.MinBytes = int32(wait/time.Millisecond), int32(minBytes)
-	req.MaxBytes = int32(min(op.maxBytes, op.b.proxied.sizes.limit(node, op.b.cfg.Clock.Now())))
+	req.MaxBytes = int32(min(op.maxBytes, maxBytes))
 	req.IsolationLevel, req.SessionEpoch = op.req.IsolationLevel, epochNoSession
 	if op.starved {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
 	}
-	may := permit{}
+	may, ordered := permit{}, len(rf.parts[node]) <= maxOrdered
+	last := map[*metadata.Topic]int{} // indices of req.Topics
 	for _, i := range rf.parts[node] {
 		r := &op.reads[i]
 		if !r.may.given {
@@ -222,9 +253,10 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (*k
 		}
 		may = r.may
 		// The order decides which partition gets its turn, so a topic may be named several times.
-		at := len(req.Topics) - 1
-		if at < 0 || req.Topics[at].TopicID != r.topic.ID {
-			at++
+		at, named := last[r.topic]
+		if !named || ordered && at < len(req.Topics)-1 {
+			at = len(req.Topics)
+			last[r.topic] = at
 			t := kmsg.NewFetchRequestTopic()
 			t.TopicID = r.topic.ID
 			req.Topics = append(req.Topics, t)
@@ -237,7 +269,7 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes int) (*k
 	return req, may
 }
 
-func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {
 	b := rf.op.b
 	began := b.cfg.Clock.Now()
 	answer, err := b.askPeer(ctx, may, node, req)
@@ -245,7 +277,7 @@ func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kms
 	if err != nil {
 		// The client may give up before remoteGrace is over.
 		if took >= time.Duration(req.MaxWaitMillis)*time.Millisecond+remoteGrace/2 {
-			b.proxied.sizes.late(node, int(req.MaxBytes), began.Add(took))
+			b.proxied.sizes.late(node, int(req.MaxBytes), grace, began.Add(took))
 		}
 		return nil, err
 	}
@@ -263,6 +295,7 @@ func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kms
 
 // take puts the answer of a node into the reads, or an error if there is none.
 func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
+	fetched := fetchedParts(resp)
 	for _, i := range rf.parts[node] {
 		r := &rf.op.reads[i]
 		if r.refused {
@@ -272,7 +305,7 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 		if err != nil || resp == nil {
 			continue
 		}
-		if p := findFetched(resp, r.topic.ID, r.part.index); p != nil {
+		if p := fetched[partKey{id: r.topic.ID, index: r.part.index}]; p != nil {
 			if r.err = kerr.TypedErrorForCode(p.ErrorCode); r.err == kerr.UnknownTopicID && rf.op.req.Version < 13 {
 				r.err = kerr.UnknownTopicOrPartition // Clients that name topics do not know UNKNOWN_TOPIC_ID.
 			}
@@ -364,16 +397,16 @@ func fetchedEnd(batches []byte) (end int64) {
 	return end
 }
 
-func findFetched(resp *kmsg.FetchResponse, id [16]byte, index int32) *kmsg.FetchResponseTopicPartition {
-	for t := range resp.Topics {
-		if resp.Topics[t].TopicID != id {
-			continue
-		}
-		for p := range resp.Topics[t].Partitions {
-			if resp.Topics[t].Partitions[p].Partition == index {
-				return &resp.Topics[t].Partitions[p]
-			}
+// fetchedParts returns the partitions of a node's answer, which may be nil.
+func fetchedParts(resp *kmsg.FetchResponse) map[partKey]*kmsg.FetchResponseTopicPartition {
+	if resp == nil {
+		return nil
+	}
+	parts := map[partKey]*kmsg.FetchResponseTopicPartition{}
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			parts[partKey{id: t.TopicID, index: t.Partitions[i].Partition}] = &t.Partitions[i]
 		}
 	}
-	return nil
+	return parts
 }

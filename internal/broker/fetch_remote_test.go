@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -270,7 +271,7 @@ func TestAForwardedFetchKeepsTheOrderOfItsPartitions(t *testing.T) {
 	for offset := range int64(5) {
 		fillPart(t, f, a, 1, 1, 100)
 		resp := ask[*kmsg.FetchResponse](c, 13, req)
-		if p := findFetched(resp, b.ID, 0); p != nil && len(p.RecordBatches) > 0 {
+		if p := fetchedParts(resp)[partKey{id: b.ID, index: 0}]; p != nil && len(p.RecordBatches) > 0 {
 			return
 		}
 		req = fetchReq(a, 0, 0, offset+1)
@@ -290,7 +291,9 @@ type narrow struct {
 func (l narrow) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
 	answer, err := l.Forwarder.Call(ctx, node, method, body)
 	takes := time.Duration(int64(len(answer)) * int64(time.Second) / l.rate.Load())
-	if l.clock.Advance(min(takes, remoteGrace)); takes >= remoteGrace {
+	deadline, _ := ctx.Deadline()
+	left := deadline.Sub(l.clock.Now())
+	if l.clock.Advance(min(takes, left)); takes >= left {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -332,5 +335,69 @@ func TestAForwardedFetchAdvancesOverASlowLink(t *testing.T) {
 	link.clock.Advance(fetchSizeLife)
 	if got := fetch(); got < 3_000_000 {
 		t.Errorf("%d bytes long after the link has recovered", got)
+	}
+}
+
+// A node sends its first batch whatever the limit, so a lower limit does not help if that batch
+// alone takes too long. Here it takes 17 s, as the largest batch does at 1 MB/s.
+func TestALargeBatchIsFetchedOverASlowLink(t *testing.T) {
+	f := newFleet(t, 2, stoppedClock)
+	topic, n := f.topic("t", 1, 2), f.nodes[1]
+	fillPart(t, f, topic, 0, 1, 1_000_000)
+	n.hosted = func(string, int32) bool { return false }
+	link := narrow{n.b.cfg.Forwarder, n.b.cfg.Clock.(*clock.Sim), new(atomic.Int64)}
+	n.b.cfg.Forwarder = link
+	c := n.dial(t, "one")
+	fetch := func() (bytes int, took time.Duration) {
+		began := link.clock.Now()
+		bytes = sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0)))[0]
+		return bytes, link.clock.Now().Sub(began)
+	}
+	link.rate.Store(1_000_000 / 17)
+	for range 3 {
+		fetch()
+	}
+	for range 2 {
+		if bytes, _ := fetch(); bytes == 0 {
+			t.Fatal("the batch is not fetched")
+		}
+	}
+	// A node that never answers must not make every fetch too slow for a client with a short
+	// timeout, which needs its other partitions.
+	link.rate.Store(1)
+	for range 3 {
+		_, first := fetch()
+		if _, second := fetch(); min(first, second) > remoteGrace {
+			t.Fatalf("two fetches in a row took %v and %v", first, second)
+		}
+	}
+}
+
+// A session mixes the partitions of its topics. The request to the leader must stay within the
+// limit of array elements, which the same partitions keep if they are grouped by topic.
+func TestAForwardedFetchOfManyMixedPartitions(t *testing.T) {
+	long.Test(t)
+	f := newFleet(t, 2, stoppedClock)
+	var topics []*metadata.Topic
+	for i := range 14 {
+		topics = append(topics, f.topic(fmt.Sprint("t", i), 9000, 2))
+	}
+	f.nodes[1].hosted = func(string, int32) bool { return false }
+	c := f.nodes[1].dial(t, "one")
+	var resp kmsg.FetchResponse
+	for half := range int32(2) {
+		req := fetchReq(topics[0], 0)
+		req.Topics, req.SessionID, req.SessionEpoch = nil, resp.SessionID, half
+		for index := range int32(4500) {
+			for _, topic := range topics {
+				one := fetchReq(topic, 0, 0).Topics[0]
+				one.Partitions[0].Partition = 4500*half + index
+				req.Topics = append(req.Topics, one)
+			}
+		}
+		resp = *ask[*kmsg.FetchResponse](c, 12, req)
+		if p := firstFetched(t, &resp); p.ErrorCode != 0 {
+			t.Fatalf("request %d: error %d", half+1, p.ErrorCode)
+		}
 	}
 }
