@@ -225,15 +225,19 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *RequestContext, rg *kmsg.
 	}
 }
 
-// imageNaming returns metadata with the names of topics, which permissions are checked by. In
-// one-address mode only the coordinator may have heard of an id. So an id counts as that of a
-// deleted topic only if the latest metadata lacks it. Unlike imageWith it does not change rc,
-// because the groups of a request are answered in parallel.
+// imageNaming returns metadata with the names of topics, which permissions are checked by. The
+// coordinator waits for its metadata as it does without ACLs. In one-address mode only the
+// coordinator may have heard of an id. So there an id counts as that of a deleted topic only if the
+// latest metadata lacks it. Unlike imageWith it does not change rc, because the groups of a request
+// are answered in parallel.
 func imageNaming[T any](b *Broker, ctx context.Context, rc *RequestContext, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
 	img := b.cfg.Cluster.Image()
 	unknown := func(t T) bool { return img.TopicsByID.At(id(t)) == nil }
-	if rc.Version < 10 || !rc.Mode.OneAddress || !slices.ContainsFunc(topics, unknown) {
+	if rc.Version < 10 || !slices.ContainsFunc(topics, unknown) {
 		return img, nil
+	}
+	if !rc.Mode.OneAddress {
+		return b.presentImage(ctx)
 	}
 	if latest, outdated := latestImage(b, ctx); !outdated {
 		return latest, nil

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -51,4 +52,37 @@ func TestOffsetsOfATopicThatTheClientsNodeDidNotKnow(t *testing.T) {
 			t.Errorf("%s: %+v, want offset 9", name, g)
 		}
 	}
+}
+
+// The same holds on an ordinary listener if the coordinator has not heard of the topic. franz-go
+// gives a partition up after a few answers with UNKNOWN_TOPIC_ID.
+func TestOffsetsOfATopicThatTheCoordinatorDoesNotKnow(t *testing.T) {
+	f := newGroupFleet(t, 1)
+	n := f.nodes[1]
+	f.topic(group.Topic, 1, 1)
+	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")
+	f.allow("ANONYMOUS", auth.Read, auth.Topic, "t")
+	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+	old := n.Image()
+	topics := []kmsg.OffsetFetchRequestGroupTopic{{TopicID: f.topic("t", 1).ID, Partitions: []int32{0}}}
+	fetch := kmsg.NewPtrOffsetFetchRequest()
+	fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1, Topics: topics}}
+	c := n.dial(t)
+	until(t, "loaded", func() bool { return ask[*kmsg.OffsetFetchResponse](c, 10, fetch).Groups[0].ErrorCode == 0 })
+
+	// The metadata arrives while the request waits for it.
+	n.keep(old)
+	n.b.cfg.Cluster = lagsUntilAwaited{n}
+	g := ask[*kmsg.OffsetFetchResponse](c, 10, fetch).Groups[0]
+	if g.ErrorCode != 0 || g.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Errorf("%+v", g)
+	}
+}
+
+// lagsUntilAwaited is a node that gets the latest metadata as soon as it waits for a change.
+type lagsUntilAwaited struct{ *fleetNode }
+
+func (c lagsUntilAwaited) Await(ctx context.Context, cond func() bool) error {
+	c.keep(nil)
+	return c.fleetNode.Await(ctx, cond)
 }
