@@ -56,6 +56,10 @@ func handleListConfigResources(b *Broker, _ context.Context, rc *RequestContext,
 				add(t, name)
 			}
 		case kmsg.ConfigResourceTypeBroker:
+			if rc.Mode.OneAddress { // as in Metadata
+				add(t, strconv.Itoa(int(frontID(img))))
+				continue
+			}
 			for _, n := range sortedNodes(img) {
 				add(t, strconv.Itoa(int(n.ID)))
 			}
