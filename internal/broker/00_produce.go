@@ -218,10 +218,14 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 //   - A client that pipelines batches without sequences would send it again after later ones.
 func (c *produceCall) redirects(s *produceSlot) bool {
 	ledElsewhere := s.to.Node >= 0 && s.to.Node != c.b.cfg.Cluster.NodeID()
-	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 || !c.b.leaderChanges.Old(s.part.Group, s.to.Epoch) {
+	if !ledElsewhere || c.rc.Mode.OneAddress || c.req.Acks == 0 {
 		return false
 	}
-	return s.sequence.Producer >= 0 || c.routes().Redirect(s.part.Group, s.to)
+	old := c.b.leaderChanges.Old(s.part.Group, s.to.Epoch)
+	if s.sequence.Producer >= 0 {
+		return old
+	}
+	return c.routes().Redirect(s.part.Group, s.to, old)
 }
 
 // takeTurn puts a batch on its route, to the current leader. It returns false if the batch must

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -458,6 +459,46 @@ func TestARefusedBatchNamesNoLeaderBehindOneAddress(t *testing.T) {
 		resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t, listener), 10, produceReq(topic, 0, batch(t, "x", 1), -1))
 		if p := firstProduced(resp); p.ErrorCode != 6 || p.CurrentLeader.LeaderID != want.leader || len(resp.Brokers) != want.brokers {
 			t.Errorf("%s: error %d, leader %d, brokers %+v", listener, p.ErrorCode, p.CurrentLeader.LeaderID, resp.Brokers)
+		}
+	}
+}
+
+// A redirected batch is not overtaken either if so many other partitions have moved that this node
+// can't remember them all.
+func TestARedirectIsNotForgottenAmongMany(t *testing.T) {
+	for _, limit := range []string{"of the node", "of the connection"} {
+		clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+		f := newDryFleet(t, 2, func(_ int32, c *Config) { c.Clock = clk })
+		b, part := f.nodes[1].b, f.topic("t", 1, 2).Partitions[0]
+		c := &produceCall{b: b, rc: &RequestContext{conn: &conn{}}, req: &kmsg.ProduceRequest{Acks: -1}}
+		c.routes().Clock, c.routes().Incarnations = clk, &b.incarnations
+		leader := proxy.Leader{Node: 2, Epoch: 1}
+		redirects := func(raftGroup uint64) bool {
+			return c.redirects(&produceSlot{
+				part: &metadata.Partition{Group: raftGroup}, to: leader, sequence: proxy.Sequence{Producer: -1},
+			})
+		}
+		others := func(n uint64) {
+			for i := range n {
+				redirects(part.Group + 1 + i)
+			}
+		}
+		redirects(part.Group)
+		others(5000)
+		clk.Advance(time.Minute)
+		if !redirects(part.Group) {
+			t.Fatal("the first batch is not redirected")
+		}
+		if limit == "of the connection" {
+			others(5000)
+		}
+		c.routes().Enter(part.Group, leader) // Two batches in flight show that the client pipelines.
+		c.routes().Enter(part.Group, leader)
+		if limit == "of the node" {
+			others(20_000)
+		}
+		if !redirects(part.Group) {
+			t.Errorf("beyond the limit %s, a batch is forwarded behind a redirected one", limit)
 		}
 	}
 }

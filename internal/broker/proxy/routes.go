@@ -192,23 +192,24 @@ func (rs *Routes) Failed(raftGroup uint64) bool {
 	return r != nil && r.failed
 }
 
-// maxRedirected bounds the redirects that a connection remembers. Beyond it all are forgotten.
+// maxRedirected bounds the redirects that a connection remembers. Beyond it batches are forwarded.
 const maxRedirected = 4096
 
 // Redirect says whether a batch without a sequence is refused, so that the client sends it to the
 // leader. It is not refused if the client has sent a batch before the last one to the same
 // partition was answered. But after one refusal all batches for that leader are refused, because a
-// forwarded batch would overtake the retry.
-func (rs *Routes) Redirect(raftGroup uint64, leader Leader) bool {
+// forwarded batch would overtake the retry. old is the result of LeaderChanges.Old.
+func (rs *Routes) Redirect(raftGroup uint64, leader Leader, old bool) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if told, ok := rs.redirected[raftGroup]; ok && told == leader {
+	told, ok := rs.redirected[raftGroup]
+	if ok && told == leader {
 		return true
 	}
-	if rs.pipelined {
+	if !old || rs.pipelined || !ok && len(rs.redirected) >= maxRedirected {
 		return false
 	}
-	if rs.redirected == nil || len(rs.redirected) >= maxRedirected {
+	if rs.redirected == nil {
 		rs.redirected = map[uint64]Leader{}
 	}
 	rs.redirected[raftGroup] = leader
