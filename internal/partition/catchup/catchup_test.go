@@ -33,6 +33,9 @@ type replica struct {
 	stager *Stager
 	due    []Step
 	failed error
+
+	damaged         bool // no records can be read
+	taken, released int  // slots
 }
 
 func newReplica(t *testing.T, id uint64, clk *clock.Sim) *replica {
@@ -75,6 +78,9 @@ func (r *replica) HighWatermark() int64 { return r.log().EndOffset() }
 func (r *replica) Suspect(segment.Lost) {}
 
 func (r *replica) ReadSound(offset, limit int64, maxBytes int) (b []byte, err error) {
+	if r.damaged {
+		return nil, errors.New("damaged")
+	}
 	err = r.store.With(func(l *segment.Log) (err error) {
 		b, _, err = l.ReadNext(offset, limit, maxBytes, false, nil)
 		return err
@@ -86,8 +92,8 @@ func (r *replica) SegmentConfig() segment.Config {
 	return segment.Config{SegmentBytes: 1 << 10, RetentionBytes: -1, RetentionAge: -1}
 }
 
-func (r *replica) TakeSlot() bool { return true }
-func (r *replica) ReleaseSlot()   {}
+func (r *replica) TakeSlot() bool { r.taken++; return true }
+func (r *replica) ReleaseSlot()   { r.released++ }
 
 func (r *replica) StorageFailed(_ string, err error) error {
 	r.failed = err
@@ -256,4 +262,31 @@ func TestSilentSourceEndsTheAttempt(t *testing.T) {
 	if !errors.Is(outcome, ErrNoProgress) {
 		t.Fatalf("got %v", outcome)
 	}
+}
+
+// A source can't read the next records, perhaps for ever. The attempt leaves its slot to other
+// partitions meanwhile, and takes one again when records come.
+func TestAnAttemptHoldsNoSlotWhileItsSourceCannotRead(t *testing.T) {
+	leader, follower := pair(t)
+	leader.damaged = true
+	var outcomes []error
+	follower.stager.Begin(Target{Index: 100, End: 30}, follower.peer(), func(err error) { outcomes = append(outcomes, err) })
+	retry := func() {
+		follower.clk.Advance(RetryInterval)
+		follower.Schedule(Stage, 0)
+		follower.run()
+	}
+	for range 3 {
+		if retry(); follower.taken != follower.released {
+			t.Fatal("the slot is held")
+		}
+	}
+	leader.damaged = false
+	if retry(); len(outcomes) != 1 || outcomes[0] != nil {
+		t.Fatalf("the attempt ended with %v", outcomes)
+	}
+	if follower.taken != 2 || follower.released != 2 {
+		t.Errorf("%d slots were taken, and %d released", follower.taken, follower.released)
+	}
+	follower.equals(leader, 0)
 }

@@ -64,6 +64,7 @@ type attempt struct {
 	next         int64     // next offset to fetch; while the state is fetched, the next byte of it
 	session      uint64    // of the requests
 	waiting      bool      // for an answer
+	unavailable  bool      // the last answer was that the source can't read the records
 	retryAt      time.Time // when the request is sent again
 	lastProgress time.Time // also set while a throttle of this node, and not the source, delays the attempt
 
@@ -185,9 +186,8 @@ func (s *Stager) Step() (more bool) {
 	return more
 }
 
-// mayRun says whether an attempt may go on now. It takes one of the node's slots, unless a throttle
-// bounds the attempt. A new attempt also waits as long as a generation that was staged before may
-// still be installed.
+// mayRun says whether an attempt may go on now. It takes one of the node's slots if it needs one.
+// A new attempt also waits as long as a generation that was staged before may still be installed.
 func (s *Stager) mayRun(a *attempt, now time.Time) bool {
 	staged, since, ok := s.cfg.Store.Staged()
 	mayBeInstalled := ok && a.target.Index != staged && now.Sub(since) < stagedLife
@@ -198,7 +198,7 @@ func (s *Stager) mayRun(a *attempt, now time.Time) bool {
 	s.mu.Lock()
 	hasSlot := a.slot
 	s.mu.Unlock()
-	if hasSlot || s.throttled(a) {
+	if hasSlot || !s.needsSlot(a) {
 		return true
 	}
 	if !s.cfg.Partition.TakeSlot() {
@@ -231,7 +231,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	}
 	c, left, received := s.inbox.Take()
 	if received {
-		s.takeThrottling(a, &c)
+		s.takeFlags(a, &c)
 		progress, err := s.takeChunk(g, a, &c)
 		if err != nil {
 			return false, err
@@ -321,17 +321,18 @@ func (s *Stager) receivesThrottled() bool {
 	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
 }
 
-// throttled says whether a throttle of either side slows the attempt down. Such an attempt needs no
-// slot: it may take very long, and the slots are for replicas without which a Raft group can't
-// commit.
-func (s *Stager) throttled(a *attempt) bool {
-	return a.throttleable && (a.leaderThrottles || s.receivesThrottled())
+// needsSlot is false while a throttle of either side slows the attempt down, or its source can't
+// read the records. Such an attempt may take very long, and the slots are for replicas without
+// which a Raft group can't commit.
+func (s *Stager) needsSlot(a *attempt) bool {
+	throttled := a.throttleable && (a.leaderThrottles || s.receivesThrottled())
+	return !throttled && !a.unavailable
 }
 
-// takeThrottling notes a chunk's throttling flags. If the attempt is throttled, it frees its slot.
-func (s *Stager) takeThrottling(a *attempt, c *Chunk) {
-	a.throttleable, a.leaderThrottles = c.Throttleable, c.Throttled
-	if !s.throttled(a) {
+// takeFlags notes a chunk's status and throttling, and frees the attempt's slot if it needs none.
+func (s *Stager) takeFlags(a *attempt, c *Chunk) {
+	a.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
+	if s.needsSlot(a) {
 		return
 	}
 	s.mu.Lock()
