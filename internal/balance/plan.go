@@ -114,20 +114,21 @@ func (s *State) hangs(part *Partition) bool {
 
 // Waits says whether the change of a partition's replicas is held up by a node. The previous
 // replicas and the target need a majority each. A new replica needs a node that can be reached and
-// has space.
+// has space. An unsound replica counts as one that can't be reached.
 func (s *State) Waits(part *Partition) bool {
 	before, up, upAfter := 0, 0, 0
 	for _, n := range s.Nodes {
-		if n.Up && slices.Contains(part.Nodes, n.ID) {
+		serves := n.Up && !slices.Contains(part.Unsound, n.ID)
+		if serves && slices.Contains(part.Nodes, n.ID) {
 			upAfter++
 		}
 		switch {
 		case slices.Contains(part.Gaining, n.ID):
-			if !n.Up || n.Full() > evacuationMark {
+			if !serves || n.Full() > evacuationMark {
 				return true
 			}
 		case slices.Contains(part.Nodes, n.ID), slices.Contains(part.Losing, n.ID):
-			if before++; n.Up {
+			if before++; serves {
 				up++
 			}
 		}

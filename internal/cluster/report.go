@@ -18,6 +18,8 @@ type Report struct {
 	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.
 	DiskSize, DiskFree uint64
 	Replicas           []ReplicaReport
+	// Unsound are the ids of the node's replicas that are damaged, fenced, or failed to open.
+	Unsound []uint64
 }
 
 // ReplicaReport is a replica of a partition on that node.
@@ -28,10 +30,11 @@ type ReplicaReport struct {
 	Bytes, Written uint64
 }
 
-const reportVersion = 1
+const reportVersion = 2
 
 // Encode returns the version, the disk's size and free space, the number of replicas, and the three
-// numbers of each. All but the version are uvarints.
+// numbers of each. Since version 2 the number of unsound replicas and their ids follow. All but the
+// version are uvarints.
 func (r *Report) Encode() []byte {
 	b := make([]byte, 0, 32+12*len(r.Replicas))
 	b = append(b, reportVersion)
@@ -43,6 +46,10 @@ func (r *Report) Encode() []byte {
 		b = binary.AppendUvarint(b, x.Bytes)
 		b = binary.AppendUvarint(b, x.Written)
 	}
+	b = binary.AppendUvarint(b, uint64(len(r.Unsound)))
+	for _, id := range r.Unsound {
+		b = binary.AppendUvarint(b, id)
+	}
 	return b
 }
 
@@ -50,10 +57,10 @@ var errReport = errors.New("a node's report does not decode")
 
 // DecodeReport decodes the output of Encode. A later version may have more at the end.
 func DecodeReport(b []byte) (*Report, error) {
-	if len(b) == 0 || b[0] < reportVersion {
+	if len(b) == 0 || b[0] == 0 {
 		return nil, errReport
 	}
-	b = b[1:]
+	version, b := b[0], b[1:]
 	bad := false
 	next := func() uint64 {
 		x, n := binary.Uvarint(b)
@@ -72,6 +79,11 @@ func DecodeReport(b []byte) (*Report, error) {
 	r.Replicas = make([]ReplicaReport, n)
 	for i := range r.Replicas {
 		r.Replicas[i] = ReplicaReport{RaftGroup: next(), Bytes: next(), Written: next()}
+	}
+	if version >= 2 {
+		for left := next(); left > 0 && !bad; left-- {
+			r.Unsound = append(r.Unsound, next())
+		}
 	}
 	if bad {
 		return nil, errReport

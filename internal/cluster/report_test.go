@@ -6,7 +6,7 @@ import (
 )
 
 func TestReportDecodesOrIsRefused(t *testing.T) {
-	want := &Report{DiskSize: 1 << 40, DiskFree: 1 << 39, Replicas: []ReplicaReport{{3, 1 << 30, 5}, {1 << 50, 0, 1 << 60}}}
+	want := &Report{DiskSize: 1 << 40, DiskFree: 1 << 39, Replicas: []ReplicaReport{{3, 1 << 30, 5}, {1 << 50, 0, 1 << 60}}, Unsound: []uint64{7, 1 << 40}}
 	b := want.Encode()
 	if got, err := DecodeReport(append(b, 1, 2, 3)); err != nil || !reflect.DeepEqual(got, want) {
 		t.Fatalf("%+v became %+v, %v", want, got, err)
@@ -18,5 +18,12 @@ func TestReportDecodesOrIsRefused(t *testing.T) {
 	}
 	if _, err := DecodeReport([]byte{reportVersion, 1, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}); err == nil {
 		t.Error("a report of thousands of millions of replicas decodes")
+	}
+}
+
+func TestAReportOfTheFirstVersionDecodes(t *testing.T) {
+	want := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}}
+	if got, err := DecodeReport([]byte{1, 9, 8, 1, 3, 4, 5}); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -205,6 +205,9 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 					part.Gaining = append(part.Gaining, r.Node)
 				}
 			}
+			if part.Changing {
+				part.Unsound = use.unsoundNodes(p)
+			}
 			if part.Changing && s.Waits(&part) {
 				for _, id := range part.Losing {
 					staying[id] += use.held[id][p.Group]

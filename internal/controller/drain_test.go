@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -88,5 +89,28 @@ func TestMovesThatKeepADeadNodeCountForTheLimit(t *testing.T) {
 	}
 	if n := b.held()[6]; n != movesAtOnce {
 		t.Errorf("%d partitions move at a time", n)
+	}
+}
+
+// A move goes on if only a minority of the replicas is damaged, so it counts for the limit.
+func TestMovesWithASoundMajorityCountForTheLimit(t *testing.T) {
+	for damaged, want := range map[int]int{1: movesAtOnce, 2: 2 * movesAtOnce} {
+		b := newBalanced(t, 4, placed("t", 2*movesAtOnce, 1, 2, 3))
+		reports := map[int32]*cluster.Report{1: {}, 2: {}}
+		for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+			for _, r := range p.Replicas[:damaged] {
+				reports[r.Node].Unsound = append(reports[r.Node].Unsound, r.ID)
+			}
+		}
+		var use Usage
+		use.Add(b.clk.Now(), reports)
+		use.Add(b.clk.Now(), map[int32]*cluster.Report{1: nil, 2: nil})
+		wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
+		for range 3 {
+			b.step(use)
+		}
+		if n := b.held()[4]; n != want {
+			t.Errorf("with %d damaged replicas each, %d partitions move", damaged, n)
+		}
 	}
 }

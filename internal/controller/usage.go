@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // Usage describes the nodes' disks and partitions, as far as they have reported them. The zero
@@ -18,6 +19,7 @@ type Usage struct {
 
 	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
 	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
+	unsound map[int32]map[uint64]bool  // by node and replica id (cluster.Report.Unsound)
 }
 
 // Disk is the disk of a node, in bytes.
@@ -28,11 +30,15 @@ type Disk struct{ Size, Free int64 }
 // would get any number of replicas.
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
-	next.held = map[int32]map[uint64]int64{}
+	next.held, next.unsound = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
 	for id, r := range reports {
 		if r == nil {
-			next.Disks[id], next.held[id] = u.Disks[id], u.held[id]
+			next.Disks[id], next.held[id], next.unsound[id] = u.Disks[id], u.held[id], u.unsound[id]
 			continue
+		}
+		next.unsound[id] = map[uint64]bool{}
+		for _, replica := range r.Unsound {
+			next.unsound[id][replica] = true
 		}
 		next.held[id] = make(map[uint64]int64, len(r.Replicas))
 		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
@@ -61,4 +67,14 @@ func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 		}
 	}
 	*u = next
+}
+
+// unsoundNodes returns the nodes that have reported their replica of a partition as unsound.
+func (u *Usage) unsoundNodes(p *metadata.Partition) (nodes []int32) {
+	for _, r := range p.All() {
+		if u.unsound[r.Node][r.ID] {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
 }

@@ -32,12 +32,15 @@ func (c *Core) preferLeaders() {
 
 // report describes this node's disk and replicas.
 func (c *Core) report() *cluster.Report {
-	r := &cluster.Report{}
+	r := &cluster.Report{Unsound: c.reconciler.Unopened()}
 	if size, free, err := (dataDir{c.env.FS, c.cfg.DataDir}).Space(); err == nil {
 		r.DiskSize, r.DiskFree = size, free
 	}
 	for _, p := range c.partitions.Partitions() {
 		r.Replicas = append(r.Replicas, cluster.ReplicaReport{RaftGroup: p.Group(), Bytes: uint64(p.Size()), Written: uint64(p.Written())})
+		if replica, ok := c.raft.Group(p.Group()); ok && replica.Fenced() || len(p.Damage()) > 0 {
+			r.Unsound = append(r.Unsound, p.ReplicaID())
+		}
 	}
 	return r
 }

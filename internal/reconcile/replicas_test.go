@@ -114,6 +114,9 @@ func TestANodeOpensWhatItHasMemoryFor(t *testing.T) {
 	if n := strings.Count(c.log.String(), "\n"); n != 1 || !strings.Contains(c.log.String(), "closed=8") || !strings.Contains(c.log.String(), "--memory-limit") {
 		t.Errorf("logged: %s", c.log.String())
 	}
+	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 8 {
+		t.Errorf("the replicas %v are reported as not opened", closed)
+	}
 	metadatatest.Delete(c.img, "b") // it is closed
 	c.reconcile(map[string]int{"__consumer_offsets": 3, "a": 2})
 	metadatatest.Delete(c.img, "a")
