@@ -1,13 +1,17 @@
 package node
 
 import (
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -75,6 +79,16 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 // A partition is to keep only a replica whose repair takes long. The sound ones stay until it ends.
 func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
 	t.Parallel()
+	shrinkToADamagedReplica(t, false)
+}
+
+// A new leader has had no report of the damage yet when it goes on with the change.
+func TestSoundReplicasStayUnderANewLeader(t *testing.T) {
+	t.Parallel()
+	shrinkToADamagedReplica(t, true)
+}
+
+func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	nodes, c := withOrders(t, 20, 0, steady)
 	leader := leaderOf(t, nodes, "orders", 0)
 	bad := nodes[int(leader.cfg.ID())%len(nodes)]
@@ -102,6 +116,17 @@ func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
 	if moved() == nil {
 		t.Fatal("all sound copies were deleted")
 	}
+	if newLeader {
+		next := nodes[int(bad.cfg.ID())%len(nodes)]
+		ended := func() bool { return partitionOf(next, "orders", 0).Change == nil }
+		until(t, "the change ends or waits again", func() bool {
+			r.TransferLeadership(next.cfg.ID())
+			return ended() || strings.Contains(next.log.String()+bad.log.String(), "is repaired")
+		})
+		if ended() {
+			t.Fatal("only the damaged replica is a member, and nothing can repair it")
+		}
+	}
 	slow.Remove()
 	eventually(t, moved)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
@@ -109,19 +134,20 @@ func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
 	}
 }
 
-// A partition gives up a replica whose node is down, and that has the only sound copy of a batch.
-// The node returns, and keeps the files until the leader has the batch again.
-func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
-	t.Parallel()
+// withKeptReplica has a partition give up a replica whose node is down, and that has the only sound
+// copy of a batch. The node returns, and keeps the file. flip damages or restores a node's batch.
+func withKeptReplica(t *testing.T) (nodes []*testNode, leader, sound *testNode, flip func(*testNode), deleted func() bool) {
+	t.Helper()
 	nodes, c := withOrders(t, 20, 0)
-	leader := leaderOf(t, nodes, "orders", 0)
-	other, sound := nodes[int(leader.cfg.ID())%len(nodes)], nodes[int(leader.cfg.ID()+1)%len(nodes)]
+	leader = leaderOf(t, nodes, "orders", 0)
+	other := nodes[int(leader.cfg.ID())%len(nodes)]
+	sound = nodes[int(leader.cfg.ID()+1)%len(nodes)]
 	files := map[*testNode]string{}
 	for _, n := range nodes {
 		files[n] = n.segmentOf(t, "orders")
 		until(t, "all records are applied", func() bool { return strings.Contains(n.read(t, files[n]), "value 19") })
 	}
-	flip := func(n *testNode) {
+	flip = func(n *testNode) {
 		at := strings.Index(n.read(t, files[n]), "alue 7") - 1
 		if err := n.fs.(*vfs.Mem).FlipBit(files[n], int64(at), 4); err != nil {
 			t.Fatal(err)
@@ -139,19 +165,69 @@ func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	reassign(t, leader, "orders", 0, leader.cfg.ID(), other.cfg.ID())
 	eventually(t, func() error { return onNodes(stay, "orders", 0, leader.cfg.ID(), other.cfg.ID()) })
 	sound.start()
-	deleted := func() bool { _, err := vfs.ReadFile(sound.fs, files[sound], 1<<20); return err != nil }
+	deleted = func() bool { _, err := vfs.ReadFile(sound.fs, files[sound], 1<<20); return err != nil }
 	until(t, "the node has an answer", func() bool {
 		return deleted() || strings.Contains(sound.log.String(), "leader has damaged records")
 	})
 	if deleted() {
 		t.Fatal("the only sound copy was deleted")
 	}
+	return nodes, leader, sound, flip, deleted
+}
 
+// The files stay until the leader has the batch again.
+func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
+	t.Parallel()
+	nodes, leader, _, flip, deleted := withKeptReplica(t)
 	leader.stop()
 	flip(leader) // the operator restores the file
 	leader.start()
 	until(t, "the replica is deleted", deleted)
 	if got := consume(t, nodes, "orders", 0, 20); len(got) != 20 {
 		t.Errorf("%d records", len(got))
+	}
+}
+
+// The node asks about its kept replica again and again. That writes nothing to the partition's log.
+func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
+	t.Parallel()
+	nodes, _, sound, _, _ := withKeptReplica(t)
+	question := binary.AppendUvarint(nil, partitionOf(sound, "orders", 0).Group)
+	eventually(t, func() error { // a new leader writes an entry
+		leader := leaderOf(t, nodes, "orders", 0)
+		r, _ := leader.core.Load().raft.Lookup("orders", 0)
+		before := r.Status().Commit
+		for range 20 {
+			answer, err := sound.client.Call(testContext(t), leader.cfg.ID(), reconcile.MembersMethod, question)
+			if err != nil || !slices.Equal(answer, []byte{2}) {
+				return fmt.Errorf("the answer is %v: %w", answer, err)
+			}
+		}
+		if after := r.Status().Commit; after != before {
+			return fmt.Errorf("%d entries", after-before)
+		}
+		return nil
+	})
+}
+
+// The metadata do not name a kept replica, so its node can be removed. Its files stay for the
+// operator, even if the node is started again.
+func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
+	t.Parallel()
+	_, leader, sound, _, deleted := withKeptReplica(t)
+	sound.stop()
+	eventually(t, func() error {
+		err := leader.core.Load().controller.RemoveNode(testContext(t), sound.cfg.ID())
+		if errors.Is(err, controller.ErrUnknownNode) { // an earlier request was answered late
+			return nil
+		}
+		return err
+	})
+	if sound.open() == nil {
+		until(t, "the node is refused", func() bool { return sound.Err() != nil })
+		sound.stop()
+	}
+	if deleted() {
+		t.Error("the only sound copy was deleted")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -154,5 +155,46 @@ func TestVotesAreNotGivenByAnOldProgress(t *testing.T) {
 	r.conf = conf(true)
 	if steps(three); r.proposals != 1 {
 		t.Errorf("%d proposals after the learners have returned", r.proposals)
+	}
+}
+
+// A damaged leader's move stops counting for the budget, even while it advances. It goes on to its
+// end all the same, because only the first learner needs a place.
+func TestAMoveGoesOnWithoutItsPlace(t *testing.T) {
+	conf := multiraft.Configuration{Self: 1, Voters: []uint64{1}, Learners: []uint64{2}, Progress: []multiraft.Progress{
+		{Member: multiraft.Member{Replica: 1}, Match: 9, Active: true, Damaged: true},
+		{Member: multiraft.Member{Replica: 2}, Match: 5, Active: true, Learner: true},
+	}}
+	begun := time.Now()
+	s := &memberState{conf: conf, commit: 9, moved: begun}
+	if s.catchingUp(begun.Add(idlePlace)) {
+		t.Error("the move keeps its place")
+	}
+	conf.Progress[1].Match = 9
+	for _, voters := range [][]uint64{{2}, {2, 3}} {
+		goal := memberGoal{Voters: voters, MayAddLearner: func() bool { return false }}
+		if step := nextStep(conf, goal, 9); step.Kind != stepPropose {
+			t.Errorf("the move to %v waits: %s", voters, step.Why)
+		}
+	}
+}
+
+// Only a damaged replica is to stay. A repair can fetch from the outgoing voters until they leave.
+func TestAJointConfigurationLastsUntilTheRepair(t *testing.T) {
+	for name, c := range map[string]struct {
+		outgoing multiraft.Progress
+		want     stepKind
+	}{
+		"it is sound":              {multiraft.Progress{Match: 9, Active: true}, stepWait},
+		"raft waits for an answer": {multiraft.Progress{Match: 9}, stepWait},
+		"it is down":               {multiraft.Progress{Match: 5}, stepPropose},
+		"it is damaged too":        {multiraft.Progress{Match: 9, Active: true, Damaged: true}, stepPropose},
+	} {
+		c.outgoing.Replica = 2
+		self := multiraft.Progress{Member: multiraft.Member{Replica: 1}, Match: 9, Active: true, Damaged: true}
+		conf := multiraft.Configuration{Self: 1, Voters: []uint64{1}, Outgoing: []uint64{1, 2}, Progress: []multiraft.Progress{self, c.outgoing}}
+		if step := nextStep(conf, memberGoal{Voters: []uint64{1}}, 9); step.Kind != c.want {
+			t.Errorf("%s: %+v", name, step)
+		}
 	}
 }

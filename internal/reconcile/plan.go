@@ -101,7 +101,7 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 	}
 	switch stateOf(c, goal) {
 	case stateJoint:
-		return leaveJoint(c, voters)
+		return leaveJoint(c, voters, caughtUp)
 	case stateSettling:
 		return settleLearners(c, goal)
 	case stateAgreed:
@@ -115,7 +115,14 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 
 // leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
 // it is completed first: Raft has no other way out of a joint configuration.
-func leaveJoint(c multiraft.Configuration, voters []uint64) memberStep {
+func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) memberStep {
+	// Damage may have been unknown when the configuration was entered, as it is to a new leader.
+	// Raft marks all followers as inactive once every election timeout, so one that has everything
+	// counts as present too.
+	present := func(p multiraft.Progress) bool { return p.Active || p.Match >= caughtUp }
+	if dropsLastSound(c, c.Voters, present) {
+		return awaitRepair
+	}
 	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
 	if !stays || !slices.Contains(voters, c.Self) {
 		to := successor(c, voters)
@@ -205,8 +212,8 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	if reachable < majority {
 		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached"}
 	}
-	if dropsLastSound(c, voters) {
-		return memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+	if dropsLastSound(c, voters, func(p multiraft.Progress) bool { return p.Active }) {
+		return awaitRepair
 	}
 	for _, id := range c.Voters {
 		if !slices.Contains(voters, id) {
@@ -217,11 +224,13 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 		Change: raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}}
 }
 
-// dropsLastSound says whether there are voters without damage that can be reached, while the
-// future voters have no such replica. A repair fetches records from members only.
-func dropsLastSound(c multiraft.Configuration, voters []uint64) bool {
-	sound := func(p multiraft.Progress) bool { return p.Active && !p.Damaged && !p.Learner }
-	stays := func(p multiraft.Progress) bool { return p.Active && !p.Damaged && slices.Contains(voters, p.Replica) }
+var awaitRepair = memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+
+// dropsLastSound says whether there are voters without damage that are present, while the future
+// voters have no such replica. A repair fetches records from members only.
+func dropsLastSound(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
+	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged && !p.Learner }
+	stays := func(p multiraft.Progress) bool { return present(p) && !p.Damaged && slices.Contains(voters, p.Replica) }
 	return slices.ContainsFunc(c.Progress, sound) && !slices.ContainsFunc(c.Progress, stays)
 }
 
