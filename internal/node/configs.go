@@ -55,12 +55,10 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 // the image is not current, the configuration gives up no records and no producers. An operator may
 // have changed these configs since.
 func (c *configs) topic(name string) partition.TopicConfig {
-	outdated, current := c.outdated.Load(), c.current() // before the image is read
+	current := c.current() // before the image is read
 	v := c.inImage(name)
-	if outdated { // A node that is only behind may be the last one that a partition has.
-		v.UncleanElections = false
-	}
 	if !current {
+		v.UncleanElections = false
 		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1
 		v.SyncWithin = 0
 		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
