@@ -196,6 +196,7 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 				return nil, coded(kerr.InvalidRequest, fmt.Sprintf("There is no broker %d in the cluster", id))
 			}
 		}
+		layers.Broker = nil // A change of a list must not start from this node's own value.
 		set, err = config.AlterBroker(a.base(currentConfigs(img, a)), a.edits, layers)
 		if errors.Is(err, config.ErrInvalidValue) {
 			return nil, coded(kerr.InvalidRequest, err.Error()) // Kafka's code for a broker; a topic's is INVALID_CONFIG

@@ -45,6 +45,7 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 	if len(op.Updates) == 0 {
 		return nil
 	}
+	r.places = nil // it says which nodes are drained
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
 
@@ -57,6 +58,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		return nil, refuse(ErrInvalidRequest, "%s is in the request twice", res)
 	}
 	var have map[string]string
+	layers := r.configLayers()
 	switch res.Type {
 	case ResourceTopic:
 		t := r.b.Topic(ch.Resource)
@@ -76,6 +78,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 			}
 		}
 		have = r.b.BrokerConfigs(u.Node)
+		layers.Broker = nil // A change of a list must not start from the leader's own value.
 	case ResourceGroup:
 		if ch.Resource == "" {
 			return nil, refuse(ErrInvalidRequest, "a group has a name, and this one's is empty")
@@ -84,7 +87,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	default:
 		return nil, refuse(ErrInvalidRequest, "configurations belong to topics, brokers and groups, not to resources of type %d", ch.Type)
 	}
-	want, err := r.alteredConfigs(res.Type, have, ch)
+	want, err := alteredConfigs(res.Type, have, ch, layers)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +156,7 @@ func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_
 }
 
 // alteredConfigs returns everything that is set on a resource after a change.
-func (r *round) alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.AskAlterConfigs_Change) (map[string]string, *Error) {
+func alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.AskAlterConfigs_Change, layers config.Layers) (map[string]string, *Error) {
 	if ch.Replace {
 		have = nil
 	}
@@ -174,7 +177,7 @@ func (r *round) alteredConfigs(kind ResourceType, have map[string]string, ch *co
 	alter := map[ResourceType]func(map[string]string, []config.Op, config.Layers) (map[string]string, error){
 		ResourceTopic: config.AlterTopic, ResourceBroker: config.AlterBroker, ResourceGroup: config.AlterGroup,
 	}[kind]
-	want, err := alter(have, ops, r.configLayers())
+	want, err := alter(have, ops, layers)
 	if err != nil {
 		return nil, configError(kind, err)
 	}

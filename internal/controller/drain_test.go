@@ -6,6 +6,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 )
 
 // Node 1 has the fewest replicas of topic b, and no memory for more. The controller refuses a move
@@ -112,5 +113,29 @@ func TestMovesWithASoundMajorityCountForTheLimit(t *testing.T) {
 		if n := b.held()[4]; n != want {
 			t.Errorf("with %d damaged replicas each, %d partitions move", damaged, n)
 		}
+	}
+}
+
+func TestATopicAvoidsANodeThatIsDrainedInTheSameRound(t *testing.T) {
+	c := newBalanced(t, 2).c
+	r := newRound(c, c.machine.Image())
+	drain := &controllerpb.AskAlterConfigs_Change{Type: int32(ResourceBroker), Resource: "2",
+		Ops: []*controllerpb.AskAlterConfigs_Op{{Name: config.Drain, Value: ptr("true")}}}
+	topic := &controllerpb.AskCreateTopics_Topic{Name: "t", Partitions: 4, ReplicationFactor: 1}
+	for i, a := range []*controllerpb.Ask{
+		{What: &controllerpb.Ask_AlterConfigs{AlterConfigs: &controllerpb.AskAlterConfigs{
+			Changes: []*controllerpb.AskAlterConfigs_Change{drain}}}},
+		{What: &controllerpb.Ask_CreateTopics{CreateTopics: &controllerpb.AskCreateTopics{
+			Topics: []*controllerpb.AskCreateTopics_Topic{topic}}}},
+	} {
+		a.Id = []byte{15: byte(i + 1)}
+		d, err := newDecision(a, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.take(d)
+	}
+	if kept, drained := r.b.Load(1).Replicas, r.b.Load(2).Replicas; kept != 4 {
+		t.Errorf("node 1 has %d replicas, and the drained node %d", kept, drained)
 	}
 }
