@@ -90,6 +90,7 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	if g.away == nil {
 		g.away = map[int32]time.Time{}
 	}
+	maps.DeleteFunc(g.away, func(id int32, _ time.Time) bool { return img.Nodes[id] == nil })
 	var voters, others []*metadata.Node // the others can be reached
 	for _, n := range img.Nodes {
 		up := slices.Contains(live, n.ID)

@@ -141,3 +141,15 @@ func TestALostNodeWithTheOnlyVoteIsRemovedAfterADrain(t *testing.T) {
 	wantErr(t, "taking the vote back", ctl.Grow(ctx, nil), nil)
 	wantErr(t, "removing", ctl.RemoveNode(ctx, 2), nil)
 }
+
+// A node that joins with the id of a removed one has not been away for as long as that one.
+func TestTheAbsenceOfARemovedNodeIsForgotten(t *testing.T) {
+	var g growth
+	live, now := []int32{1, 2}, time.UnixMilli(1_700_000_000_000)
+	g.voters(testImage(3), live, now)
+	g.voters(testImage(2), live, now)
+	now = now.Add(voterAbsence)
+	if g.voters(testImage(3), live, now); !g.away[3].Equal(now) {
+		t.Errorf("the new node has been away for %v", now.Sub(g.away[3]))
+	}
+}
