@@ -198,3 +198,27 @@ func TestAJointConfigurationLastsUntilTheRepair(t *testing.T) {
 		}
 	}
 }
+
+// writerFunc is a log's destination.
+type writerFunc func()
+
+func (f writerFunc) Write(b []byte) (int, error) {
+	f()
+	return len(b), nil
+}
+
+// A log line may block for any time. A change that was planned before it may be outdated then.
+func TestAChangeIsProposedBeforeItIsLogged(t *testing.T) {
+	r := &promptLeader{conf: multiraft.Configuration{Self: 1, Term: 1, Voters: []uint64{1}}}
+	var proposed []int // at each line
+	log := writerFunc(func() { proposed = append(proposed, r.proposals) })
+	m := newMemberChanger(&Config{Clock: clock.System{}, Logger: slog.New(slog.NewTextHandler(log, nil)),
+		RaftGroup: func(uint64) (RaftReplica, bool) { return r, true }}, nil)
+	m.img = &metadata.Image{}
+	for range 3 {
+		m.stepRaftGroup(metadata.MetadataGroup, memberGoal{Voters: []uint64{1, 2, 3}})
+	}
+	if !slices.Equal(proposed, []int{1}) {
+		t.Errorf("the numbers of proposals at the log's lines are %v", proposed)
+	}
+}
