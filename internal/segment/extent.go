@@ -240,11 +240,12 @@ func (l *Log) separate(committed bool) error {
 		return err
 	}
 	defer release()
+	// After EIO the name may lead to the copy, which would lack the extent's next batches.
 	if err := fsys.Rename(name+tmpExt, name); err != nil {
-		return errors.Join(ioErr("rename", name, err), l.removeFile(fileName(s.base, logExt)+tmpExt))
+		return errors.Join(l.fail(ioErr("rename", name, err)), l.removeFile(fileName(s.base, logExt)+tmpExt))
 	}
 	if err := syncDir(fsys, l.dir); err != nil {
-		return err
+		return l.fail(err)
 	}
 	l.mu.Lock()
 	n := l.newSegment(s.base, s.size)

@@ -459,3 +459,24 @@ func TestARepairDoesNotWriteToAnExtentThatKeptItsTemporaryName(t *testing.T) {
 		t.Errorf("after a start the extent has %d names: %v", info.Links, err)
 	}
 }
+
+// The disk fails after the copy of an extent has got the segment's name. Later batches in the
+// extent are not in the file of that name, so no flush may call them durable.
+func TestAFailedCopyOfAnExtentLosesNoFlushedBatch(t *testing.T) {
+	d := newFilled(t, 0, 10)
+	d.commit(6)
+	d.durable = flush(t, d.l)
+	d.disk.Inject(vfs.Fault{Ops: vfs.OpSyncDir})
+	if _, err := d.l.Rebuild(3, 4); !errors.Is(err, syscall.EIO) {
+		t.Fatal(err)
+	}
+	if d.l.AppendPlaced(d.batches[0], d.place, false) == nil {
+		d.durable = flush(t, d.l)
+	}
+	d.disk.CrashWith(vfs.KeepUnsynced())
+	d.open()
+	defer closeLog(t, d.l)
+	if lost := d.l.Lost(); len(lost) > 0 {
+		t.Errorf("%+v", lost)
+	}
+}
