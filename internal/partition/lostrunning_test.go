@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -211,5 +212,62 @@ func TestALostActiveFileIsRepairedOrFencesItsReplica(t *testing.T) {
 			c.advance(70 * time.Second)
 			c.agree()
 		})
+	}
+}
+
+// The directory is lost while a repair waits for another replica. The mark is written by then.
+func TestADirectoryThatIsLostDuringARepairFencesItsReplica(t *testing.T) {
+	c := overwritten(t, 2)
+	f := c.nodes[1]
+	c.drop = nothing
+	f.damageAt(0)
+	c.advance(time.Second)
+	f.lose("")
+	c.drop = nil
+	c.advance(10 * time.Minute)
+	if fenced := f.p.fault.Load() != nil; f.fatal != nil || !fenced {
+		t.Fatalf("fenced: %v; the node stops with: %v", fenced, f.fatal)
+	}
+}
+
+// A segment with an abort marker is lost with its transaction index. Compaction must report that.
+// If it took the segment for replaced, it would start again for ever, and no repair would begin.
+func TestCompactionReportsALostSegmentWithAnAbortMarker(t *testing.T) {
+	x := &coordinator{number: 1}
+	c := newCluster(t, 2, func(c *cluster) {
+		c.join = x.join
+		c.cfg.Compaction = Compaction{Enabled: true, Only: true}
+	})
+	c.elect(0, false)
+	b := record.NewBuilder()
+	b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 5, 0, 0, true
+	batch, err := b.Add(1_700_000_000_000, []byte("aborted"), []byte("x")).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.leader.p.ProduceTransactional(0, Transaction{ID: "id"}, batch, nil)
+	c.flow()
+	if _, err := c.end(Ending{ProducerID: 5, Number: 1, CoordinatorEpoch: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 100 { // more files than the node keeps open
+		c.write(fmt.Sprint(i%50), make([]byte, 3000))
+	}
+	c.flow()
+	c.advance(10 * time.Second)
+	f := c.nodes[1]
+	f.lose("00000000000000000000.log")
+	f.lose("00000000000000000000.txnindex")
+	pass, err := f.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+	for done := false; err == nil && !done; {
+		done, err = pass.Step(1 << 10)
+	}
+	if !errors.Is(err, ErrDamaged) {
+		t.Fatalf("the pass returns %v", err)
+	}
+	c.advance(time.Minute)
+	c.agree()
+	if done := f.clean(); done.Swaps == 0 {
+		t.Errorf("%+v", done)
 	}
 }

@@ -54,7 +54,7 @@ func (c *cleaning) Open(i int) (aborted []compact.Aborted, err error) {
 	c.tally = tally{}
 	list, err := c.log.Aborted(c.sealed[i].Base, c.sealed[i].End)
 	var outside *OffsetError
-	if errors.As(err, &outside) || errors.Is(err, errNotExist) {
+	if errors.As(err, &outside) || errors.Is(err, errNotExist) && damageOf(err) == nil {
 		return nil, ErrReplaced
 	}
 	for _, x := range list {
