@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
@@ -40,10 +41,6 @@ const remoteGrace = 5 * time.Second
 // because a node sends its first batch whatever the limit. It is enough for the largest batch at
 // 1 MB/s, which replication needs too. The delay lets the transport notice a dead link first.
 const longGrace, longGraceAfter = 20 * time.Second, 10 * time.Second
-
-// maxOrdered is for how many partitions a request to a node keeps their order. That may take two
-// array elements each, and a request has 250,000 at most.
-const maxOrdered = 100_000
 
 // latePeer is how long a fetch keeps the records of one node while it waits for another node, if
 // other fetches wait for memory.
@@ -244,7 +241,7 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 	if op.starved {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
 	}
-	may, ordered := permit{}, len(rf.parts[node]) <= maxOrdered
+	may, ordered := permit{}, rf.fitsInOrder(node)
 	last := map[*metadata.Topic]int{} // indices of req.Topics
 	for _, i := range rf.parts[node] {
 		r := &op.reads[i]
@@ -266,7 +263,24 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 		p.CurrentLeaderEpoch, p.LastFetchedEpoch = r.part.currentEpoch, r.part.lastFetchedEpoch
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, p)
 	}
+	if !ordered && len(req.Topics) > 0 { // Each topic is named once, and they take turns.
+		first := int(max(op.req.SessionEpoch, 0)) % len(req.Topics)
+		req.Topics = slices.Concat(req.Topics[first:], req.Topics[:first])
+	}
 	return req, may
+}
+
+// fitsInOrder says whether a request can name a node's partitions in their order. Only a session
+// can have too many, because it collects them from several requests and mixes their topics.
+func (rf *remoteFetch) fitsInOrder(node int32) bool {
+	elements := len(rf.parts[node])
+	var last *metadata.Topic
+	for _, i := range rf.parts[node] {
+		if t := rf.op.reads[i].topic; t != last {
+			elements, last = elements+1, t
+		}
+	}
+	return elements <= wire.MaxElements
 }
 
 func (rf *remoteFetch) ask(ctx context.Context, may permit, node int32, req *kmsg.FetchRequest, grace time.Duration) (*kmsg.FetchResponse, error) {

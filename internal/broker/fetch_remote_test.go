@@ -401,3 +401,55 @@ func TestAForwardedFetchOfManyMixedPartitions(t *testing.T) {
 		}
 	}
 }
+
+// A large batch gets its turn in a fetch of very many partitions too, although the topic of a busy
+// partition has idle ones before it.
+func TestEachOfManyForwardedPartitionsGetsItsTurn(t *testing.T) {
+	long.Test(t)
+	f := newFleet(t, 2, stoppedClock)
+	var topics []*metadata.Topic
+	for i := range 14 {
+		topics = append(topics, f.topic(fmt.Sprint("t", i), 9000, 2))
+	}
+	busy, large := topics[0], topics[3]
+	fillPart(t, f, large, 0, 1, 2<<20)
+	fillPart(t, f, busy, 0, 1, 100) // Its offset stays 0, so it has records for each fetch.
+	f.nodes[1].hosted = func(string, int32) bool { return false }
+	c := f.nodes[1].dial(t, "one")
+	one := func(topic *metadata.Topic, index int32) kmsg.FetchRequestTopic {
+		rt := fetchReq(topic, 0, 0).Topics[0]
+		rt.Partitions[0].Partition = index
+		return rt
+	}
+	fetch := func(session, epoch int32, named ...kmsg.FetchRequestTopic) (id int32, got bool) {
+		req := fetchReq(busy, 0)
+		req.Topics, req.SessionID, req.SessionEpoch = named, session, epoch
+		resp := ask[*kmsg.FetchResponse](c, 13, req)
+		p := fetchedParts(resp)[partKey{id: large.ID}]
+		return resp.SessionID, p != nil && len(p.RecordBatches) > 0
+	}
+	var grouped, mixed []kmsg.FetchRequestTopic // the idle partitions
+	for _, topic := range topics {
+		rt := fetchReq(topic, 0, make([]int64, 9000)...).Topics[0]
+		rt.Partitions = rt.Partitions[1:]
+		grouped = append(grouped, rt)
+	}
+	for index := int32(1); index < 9000; index++ {
+		for _, topic := range topics {
+			mixed = append(mixed, one(topic, index))
+		}
+	}
+
+	if _, got := fetch(0, epochNoSession, append(grouped, one(large, 0), one(busy, 0))...); !got {
+		t.Error("without a session: a later partition is read before the large batch")
+	}
+
+	session, _ := fetch(0, epochNewSession, mixed[:len(mixed)/2]...)
+	_, got := fetch(session, 1, append(mixed[len(mixed)/2:], one(large, 0), one(busy, 0))...)
+	for epoch := int32(2); epoch < 6 && !got; epoch++ {
+		_, got = fetch(session, epoch)
+	}
+	if !got {
+		t.Error("in a mixed session: the large batch is not fetched while a partition has records")
+	}
+}

@@ -18,10 +18,10 @@ import (
 // name would be read as a different one there, and its end as the next fields.
 const MaxString = 1<<15 - 1
 
-// maxElements bounds the array elements and tagged fields of one request, of all levels together.
+// MaxElements bounds the array elements and tagged fields of one request, of all levels together.
 // Decoded they take about 50 MB. 2,000 topics with all their configs fit, and so does a fetch of
 // 100,000 partitions.
-const maxElements = 250_000
+const MaxElements = 250_000
 
 // maxAnswerElements is the same for the answer of another node, which may list all its groups,
 // transactional ids or producers. That is one element for each 16 bytes of the largest message.
@@ -37,7 +37,7 @@ var (
 // bytes that follow, and the number of array elements and tagged fields. flexible says whether the
 // version has tagged fields.
 func (sh *Shape) Walk(version int16, flexible bool, body []byte) (rest []byte, elements int, err error) {
-	return sh.walk(version, flexible, body, maxElements)
+	return sh.walk(version, flexible, body, MaxElements)
 }
 
 // WalkAnswer is Walk for the answer of another node.
@@ -72,7 +72,7 @@ func ClientID(header []byte, flexible bool) (clientID *string, body []byte, err 
 		clientID, body = &id, body[n:]
 	}
 	if flexible {
-		s := scanner{src: body, flexible: true, elements: maxElements}
+		s := scanner{src: body, flexible: true, elements: MaxElements}
 		s.tags(nil)
 		if s.err != nil {
 			return nil, nil, s.err

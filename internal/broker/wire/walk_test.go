@@ -48,12 +48,12 @@ func TestElementsOfTaggedFieldsAreCounted(t *testing.T) {
 	structures := Parse("[ 1 #0{ ( 1 ) } ]")
 	body := varint(3)
 	for range 2 {
-		body = append(append(body, 7, 1), field(maxElements*2/3)...)
+		body = append(append(body, 7, 1), field(MaxElements*2/3)...)
 	}
 	if _, _, err := structures.Walk(0, true, append(body, 0)); !errors.Is(err, errElements) {
 		t.Errorf("two arrays that together have too many elements: %v", err)
 	}
-	if _, _, err := Parse("").Walk(0, true, append(varint(maxElements+1), make([]byte, 2*maxElements+2)...)); !errors.Is(err, errElements) {
+	if _, _, err := Parse("").Walk(0, true, append(varint(MaxElements+1), make([]byte, 2*MaxElements+2)...)); !errors.Is(err, errElements) {
 		t.Errorf("too many tagged fields: %v", err)
 	}
 	// An array element, its tag, and the two tags of the structure in it.
