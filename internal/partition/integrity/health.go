@@ -208,11 +208,18 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	if !errors.As(err, &d) {
 		return err
 	}
+	// The records at offset may be sound, and need a marker that is known to be damaged. A report
+	// would keep them from other readers too, again at each retry.
+	for _, known := range h.Damage() {
+		if known.severity() == damaged && known.File == d.File && known.Byte == d.Offset {
+			return h.error(known)
+		}
+	}
 	if offset < 0 {
 		offset = h.cfg.Partition.LogStart()
-		if base, ok := segment.BaseOffset(d.File); ok {
-			offset = max(offset, base)
-		}
+	}
+	if base, ok := segment.BaseOffset(d.File); ok {
+		offset = max(offset, base) // the repair inspects only the file that holds this offset
 	}
 	reason := d.Reason
 	if d.Err != nil {
