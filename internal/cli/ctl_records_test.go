@@ -193,6 +193,17 @@ func TestATableIsImportedInTwoAttempts(t *testing.T) {
 	}
 }
 
+// A second attempt that stops among the skipped records must not advise to write them again.
+func TestAnImportThatStopsWhileSkippingKeepsItsPlace(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "again", "-p", "1")
+	code, _, errs := chronik(t, "a=1\nb=2\nc\n", "produce", "again", "-K", "=", "--skip", "70")
+	if code != 1 || !strings.Contains(errs, "--skip 70 goes on") {
+		t.Errorf("code %d, %s", code, errs)
+	}
+}
+
 // The cluster may refuse a record after the whole input has been read.
 func TestAnImportWhoseLastRecordIsRefusedSaysHowFarItCame(t *testing.T) {
 	beside(t)

@@ -178,7 +178,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	defer done()
 	waiting, ctx, cancel := newStall(ctx, max(p.timeout, time.Second), p.topic)
 	defer cancel()
-	w := &writer{p: p, s: s, headers: headers, takes: takes, waiting: waiting}
+	w := &writer{p: p, s: s, headers: headers, takes: takes, waiting: waiting, progress: progress{first: p.skip}}
 	began := time.Now()
 	ended := make(chan error, 1)
 	go func() { ended <- w.inputs(ctx, cmd.InOrStdin()) }()
@@ -290,8 +290,7 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		return err
 	}
 	w.sent++
-	if number := w.sent - 1; number < w.p.skip {
-		w.written(number)
+	if w.sent <= w.p.skip {
 		return nil
 	}
 	if w.takes.keeps > 0 && !r.Timestamp.IsZero() && time.Since(r.Timestamp) > w.takes.keeps {
@@ -314,6 +313,7 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	}
 	number := w.sent - 1
 	w.waiting.sent()
+	w.sending()
 	w.s.Client.Produce(ctx, r, func(r *kgo.Record, err error) {
 		w.waiting.answered()
 		if err == nil {

@@ -47,21 +47,19 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 		}
 	}
 	in := &cellReader{in: buffered, separator: separator, most: maxLine}
+	titled, doubtful := false, w.p.cellSeparator == "" && mostlyTitles(sample, separator)
 	for {
 		row, line, err := in.row()
 		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		filled := 0
-		for _, cell := range row {
-			if strings.TrimSpace(cell) != "" {
-				filled++
+			if titled && t.columns == nil {
+				return errors.New("all rows look like titles: name the columns with --columns, and leave out a row of names with --skip 1")
 			}
+			return nil
 		}
 		switch {
 		case errors.As(err, new(encodingError)): // it names its line
 			return err
-		case err != nil, filled == 0:
+		case err != nil, filled(row) == 0:
 		case t.columns != nil && w.sent < w.p.skip: // a row that is left out need not be sound
 			if err := w.send(ctx, nil); err != nil {
 				return err
@@ -73,7 +71,10 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 					return err
 				}
 			}
-		case filled == 1 && t.cells > 1:
+		case t.cells > 1 && likeTitle(row) && doubtful:
+			err = fmt.Errorf("it may be a title, or name the only column: give --cell-separator, %q behind a title, or else a character that the table lacks", separator)
+		case t.cells > 1 && likeTitle(row):
+			titled = true
 			w.s.note(fmt.Sprintf("line %d is taken for a title, and left out: %s", line, strings.TrimSpace(strings.Join(row, " "))))
 		case !slices.ContainsFunc(row, func(cell string) bool { return strings.Trim(cell, "0123456789+-., ") != "" }):
 			err = errors.New("it has numbers instead of the names of the columns: give the names with --columns, or the separator with --cell-separator")
@@ -82,6 +83,39 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
+		}
+	}
+}
+
+// filled counts the cells that are not blank.
+func filled(row []string) (n int) {
+	for _, cell := range row {
+		if strings.TrimSpace(cell) != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// likeTitle reports whether a row may be a title above a table. A blank cell and a name are none:
+// the first of two columns often has no name.
+func likeTitle(row []string) bool {
+	return filled(row) == 1 && (len(row) != 2 || filled(row[:1]) == 1)
+}
+
+// mostlyTitles reports whether at least half of a sample's rows look like titles. Then they may be
+// the rows of a table with one column.
+func mostlyTitles(sample []byte, separator byte) bool {
+	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: separator, most: maxLine}
+	titles, others := 0, 0
+	for {
+		switch row, _, err := in.row(); {
+		case err != nil:
+			return titles >= others
+		case likeTitle(row):
+			titles++
+		case filled(row) > 0:
+			others++
 		}
 	}
 }

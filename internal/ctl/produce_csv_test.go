@@ -219,3 +219,38 @@ func TestProgressCountsWhatIsWrittenWithoutAGap(t *testing.T) {
 		t.Error("an empty cell is a time")
 	}
 }
+
+// The rows of a table with one column look like titles if one of its cells has a separator.
+func TestRowsAreNotTakenForTitles(t *testing.T) {
+	for _, input := range []string{"name\nann\nbob\nx;y\nz\n", "name\nann, bob\n", "name;\nann;\nbob;\n"} {
+		if got, _, err := preview(t, input, nil); err == nil || !strings.Contains(err.Error(), "--cell-separator") || len(got) > 0 {
+			t.Errorf("%q: %q, %v", input, got, err)
+		}
+	}
+	semicolon := func(p *producing) { p.cellSeparator = ";" }
+	if got, _, err := preview(t, "name;\nann;\nbob;\n", semicolon); err == nil || !strings.Contains(err.Error(), "--columns") {
+		t.Errorf("only titles: %q, %v", got, err)
+	}
+	if got, _, err := preview(t, "one\ntwo\nthree\na;b\n1;2\n", semicolon); err != nil || len(got) != 1 {
+		t.Errorf("many titles: %q, %v", got, err)
+	}
+	// The column of row numbers often has no name.
+	if got, _, err := preview(t, ",name\n0,ann\n1,bob\n", nil); err != nil || len(got) != 2 || valueOf(t, got[0]) != `{"column 1":"0","name":"ann"}` {
+		t.Errorf("a column without a name: %q, %v", got, err)
+	}
+}
+
+// A record without an answer may be written, so the next attempt may double it.
+func TestProgressNamesRecordsThatMayBeWritten(t *testing.T) {
+	for acknowledged := range 4 {
+		var p progress
+		for n := range 3 {
+			if p.sending(); n < acknowledged {
+				p.written(n)
+			}
+		}
+		if got := p.howFar(); strings.Contains(got, "may be there twice") != (acknowledged < 3) {
+			t.Errorf("%d of 3 are acknowledged: %q", acknowledged, got)
+		}
+	}
+}
