@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -173,5 +175,48 @@ func tryRemedy(c *cluster, offset, field int64, remedy string) {
 				t.Errorf("node %d has %q at offset %d", nd.id, got[at], at)
 			}
 		}
+	}
+}
+
+// After a trim past damage on all replicas, a repair copies its own batch at the log start. A
+// verdict that this batch is wrong must not be forgotten together with the damage.
+func TestAVerdictOnTheBatchAtTheLogStartIsNotLost(t *testing.T) {
+	const start = 6
+	for moment, op := range map[string]vfs.Op{"copy": vfs.OpWrite, "commit": vfs.OpRename} {
+		t.Run(moment, func(t *testing.T) {
+			c := withAnAbort(t, 3, 15, false)
+			bad := c.nodes[0] // it takes the first steps, so that no other replica is repaired before
+			want := bad.values()[start]
+			bad.forge(start)
+			for _, nd := range c.nodes {
+				name, at := nd.position(start - 1)
+				if err := nd.fs.FlipBit(name, at+10, 3); err != nil { // the length
+					t.Fatal(err)
+				}
+				nd.crash(1, true)
+			}
+			c.elect(1, false)
+			c.leader.startsAt(start)
+			told := false
+			bad.fs.SetHook(func(got vfs.Op, name string, _ time.Duration) {
+				if !told && got == op && strings.Contains(name, ".log.") {
+					told = true
+					bad.p.health.Report(integrity.Damage{From: start, To: start + 1, Diverged: true})
+				}
+			})
+			for _, nd := range c.nodes { // as if reads had met the trimmed batch
+				nd.p.health.Report(integrity.Damage{From: start, To: start + 1, Rough: true})
+			}
+			c.advance(2 * time.Minute)
+			if !told || bad.unfit {
+				t.Fatalf("told %v, damage: %+v", told, bad.p.Damage())
+			}
+			if got := bad.values()[start]; got != want {
+				t.Errorf("the replica has %q, want %q", got, want)
+			}
+			if n := bad.m.Health().Repaired; op == vfs.OpWrite && n != 1 {
+				t.Errorf("%d files were put in place, one of them with the wrong batch", n)
+			}
+		})
 	}
 }

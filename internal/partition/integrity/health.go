@@ -245,6 +245,22 @@ func (h *Health) forget(from, to int64, except ...Damage) {
 	h.changed()
 }
 
+// forgetUnlessDiverged takes a range off the list whose records were copied with right checksums.
+// That does not refute a verdict that they diverged, which may arrive at any time.
+func (h *Health) forgetUnlessDiverged(from, to int64) {
+	if from >= to {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, x := range h.damage {
+		if !x.Diverged && x.From < to && from < x.To {
+			h.damage = h.damage.remove(max(x.From, from), min(x.To, to))
+		}
+	}
+	h.changed()
+}
+
 // settle replaces the rough damage within d by the damage that reading the segments has found
 // there. Other verdicts stay, and so does rough damage outside d.
 func (h *Health) settle(d Damage, exact []Damage) {
