@@ -97,10 +97,10 @@ func filled(row []string) (n int) {
 	return n
 }
 
-// likeTitle reports whether a row may be a title above a table. A blank cell and a name are none:
-// the first of two columns often has no name.
+// likeTitle reports whether a row may be a title above a table. Blank cells and a name at the end
+// are none: the first columns, which label the rows, often have no names.
 func likeTitle(row []string) bool {
-	return filled(row) == 1 && (len(row) != 2 || filled(row[:1]) == 1)
+	return filled(row) == 1 && (len(row) == 1 || filled(row[len(row)-1:]) == 0)
 }
 
 // mostlyTitles reports whether at least half of a sample's rows look like titles. Then they may be

@@ -238,6 +238,9 @@ func TestRowsAreNotTakenForTitles(t *testing.T) {
 	if got, _, err := preview(t, ",name\n0,ann\n1,bob\n", nil); err != nil || len(got) != 2 || valueOf(t, got[0]) != `{"column 1":"0","name":"ann"}` {
 		t.Errorf("a column without a name: %q, %v", got, err)
 	}
+	if got, _, err := preview(t, ",,sum\nann,may,1\nbob,june,2\n", nil); err != nil || len(got) != 2 {
+		t.Errorf("two columns without names: %q, %v", got, err)
+	}
 }
 
 // A record without an answer may be written, so the next attempt may double it.
