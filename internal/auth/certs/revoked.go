@@ -52,17 +52,29 @@ func Revoke(dir, name string) error {
 	if _, err := parseRevocations(text); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	var line []byte
 	if len(text) > 0 && text[len(text)-1] != '\n' {
-		text = append(text, '\n')
+		line = append(line, '\n')
 	}
 	now := time.Now().Truncate(time.Second)
 	until := now.Add(-clockSkew) // the start of validity of a certificate issued now
-	text = fmt.Appendf(text, "%s CN=%s\n", until.UTC().Format(time.RFC3339), escape(name))
-	if err := os.WriteFile(path, text, 0o644); err != nil {
+	line = fmt.Appendf(line, "%s CN=%s\n", until.UTC().Format(time.RFC3339), escape(name))
+	if err := appendTo(path, line); err != nil {
 		return err
 	}
 	<-time.After(time.Until(now.Add(time.Second)))
 	return nil
+}
+
+// appendTo appends to a file, durably. Neither a failure nor another writer can remove the earlier
+// lines.
+func appendTo(path string, line []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(line)
+	return firstError(err, f.Sync(), f.Close())
 }
 
 // check returns an error if a certificate is revoked.
