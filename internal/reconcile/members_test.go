@@ -222,3 +222,15 @@ func TestAChangeIsProposedBeforeItIsLogged(t *testing.T) {
 		t.Errorf("the numbers of proposals at the log's lines are %v", proposed)
 	}
 }
+
+// A replica's report of damage expires while its node is down. In an idle partition it still has
+// all entries, but it must not count as the sound one that stays.
+func TestAnAbsentReplicaDoesNotEndTheWaitForARepair(t *testing.T) {
+	conf := multiraft.Configuration{Self: 1, Voters: []uint64{1, 2, 3}, Outgoing: []uint64{1, 2, 3, 4, 5, 6, 7}}
+	for _, id := range conf.Outgoing {
+		conf.Progress = append(conf.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: 9, Active: id != 3, Damaged: id < 3})
+	}
+	if step := nextStep(conf, memberGoal{Voters: conf.Voters}, 9); step.Kind != stepWait {
+		t.Errorf("%+v", step)
+	}
+}

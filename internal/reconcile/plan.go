@@ -116,14 +116,19 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 // leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
 // it is completed first: Raft has no other way out of a joint configuration.
 func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) memberStep {
-	// Damage may have been unknown when the configuration was entered, as it is to a new leader.
-	// Raft marks all followers as inactive once every election timeout, so one that has everything
-	// counts as present too.
-	present := func(p multiraft.Progress) bool { return p.Active || p.Match >= caughtUp }
+	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
+	if !stays && successor(c, c.Voters) == 0 {
+		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
+	}
+	// Damage may have been unknown when the configuration was entered. Raft marks all followers as
+	// inactive once every election timeout, so one that leaves is present too if it has everything.
+	// One that stays must be active, because an absent replica reports no damage.
+	present := func(p multiraft.Progress) bool {
+		return p.Active || p.Match >= caughtUp && !slices.Contains(c.Voters, p.Replica)
+	}
 	if dropsLastSound(c, c.Voters, present) {
 		return awaitRepair
 	}
-	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
 	if !stays || !slices.Contains(voters, c.Self) {
 		to := successor(c, voters)
 		if to == 0 && !stays {
@@ -132,9 +137,6 @@ func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) mem
 		// An unfit replica takes the leadership only from a leader that Raft is about to remove.
 		if p, _ := progressOf(c, to); to != 0 && !(stays && p.Unfit) {
 			return memberStep{Kind: stepTransfer, Replica: to, Why: "this leader is to go"}
-		}
-		if !stays {
-			return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
 		}
 	}
 	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
