@@ -181,3 +181,30 @@ func (c *cluster) change(leader int32, cc raftpb.ConfChangeV2) {
 		c.t.Fatalf("the membership change ended %v, with %v", done, err)
 	}
 }
+
+// A leader that took a damaged follower for sound could drop the sound replicas from the group.
+func TestANewLeaderKnowsOfDamageAsSoonAsItServes(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	c.mustPropose(l, "a")
+	next, bad := c.others(l)[0], c.others(l)[1]
+	c.replica(bad).SetUnfit(true)
+	c.tick(2 * leadership.ReportTicks)
+	c.replica(l).TransferLeadership(next)
+	c.settle()
+	var damaged []int32
+	c.replica(next).Configuration(func(conf Configuration, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+		for _, p := range conf.Progress {
+			if p.Damaged {
+				damaged = append(damaged, p.Node)
+			}
+		}
+	})
+	c.settle()
+	if len(damaged) != 1 || damaged[0] != bad {
+		t.Errorf("the leader knows of damage on %v, want node %d", damaged, bad)
+	}
+}

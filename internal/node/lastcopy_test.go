@@ -134,6 +134,48 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	}
 }
 
+// Two of five replicas have the same batch damaged, and only these are to stay. A new leader must
+// know of both before it goes on with the change.
+func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 5, steady)
+	startAll(nodes)
+	c := client(t, nodes)
+	createTopics(t, c, 1, 5, "orders")
+	produce(t, c, "orders", 0, "value")
+	leader := leaderOf(t, nodes, "orders", 0)
+	rest := slices.DeleteFunc(slices.Clone(nodes), func(n *testNode) bool { return n == leader })
+	bad, next := rest[:2], rest[2]
+	for _, n := range bad {
+		file, disk := n.segmentOf(t, "orders"), n.fs.(*vfs.Mem)
+		until(t, "the record is applied", func() bool { return strings.Contains(n.read(t, file), "value") })
+		disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.log.*"), Count: -1})
+		if err := disk.FlipBit(file, int64(strings.Index(n.read(t, file), "value")), 4); err != nil {
+			t.Fatal(err)
+		}
+	}
+	scrubOften(t, c)
+	r, _ := leader.core.Load().raft.Lookup("orders", 0)
+	until(t, "the leader knows of the damage", func() bool {
+		damaged := make(chan int, 1)
+		r.Progress(func(_ uint64, all []multiraft.Progress, _ error) {
+			damaged <- len(slices.DeleteFunc(all, func(p multiraft.Progress) bool { return !p.Damaged }))
+		})
+		return <-damaged == len(bad)
+	})
+	reassign(t, leader, "orders", 0, bad[0].cfg.ID(), bad[1].cfg.ID())
+	waits := func(n *testNode) bool { return strings.Contains(n.log.String(), "is repaired") }
+	until(t, "the change waits", func() bool { return waits(leader) })
+	ended := func() bool { return partitionOf(next, "orders", 0).Change == nil }
+	until(t, "the change ends or waits again", func() bool {
+		r.TransferLeadership(next.cfg.ID())
+		return ended() || slices.ContainsFunc(rest, waits)
+	})
+	if ended() {
+		t.Fatal("only damaged replicas are members, and nothing can repair them")
+	}
+}
+
 // withKeptReplica has a partition give up a replica whose node is down, and that has the only sound
 // copy of a batch. The node returns, and keeps the file. flip damages or restores a node's batch.
 func withKeptReplica(t *testing.T) (nodes []*testNode, leader, sound *testNode, flip func(*testNode), deleted func() bool) {
