@@ -208,3 +208,32 @@ func TestANewLeaderKnowsOfDamageAsSoonAsItServes(t *testing.T) {
 		t.Errorf("the leader knows of damage on %v, want node %d", damaged, bad)
 	}
 }
+
+// The followers' nodes are drained, so a damaged leader hands nothing over. It steps down if its
+// repair needs another leader, unless the others are damaged too.
+func TestADamagedLeaderStepsDownForReplicasOnUnfitNodes(t *testing.T) {
+	for _, othersDamaged := range []bool{false, true} {
+		c := newCluster(t, 3)
+		l := c.leader()
+		c.mustPropose(l, "a")
+		for _, id := range c.others(l) {
+			c.replica(id).svc.SetUnfit(true)
+			c.replica(id).SetUnfit(othersDamaged)
+		}
+		c.tick(2 * leadership.ReportTicks)
+		c.replica(l).SetUnfit(true)
+		c.tick(100)
+		if c.leader() != l {
+			t.Fatal("the leader has changed by itself")
+		}
+		for range 2 { // the repair asks again and again
+			c.replica(l).StepDown()
+			c.tick(2 * leadership.NodeUnfitPatience * 10)
+		}
+		if stays := c.replica(l).Status().IsLeader; stays != othersDamaged {
+			t.Fatalf("others damaged: %v, the leader stays: %v", othersDamaged, stays)
+		}
+		c.mustPropose(c.leader(), "b")
+		c.expect("a", "b")
+	}
+}

@@ -26,6 +26,26 @@ func (r *Replica) TransferTo(replica uint64) {
 	}
 }
 
+// StepDown ends the leadership of a damaged replica that can't be repaired while it leads. It is
+// for successors that no transfer reaches: voters on unfit nodes, and outgoing ones. They campaign
+// before a damaged replica does. Without an undamaged voter that keeps up, it does nothing.
+func (r *Replica) StepDown() {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() {
+		st := r.rn.BasicStatus()
+		if !r.unfit || st.RaftState != raft.StateLeader || st.LeadTransferee != raft.None {
+			return
+		}
+		for _, p := range r.progress() {
+			if p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+				r.sayThatLeaderLeaves()
+				// Package raft has no call for this. An answer of a later term deposes a leader.
+				r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: p.Replica, To: r.id, Term: st.Term + 1})
+				return
+			}
+		}
+	}})
+}
+
 // SetUnfit says whether this replica should not lead because of its state machine's health. It
 // takes effect on the shard.
 func (r *Replica) SetUnfit(unfit bool) {

@@ -141,7 +141,7 @@ func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 			continue
 		}
 		r.guard(func() {
-			slept := r.sleep.asleep && r.hasMemberOn(node)
+			slept := r.sleep.asleep && slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Node == node })
 			switch {
 			case state == leadership.Down:
 				if slept {
@@ -157,8 +157,4 @@ func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 			}
 		})
 	}
-}
-
-func (r *Replica) hasMemberOn(node int32) bool {
-	return slices.ContainsFunc(r.Members(), func(m Member) bool { return m.Node == node })
 }

@@ -66,25 +66,26 @@ type message struct {
 // node is one replica: its disk, its checkpoint and its manager. It is the Host and the Replica of
 // its partition.
 type node struct {
-	c       *cluster
-	id      int
-	fs      *vfs.Mem
-	bad     map[string]int64 // by file, the position of a page that can't be read
-	cp      wal.Checkpoint
-	known   bool
-	removed bool
-	m       *Manager
-	p       *Partition
-	applied uint64
-	queue   []multiraft.Proposal
-	waiting []proposedEntry
-	ready   bool
-	fatal   error
-	unfit   bool
-	full    error
-	lastCP  int
-	holdCP  bool              // checkpoints wait in cps, until syncCP or a crash that happens to keep some
-	cps     []checkpointWrite // in the order handed over
+	c         *cluster
+	id        int
+	fs        *vfs.Mem
+	bad       map[string]int64 // by file, the position of a page that can't be read
+	cp        wal.Checkpoint
+	known     bool
+	removed   bool
+	m         *Manager
+	p         *Partition
+	applied   uint64
+	queue     []multiraft.Proposal
+	waiting   []proposedEntry
+	ready     bool
+	fatal     error
+	unfit     bool
+	stepsDown bool
+	full      error
+	lastCP    int
+	holdCP    bool              // checkpoints wait in cps, until syncCP or a crash that happens to keep some
+	cps       []checkpointWrite // in the order handed over
 }
 
 type checkpointWrite struct {
@@ -267,6 +268,8 @@ func (r replicaOf) Status() multiraft.Status {
 }
 
 func (r replicaOf) SetUnfit(unfit bool) { r.nd.unfit = unfit }
+
+func (r replicaOf) StepDown() { r.nd.stepsDown = true }
 
 func (r replicaOf) Fence(error) {}
 

@@ -33,6 +33,8 @@ type Replica interface {
 	// SetUnfit keeps the replica out of the leadership, or lets it back; see
 	// multiraft.Replica.SetUnfit.
 	SetUnfit(unfit bool)
+	// StepDown ends a damaged replica's leadership; see multiraft.Replica.StepDown.
+	StepDown()
 	// Fence takes the replica out of its Raft group; see multiraft.Replica.Fence.
 	Fence(err error)
 	// Peers returns the Raft group's other replicas.

@@ -266,6 +266,9 @@ func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	if _, err := bad.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 100, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err == nil {
 		t.Fatal("a diverged leader serves")
 	}
+	if !bad.stepsDown { // a transfer fails if the followers' nodes are drained
+		t.Fatal("a diverged leader waits for another leader, and does not step down")
+	}
 	c.elect(1, false)
 	c.flow()
 	c.repairAll(bad)

@@ -64,6 +64,8 @@ type Replica interface {
 	MemberIDs() []uint64
 	// SetUnfit keeps the replica out of the leadership, or lets it back.
 	SetUnfit(unfit bool)
+	// StepDown ends this replica's leadership, if it leads and an undamaged one could.
+	StepDown()
 }
 
 // Step names a piece of background work, which the partition's manager runs.
