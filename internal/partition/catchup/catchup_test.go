@@ -36,6 +36,7 @@ type replica struct {
 
 	damaged         bool // no records can be read
 	taken, released int  // slots
+	afterRead       func()
 }
 
 func newReplica(t *testing.T, id uint64, clk *clock.Sim) *replica {
@@ -85,6 +86,9 @@ func (r *replica) ReadSound(offset, limit int64, maxBytes int) (b []byte, err er
 		b, _, err = l.ReadNext(offset, limit, maxBytes, false, nil)
 		return err
 	})
+	if r.afterRead != nil {
+		r.afterRead()
+	}
 	return b, err
 }
 
@@ -289,4 +293,20 @@ func TestAnAttemptHoldsNoSlotWhileItsSourceCannotRead(t *testing.T) {
 		t.Errorf("%d slots were taken, and %d released", follower.taken, follower.released)
 	}
 	follower.equals(leader, 0)
+}
+
+// The source is closed while it reads the last chunk, and can't tell any more which tombstones it
+// has removed. With that chunk as a delta, the follower would keep the records that they deleted.
+func TestASourceThatIsClosedDuringAReadSendsNoRecords(t *testing.T) {
+	leader, follower := pair(t)
+	follower.append(29)
+	if err := leader.log().AllowHoles(30, 30); err != nil {
+		t.Fatal(err)
+	}
+	leader.afterRead = func() { _ = leader.store.Close(false, func() {}) }
+	follower.stager.Begin(Target{Index: 100, End: 30}, follower.peer(), func(error) {})
+	follower.run()
+	if end := follower.HighWatermark(); end != 29 {
+		t.Errorf("the follower has continued its log to %d", end)
+	}
 }

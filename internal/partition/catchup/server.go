@@ -1,6 +1,7 @@
 package catchup
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"time"
@@ -282,11 +283,12 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	}
 	// This is read after the records, so that it covers all records that compaction had removed by
 	// the time they were read.
-	_ = s.cfg.Store.With(func(l *segment.Log) error {
+	closed := s.cfg.Store.With(func(l *segment.Log) error {
 		at := l.CleanPoint()
 		c.Holes, c.Horizon = at.Holes, at.Horizon
 		return nil
 	})
+	err = cmp.Or(err, closed)
 	if err == nil && len(batches) == 0 && to <= c.Holes {
 		next = to // compaction has left nothing up to there
 	}
