@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"sync"
@@ -144,14 +145,14 @@ func TestASearchLeavesNothingOut(t *testing.T) {
 	}
 	differs := integrity.Message{Kind: integrity.PointDiffers, To: p.HighWatermark()}
 	p.Receive(transport.Envelope{Kind: transport.KindProof, Body: differs.Encode()}, c.peer(0, 2)) // begins a search
-	g, crowded := p.current(), false
+	crowded := false
 	c.leader.fs.SetHook(func(op vfs.Op, name string, _ time.Duration) {
 		if op != vfs.OpRead || crowded {
 			return
 		}
 		crowded = true
 		for range 20 { // more than are compared at a time
-			p.prover.Scrubbed(g, &scrubbed)
+			p.prover.Scrubbed(&scrubbed)
 		}
 	})
 	c.drop = noChunks
@@ -386,4 +387,46 @@ func BenchmarkSumOfABatch(b *testing.B) {
 		h.BaseOffset++
 	}
 	_ = sum
+}
+
+// The log starts inside a file, at a batch or inside one. The records there are compared too.
+func TestForgedRecordsAtTheLogStartAreFound(t *testing.T) {
+	for start := int64(1); start <= 3; start++ {
+		c := newCluster(t, 3, nil)
+		c.elect(0, false)
+		c.fillAll(60)
+		c.flushAll()
+		bad := c.nodes[2]
+		bad.forge(start)
+		c.leader.startsAt(start)
+		c.leader.scrub()
+		c.advance(time.Minute)
+		for _, nd := range c.nodes {
+			if found := nd.m.Health().Found > 0; found != (nd == bad) {
+				t.Fatalf("log start %d: node %d has found damage: %v", start, nd.id, found)
+			}
+		}
+		if bad.unfit || !bytes.Equal(bad.from(start), c.leader.from(start)) {
+			t.Errorf("log start %d: not repaired: %+v", start, bad.p.Damage())
+		}
+	}
+}
+
+// The leader reads many small files before the first answer comes. The last ones are compared too.
+func TestForgedRecordsBehindManySmallFilesAreFound(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	c.fillAll(600)
+	c.flushAll()
+	bad, end := c.nodes[2], c.leader.p.HighWatermark()
+	if n := len(c.leader.p.current().Bases(0, end)); n < 12 {
+		t.Fatalf("only %d files", n)
+	}
+	bad.forge(end - 1)
+	c.leader.scrub()
+	c.advance(time.Minute)
+	if c.nodes[0].m.Health().Found+c.nodes[1].m.Health().Found > 0 {
+		t.Error("a sound replica was condemned")
+	}
+	c.repairAll(bad)
 }

@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -48,6 +47,7 @@ type Prover struct {
 	questions []request // a leader's ranges that are to be read
 	adopt     *Message  // a leader's correction of the running sum
 	stretches []stretch
+	waiting   []scrubbedRange // for a place in stretches
 	search    *search
 }
 
@@ -247,10 +247,14 @@ func (x *Prover) Step() (more bool) {
 	if x.cfg.Partition.Leading() != 0 {
 		x.expireStretches(now)
 		x.tellPoints(at)
-		return x.advanceSearch(now) || more
+		more = x.advanceSearch(now) || more
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.compareWaiting(now)
+		return more
 	}
 	x.mu.Lock()
-	x.stretches, x.search = nil, nil
+	x.stretches, x.waiting, x.search = nil, nil, nil
 	x.mu.Unlock()
 	return more
 }
@@ -312,6 +316,7 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 // compactedBelow returns the offset below which this replica's batches may differ from the applied
 // ones. The caller must not have acquired the store's generation.
 func (x *Prover) compactedBelow() (below int64) {
+	below = maxOffset // if the store is closed
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
 		below = l.CleanPoint().Holes
 		return nil
@@ -362,14 +367,24 @@ func (x *Prover) adoptSum() {
 }
 
 // Scrubbed takes the range that a scrubber has read of this partition: a leader has the followers
-// compare it. The caller has acquired g.
-func (x *Prover) Scrubbed(g *store.Generation, out *segment.Scrubbed) {
+// compare it. The caller must not have acquired the store's generation.
+func (x *Prover) Scrubbed(out *segment.Scrubbed) {
 	p := x.cfg.Partition
-	comparable := out.From < out.To && out.From >= p.LogStart() && out.To <= p.HighWatermark() && out.From >= g.CleanPoint().Holes
-	if p.Leading() == 0 || len(out.Lost) > 0 || x.health.Unfit() || !comparable {
+	if p.Leading() == 0 || len(out.Lost) > 0 || x.health.Unfit() || out.To > p.HighWatermark() {
 		return
+	}
+	read := scrubbedRange{from: max(out.From, p.LogStart(), x.compactedBelow()), to: out.To, sum: out.Sum, bytes: out.Bytes}
+	if read.from >= read.to {
+		return
+	}
+	if read.from > out.From { // the sum includes records that can't be compared
+		var err error
+		if read.sum, _, err = x.sumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
+			return
+		}
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.compareStretch(out.From, out.To, out.Sum, x.cfg.Node.Clock.Now())
+	x.addWaiting(read)
+	x.compareWaiting(x.cfg.Node.Clock.Now())
 }

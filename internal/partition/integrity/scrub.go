@@ -26,6 +26,14 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 
 // Step reads about most bytes. If the partition is closed, the pass is done.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
+	if out, err = s.read(most); err == nil {
+		s.prover.Scrubbed(&out)
+	}
+	return out, err
+}
+
+// read is Step without the comparison, which acquires the generation itself.
+func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 	g := s.cfg.Store.Acquire()
 	defer s.cfg.Store.Release()
 	if g == nil {
@@ -39,9 +47,6 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	}
 	out, err = s.segments.Step(most)
 	s.health.scrubbed(&out)
-	if err == nil {
-		s.prover.Scrubbed(g, &out)
-	}
 	if errors.Is(err, segment.ErrClosed) || errors.Is(err, multiraft.ErrStopped) {
 		return segment.Scrubbed{Done: true}, nil
 	}

@@ -15,6 +15,9 @@ const (
 	stretchLife = 10 * time.Second
 	// stretchBytes is how much a search reads of its own segments for one comparison.
 	stretchBytes = 256 << 10
+	// maxWaiting is how many scrubbed ranges wait for their comparison. More are left to the next
+	// pass, so that a silent follower does not hold up the scrubber.
+	maxWaiting = 256
 )
 
 // stretch is a range of offsets for which a leader gathers the followers' sums.
@@ -24,6 +27,13 @@ type stretch struct {
 	answers  map[uint64]uint64 // sums by replica id
 	asked    int               // followers that may still answer, or have
 	expires  time.Time
+}
+
+// scrubbedRange is a range of offsets that a leader's scrubber has read.
+type scrubbedRange struct {
+	from, to int64
+	sum      uint64
+	bytes    int64
 }
 
 // search is a leader's search for the records that differ, after a follower has reported a
@@ -50,6 +60,28 @@ func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool 
 		x.cfg.Partition.Schedule(Prove, stretchLife)
 	}
 	return true
+}
+
+// addWaiting queues a range for its comparison. It joins small ranges, because a scrubber reads
+// small files faster than followers answer. mu is held.
+func (x *Prover) addWaiting(r scrubbedRange) {
+	if n := len(x.waiting); n > 0 && x.waiting[n-1].to == r.from && x.waiting[n-1].bytes < stretchBytes {
+		last := &x.waiting[n-1]
+		last.to, last.sum, last.bytes = r.to, last.sum+r.sum, last.bytes+r.bytes
+	} else if n < maxWaiting {
+		x.waiting = append(x.waiting, r)
+	}
+}
+
+// compareWaiting has as many waiting ranges compared as there are free places. mu is held.
+func (x *Prover) compareWaiting(now time.Time) {
+	for i, r := range x.waiting {
+		if !x.compareStretch(r.from, r.to, r.sum, now) {
+			x.waiting = slices.Delete(x.waiting, 0, i)
+			return
+		}
+	}
+	x.waiting = nil
 }
 
 // takeSum notes a follower's sum, and judges the stretch once all have answered. mu is held.
