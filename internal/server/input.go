@@ -79,9 +79,10 @@ func (in *input) fill() error {
 		in.buf = ioBuffers.Get().(*[ioBuffer]byte)
 		in.at, in.end = 0, 0
 		n, err := in.nc.Read(in.buf[:])
-		if in.end = n; n == 0 {
-			in.release()
+		if in.end = n; n > 0 {
+			return nil // TLS may return the last bytes with an error, which the next read repeats
 		}
+		in.release()
 		return err
 	}
 	if err := in.raw.Read(in.take); err != nil {

@@ -280,3 +280,53 @@ func TestTLSConnectionsAreBounded(t *testing.T) {
 		t.Errorf("after a stop: %v", err)
 	}
 }
+
+// corked keeps what is written after cork, and sends it in one piece when it is closed.
+type corked struct {
+	net.Conn
+	cork bool
+	kept []byte
+}
+
+func (c *corked) Write(p []byte) (int, error) {
+	if !c.cork {
+		return c.Conn.Write(p)
+	}
+	c.kept = append(c.kept, p...)
+	return len(p), nil
+}
+
+func (c *corked) Close() error {
+	_ = c.Conn.SetWriteDeadline(time.Time{}) // TLS has set it to now
+	if _, err := c.Conn.Write(c.kept); err != nil {
+		return err
+	}
+	return c.Conn.(*net.TCPConn).CloseWrite()
+}
+
+// A producer with acks=0 closes its connection right after its last request. TLS 1.2 then returns
+// that request and the end of the stream from the same read.
+func TestTheLastRequestBeforeTheEndOfTLSIsBegun(t *testing.T) {
+	ca := certstest.New(t, "ca")
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		for _, size := range []int{100, ioBuffer + 100, 3 * ioBuffer} {
+			h := newEcho()
+			s, _, _ := startTLS(t, ca.Dir(1), certs.NoCertificate, h, nil)
+			client := ca.ClientConfig("", 0)
+			client.MinVersion, client.MaxVersion = version, version
+			socket := &corked{Conn: dial(t, s)}
+			nc := tls.Client(socket, client)
+			send(t, nc, request(0, 1, nil))
+			answer(t, nc)
+			socket.cork = true
+			send(t, nc, request(0, 2, make([]byte, size)))
+			if err := nc.Close(); err != nil {
+				t.Fatal(err)
+			}
+			until(t, "the connection ends", func() bool { return h.closed.Load() == 1 })
+			if n := h.begun.Load(); n != 2 {
+				t.Errorf("TLS %x, %d bytes: %d of 2 requests were begun", version, size, n)
+			}
+		}
+	}
+}
