@@ -24,6 +24,7 @@ import (
 type Peers interface {
 	Peers() []int32
 	Connected(node int32) bool
+	PeerVersion(node int32) uint32
 	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 const (
@@ -31,7 +32,7 @@ type Clocks struct {
 	Clock clock.Clock
 	Peers interface {
 		Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
-		Connected(node int32) bool
+		PeerVersion(node int32) uint32
 	}
 }
 
@@ -78,16 +79,23 @@ func clockFault(ahead time.Duration) error {
 	return fmt.Errorf("this node's clock is %v %s those of the others: set it, for example with chrony or systemd-timesyncd", ahead.Abs().Round(time.Second), way)
 }
 
+// cannotTell reports whether a node is connected, and runs a release that does not tell its time.
+// Any other node that gives no answer is asked again.
+func (c Clocks) cannotTell(node int32) bool {
+	v := c.Peers.PeerVersion(node)
+	return v != 0 && v < transport.TimeVersion
+}
+
 // Await returns once the clock of a node that joins agrees with the cluster's. Meanwhile it calls
 // tell with the reason for the wait. When ctx ends, the error names the fault.
 func (c Clocks) Await(ctx context.Context, peers []int32, tell func(string)) error {
 	for {
-		reached := slices.ContainsFunc(peers, c.Peers.Connected)
+		older := slices.ContainsFunc(peers, c.cannotTell)
 		all := c.ahead(ctx, peers)
 		wait := clockRetry
 		switch {
-		case len(all) == 0 && reached:
-			return ctx.Err() // they run an older release
+		case len(all) == 0 && older:
+			return ctx.Err()
 		case len(all) == 0:
 			wait /= 20
 		case !wrong(all[len(all)/2]):
