@@ -79,8 +79,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 // Register tells the cluster where this node is, and returns once the node has opened all replicas
 // that the cluster gives it.
 func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
+	self := c.describe(at)
 	err := reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {
-		self := c.describe(at)
 		r, err := c.controller.Register(attempt, self)
 		if err == nil && len(r.Node.Endpoints) < len(self.Endpoints) {
 			err = errors.New("the controller runs the release before, which does not know this node's listeners: upgrade all nodes")
@@ -94,7 +94,7 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 		return err
 	}
 	c.configs.outdated.Store(false)
-	c.reconciler.Registered()
+	c.reconciler.Registered(self)
 	if c.env.Registered != nil {
 		c.env.Registered()
 	}

@@ -136,6 +136,25 @@ func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
 	return some
 }
 
+// correctRegistration registers this node again if the image has other addresses for it. A
+// registration that an earlier process of the node has sent may arrive after that of this one.
+func (r *Reconciler) correctRegistration(ctx context.Context) {
+	cfg := &r.cfg
+	self, have := r.self.Load(), cfg.Metadata.Image().Nodes[cfg.Node]
+	if self == nil || have == nil || have.Dir != self.Dir {
+		return
+	}
+	want := *self
+	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
+	if have.Equal(&want) {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
+	defer cancel()
+	err := cfg.Controller.RegisterNode(ctx, want)
+	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again", "error", err)
+}
+
 // followMetadata reads the present metadata whenever the node's image has stood still, until ctx
 // ends. The answers name the cluster's nodes (Learned). A node that was cut off needs them: it
 // drops the messages of a leader that has joined meanwhile, and it gets no messages at all if it
@@ -149,6 +168,7 @@ func (r *Reconciler) followMetadata(ctx context.Context) {
 		if clock.Sleep(ctx, cfg.Clock, followInterval) != nil {
 			return
 		}
+		r.correctRegistration(ctx)
 		if !behind && !r.replicas.registered.Load() || cfg.Metadata.Image().Index > img.Index {
 			continue
 		}

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"fmt"
+	"testing"
+)
+
+// The registration of a node's earlier process may arrive after that of the present one. The
+// cluster must not send clients to the earlier address for ever.
+func TestALateRegistrationIsCorrected(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	startAll(nodes)
+	present := nodes[1].image().Nodes[2]
+	earlier := *present
+	earlier.KafkaPort, earlier.Rack = nodes[0].image().Nodes[1].KafkaPort, "earlier"
+	c := nodes[0].core.Load().controller
+	if err := c.RegisterNode(t.Context(), earlier); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		img, err := c.Read(t.Context())
+		if err == nil && img.Nodes[2].KafkaPort != present.KafkaPort {
+			return fmt.Errorf("node 2 is registered with port %d, and listens on %d", img.Nodes[2].KafkaPort, present.KafkaPort)
+		}
+		return err
+	})
+}
