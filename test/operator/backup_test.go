@@ -82,6 +82,32 @@ func TestBackupIsRestored(t *testing.T) {
 	c.read().compare(t, "restored from two copies", want)
 }
 
+// A copy that stops early must leave the last good one. An unpacking that stops early must not end
+// with "no damage found": a write-ahead log without its end and anchor looks like a shorter one.
+func TestAnInterruptedTarIsNotTakenForACopy(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.must("chronik topic create orders -p 1 && head -c 400000 /dev/urandom | base64 | chronik produce orders")
+	c.Stop()
+	n := c.Nodes[0]
+	pack := section(t, "backup.md", "## Copy the data directories")[1]
+	c.on(n, pack)
+	want := c.must("cksum node-1.tar.gz")
+	if out, err := c.shell("ulimit -c 0 -f 0\n"+pack, "/var/lib/chronik", n.Dir); err == nil {
+		t.Fatalf("the copy was not interrupted: %s", out)
+	}
+	if got := c.must("cksum node-1.tar.gz"); got != want {
+		t.Errorf("the last good copy was overwritten: %s, want %s", got, want)
+	}
+
+	c.must("(cd DIR && tar -czS node.json topics wal/*.wal wal/DURABLE) | head -c -200000 >node-1.tar.gz", "DIR", n.Dir)
+	c.wipe(n)
+	unpack := section(t, "backup.md", "## Restore after the loss of everything")[0]
+	if out, err := c.shell("set +e\n"+unpack, "/var/lib/chronik", n.Dir); err == nil {
+		t.Errorf("a part of a copy passes:\n%s", out)
+	}
+}
+
 // inspect runs the commands that check and print a data directory.
 func (c *cluster) inspect(n *harness.Node) {
 	c.t.Helper()
