@@ -237,3 +237,35 @@ func TestADamagedLeaderStepsDownForReplicasOnUnfitNodes(t *testing.T) {
 		c.expect("a", "b")
 	}
 }
+
+// The damaged leader is the only incoming voter, so that no transfer reaches a sound replica.
+// If they lack its last entry, they are elected after it has led once more.
+func TestADamagedLeaderStepsDownForOutgoingVoters(t *testing.T) {
+	for _, behind := range []bool{false, true} {
+		c := newCluster(t, 3)
+		l := c.leader()
+		others := c.others(l)
+		c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
+			{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[0])}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
+		c.replica(l).SetUnfit(true)
+		c.tick(3)
+		if behind {
+			c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.Type == raftpb.MsgApp }
+		}
+		c.propose(l, "a")
+		c.settle()
+		for i := range 2 * leadership.DamagedPatience * 10 {
+			if i%50 == 0 {
+				c.replica(l).StepDown()
+				c.settle()
+				c.cut = nil
+			}
+			c.tick(1)
+		}
+		if c.leader() == l {
+			t.Fatal("the damaged replica leads")
+		}
+		c.mustPropose(c.leader(), "b")
+		c.expect("a", "b")
+	}
+}
