@@ -275,6 +275,55 @@ func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	c.repairAll(bad)
 }
 
+// The repair has begun a new file already: for other damage in front of the diverged records, or
+// before the replica came to lead. It needs another leader all the same.
+func TestADivergedLeaderStepsDownInTheMiddleOfARepair(t *testing.T) {
+	for _, leads := range []bool{true, false} {
+		c := newCluster(t, 3, nil)
+		c.elect(0, false)
+		c.fillAll(60)
+		c.flushAll()
+		bad := c.nodes[2]
+		c.drop = noChunks
+		if leads {
+			bad = c.leader
+			name, raw := bad.firstFile()
+			var last record.Header
+			if err := record.Each(raw, func(h record.Header, _ []byte) error { last = h; return nil }); err != nil {
+				t.Fatal(err)
+			}
+			bad.forge(last.BaseOffset)
+			if err := bad.fs.FlipBit(name, 64, 3); err != nil { // in the first record
+				t.Fatal(err)
+			}
+			bad.scrub()
+			c.settle()
+			bad.p.health.Report(integrity.Damage{From: last.BaseOffset, To: last.LastOffset() + 1, Diverged: true})
+		} else {
+			bad.forge(30)
+			c.leader.scrub()
+		}
+		c.settle()
+		if !bad.p.health.Diverged() {
+			t.Fatalf("leads %v: damage %+v", leads, bad.p.Damage())
+		}
+		if !leads {
+			c.elect(bad.id, false)
+			c.flow()
+		}
+		c.drop, bad.stepsDown = nil, false
+		for range 100 {
+			c.advance(time.Second)
+		}
+		if !bad.stepsDown {
+			t.Errorf("leads %v: the leader stays for ever with %+v", leads, bad.p.Damage())
+		}
+		c.elect(1, false)
+		c.flow()
+		c.repairAll(bad)
+	}
+}
+
 // With two replicas nothing tells which one is right, and the leader is believed. With three, one
 // of them silent, nothing is decided.
 func TestWithoutAMajority(t *testing.T) {
