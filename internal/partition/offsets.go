@@ -90,7 +90,7 @@ func (p *Partition) findTime(ctx context.Context, timestamp int64, committed boo
 
 // earliest returns the log start and the epoch of the record there, -1 if there is none.
 func (p *Partition) earliest() (offset int64, epoch int32) {
-	epoch = -1
+	offset, epoch = p.logStart.Load(), -1 // if the store is closed
 	_ = p.store.With(func(l *segment.Log) error {
 		offset = p.logStart.Load()
 		if hw := p.hw.Load(); offset < hw {
