@@ -310,3 +310,23 @@ func TestASourceThatIsClosedDuringAReadSendsNoRecords(t *testing.T) {
 		t.Errorf("the follower has continued its log to %d", end)
 	}
 }
+
+// The same if the source installs a full copy meanwhile, from which no tombstone was removed.
+func TestASourceThatIsReplacedDuringAReadSendsNoRecords(t *testing.T) {
+	leader, follower := pair(t)
+	follower.append(29)
+	if err := errors.Join(leader.log().AllowHoles(30, 30), leader.fs.MkdirAll(leader.store.Path(1))); err != nil {
+		t.Fatal(err)
+	}
+	g, err := leader.store.OpenLog(1, leader.SegmentConfig(), 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader.store.Stage(g, leader.clk.Now())
+	leader.afterRead = func() { leader.store.Install(1, func(*store.Generation) {}) }
+	follower.stager.Begin(Target{Index: 100, End: 30}, follower.peer(), func(error) {})
+	follower.run()
+	if end := follower.HighWatermark(); end != 29 {
+		t.Errorf("the follower has continued its log to %d", end)
+	}
+}

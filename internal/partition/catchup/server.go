@@ -277,18 +277,23 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 		return c, r.From
 	}
 	next = r.From
+	read := s.cfg.Store.Acquire()
+	s.cfg.Store.Release()
 	batches, err := s.cfg.Partition.ReadSound(r.From, to, size)
 	if err == nil {
 		next, err = store.EndOffset(batches)
 	}
 	// This is read after the records, so that it covers all records that compaction had removed by
 	// the time they were read.
-	closed := s.cfg.Store.With(func(l *segment.Log) error {
+	gone := s.cfg.Store.With(func(l *segment.Log) error {
+		if read == nil || read.Log != l {
+			return segment.ErrReplaced
+		}
 		at := l.CleanPoint()
 		c.Holes, c.Horizon = at.Holes, at.Horizon
 		return nil
 	})
-	err = cmp.Or(err, closed)
+	err = cmp.Or(err, gone)
 	if err == nil && len(batches) == 0 && to <= c.Holes {
 		next = to // compaction has left nothing up to there
 	}
