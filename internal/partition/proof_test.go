@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"hash/crc32"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -478,4 +479,68 @@ func TestForgedRecordsBehindManySmallFilesAreFound(t *testing.T) {
 		t.Error("a sound replica was condemned")
 	}
 	c.repairAll(bad)
+}
+
+// The leader's file is damaged below the log start, which needs no repair. The records behind the
+// log start are compared all the same.
+func TestForgedRecordsBehindTrimmedDamageAreFound(t *testing.T) {
+	const start = 9
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	c.fillAll(60)
+	c.flushAll()
+	bad := c.nodes[2]
+	bad.forge(start + 3)
+	name, at := c.leader.position(3)
+	c.leader.startsAt(start)
+	if err := c.leader.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
+		t.Fatal(err)
+	}
+	c.leader.scrub()
+	c.advance(time.Minute)
+	if bad.m.Health().Found == 0 || bad.unfit || !bytes.Equal(bad.from(start), c.leader.from(start)) {
+		t.Errorf("not repaired: %+v", bad.m.Health())
+	}
+	if c.nodes[0].m.Health().Found+c.nodes[1].m.Health().Found > 0 {
+		t.Error("a sound replica was condemned")
+	}
+}
+
+// The scrubber reads more than fits into the queue before the followers answer. It waits for them,
+// but not for long if they stay silent.
+func TestAFastScrubberLeavesNothingOut(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) {
+		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 16<<20, 1<<20
+	})
+	c.elect(0, false)
+	for value := strings.Repeat("v", 256<<10); c.leader.p.HighWatermark() < 280; c.flow() {
+		c.send(batchSpec{value: value})
+	}
+	c.flushAll()
+	bad := c.nodes[2]
+	bad.forge(279)
+	pass := func() (took time.Duration) {
+		for s := c.leader.p.Scrub(); took < time.Minute; {
+			out, err := s.Step(256 << 10)
+			if out.Done {
+				break
+			}
+			if err != nil {
+				c.advance(100 * time.Millisecond)
+				took += 100 * time.Millisecond
+			}
+		}
+		return took
+	}
+	c.drop = nothing
+	if took := pass(); took > 5*time.Second {
+		t.Errorf("silent followers have held up the pass for %v", took)
+	}
+	c.drop = nil
+	c.advance(time.Minute)
+	pass()
+	c.advance(time.Minute)
+	if h := bad.m.Health(); h.Found == 0 || h.Repaired == 0 {
+		t.Errorf("not repaired: %+v", h)
+	}
 }

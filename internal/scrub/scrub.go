@@ -4,6 +4,7 @@
 package scrub
 
 import (
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,9 @@ const chunk = 256 << 10
 
 // idle is how long to wait after a step that had nothing to do.
 const idle = time.Second
+
+// aheadPause is how long to wait for followers that have yet to compare the ranges read before.
+const aheadPause = 10 * time.Millisecond
 
 // Config configures a Scrubber.
 type Config struct {
@@ -96,7 +100,7 @@ func (s *Scrubber) Step() (wait time.Duration) {
 		}
 		s.begin(now)
 	}
-	n, done := s.read()
+	n, wait, done := s.read()
 	s.tokens -= float64(n)
 	s.bytes.Add(n)
 	s.pass.Add(n)
@@ -105,7 +109,7 @@ func (s *Scrubber) Step() (wait time.Duration) {
 		s.passes.Add(1)
 		s.lastPass.Store(now.Unix())
 	}
-	return 0
+	return wait
 }
 
 // begin begins a pass.
@@ -124,7 +128,7 @@ func (s *Scrubber) begin(now time.Time) {
 
 // read reads the next chunk. A file that can't be read is logged and skipped here: the code that
 // writes to that disk gets the error, too, and stops the node.
-func (s *Scrubber) read() (n int64, done bool) {
+func (s *Scrubber) read() (n int64, wait time.Duration, done bool) {
 	switch {
 	case s.log != nil:
 		out, err := s.log.Step(chunk)
@@ -138,22 +142,25 @@ func (s *Scrubber) read() (n int64, done bool) {
 		if out.Done || err != nil {
 			s.log = nil
 		}
-		return out.Bytes, false
+		return out.Bytes, 0, false
 	case s.partition != nil:
 		out, err := s.partition.Step(chunk)
+		if errors.Is(err, integrity.ErrAhead) {
+			return 0, aheadPause, false
+		}
 		if err != nil {
 			s.cfg.Logger.Error("scrubbing a partition", "error", err)
 		}
 		if out.Done || err != nil {
 			s.partition = nil
 		}
-		return out.Bytes, false
+		return out.Bytes, 0, false
 	case len(s.partitions) > 0:
 		if p, ok := s.cfg.Partition(s.partitions[0]); ok {
 			s.partition = p.Scrub()
 		}
 		s.partitions = s.partitions[1:]
-		return 0, false
+		return 0, 0, false
 	}
-	return 0, true
+	return 0, 0, true
 }

@@ -370,14 +370,14 @@ func (x *Prover) adoptSum() {
 // compare it. The caller must not have acquired the store's generation.
 func (x *Prover) Scrubbed(out *segment.Scrubbed) {
 	p := x.cfg.Partition
-	if p.Leading() == 0 || len(out.Lost) > 0 || x.health.Unfit() || out.To > p.HighWatermark() {
+	if p.Leading() == 0 || x.health.Unfit() || out.To > p.HighWatermark() {
 		return
 	}
 	read := scrubbedRange{from: max(out.From, p.LogStart(), x.compactedBelow()), to: out.To, sum: out.Sum, bytes: out.Bytes}
 	if read.from >= read.to {
 		return
 	}
-	if read.from > out.From { // the sum includes records that can't be compared
+	if read.from > out.From || len(out.Lost) > 0 { // the sum is not that of the range
 		var err error
 		if read.sum, _, err = x.sumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
 			return

@@ -8,6 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
+// ErrAhead says that a step has read nothing, because the followers have yet to compare the earlier
+// ranges. The pass goes on with a later step.
+var ErrAhead = errors.New("partition: the scrubber is ahead of the followers")
+
 // Scrub is one pass over a partition's records on disk. It reports the damage that it finds, and
 // has replicas compare the ranges that it reads.
 type Scrub struct {
@@ -26,6 +30,9 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 
 // Step reads about most bytes. If the partition is closed, the pass is done.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
+	if s.prover.crowded() {
+		return out, ErrAhead
+	}
 	if out, err = s.read(most); err == nil {
 		s.prover.Scrubbed(&out)
 	}

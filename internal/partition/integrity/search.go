@@ -15,9 +15,11 @@ const (
 	stretchLife = 10 * time.Second
 	// stretchBytes is how much a search reads of its own segments for one comparison.
 	stretchBytes = 256 << 10
-	// maxWaiting is how many scrubbed ranges wait for their comparison. More are left to the next
-	// pass, so that a silent follower does not hold up the scrubber.
+	// maxWaiting is how many scrubbed ranges may wait for their comparison.
 	maxWaiting = 256
+	// scrubPatience is how long the scrubber then waits for an answer. After that it reads on, and
+	// the ranges that do not fit into the queue are left to the next pass.
+	scrubPatience = 2 * time.Second
 )
 
 // stretch is a range of offsets for which a leader gathers the followers' sums.
@@ -82,6 +84,18 @@ func (x *Prover) compareWaiting(now time.Time) {
 		}
 	}
 	x.waiting = nil
+}
+
+// crowded says whether the queue of ranges is full, although the followers are answering.
+func (x *Prover) crowded() bool {
+	if x.cfg.Partition.Leading() == 0 {
+		return false
+	}
+	now := x.cfg.Node.Clock.Now()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.compareWaiting(now) // if ranges are left, all places are taken
+	return len(x.waiting) == maxWaiting && x.stretches[0].expires.Sub(now) > stretchLife-scrubPatience
 }
 
 // takeSum notes a follower's sum, and judges the stretch once all have answered. mu is held.
