@@ -24,7 +24,8 @@ func clusterRemove(o *options) *cobra.Command {
 	var do consent
 	cmd := &cobra.Command{Use: "remove NODE", Short: "Remove a stopped node from the cluster for good", Args: cobra.ExactArgs(1),
 		Long: "Remove a stopped node from the cluster for good. It must not hold partitions: move them to other nodes first (chronik reassign). " +
-			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory. " + consentHelp,
+			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory, " +
+			"unless the node founded the cluster. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
