@@ -14,6 +14,7 @@ func TestALateRegistrationIsCorrected(t *testing.T) {
 	present := nodes[1].image().Nodes[2]
 	earlier := *present
 	earlier.KafkaPort, earlier.Rack = nodes[0].image().Nodes[1].KafkaPort, "earlier"
+	earlier.RaftAddr = freePeers(t, 1)[0].Addr // the node gets no metadata at this address
 	c := nodes[0].core.Load().controller
 	if err := c.RegisterNode(t.Context(), earlier); err != nil {
 		t.Fatal(err)

@@ -151,8 +151,11 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
 	defer cancel()
-	err := cfg.Controller.RegisterNode(ctx, want)
-	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again", "error", err)
+	if err := cfg.Controller.RegisterNode(ctx, want); err != nil {
+		cfg.Logger.Warn("the cluster has other addresses for this node, which can't register again yet", "error", err)
+		return
+	}
+	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again")
 }
 
 // followMetadata reads the present metadata whenever the node's image has stood still, until ctx
