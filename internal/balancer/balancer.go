@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -45,6 +46,8 @@ type Balancer struct {
 	Factors func() map[string]int
 
 	unfit reasons
+	// clockRight is when this node's clock was last found to be right. Nil: never, or it is wrong.
+	clockRight atomic.Pointer[time.Time]
 }
 
 const (

@@ -48,23 +48,53 @@ func (b *Balancer) ImageChanged() {
 	b.setUnfit(drained, controller.Drains(b.Image().BrokerConfigs[b.Node]))
 }
 
-// clockInterval is the time between two comparisons of this node's clock with the others'.
-const clockInterval = 30 * time.Second
+// clockInterval is the time between two comparisons of this node's clock with the others', and
+// clockRetry that time while the clock is not trusted.
+const (
+	clockInterval = 30 * time.Second
+	clockRetry    = time.Second
+)
 
 // WatchClock calls CompareClock from time to time.
 func (b *Balancer) WatchClock(ctx context.Context) {
-	for b.CompareClock(ctx); clock.Sleep(ctx, b.Clock, clockInterval) == nil; b.CompareClock(ctx) {
+	for {
+		b.CompareClock(ctx)
+		wait := clockInterval
+		if !b.TrustsClock() {
+			wait = clockRetry
+		}
+		if clock.Sleep(ctx, b.Clock, wait) != nil {
+			return
+		}
 	}
 }
 
-// CompareClock has this node lead nothing while its clock is wrong.
+// TrustsClock reports whether this node's clock was found to be right, and has not jumped since. It
+// takes no lock.
+func (b *Balancer) TrustsClock() bool {
+	at := b.clockRight.Load()
+	return at != nil && !cluster.Jumped(*at, b.Clock.Now())
+}
+
+// CompareClock has this node lead nothing while its clock is wrong. If too few nodes answer, the
+// last result stays.
 func (b *Balancer) CompareClock(ctx context.Context) {
 	others := slices.DeleteFunc(b.View.LiveNodes(), func(id int32) bool { return id == b.Node })
+	now := b.Clock.Now()
 	err := cluster.Clocks{Clock: b.Clock, Peers: b.Peers}.Check(ctx, others)
+	switch unknown := errors.Is(err, cluster.ErrClocksUnknown); {
+	case unknown && len(b.Image().Nodes) > 2:
+		return
+	case unknown, err == nil: // in a cluster of one or two, no node can be outvoted
+		err = nil
+		b.clockRight.Store(&now)
+	default:
+		b.clockRight.Store(nil)
+	}
 	switch {
-	case errors.Is(err, cluster.ErrClocksUnknown), !b.setUnfit(wrongClock, err != nil):
+	case !b.setUnfit(wrongClock, err != nil):
 	case err != nil:
-		b.Logger.Error("the node leads no partitions while others can", "reason", err)
+		b.Logger.Error("the node deletes no records by their age, and leads no partitions while others can", "reason", err)
 	default:
 		b.Logger.Info("the node's clock agrees with the others' again")
 	}

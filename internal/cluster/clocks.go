@@ -115,20 +115,39 @@ func (c Clocks) Await(ctx context.Context, peers []int32, tell func(string)) err
 	}
 }
 
-// ErrClocksUnknown says that no other node has told its time.
-var ErrClocksUnknown = errors.New("no other node tells its time")
+// ErrClocksUnknown says that too few nodes have told their time to judge this node's clock.
+var ErrClocksUnknown = errors.New("too few nodes tell their time")
 
-// Check returns an error with the remedy if this node's clock is wrong. Two nodes that disagree
-// can't know which of them is right, so it takes two others that agree. Without an answer the error
-// is ErrClocksUnknown.
+// Check returns an error with the remedy if this node's clock is wrong: more nodes agree on another
+// time than on this node's. It returns nil if most agree with this node, or if the others run a
+// release that does not tell its time. Otherwise the error is ErrClocksUnknown. For example, two
+// nodes that disagree can't know which of them is right.
 func (c Clocks) Check(ctx context.Context, others []int32) error {
 	all := c.ahead(ctx, others)
-	if len(all) == 0 {
+	if len(all) == 0 && slices.ContainsFunc(others, c.cannotTell) {
+		return nil
+	}
+	rest := slices.DeleteFunc(slices.Clone(all), func(d time.Duration) bool { return !wrong(d) })
+	ours := 1 + len(all) - len(rest)
+	var theirs []time.Duration // the most that agree with each other
+	for first, last := 0, 0; last < len(rest); last++ {
+		for wrong(rest[last] - rest[first]) {
+			first++
+		}
+		if last-first >= len(theirs) {
+			theirs = rest[first : last+1]
+		}
+	}
+	switch {
+	case len(theirs) > ours:
+		return clockFault(theirs[len(theirs)/2])
+	case len(theirs) == ours || len(all) == 0:
 		return ErrClocksUnknown
 	}
-	least, most := all[0], all[len(all)-1]
-	if len(all) > 1 && wrong(least) && wrong(most) && !wrong(most-least) {
-		return clockFault(all[len(all)/2])
-	}
 	return nil
+}
+
+// Jumped reports whether the wall clock was set to a very different time between two readings.
+func Jumped(before, after time.Time) bool {
+	return wrong(after.Round(0).Sub(before.Round(0)) - after.Sub(before)) // Round drops the monotonic time
 }

@@ -48,9 +48,10 @@ func (c *Core) newCleaner() *cleaner.Cleaner {
 }
 
 // cleanerSettings returns the settings in force. Nothing is compacted unless the image is current,
-// because an operator may have turned a topic's compaction off since.
+// because an operator may have turned a topic's compaction off since. The lags of compaction and
+// the ages of tombstones also need a trusted clock.
 func (c *Core) cleanerSettings() cleaner.Settings {
-	current := c.configs.current()
+	current := c.configs.current() && c.configs.trustsClock()
 	l := layers(c.cfg, c.configs.static, c.metadata.Image())
 	rate, _ := strconv.ParseFloat(l.BrokerValue(config.CleanerRate), 64) // the value was validated when it was set
 	return cleaner.Settings{

@@ -29,6 +29,8 @@ type configs struct {
 	// behind reports whether a peer has a later image. A node that can't reach the leader of the
 	// metadata stays behind, and may still lead partitions.
 	behind func() bool
+	// trustsClock reports whether this node's clock may decide that something is old.
+	trustsClock func() bool
 
 	mu              sync.RWMutex
 	index           uint64            // of the latest image seen
@@ -44,7 +46,10 @@ type cachedTopic struct {
 func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	static := cfg.Static()
 	static[config.NodeVersion], static[config.NodePorts] = version.This().Version, config.FormatPorts(cfg.Ports())
-	return &configs{cfg: cfg, source: source, static: static, behind: func() bool { return false }, cache: map[uuid.UUID]cachedTopic{}}
+	return &configs{
+		cfg: cfg, source: source, static: static, cache: map[uuid.UUID]cachedTopic{},
+		behind: func() bool { return false }, trustsClock: func() bool { return true },
+	}
 }
 
 func layers(cfg *config.Node, static map[string]string, img *metadata.Image) config.Layers {
@@ -53,15 +58,18 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 
 // topic returns a topic's current configuration, or the defaults if there is no such topic. While
 // the image is not current, the configuration gives up no records and no producers. An operator may
-// have changed these configs since.
+// have changed these configs since. While the clock is not trusted, no record is too old.
 func (c *configs) topic(name string) partition.TopicConfig {
 	current := c.current() // before the image is read
 	v := c.inImage(name)
 	if !current {
 		v.UncleanElections = false
-		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1
+		v.Segment.RetentionBytes = -1
 		v.SyncWithin = 0
 		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
+	}
+	if !current || !c.trustsClock() {
+		v.Segment.RetentionAge = -1
 	}
 	return v
 }

@@ -172,6 +172,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		return nil, err
 	}
 	c.openBalancer()
+	c.configs.trustsClock = c.balancer.TrustsClock
 	c.space = diskspace.New(diskspace.Config{
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
 		LogError: func() error { return env.WAL.Stats().SpaceErr },

@@ -44,6 +44,8 @@ type Config struct {
 	// transaction stays within it, because a coordinator of an earlier release can't end a larger
 	// one.
 	MaxMessageBytes func() int
+	// TrustsClock says whether transactional ids may expire by the time of Clock. nil: they may.
+	TrustsClock func() bool
 }
 
 // Coordinator coordinates the transactional ids whose partitions this node leads. It is safe for

@@ -290,6 +290,14 @@ func TestUsedUpEpochsLeadToANewProducerID(t *testing.T) {
 	w.join("a", p, false, 1).is(ErrUnknownProducer)
 }
 
+func TestNoIDExpiresByAClockThatIsNotTrusted(t *testing.T) {
+	w := newWorld(t, 1)
+	w.nodes[0].cfg.TrustsClock = func() bool { return false }
+	w.init("idle", anew).ok()
+	w.clock.Advance(defaultSettings().Expiration + 2*defaultSettings().ExpireInterval)
+	w.stateIs("idle", Empty)
+}
+
 func TestUnusedIDsExpire(t *testing.T) {
 	w := newWorld(t, 2)
 	idle, busy := w.init("idle", anew).ok(), w.init("busy", anew).ok()
