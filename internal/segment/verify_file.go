@@ -123,7 +123,7 @@ func (f *fileCheck) comparePoint(end int64) {
 	case p.base != r.Base:
 	case r.Bytes < p.pos && f.next < end: // compaction does not shorten this file
 		f.lost(end, missingAtEnd)
-	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint:
+	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint && (len(r.Lost) == 0 || f.headersRefute(p.tally, p.pos)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: end, File: r.File, Reason: headerChanged})
 	}
 }
@@ -143,16 +143,16 @@ func (f *fileCheck) compareSummary() {
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
-	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x)):
+	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x.tally, r.Bytes)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:
 		f.fileMissing(x.end, r.End)
 	}
 }
 
-// headersRefute reports whether the headers of a file with damaged batches have another sum than
-// x. It includes the headers of these batches, as Log.mend does.
-func (f *fileCheck) headersRefute(x summary) bool {
+// headersRefute reports whether the headers below byte end of a file with damaged batches have
+// another sum than want. It includes the headers of these batches, as Log.mend does.
+func (f *fileCheck) headersRefute(want tally, end int64) bool {
 	file, err := f.fs.Open(f.report.File)
 	if err != nil {
 		return true
@@ -161,7 +161,7 @@ func (f *fileCheck) headersRefute(x summary) bool {
 	var read tally
 	var b [record.BatchOverhead]byte
 	pos := int64(0)
-	for pos < f.report.Bytes {
+	for pos < end {
 		n, _ := file.ReadAt(b[:], pos)
 		h, err := record.ParseHeader(b[:n])
 		if err != nil || h.Size() < len(b) {
@@ -170,7 +170,7 @@ func (f *fileCheck) headersRefute(x summary) bool {
 		read.add(h)
 		pos += int64(h.Size())
 	}
-	return pos == f.report.Bytes && read != x.tally
+	return pos == end && read != want
 }
 
 // fileMissing reports that the offsets [base, to) are lost with the file that began at base.

@@ -100,3 +100,40 @@ func TestVerifyBlamesOnlyTheDamagedBatch(t *testing.T) {
 		}
 	}
 }
+
+// The same holds for the active file, whose sum is in the recovery point. After a trim past the
+// damaged batch nothing is left to report, unless a header has changed too.
+func TestVerifyBlamesOnlyTheDamagedBatchOfTheActiveFile(t *testing.T) {
+	o, mem := summed(t)
+	l := o.open()
+	base := l.EndOffset()
+	for at := base; at < base+3; at++ {
+		if err := l.Append(batchAt(t, at, 1, 1, 80, record.None)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush(t, l)
+	closeLog(t, l)
+	flip := func(at int64) {
+		t.Helper()
+		if err := mem.FlipBit(o.dir+"/"+fileName(base, logExt), at, 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(start int64, ranges int) {
+		t.Helper()
+		rep, err := VerifyDir(mem, o.dir, start, -1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lost := rep.Files[len(rep.Files)-1].Lost; len(lost) != ranges {
+			t.Errorf("log start %d: %+v, want %d ranges", start, lost, ranges)
+		}
+	}
+	flip(record.BatchOverhead + 3)
+	expect(0, 1)
+	expect(base+1, 0)
+	const crc = 17 // its place in a header
+	flip(crc)
+	expect(0, 2)
+}
