@@ -108,6 +108,44 @@ func TestAnInterruptedTarIsNotTakenForACopy(t *testing.T) {
 	}
 }
 
+// tar and gzip sync nothing, and a node takes the files that it finds for durable. So a power cut
+// after the manual's commands must not empty a copy or a restored directory.
+func TestCopiesSurviveAPowerCut(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	n := c.Nodes[0]
+	// cut runs commands, and then empties the new files that no sync has followed.
+	cut := func(commands, files string) {
+		t.Helper()
+		c.must(`list() { find FILES -type f -printf '%i %s\n' 2>/dev/null || true; }
+			sync() { list >synced; }
+			sync
+			`+commands+`
+			list | { grep -vxFf synced || true; } | while read -r inode _; do find FILES -inum $inode -exec truncate -s 0 {} +; done`,
+			"FILES", files, "/var/lib/chronik", n.Dir)
+	}
+	c.must("chronik topic create orders -p 1 -r 3 && seq 100 | chronik produce orders")
+	cut(section(t, "backup.md", "## Copy the records")[0], "orders.*")
+	if out, err := c.shell("gzip -t orders.json.gz"); err != nil {
+		t.Errorf("the copy of the records: %s", out)
+	}
+
+	c.Stop()
+	pack := section(t, "backup.md", "## Copy the data directories")[1]
+	c.on(n, pack)
+	cut(pack, "node-1.*")
+	if out, err := c.shell("gzip -t node-1.tar.gz"); err != nil {
+		t.Errorf("the copy of the directory: %s", out)
+		c.on(n, pack)
+	}
+
+	c.wipe(n)
+	cut(section(t, "backup.md", "## Restore after the loss of everything")[0], n.Dir)
+	if out, err := c.shell("chronik log verify " + n.Dir); err != nil {
+		t.Errorf("the restored directory: %s", out)
+	}
+}
+
 // inspect runs the commands that check and print a data directory.
 func (c *cluster) inspect(n *harness.Node) {
 	c.t.Helper()

@@ -132,11 +132,12 @@ func inline(t *testing.T, page, heading string) (commands []string) {
 }
 
 // shell runs commands as they stand in the manual, with the node's paths in place of a package's,
-// and returns what they print.
+// and returns what they print. sync does nothing, because it would wait for other tests' files.
 func (c *cluster) shell(commands string, replace ...string) (out string, err error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), bound)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", strings.NewReplacer(replace...).Replace(commands))
+	script := "sync() { :; }\n" + strings.NewReplacer(replace...).Replace(commands)
+	cmd := exec.CommandContext(ctx, "bash", "-e", "-o", "pipefail", "-c", script)
 	cmd.Dir = filepath.Dir(c.Nodes[0].Dir)
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(serverBinary)+":"+os.Getenv("PATH"), "CHRONIK_BROKERS="+strings.Join(c.Brokers(), ","),
 		"GZIP=-1") // the backups are made with tar, and compressing them well takes most of the time
