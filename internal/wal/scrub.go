@@ -10,9 +10,10 @@ import (
 // the writer for that, because durable bytes are not written again, and a file is not reused while
 // it is read. Only one goroutine may use a Scrubber.
 type Scrubber struct {
-	log *Log
-	seq uint32 // the file being read
-	off int64
+	log  *Log
+	last uint32 // the last file of the pass
+	seq  uint32 // the file being read
+	off  int64
 }
 
 // Hit is damage that a Scrubber has found. Group is the group that needs the damaged bytes, 0 if
@@ -26,11 +27,12 @@ type Hit struct {
 type Scrubbed struct {
 	Bytes int64
 	Hits  []Hit
-	Done  bool // the pass has reached the end of the log
+	Done  bool // the pass has reached its end
 }
 
-// Scrub begins a pass over the log.
-func (l *Log) Scrub() *Scrubber { return &Scrubber{log: l} }
+// Scrub begins a pass over the log. Files that are begun later are left to the next pass, because
+// the log may grow faster than it is read.
+func (l *Log) Scrub() *Scrubber { return &Scrubber{log: l, last: pos(l.durableHint.Load()).seq()} }
 
 // Step reads about max bytes more, at least one block. Errors are those of the file system.
 func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
@@ -78,7 +80,7 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 }
 
 // file returns the file to read next, which the caller must release, and up to where it is durable.
-// It returns nil at the end of the log.
+// It returns nil at the end of the pass.
 func (c *Scrubber) file() (f *file, limit int64) {
 	s := &c.log.files
 	durable := pos(c.log.durableHint.Load())
@@ -96,7 +98,7 @@ func (c *Scrubber) file() (f *file, limit int64) {
 		if x.seq == c.seq {
 			off = max(off, c.off)
 		}
-		if limit > off && x.seq <= durable.seq() {
+		if limit > off && x.seq <= c.last {
 			x.refs.Add(1)
 			return x, limit
 		}
