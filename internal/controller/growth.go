@@ -50,12 +50,15 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	restorePolicies(ctx, c, slices.Sorted(maps.Keys(factors)))
 	img := c.machine.Image()
 	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) }) // a node that is drained gets nothing new
+	var refused error                                                                                                   // a refused change of the voters does not hold up the topics
 	if nodes := c.growth.voters(img, live, c.cfg.Clock.Now()); nodes != nil {
 		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}})
 		if err != nil {
 			return err
 		}
-		return fromProto(ans.Items[0].Error)
+		if refused = fromProto(ans.Items[0].Error); refused == nil {
+			return nil
+		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(factors)) {
 		for _, r := range c.reassignOwn(ctx, img, c.moreReplicas(img, topic, min(factors[topic], len(live)))) {
@@ -64,7 +67,7 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 			}
 		}
 	}
-	return nil
+	return refused
 }
 
 // restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier
@@ -110,8 +113,10 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	slices.SortFunc(others, byID)
 	keep := slices.Clone(voters)
 	most := Voters(len(img.Nodes))
-	if most < 3 || len(voters)%2 == 1 && most-len(voters) > len(others) {
+	if most < 3 {
 		most = len(voters) // two voters survive fewer failures than one
+	} else if len(voters)%2 == 1 {
+		most = min(most, len(voters)+len(others)/2*2) // an odd number of voters grows in pairs
 	}
 	if len(keep) >= most && len(others) > 0 {
 		gone := slices.IndexFunc(keep, func(n *metadata.Node) bool {

@@ -28,6 +28,8 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		{name: "four need no fourth", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
 		{name: "five", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4, 5}, want: []int32{1, 2, 3, 4, 5}},
 		{name: "five, one away", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1, 2, 3}, live: []int32{1, 2, 3, 4}},
+		{name: "one voter of five, one away", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1}, live: []int32{1, 3, 4, 5}, want: []int32{1, 3, 4}},
+		{name: "one voter of five, three away", nodes: []int32{1, 2, 3, 4, 5}, voters: []int32{1}, live: []int32{1, 5}},
 		{name: "a voter is away for a short time", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: voterAbsence / 2},
 		{name: "a voter stays away", nodes: []int32{1, 2, 3, 4}, voters: []int32{1, 2, 3}, live: []int32{1, 3, 4}, away: voterAbsence, want: []int32{1, 3, 4}},
 		{name: "a voter stays away, and nobody can take its vote", nodes: []int32{1, 2, 3}, voters: []int32{1, 2, 3}, live: []int32{1, 3}, away: voterAbsence},
@@ -151,5 +153,19 @@ func TestTheAbsenceOfARemovedNodeIsForgotten(t *testing.T) {
 	now = now.Add(voterAbsence)
 	if g.voters(testImage(3), live, now); !g.away[3].Equal(now) {
 		t.Errorf("the new node has been away for %v", now.Sub(g.away[3]))
+	}
+}
+
+// Node 3 is away, and its release is unknown, so its vote can't move. The offsets of consumer
+// groups get their third replica all the same.
+func TestInternalTopicsGrowWhileTheVotesCannotMove(t *testing.T) {
+	img, l := testImage(4), &liveness{dead: []int32{3}}
+	img.Nodes[3].Voter, img.Nodes[4].Voter = false, false
+	fc := newFakeCluster(t, img, 1, l.nodes(4), func(c *Config) { c.Current = func([]int32) []int32 { return []int32{3} } })
+	c := fc.ctl(1)
+	mustCreate(t, c, placed(metadata.OffsetsTopic, 1, 1, 2))
+	wantErr(t, "growing", c.Grow(testContext(t), map[string]int{metadata.OffsetsTopic: 3}), ErrOlderNode)
+	if got := c.machine.Image().Topics.At(metadata.OffsetsTopic).Partitions[0].Nodes(); len(got) != 3 {
+		t.Errorf("the offsets stay on the nodes %v", got)
 	}
 }
