@@ -53,9 +53,10 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask func
 // which starts empty and catches up from the others. It returns once this is decided; the node
 // drops the old replica as soon as it has the image. If the other replicas have no sound majority,
 // nothing is done, and the error matches ErrNoQuorum. Replacing a replica again is not an error. It
-// may be called on any node.
-func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64) error {
-	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group, Replica: replica}}})
+// may be called on any node. confirmed says that a quorum has confirmed an undamaged leader of the
+// Raft group since the replica was fenced; leaders of earlier releases can't be asked for that.
+func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: confirmed}}})
 }
 
 // EndChange reports that the change of a partition's replicas is complete: its Raft group has

@@ -136,10 +136,11 @@ func (r *replacer) replace(ctx context.Context, d damagedReplica) error {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, replaceTimeout)
 	defer cancel()
-	if _, _, err := r.cfg.askMembers(ctx, d.raftGroup); err != nil {
+	_, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup)
+	if err != nil {
 		return fmt.Errorf("%w: the replica's records may be needed: %w", controller.ErrNoQuorum, err)
 	}
-	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica)
+	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, confirmed)
 }
 
 // logOutcome logs how a request ended. The same refusal is logged once.

@@ -2675,9 +2675,11 @@ func (x *AskReassign) GetPartitions() []*AskReassign_Partition {
 
 // AskReplace asks for a new replica instead of a damaged one, on the same node.
 type AskReplace struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Replica       uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Replica uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
+	// A quorum has confirmed an undamaged leader of the Raft group since the replica was fenced.
+	Confirmed     bool `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2724,6 +2726,13 @@ func (x *AskReplace) GetReplica() uint64 {
 		return x.Replica
 	}
 	return 0
+}
+
+func (x *AskReplace) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
 }
 
 type AskRemoveNode struct {
@@ -4575,11 +4584,12 @@ const file_controller_proto_rawDesc = "" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x14\n" +
 	"\x05nodes\x18\x03 \x03(\x05R\x05nodes\x12\x16\n" +
-	"\x06cancel\x18\x04 \x01(\bR\x06cancel\"<\n" +
+	"\x06cancel\x18\x04 \x01(\bR\x06cancel\"Z\n" +
 	"\n" +
 	"AskReplace\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x18\n" +
-	"\areplica\x18\x02 \x01(\x04R\areplica\"#\n" +
+	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x1c\n" +
+	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\"#\n" +
 	"\rAskRemoveNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\"\x94\x02\n" +
 	"\x0eAskChangeUsers\x12F\n" +
