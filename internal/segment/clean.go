@@ -2,6 +2,7 @@ package segment
 
 import (
 	"errors"
+	"sort"
 
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
@@ -9,7 +10,7 @@ import (
 
 // Clean begins a pass of compaction. The log may be appended to, read and flushed meanwhile. The
 // errors of its steps are *DamageError, *IOError, ErrClosed, and ErrReplaced if segments were
-// deleted or replaced meanwhile: then begin another pass.
+// replaced meanwhile: then begin another pass.
 func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
 	replaced := l.Replaced() // first, because a repair moves the beginning of the dirty part back
 	able, err := l.Cleanable(o.Limit, o.Now, o.MinLag)
@@ -48,6 +49,15 @@ type cleaning struct {
 }
 
 func (c *cleaning) Sealed() []compact.Segment { return c.sealed }
+
+func (c *cleaning) Deleted(err error) int {
+	missing := errors.Is(err, ErrReplaced) || errors.Is(err, errNotExist) && damageOf(err) == nil
+	segs := c.log.segments()
+	if !missing || len(segs) == 0 || c.stale() {
+		return 0
+	}
+	return sort.Search(len(c.sealed), func(i int) bool { return c.sealed[i].End > segs[0].base })
+}
 
 func (c *cleaning) Open(i int) (aborted []compact.Aborted, err error) {
 	c.in.open(c.log, c.sources[i])

@@ -271,7 +271,7 @@ func TestNothingCountsAsCleanAfterADamagedCleanPoint(t *testing.T) {
 	wantOffsets(t, l, 1, 3, 4)
 }
 
-// A pass ends with ErrReplaced if segments are deleted or replaced meanwhile.
+// A pass ends with ErrReplaced if the log is emptied or segments are replaced meanwhile.
 func TestCleaningStopsWhenSegmentsAreReplaced(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 200, IndexIntervalBytes: 100}, start: 0}
 	l, m := compacted(t, o, "a", "b", "a", "b", "a", "b", "a", "b", "a", "b")

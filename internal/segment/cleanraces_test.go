@@ -2,6 +2,8 @@ package segment
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -120,4 +122,35 @@ func TestARepairAtTheBeginningOfAPassIsNotTakenForClean(t *testing.T) {
 	}
 	clean(t, l, options)
 	wantOffsets(t, l, 1, 3, 4, 5)
+}
+
+// With cleanup.policy=compact,delete retention deletes the oldest segment again and again while a
+// pass runs. If that ended the pass, the log would never be compacted.
+func TestAPassOutrunsRetention(t *testing.T) {
+	for _, every := range []int{5, 7, 9, 12} { // steps
+		t.Run(fmt.Sprint(every), func(t *testing.T) {
+			mem := vfs.NewMem(1)
+			o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 200}, start: 0}
+			l, m := compacted(t, o, slices.Repeat([]string{"a", "b"}, 40)...)
+			defer closeLog(t, l)
+			pass, err := l.Clean(m.options(time.Now(), compact.NewOffsetMap(1<<16)))
+			for steps, done := 1, false; err == nil && !done; steps++ {
+				if steps%every == 0 {
+					l.SetStartOffset(l.StartOffset() + 2) // a segment
+					if err := l.RemoveBelow(l.StartOffset()); err != nil {
+						t.Fatal(err)
+					}
+				}
+				done, err = pass.Step(1)
+			}
+			if err != nil || l.CleanPoint().Clean != 80 {
+				t.Fatalf("%v, %+v", err, l.CleanPoint())
+			}
+			wantOffsets(t, l, 78, 79)
+			names, err := mem.List(o.dir)
+			if err != nil || slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, cleanedExt) }) {
+				t.Errorf("left %v (%v)", names, err)
+			}
+		})
+	}
 }

@@ -33,6 +33,9 @@ type Aborted struct {
 type Log interface {
 	// Sealed returns the segments that may be compacted, from the log's start on.
 	Sealed() []Segment
+	// Deleted returns how many of them, from the first on, retention has deleted since. It is 0
+	// if that can't be the cause of err.
+	Deleted(err error) int
 	// ConfirmAborts checks a part of the lists of aborted transactions. It is called until done.
 	ConfirmAborts() (done bool, err error)
 	// Open begins to read a segment, and returns the aborted transactions with records in it,

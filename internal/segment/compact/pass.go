@@ -65,6 +65,8 @@ type Pass struct {
 	reading bool      // its first batch has been asked for
 	txns    transactions
 	out     Replacement // nil in the first phase
+	first   int         // index of the first segment that out replaces
+	hurried bool        // retention was faster than a merge of segments, so no more are merged
 	// unread is the offset of the first batch that the second phase could not read, or MaxInt64.
 	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
 	unread int64
@@ -80,8 +82,7 @@ var errDone = errors.New("cleaned")
 // Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the
 // log. The caller has reset o.Map.
 func Begin(l Log, from, to int64, o Options) *Pass {
-	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed(), deleteAt: -1}
-	c.done.Waits, c.unread = math.MaxInt64, math.MaxInt64
+	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed()}
 	c.state = c.confirmAborts
 	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
 		c.current++
@@ -95,7 +96,9 @@ func (c *Pass) Step(max int64) (done bool, err error) {
 	until := c.done.Read + c.done.Written + max
 	for c.done.Read+c.done.Written < until && err == nil {
 		swaps := c.done.Swaps
-		err = c.state()
+		if err = c.state(); err != nil {
+			err = c.skipDeleted(err)
+		}
 		if c.done.Read, c.done.Written = c.log.Traffic(); err == nil && c.done.Swaps > swaps {
 			return false, nil
 		}
@@ -104,6 +107,27 @@ func (c *Pass) Step(max int64) (done bool, err error) {
 		return true, nil
 	}
 	return false, err
+}
+
+// skipDeleted goes on with the first segment that retention has left, if it has deleted one that
+// the pass is working on. Otherwise it returns err. A new pass would not do: retention may delete
+// a segment more often than the first phase ends.
+func (c *Pass) skipDeleted(err error) error {
+	left := min(c.log.Deleted(err), len(c.sources))
+	switch {
+	case c.out == nil && left > c.current:
+		c.current, c.reading = left, false
+		return nil
+	case c.out != nil && left > c.first:
+		c.out.Drop()
+		for _, s := range c.sources[c.first:c.current] {
+			c.done.Before -= s.Size
+		}
+		c.hurried = c.hurried || c.current > c.first
+		c.copyFrom(left)
+		return nil
+	}
+	return err
 }
 
 // Abort ends the pass early. Segments that it has replaced stay replaced.
@@ -180,14 +204,26 @@ func (c *Pass) beginCopy() error {
 	for len(c.sources) > 0 && c.sources[len(c.sources)-1].Base >= c.end {
 		c.sources = c.sources[:len(c.sources)-1]
 	}
-	c.current, c.reading, c.txns = 0, false, transactions{}
-	if len(c.sources) == 0 {
-		return c.finish()
+	if len(c.sources) > 0 {
+		c.holes = c.sources[len(c.sources)-1].End
 	}
-	c.holes = c.sources[len(c.sources)-1].End
-	c.out = c.log.Replace(0)
-	c.state = c.copyBatch
+	c.copyFrom(0)
 	return nil
+}
+
+// copyFrom begins the second phase with the log's first segment, whose index is i.
+func (c *Pass) copyFrom(i int) {
+	c.current, c.reading, c.txns = i, false, transactions{}
+	c.unread, c.deleteAt, c.done.Waits = math.MaxInt64, -1, math.MaxInt64
+	c.beginFile()
+}
+
+// beginFile begins the file that replaces the current segment, if one is left.
+func (c *Pass) beginFile() {
+	c.first, c.state = c.current, c.finish
+	if c.current < len(c.sources) {
+		c.out, c.state = c.log.Replace(c.current), c.copyBatch
+	}
 }
 
 // copyBatch copies one batch, or its surviving records.
@@ -217,7 +253,7 @@ func (c *Pass) endSource() error {
 	}
 	c.done.Segments++
 	c.done.Before += c.sources[c.current].Size
-	if c.current++; c.current == len(c.sources) || !c.out.Extend() {
+	if c.current++; c.current == len(c.sources) || c.hurried || !c.out.Extend() {
 		c.state = c.commit
 	}
 	return nil
@@ -234,11 +270,7 @@ func (c *Pass) commit() error {
 	if swapped {
 		c.done.Swaps++
 	}
-	if c.current == len(c.sources) {
-		c.state = c.finish
-		return nil
-	}
-	c.out, c.state = c.log.Replace(c.current), c.copyBatch
+	c.beginFile()
 	return nil
 }
 
