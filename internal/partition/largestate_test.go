@@ -4,6 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -148,4 +152,38 @@ func TestALargeStateIsNotSentToOlderNodes(t *testing.T) {
 	if s, err := decodeState(first); err != nil || s.producers.len() != largeProducers {
 		t.Errorf("the first release gets %d producers, %v", s.producers.len(), err)
 	}
+}
+
+// Two followers fetch states slowly, while clients write. If the state that is offered to the one
+// ended the fetch of the other, they would take turns at failing for ever.
+func TestTwoSlowFollowersGetTheirLargeStates(t *testing.T) {
+	c := largeStateCluster(t)
+	c.nodes[0].m.catchup.Rate = throttle.NewLimit(func() int64 { return 256 })
+	snaps, results := map[int]*raftpb.Snapshot{}, map[int]*stageResult{}
+	for round := range 150 {
+		for i := 1; i <= min(round+1, 2); i++ {
+			if r := results[i]; r == nil || r.err != nil {
+				snaps[i], results[i] = c.stage(i, 0)
+			}
+		}
+		c.fill(1)
+		c.advance(10 * time.Second)
+	}
+	for i, r := range results {
+		if r.n != 1 || r.err != nil {
+			t.Fatalf("node %d has not caught up: %d answers, %v", i, r.n, r.err)
+		}
+	}
+	c.advance(2 * time.Minute)
+	c.drop = func(env transport.Envelope) int {
+		if chunk, err := catchup.DecodeChunk(env.Body); env.Kind == transport.KindDeltaChunk && err == nil && chunk.Status == catchup.OK {
+			t.Error("the leader still keeps a state")
+		}
+		return 1
+	}
+	for i, snap := range snaps {
+		ask := catchup.Request{Chunks: 1, Session: 1, State: snap.Metadata.Index, To: 1}
+		c.peer(i, 0).Send(transport.KindDeltaRequest, ask.Encode())
+	}
+	c.advance(10 * time.Second)
 }

@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -33,10 +34,11 @@ type Server struct {
 	// cursors hold how far each follower has fetched. Retention keeps the records that these
 	// followers still need, within bounds.
 	cursors []cursor
-	offered offered
+	offered offered            // the latest
+	fetched map[uint64]offered // by replica: the one that it has begun to fetch
 }
 
-// offered is a state that followers fetch in parts. There is one at a time.
+// offered is a state that followers fetch in parts.
 type offered struct {
 	index uint64
 	state []byte
@@ -71,15 +73,15 @@ func (s *Server) Close() {
 	s.queue, s.closed = nil, true
 }
 
-// Offer stores the state at a raft index for followers to fetch, and drops the one offered before.
-// The caller must not change state afterwards.
+// Offer stores the state at a raft index for followers to fetch. The one offered before stays only
+// for followers that have begun to fetch it. The caller must not change state afterwards.
 func (s *Server) Offer(index uint64, state []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.offered = offered{index, state, s.cfg.Node.Clock.Now()}
 }
 
-// Offered returns the state at a raft index, nil if it is not kept any more.
+// Offered returns the state at a raft index, nil unless it is the latest offer and still kept.
 func (s *Server) Offered(index uint64) []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -90,13 +92,36 @@ func (s *Server) Offered(index uint64) []byte {
 	return s.offered.state
 }
 
-// Tidy drops the offered state once no follower fetches it any more.
+// stateFor returns the state that a request asks for, nil if it is not kept any more. It keeps that
+// state for the follower: two slow followers would otherwise end each other's fetches for ever.
+func (s *Server) stateFor(r *Request) []byte {
+	state := s.Offered(r.State)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own, known := s.fetched[r.peer.Replica]
+	if own.index == r.State {
+		state = own.state
+	}
+	if state != nil && (known || len(s.fetched) < maxFollowers) {
+		if s.fetched == nil {
+			s.fetched = map[uint64]offered{}
+		}
+		s.fetched[r.peer.Replica] = offered{r.State, state, s.cfg.Node.Clock.Now()}
+	}
+	return state
+}
+
+// Tidy drops the offered states once no follower fetches them any more.
 func (s *Server) Tidy(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.queue) == 0 && now.Sub(s.offered.last) >= cursorLife {
 		s.offered = offered{}
 	}
+	maps.DeleteFunc(s.fetched, func(replica uint64, o offered) bool {
+		waits := slices.ContainsFunc(s.queue, func(r Request) bool { return r.peer.Replica == replica && r.State == o.index })
+		return !waits && now.Sub(o.last) >= cursorLife
+	})
 }
 
 // Receive keeps a request until Step answers it. A newer request of a replica replaces the older
@@ -262,7 +287,7 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	}
 	c = Chunk{Status: Unavailable, Last: true, Session: r.Session, From: r.From, Start: s.cfg.Partition.LogStart()}
 	if r.State != 0 {
-		if state := s.Offered(r.State); r.To <= int64(len(state)) {
+		if state := s.stateFor(r); r.To <= int64(len(state)) {
 			next = min(r.From+int64(size), r.To)
 			c.Status, c.Last, c.End, c.Batches = OK, r.Chunks <= 1 || next == r.To, next, state[r.From:next]
 		}
