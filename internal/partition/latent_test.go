@@ -249,3 +249,32 @@ func TestADamagedMarkerCommitsNothing(t *testing.T) {
 		}
 	}
 }
+
+// A follower that can't keep up with retention takes one full copy after another. If the scrubber
+// began again with each, it would never reach the node's other partitions.
+func TestAFullCopyEndsTheScrubbersPass(t *testing.T) {
+	c := behindLogStart(t)
+	f := c.nodes[1]
+	s := f.p.Scrub()
+	if out, err := s.Step(1); err != nil || out.Done {
+		t.Fatalf("%+v, %v", out, err)
+	}
+	for range 20 {
+		snap, r := c.stage(1, 0)
+		c.fetched(r)
+		if err := f.install(snap); err != nil {
+			t.Fatal(err)
+		}
+		if out, err := s.Step(1); err != nil {
+			t.Fatal(err)
+		} else if out.Done {
+			return
+		}
+		c.fill(20)
+		c.leader.p.DeleteRecords(c.leader.p.HighWatermark()-30, func(int64, error) {})
+		c.propose(false)
+		c.commit()
+		c.leader.apply()
+	}
+	t.Error("the pass does not end")
+}

@@ -28,7 +28,8 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 	return &Scrub{cfg: health.cfg, health: health, prover: prover}
 }
 
-// Step reads about most bytes. If the partition is closed, the pass is done.
+// Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
+// copy, whose batches were checked as they came: one may follow another faster than they are read.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	if s.prover.crowded() {
 		return out, ErrAhead
@@ -43,10 +44,10 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 	g := s.cfg.Store.Acquire()
 	defer s.cfg.Store.Release()
-	if g == nil {
+	if g == nil || s.gen != nil && s.gen != g {
 		return segment.Scrubbed{Done: true}, nil
 	}
-	if s.gen != g {
+	if s.gen == nil {
 		s.segments, s.gen = g.Scrub(), g
 		if lost := segment.DirLost(g.Log); lost != nil && !s.cfg.Partition.Fenced() { // open files do not show it
 			_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // fences the replica
