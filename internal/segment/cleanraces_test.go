@@ -146,6 +146,9 @@ func TestAPassOutrunsRetention(t *testing.T) {
 			if err != nil || l.CleanPoint().Clean != 80 {
 				t.Fatalf("%v, %+v", err, l.CleanPoint())
 			}
+			if start := l.StartOffset(); start > 60 {
+				t.Errorf("retention has reached offset %d before the pass ended", start)
+			}
 			wantOffsets(t, l, 78, 79)
 			names, err := mem.List(o.dir)
 			if err != nil || slices.ContainsFunc(names, func(n string) bool { return strings.HasSuffix(n, cleanedExt) }) {
