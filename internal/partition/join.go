@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"fmt"
 	"sync"
 
@@ -51,12 +52,8 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	j.mu.Lock()
 	open, ended := j.p.transactionOf(&pr.hdr)
 	pr.lastEnded = ended
-	if w, ok := j.waiting[id]; ok {
-		j.waiting[id] = append(w, pr)
-		j.mu.Unlock()
-		return
-	}
-	if pr.txn.Number != 0 || open {
+	before := j.waiting[id]
+	if len(before) == 0 && (pr.txn.Number != 0 || open) {
 		r.Enqueue(pr)
 		j.mu.Unlock()
 		return
@@ -64,9 +61,13 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	if j.waiting == nil {
 		j.waiting = map[int64][]*produceProposal{}
 	}
-	j.waiting[id] = []*produceProposal{pr}
+	// The wait may outlast the batch's request, whose whole frame would stay in memory uncounted.
+	pr.batch = bytes.Clone(pr.batch)
+	j.waiting[id] = append(before, pr)
 	j.mu.Unlock()
-	j.ask(pr)
+	if len(before) == 0 {
+		j.ask(pr)
+	}
 }
 
 // ask asks for the transaction of the first batch of a producer that waits.
