@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -63,6 +64,9 @@ type produceCall struct {
 	early bool          // the client must wait for its quota first (owes)
 	done  chan struct{} // closed when left is 0
 	slots []produceSlot
+	// unsealed points to this call until seal. A batch that is still under way then must not keep
+	// the request in memory, which no limit counts any more. So its callback has only this pointer.
+	unsealed *atomic.Pointer[produceCall]
 
 	mu     sync.Mutex
 	left   int  // batches without an outcome
@@ -115,7 +119,9 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 	}
 	call := &produceCall{
 		b: b, rc: rc, req: req, done: make(chan struct{}), slots: make([]produceSlot, n), left: n,
+		unsealed: new(atomic.Pointer[produceCall]),
 	}
+	call.unsealed.Store(call)
 	var outdated bool
 	if call.img, outdated = b.imageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
 		// An error of the first stage would drop the answers to earlier requests.
@@ -288,14 +294,17 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		return
 	}
 	began := b.cfg.Clock.Now()
+	unsealed, routes, img, mode, incarnation := c.unsealed, c.routes(), c.img, c.rc.Mode, s.incarnation
 	if local != nil {
 		produce(local, s.to.Epoch, c.transaction(s.header[:]), s.records, func(r ProduceResult) {
-			o := b.outcomeOf(r, c.img, c.rc.Mode, raftGroup)
+			o := b.outcomeOf(r, img, mode, raftGroup)
 			if o.BreaksRoute { // before the next batch gets the capacity
-				c.routes().Break(raftGroup, s.incarnation, !o.Resendable())
+				routes.Break(raftGroup, incarnation, !o.Resendable())
 			}
 			held.Release(b.cfg.Clock.Now().Sub(began), r.Err == nil)
-			c.complete(i, o)
+			if c := unsealed.Load(); c != nil {
+				c.complete(i, o)
+			}
 		})
 		return
 	}
@@ -308,15 +317,17 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	}
 	b.metrics.forwarded.Inc()
 	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: c.transaction(s.header[:]), Records: s.records}
-	c.routes().Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
+	routes.Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := b.cfg.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)
 		held.Release(took, o.Err == nil)
 		// The other node names a leader without knowing that the client has only one address.
-		if o.Err != nil && (o.Leader == proxy.NoLeader || c.rc.Mode.OneAddress) {
-			o.Leader = b.otherLeader(c.img, c.rc.Mode, raftGroup)
+		if o.Err != nil && (o.Leader == proxy.NoLeader || mode.OneAddress) {
+			o.Leader = b.otherLeader(img, mode, raftGroup)
 		}
-		c.complete(i, o)
+		if c := unsealed.Load(); c != nil {
+			c.complete(i, o)
+		}
 	})
 }
 
@@ -481,6 +492,7 @@ func (c *produceCall) seal() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sealed = true
+	c.unsealed.Store(nil)
 	for i := range c.slots {
 		if s := &c.slots[i]; !s.finished {
 			s.outcome = proxy.Refused(kerr.RequestTimedOut)

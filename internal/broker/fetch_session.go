@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,7 @@ type session struct {
 	epoch int32 // of the next request
 	parts map[partKey]*fetchPart
 	order []*fetchPart // those that had records in the last answer are at the end, so that every partition gets its turn
+	peak  int          // the most partitions that parts has had
 
 	// Guarded by sessionCache.mu.
 	lru     *list.Element
@@ -66,7 +68,7 @@ type session struct {
 }
 
 // sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is
-// served without a session.
+// served without a session, and so is one that names a topic longer than maxKeptName.
 type sessionCache struct {
 	clk                   clock.Clock
 	maxSessions, maxParts int
@@ -92,15 +94,19 @@ type plan struct {
 // plan returns the partitions of a request and of its session.
 func (sc *sessionCache) plan(req *kmsg.FetchRequest) (*plan, *kerr.Error) {
 	byID := req.Version >= 13
+	overlong := slices.ContainsFunc(req.Topics, func(t kmsg.FetchRequestTopic) bool { return len(t.Topic) > maxKeptName })
 	if req.Version < 7 || req.SessionEpoch == epochNoSession || req.SessionEpoch == epochNewSession {
 		if req.SessionID != 0 {
 			sc.remove(req.SessionID)
 		}
 		p := &plan{parts: requested(req, byID)}
-		if req.Version >= 7 && req.SessionEpoch == epochNewSession {
+		if req.Version >= 7 && req.SessionEpoch == epochNewSession && !overlong {
 			p.session = sc.create(p.parts, byID)
 		}
 		return p, nil
+	}
+	if overlong {
+		sc.remove(req.SessionID)
 	}
 	s := sc.touch(req.SessionID)
 	if s == nil {
@@ -180,6 +186,7 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 	if full {
 		return nil, kerr.FetchSessionIDNotFound
 	}
+	s.peak = max(s.peak, len(s.parts))
 	forgotten := false
 	for i := range req.ForgottenTopics {
 		f := &req.ForgottenTopics[i]
@@ -200,12 +207,25 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 		}
 		clear(s.order[len(kept):])
 		s.order = kept
+		s.shrinkLocked()
 	}
 	out := &plan{session: s, incremental: true, parts: make([]fetchPart, len(s.order))}
 	for i, p := range s.order {
 		out.parts[i] = *p
 	}
 	return out, nil
+}
+
+// shrinkLocked gives back the memory of forgotten partitions, which a map and a slice keep.
+func (s *session) shrinkLocked() {
+	if len(s.order) >= s.peak/2 {
+		return
+	}
+	s.peak, s.order = len(s.order), append([]*fetchPart(nil), s.order...)
+	s.parts = make(map[partKey]*fetchPart, len(s.order))
+	for _, p := range s.order {
+		s.parts[p.partKey] = p
+	}
 }
 
 func nextEpoch(e int32) int32 {

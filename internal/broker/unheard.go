@@ -14,8 +14,9 @@ var errUnheard = errors.New("a batch was refused before this node knew its parti
 const (
 	// maxUnheard bounds the partitions that a connection remembers. One more closes it.
 	maxUnheard = 1024
-	// maxUnheardName is above the length of any topic's name.
-	maxUnheardName = 255
+	// maxKeptName is above the length of any topic's name. Connections and fetch sessions keep no
+	// longer one.
+	maxKeptName = 255
 )
 
 // unheard has the partitions for which a connection's batches were refused by metadata that may
@@ -40,7 +41,7 @@ func (c *produceCall) mayOvertake(outdated bool) bool {
 			switch {
 			case t != nil && int(k.index) < len(t.Partitions):
 				u.closing = u.closing || u.parts[k]
-			case !outdated, u.parts[k], len(k.topic) > maxUnheardName:
+			case !outdated, u.parts[k], len(k.topic) > maxKeptName:
 			case len(u.parts) >= maxUnheard:
 				u.closing = true
 			case u.parts == nil:

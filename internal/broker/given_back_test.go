@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/broker/wire"
+)
+
+// A session outlasts its connection, and only the number of its partitions is bounded.
+func TestFetchSessionsKeepNoOverlongNames(t *testing.T) {
+	const topics = 500
+	overlong := func(req *kmsg.FetchRequest) {
+		for i := range topics {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{
+				Topic: fmt.Sprintf("%0*d", wire.MaxString, i), Partitions: make([]kmsg.FetchRequestTopicPartition, 1)})
+		}
+	}
+	f := newFleet(t, 1)
+	topic, n := f.topic("t", 1), f.nodes[1]
+	for _, incremental := range []bool{false, true} {
+		s, before := &sessionClient{t: t, c: n.dial(t), version: 12}, liveHeap()
+		want := int16(0) // a full request is served without a session
+		if incremental {
+			s.full(topic, 0)
+			want = kerr.FetchSessionIDNotFound.Code
+		}
+		if got := s.next(overlong).ErrorCode; got != want {
+			t.Errorf("incremental %v: error %d, want %d", incremental, got, want)
+		}
+		s.c.nc.Close()
+		until(t, "closed", func() bool { return n.srv.Connections() == 0 })
+		if kept := liveHeap() - before; kept > topics*wire.MaxString/2 {
+			t.Errorf("incremental %v: %d bytes are kept", incremental, kept)
+		}
+	}
+	s := &sessionClient{t: t, c: n.dial(t), version: 12}
+	if s.full(f.topic(strings.Repeat("x", 249), 1), 0); s.id == 0 {
+		t.Error("the longest name of a topic gets no session")
+	}
+}
+
+// Forgotten partitions do not count against the bound, so they must take no memory.
+func TestAFetchSessionGivesBackTheMemoryOfForgottenPartitions(t *testing.T) {
+	const parts = 100_000
+	f := newFleet(t, 1)
+	topic, sessions := f.topic("t", 1), f.nodes[1].b.sessions
+	before := liveHeap()
+	req := fetchReq(topic, 0, make([]int64, parts)...)
+	req.Version, req.SessionEpoch = 12, epochNewSession
+	p, _ := sessions.plan(req)
+	id := p.session.id
+	for epoch := range int32(10) {
+		forget := kmsg.FetchRequestForgottenTopic{Topic: "t"}
+		for i := range int32(parts / 10) {
+			forget.Partitions = append(forget.Partitions, 1+epoch*parts/10+i)
+		}
+		p, _ = sessions.plan(&kmsg.FetchRequest{Version: 12, SessionID: id, SessionEpoch: epoch + 1, ForgottenTopics: []kmsg.FetchRequestForgottenTopic{forget}})
+	}
+	if len(p.parts) != 1 || p.session.parts[p.parts[0].partKey] != p.session.order[0] {
+		t.Errorf("the session has %d partitions", len(p.parts))
+	}
+	if kept := liveHeap() - before; kept > 5*parts {
+		t.Errorf("a session of one partition keeps %d bytes", kept)
+	}
+}
+
+// A batch is a part of its request's frame, which does not count any more once it is answered.
+func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
+	const size = 16 << 20
+	f := newFleet(t, 2)
+	topic, n := f.topic("t", 1, 2), f.nodes[1]
+	hanging := make(chan func(error), 1)
+	f.edit(func() {
+		f.intercept = func(_ int32, _ func(), fail func(error)) bool { hanging <- fail; return true }
+	})
+	c, before := n.dial(t, "one"), liveHeap()
+	req := produceReq(topic, 0, batch(t, "a", 1), -1)
+	req.TimeoutMillis = 50
+	req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: 1, Records: make([]byte, size)})
+	req.UnknownTags.Set(99, []byte("is a part of the frame too"))
+	if got := ask[*kmsg.ProduceResponse](c, 9, req).Topics[0].Partitions[0].ErrorCode; got != kerr.RequestTimedOut.Code {
+		t.Fatalf("error %d", got)
+	}
+	fail := <-hanging
+	c.nc.Close()
+	until(t, "closed", func() bool { return n.srv.Connections() == 0 })
+	if kept := liveHeap() - before; kept > size/2 {
+		t.Errorf("%d bytes are kept", kept)
+	}
+	runtime.KeepAlive(fail)
+}
