@@ -184,6 +184,12 @@ func (r *recovery) reachDurable() error {
 		if active := l.activeLocked(); active != nil {
 			x.File, x.Offset = active.log.path(), active.size
 			active.end = r.durable
+			if _, sealed := r.summaries.of(active.base); !sealed {
+				active.indexer.bytes = -1 // a sum of the remaining batches would refute a restored file
+			}
+			if r.hasPoint() && r.point.base == active.base {
+				active.wholeSize = r.point.pos
+			}
 		}
 		r.noteLost(x)
 	}

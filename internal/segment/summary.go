@@ -156,8 +156,8 @@ func (l *Log) unsummedLocked() (segs []*segment) {
 
 // summaryLocked returns a sealed segment's summary.
 func (s *segment) summaryLocked() summary {
-	x := summary{base: s.base, end: s.end, bytes: s.size, tally: untallied}
-	if s.indexer.bytes == s.size { // all of its batches were counted
+	x := summary{base: s.base, end: s.end, bytes: max(s.size, s.wholeSize), tally: untallied}
+	if s.indexer.bytes == x.bytes { // all of its batches were counted
 		x.tally = s.indexer.tally
 	}
 	return x
