@@ -48,6 +48,8 @@ type Balancer struct {
 	unfit reasons
 	// clockRight is when this node's clock was last found to be right. Nil: never, or it is wrong.
 	clockRight atomic.Pointer[time.Time]
+	// watchedSince is when WatchClock began.
+	watchedSince time.Time
 }
 
 const (

@@ -10,6 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 // reason says why a node should lead no Raft group while another node can.
@@ -57,6 +59,7 @@ const (
 
 // WatchClock calls CompareClock from time to time.
 func (b *Balancer) WatchClock(ctx context.Context) {
+	b.watchedSince = b.Clock.Now()
 	for {
 		b.CompareClock(ctx)
 		wait := clockInterval
@@ -83,9 +86,9 @@ func (b *Balancer) CompareClock(ctx context.Context) {
 	now := b.Clock.Now()
 	err := cluster.Clocks{Clock: b.Clock, Peers: b.Peers}.Check(ctx, others)
 	switch unknown := errors.Is(err, cluster.ErrClocksUnknown); {
-	case unknown && len(b.Image().Nodes) > 2:
+	case unknown && len(b.Image().Nodes) > 2 && (len(others) > 0 || !b.runsAlone(ctx)):
 		return
-	case unknown, err == nil: // in a cluster of one or two, no node can be outvoted
+	case unknown, err == nil: // among one or two nodes, none can be outvoted
 		err = nil
 		b.clockRight.Store(&now)
 	default:
@@ -98,4 +101,19 @@ func (b *Balancer) CompareClock(ctx context.Context) {
 	default:
 		b.Logger.Info("the node's clock agrees with the others' again")
 	}
+}
+
+// runsAlone reports whether this node has the only vote on the metadata, and the others have had
+// time to connect. Such a node goes on for ever without them, as a cluster of one does.
+func (b *Balancer) runsAlone(ctx context.Context) bool {
+	r, ok := b.RaftGroups.Group(metadata.MetadataGroup)
+	if !ok || !r.Status().Ready || b.Clock.Now().Sub(b.watchedSince) < clockInterval {
+		return false
+	}
+	answer := make(chan bool, 1)
+	r.Configuration(func(c multiraft.Configuration, err error) {
+		answer <- err == nil && len(c.Voters) == 1 && len(c.Outgoing) == 0
+	})
+	alone, _ := clock.Recv(b.Clock, ctx, answer)
+	return alone
 }

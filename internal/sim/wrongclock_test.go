@@ -134,3 +134,32 @@ func TestACoordinatorWhoseClockJumpsDeletesNoOffsets(t *testing.T) {
 		t.Fatalf("the offsets are %q (%v), and were %q", got, err, want)
 	}
 }
+
+// Two nodes have joined and were lost, one after the other, so the founder still decides alone. It
+// restarts, and has no clock to compare its own with.
+func TestRetentionGoesOnBesideLostNodesWithoutAVote(t *testing.T) {
+	s := trial{newScript(1, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	s.must(s.Run(time.Second))
+	s.must(s.Topic("t", 1, 1, "delete"))
+	for range 2 {
+		id, err := s.Join()
+		s.must(err)
+		s.Kill(id)
+		s.must(s.Run(5 * time.Second))
+	}
+	s.w.Nodes[0].Process.Core.Metadata().CheckpointNow() // as before an orderly stop
+	s.must(s.Topic("later", 1, 1, "delete", 1))
+	s.Kill(1)
+	s.must(s.Start(1))
+	s.serves(1)
+	s.setConfigAt(1, "retention.ms", "5000")
+	if got, err := s.Put(1, "t", "old"); err != nil || got != "offset 0" {
+		t.Fatal(got, err)
+	}
+	p := s.replica(s.w.Nodes[0], "t")
+	if !s.w.Run(5*time.Minute, func() bool { return p.LogStart() == 1 }) {
+		t.Fatal("a record is kept for minutes, with a retention of five seconds")
+	}
+}
