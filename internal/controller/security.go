@@ -135,7 +135,7 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 	for _, ch := range ask.Changes {
 		asked[keyOf(ch.Credential)] = true
 	}
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
+	decide := func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		ch := ask.Changes[i]
 		if already || late {
 			return nil, 0, nil
@@ -179,7 +179,11 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 			}
 		}
 		return nil, size, nil
-	})
+	}
+	r.each(d, mark, done, decide)
+	for ask.First && d.next < d.n { // also in a full batch: a second command would come too late
+		r.each(d, mark, done, decide)
+	}
 	if len(op.Set)+len(op.Remove)+len(op.EndedLogins) == 0 {
 		return nil
 	}

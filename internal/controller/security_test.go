@@ -160,6 +160,15 @@ func TestFirstUsersAreCreatedOnce(t *testing.T) {
 	fc.encodedAll(t)
 }
 
+// Other requests may have nearly filled the batch that takes the first users.
+func TestAFullBatchTakesAllFirstUsers(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.CommandBytes = 1 }).ctl(1)
+	wantErr(t, "the first users", c.CreateFirstUsers(testContext(t), []auth.UserChange{user("root", credential("x")), user("ops", credential("x"))}), nil)
+	if img := c.machine.Image(); !img.Users.Has("ops") || img.BrokerConfigs[-1][config.SuperUsers] != "User:root;User:ops" {
+		t.Errorf("users %v, super users %q", img.Users.Names(), img.BrokerConfigs[-1][config.SuperUsers])
+	}
+}
+
 func TestLimitsOfUsersAndACLs(t *testing.T) {
 	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.Users, c.Limits.ACLs = 2, 2 })
 	ctx := testContext(t)
