@@ -24,10 +24,11 @@ type txnWorld struct {
 	cfg  Config
 	keep time.Duration // delete.retention.ms
 
-	recs []txnRecord // by offset
-	txns []modelTxn
-	open map[int64]int   // the number in txns of a producer's open transaction
-	last map[int64]int64 // base offset of a producer's last batch
+	start int64       // of the log
+	recs  []txnRecord // by offset
+	txns  []modelTxn
+	open  map[int64]int   // the number in txns of a producer's open transaction
+	last  map[int64]int64 // base offset of a producer's last batch
 }
 
 type txnRecord struct {
@@ -56,7 +57,7 @@ func newTxnWorld(t testing.TB, seed uint64) *txnWorld {
 
 func (w *txnWorld) openLog(mem vfs.FS, dir string) *Log {
 	w.t.Helper()
-	l, err := Open(NewFiles(mem, 64), w.clk, "/data/"+dir, w.cfg, 0, 0, quiet)
+	l, err := Open(NewFiles(mem, 64), w.clk, "/data/"+dir, w.cfg, w.start, 0, quiet)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -149,7 +150,7 @@ func (w *txnWorld) cut(end int64) {
 // offset.
 func (w *txnWorld) committed(end int64) map[string]string {
 	values := map[string]string{}
-	for _, r := range w.recs[:w.stable(end)] {
+	for _, r := range w.recs[w.start:w.stable(end)] {
 		if r.key != "" && (r.txn < 0 || w.txns[r.txn].commit) {
 			set(values, r.key, r.value)
 		}
@@ -167,7 +168,7 @@ func set(values map[string]string, key, value string) {
 // the given size.
 func (w *txnWorld) client(l *Log, size int) (map[string]string, error) {
 	values := map[string]string{}
-	for at, stable := int64(0), w.stable(l.EndOffset()); at < stable; {
+	for at, stable := w.start, w.stable(l.EndOffset()); at < stable; {
 		b, next, err := l.ReadNext(at, stable, size, false, nil)
 		if err != nil {
 			return nil, err
@@ -227,7 +228,7 @@ func (w *txnWorld) check(l *Log, what string) {
 		w.t.Fatalf("%s: a client that reads %d bytes at a time finds\n%v, committed was\n%v", what, size, got, want)
 	}
 	var all []AbortedTxn
-	for at := int64(0); at < end; {
+	for at := w.start; at < end; {
 		b, next, err := l.ReadNext(at, end, 1<<20, false, nil)
 		if err != nil {
 			w.t.Fatalf("%s: %v", what, err)
@@ -235,8 +236,8 @@ func (w *txnWorld) check(l *Log, what string) {
 		all, at = append(all, l.abortedOf(b)...), next
 	}
 	for range 5 {
-		to := w.rng.Int64N(w.stable(end) + 1)
-		from := w.rng.Int64N(to + 1)
+		to := w.start + w.rng.Int64N(w.stable(end)-w.start+1)
+		from := w.start + w.rng.Int64N(to-w.start+1)
 		wanted := slices.DeleteFunc(slices.Clone(all), func(x AbortedTxn) bool { return from == to || x.First >= to || x.Last < from })
 		if got, err := l.Aborted(from, to); err != nil || !slices.Equal(got, wanted) {
 			w.t.Fatalf("%s: aborted in [%d, %d): %v, %v, the log has %v", what, from, to, got, err, wanted)
