@@ -16,7 +16,7 @@ type checkpoints struct {
 	pointData  []byte        // its bytes, if it is usable
 	pointState fileState
 
-	epochs     epochs // leader-epoch-checkpoint
+	epochs     epochs // leader-epoch-checkpoint; if it is outdated, the part that the point confirms
 	epochSum   int64  // its CRC-32C
 	epochState fileState
 
@@ -91,6 +91,10 @@ func (c *checkpoints) readEpochs(fsys vfs.FS, dir string) error {
 		c.epochState = fileUnreadable
 	case c.hasPoint() && c.point.epochSum >= 0 && c.point.epochSum != sum:
 		c.epochState = fileOutdated
+		// Usually a flush has only added epochs. Those of lost batches can't be read from the log.
+		if e := epochs.below(c.point.offset); int64(crc32.Checksum(e.encode(), castagnoli)) == c.point.epochSum {
+			c.epochs = e
+		}
 	default:
 		c.epochs, c.epochSum, c.epochState = epochs, sum, fileUsable
 	}

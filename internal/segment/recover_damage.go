@@ -173,6 +173,17 @@ func (r *recovery) nextBase(s *segment) int64 {
 	return -1
 }
 
+// noteShort notes that flushed batches are missing behind those of s. Its summary must not describe
+// the remaining ones as the whole segment: that would refute a restored file.
+func (r *recovery) noteShort(s *segment) {
+	if _, sealed := r.summaries.of(s.base); !sealed {
+		s.indexer.bytes = -1
+	}
+	if r.hasPoint() && r.point.base == s.base {
+		s.wholeSize = r.point.pos
+	}
+}
+
 // reachDurable makes the log continue at the offset durable, if the batches found end below it.
 func (r *recovery) reachDurable() error {
 	l := r.l
@@ -184,12 +195,7 @@ func (r *recovery) reachDurable() error {
 		if active := l.activeLocked(); active != nil {
 			x.File, x.Offset = active.log.path(), active.size
 			active.end = r.durable
-			if _, sealed := r.summaries.of(active.base); !sealed {
-				active.indexer.bytes = -1 // a sum of the remaining batches would refute a restored file
-			}
-			if r.hasPoint() && r.point.base == active.base {
-				active.wholeSize = r.point.pos
-			}
+			r.noteShort(active)
 		}
 		r.noteLost(x)
 	}

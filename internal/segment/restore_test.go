@@ -1,9 +1,11 @@
 package segment
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -68,5 +70,91 @@ func TestARestoredLastFileIsSound(t *testing.T) {
 				t.Errorf("after the restore: %+v", lost)
 			}
 		})
+	}
+}
+
+// The same if the power fails at any step of the first start without the batches, or of the flush
+// that adds the next leader epoch.
+func TestARestoredLastFileIsSoundAfterAPowerCut(t *testing.T) {
+	const batches = 6
+	size := len(batchAt(t, 2, 3, 1, 80, record.None))
+	for _, kept := range []int{-1, 0, size, size + 70} { // bytes. -1: the file is missing
+		for _, holes := range []int64{0, batches} {
+			t.Run(fmt.Sprint(kept, holes), func(t *testing.T) {
+				mem := vfs.NewMem(1)
+				o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64}}
+				must := func(err error) {
+					t.Helper()
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				l := o.open()
+				must(l.AllowHoles(holes, 0))
+				for at := range int64(batches) {
+					must(l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)))
+					if at == 1 {
+						seal(t, l)
+					}
+				}
+				flush(t, l)
+				closeLog(t, l)
+				name := l.file(fileName(2, logExt))
+				backup, err := vfs.ReadFile(mem, name, 1<<20)
+				must(err)
+				if kept < 0 {
+					must(mem.Remove(name))
+				} else {
+					must(vfs.WriteFileAtomic(mem, name, backup[:kept]))
+				}
+				must(mem.SyncDir(o.dir))
+				mem.SetHook(func(op vfs.Op, file string, _ time.Duration) {
+					for seed := uint64(0); seed < 4 && !t.Failed(); seed++ {
+						after, disk := o, mem.CrashClone(seed)
+						after.fs = disk
+						l := o.reopen(disk, batches)
+						must(l.CutTail(batches))
+						flush(t, l)
+						scrub(t, l)
+						closeLog(t, l)
+						must(vfs.WriteFileAtomic(disk, name, backup))
+						if lost := after.lost(); len(lost) > 0 || t.Failed() {
+							t.Errorf("cut before %v %s, after the restore: %+v", op, file, lost)
+						}
+					}
+				})
+				l = o.reopen(mem, batches)
+				flush(t, l)
+				must(l.Append(batchAt(t, batches, batches+1, 1, 80, record.None)))
+				flush(t, l)
+				closeLog(t, l)
+			})
+		}
+	}
+}
+
+// The epochs of a lost file are forgotten if they have to be read from the batches. The manual's
+// remedy is to have them read again after the restore.
+func TestForgottenEpochsAreReadFromARestoredFile(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0"}
+	l := o.open()
+	for at := range int64(3) {
+		if err := l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)); err != nil {
+			t.Fatal(err)
+		}
+		seal(t, l)
+	}
+	closeLog(t, l)
+	name, epochs := l.file(fileName(1, logExt)), l.file(epochFile)
+	if err := errors.Join(mem.Rename(name, "/data/backup"), mem.Remove(epochs)); err != nil {
+		t.Fatal(err)
+	}
+	closeLog(t, o.reopen(mem, 3))
+	if err := errors.Join(mem.Rename("/data/backup", name), mem.Remove(epochs)); err != nil {
+		t.Fatal(err)
+	}
+	if lost := o.lost(); len(lost) > 0 {
+		t.Errorf("after the restore: %+v", lost)
 	}
 }

@@ -118,7 +118,9 @@ func (c *dirCheck) readCheckpoints(summed bool) error {
 	if f.epochState == fileUnreadable {
 		c.note("%s can't be read: the next start rebuilds it from the batches", epochFile)
 	}
-	c.epochs, c.epochsSaved = f.epochs, f.epochState == fileUsable
+	if f.epochState == fileUsable {
+		c.epochs, c.epochsSaved = f.epochs, true
+	}
 	switch c.holes = f.cleaned.Holes; f.cleanState {
 	case fileLost:
 		c.note("%s is missing or can't be read: all of the log is compacted again", cleanFile)
