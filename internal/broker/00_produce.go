@@ -276,6 +276,10 @@ func (c *produceCall) settledLater(i int) bool {
 func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	s, b := &c.slots[i], c.b
 	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, b.cfg.Cluster.NodeID()
+	transaction := c.transaction(s.header[:])
+	if transaction != nil {
+		n += int64(len(transaction.ID)) // the batch keeps it
+	}
 	var local Partition
 	if s.to.Node == self {
 		local, _ = b.cfg.Partitions.Replica(raftGroup)
@@ -296,7 +300,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	began := b.cfg.Clock.Now()
 	unsealed, routes, img, mode, incarnation := c.unsealed, c.routes(), c.img, c.rc.Mode, s.incarnation
 	if local != nil {
-		produce(local, s.to.Epoch, c.transaction(s.header[:]), s.records, func(r ProduceResult) {
+		produce(local, s.to.Epoch, transaction, s.records, func(r ProduceResult) {
 			o := b.outcomeOf(r, img, mode, raftGroup)
 			if o.BreaksRoute { // before the next batch gets the capacity
 				routes.Break(raftGroup, incarnation, !o.Resendable())
@@ -316,7 +320,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		return
 	}
 	b.metrics.forwarded.Inc()
-	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: c.transaction(s.header[:]), Records: s.records}
+	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: transaction, Records: s.records}
 	routes.Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := b.cfg.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)

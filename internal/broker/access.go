@@ -74,8 +74,8 @@ type resource struct {
 	name string
 }
 
-// maxKept bounds the answers that are kept for a connection. For more resources the ACLs are looked
-// up each time.
+// maxKept bounds the answers that are kept for a connection. For more resources, and for names
+// longer than maxKeptName, the ACLs are looked up each time.
 const maxKept = 512
 
 // operations returns the operations that the caller may perform on a resource. For a resource that
@@ -90,7 +90,7 @@ func (c *caller) operations(p *auth.Policy, kind auth.ResourceType, name string)
 	ops, ok := c.kept[k]
 	if !ok {
 		ops = p.Allowed(c.principal, c.host, kind, name)
-		if len(c.kept) < maxKept {
+		if len(c.kept) < maxKept && len(name) <= maxKeptName {
 			c.kept[k] = ops
 		}
 	}

@@ -5,11 +5,15 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/txn"
 )
 
 // A session outlasts its connection, and only the number of its partitions is bounded.
@@ -94,4 +98,41 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 		t.Errorf("%d bytes are kept", kept)
 	}
 	runtime.KeepAlive(fail)
+}
+
+// A client needs no permission to be refused, and the answers last as long as its connection.
+func TestAConnectionKeepsNoOverlongNamesOfResources(t *testing.T) {
+	who, policy, before := newCaller("User:a", "127.0.0.1"), &auth.Policy{}, liveHeap()
+	for i := range maxKept {
+		if who.operations(policy, auth.Topic, fmt.Sprintf("%0*d", wire.MaxString, i)).Has(auth.Describe) {
+			t.Fatal("allowed")
+		}
+	}
+	if kept := liveHeap() - before; kept > maxKept*wire.MaxString/4 {
+		t.Errorf("%d bytes are kept", kept)
+	}
+	runtime.KeepAlive(who)
+}
+
+// A batch keeps its transactional id while it waits for the coordinator, after the answer too.
+func TestATransactionalIDCountsWithItsBatch(t *testing.T) {
+	f := newFleet(t, 1, func(_ int32, c *Config) { c.ProduceBytes = 2 * maxTransactionalID })
+	topic, n := f.topic("t", 1), f.nodes[1]
+	n.b.cfg.Transactions = new(txn.Coordinator) // the fake partition does not ask it
+	part := f.part("t", 0)
+	part.intercept = func(record.Header, func(error)) bool { return true }
+	b := record.NewBuilder()
+	b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 7, 0, 0, true
+	records, err := b.Add(1, nil, nil).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	req := produceReq(topic, 0, records, -1)
+	req.TransactionID, req.TimeoutMillis = kmsg.StringPtr(strings.Repeat("x", maxTransactionalID)), 50
+	if p := firstProduced(ask[*kmsg.ProduceResponse](n.dial(t), 9, req)); p.ErrorCode != kerr.RequestTimedOut.Code {
+		t.Fatalf("%+v", p)
+	}
+	if _, ok := n.b.inFlight.Acquire(t.Context(), part.group, maxTransactionalID, func() time.Duration { return 0 }); ok {
+		t.Error("the id does not count")
+	}
 }
