@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"crypto/sha256"
 	"sync"
 	"time"
 )
@@ -24,6 +25,19 @@ type Budgets struct {
 type budgetKey struct {
 	kind Kind
 	of   Entity
+	sum  [sha256.Size]byte // stands for a client id above maxKeptID
+}
+
+// maxKeptID bounds the bytes of a client id in a key. Clients choose ids of up to 32 KiB, and their
+// budgets outlast their connections.
+const maxKeptID = 255
+
+func keyOf(k Kind, of Entity) budgetKey {
+	key := budgetKey{kind: k, of: of}
+	if id := of.Client.Name; len(id) > maxKeptID {
+		key.of.Client.Name, key.sum = "", sha256.Sum256([]byte(id))
+	}
+	return key
 }
 
 type budget struct {
@@ -88,7 +102,7 @@ func (x *budget) wait() time.Duration {
 
 // get returns the budget as it is now.
 func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
-	key := budgetKey{k, l.Of}
+	key := keyOf(k, l.Of)
 	x := b.by[key]
 	if x == nil {
 		b.makeRoom(now)

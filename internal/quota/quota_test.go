@@ -1,8 +1,10 @@
 package quota
 
 import (
+	"fmt"
 	"math"
 	"net/netip"
+	"runtime"
 	"strconv"
 	"testing"
 	"time"
@@ -135,4 +137,30 @@ func TestBudgetsOfClientsThatAreGoneAreForgotten(t *testing.T) {
 	if n := len(b.by); n > 4*minSweep {
 		t.Errorf("%d budgets", n)
 	}
+}
+
+// Under a default quota every client id has a budget, which outlasts the client's connection.
+func TestBudgetsKeepNoLongClientIDs(t *testing.T) {
+	const clients, size = 500, 32_000
+	live := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	var b Budgets
+	s, now := set(t, Change{Entity{Client: Default}, ProduceRate, 100}), time.Unix(1e9, 0)
+	before := live()
+	for _, want := range []time.Duration{0, 10 * time.Second} {
+		for i := range clients {
+			l := s.For(ProduceRate, "ann", fmt.Sprintf("%0*d", size, i))
+			if wait := b.Spend(now, ProduceRate, l, 1000); wait != want {
+				t.Fatalf("client %d waits %s, want %s", i, wait, want)
+			}
+		}
+	}
+	if kept := live() - before; kept > clients*size/10 {
+		t.Errorf("%d bytes are kept", kept)
+	}
+	runtime.KeepAlive(&b)
 }
