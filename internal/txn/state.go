@@ -181,7 +181,7 @@ func (f *facts) with(more []Partition, now int64) facts {
 	}
 	next.partitions = slices.Concat(next.partitions, more)
 	slices.SortFunc(next.partitions, comparePartitions)
-	next.partitions = slices.Compact(next.partitions)
+	next.partitions = slices.Clone(slices.Compact(next.partitions)) // without the room of repeated ones
 	return next
 }
 

@@ -140,6 +140,7 @@ func (ch *Change) resolve(g *Group, expression string, r *Resolved) {
 	g.setResolved(expression, r)
 	var value []byte
 	if r != nil {
+		r.Topics = slices.Clone(r.Topics) // The room of hidden topics would not count.
 		value = r.encode()
 	}
 	ch.write(key(kindRegex, g.ID, expression), value, func() { g.setResolved(expression, old) })

@@ -264,7 +264,7 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	if hb.Topics != nil {
 		m.Topics = slices.Clone(hb.Topics)
 		slices.Sort(m.Topics)
-		m.Topics = slices.Compact(m.Topics)
+		m.Topics = slices.Clone(slices.Compact(m.Topics)) // The room of repeated names would not count.
 	}
 	if hb.Regex != nil {
 		m.Regex = *hb.Regex

@@ -3,6 +3,7 @@ package consumer
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"testing"
 )
 
@@ -90,4 +91,24 @@ func TestEmptyGroupKeepsNoMemoryOfPartitions(t *testing.T) {
 		t.Errorf("an empty group keeps %d bytes, and counts %d", kept, w.g.Bytes())
 	}
 	runtime.KeepAlive(empty)
+}
+
+// Only the names that are left count as the group's memory.
+func TestListsOfTopicsKeepNoRoomForRemovedNames(t *testing.T) {
+	var topics []Topic
+	for i := range 1000 {
+		topics = append(topics, topic(i+1, 1))
+	}
+	w := newWorld(t, topics...)
+	w.env.Sees = func(name string) bool { return name == "t1" }
+	hb := joinOf("a", slices.Repeat([]string{"t1"}, len(topics))...)
+	hb.Regex = ptr("t.*")
+	w.ok(hb)
+	check := func(what string, names []string) {
+		if len(names) != 1 || cap(names) > 2 {
+			t.Errorf("%s: %d names, and room for %d", what, len(names), cap(names))
+		}
+	}
+	check("repeated names", w.g.Member("a").Topics)
+	check("hidden topics", w.g.resolved["t.*"].Topics)
 }
