@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -30,4 +31,23 @@ func TestARequestThatIsGivenUpWhileItIsDecidedIsNotCarriedOutInSecret(t *testing
 	if made := fc.nodes[0].machine.Image().Topics.At("t") != nil; made && !errors.Is(err, multiraft.ErrUnknownOutcome) {
 		t.Errorf("the client was told %q, and the topic was created afterwards", err)
 	}
+}
+
+// No limit counts the memory of a request whose client has been answered.
+func TestARequestThatIsGivenUpLeavesTheQueue(t *testing.T) {
+	fc := newFakeCluster(t, testImage(1), 1)
+	leader := fc.ctl(1)
+	ended, cancel := context.WithCancel(testContext(t))
+	cancel()
+	fc.after = sync.OnceFunc(func() { // the log has not answered an earlier batch yet
+		if leader.CreateTopics(ended, []NewTopic{topic("late")}, false)[0].Err == nil {
+			t.Error("the request was carried out")
+		}
+		leader.mu.Lock()
+		defer leader.mu.Unlock()
+		if len(leader.queue) != 0 {
+			t.Error("the queue keeps the request")
+		}
+	})
+	mustCreate(t, leader, topic("t"))
 }

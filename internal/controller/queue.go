@@ -67,6 +67,8 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 	}
 	c.mu.Lock()
 	r.abandoned = true
+	// While the log stalls, the queue would keep memory that no limit counts any more.
+	c.queue = slices.DeleteFunc(c.queue, func(q *request) bool { return q == r })
 	proposed := r.proposed
 	c.mu.Unlock()
 	select {
