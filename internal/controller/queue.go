@@ -153,6 +153,11 @@ func (c *Controller) confirm() (more bool) {
 
 func (r *request) removesNode() bool { return r.decision.ask.GetRemoveNode() != nil }
 
+// beginsBatch reports whether a request must not follow other commands in a batch:
+//   - The removal of a node, because the Raft group still follows the image before them.
+//   - The deletion of ACLs, because it may be as large as the image, and nearly fill a message.
+func (r *request) beginsBatch() bool { return r.removesNode() || r.decision.ask.GetDeleteAcls() != nil }
+
 // readMembers answers p with the members of the metadata's Raft group, once its log is applied to
 // the end. The log may hold a change that gives a node the vote which the image has taken back
 // since. If that node were removed, the Raft group would need it for ever.
@@ -246,12 +251,12 @@ func (c *Controller) answerTo(p *pending) func(error) {
 
 // fill decides requests until the round's batch is full, and returns those that it decided and
 // those that are left. Requests that their callers have abandoned are dropped. A second attempt of
-// a request ends the round, because it may need the answer to the first one. So does the removal
-// of a node after other commands, because the Raft group still follows the image before them.
+// a request ends the round, because it may need the answer to the first one. So does a request
+// that must begin a batch.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
 	status, taken := c.status(), map[uuid.UUID]bool{}
 	for i, req := range queue {
-		if r.full() || taken[req.decision.id] || req.removesNode() && len(r.batch.Commands) > 0 {
+		if r.full() || taken[req.decision.id] || req.beginsBatch() && len(r.batch.Commands) > 0 {
 			return decided, queue[i:len(queue):len(queue)]
 		}
 		c.mu.Lock()

@@ -260,6 +260,7 @@ func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, mark metadata
 
 func (r *round) deleteACLs(d *decision, asked []*controllerpb.AskDeleteACLs_Filter, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	op := &controllerpb.ChangeACLs{}
+	removed := map[auth.ACL]bool{} // filters may overlap, and the command must not outgrow the image
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		item, size := &controllerpb.Item{}, 0
 		if already {
@@ -271,7 +272,10 @@ func (r *round) deleteACLs(d *decision, asked []*controllerpb.AskDeleteACLs_Filt
 			Operation: auth.Operation(f.Operation), Permission: auth.Permission(f.Permission),
 		}) {
 			p := aclProto(a)
-			item.Acls, op.Remove = append(item.Acls, p), append(op.Remove, p)
+			item.Acls = append(item.Acls, p)
+			if !removed[a] {
+				op.Remove, removed[a] = append(op.Remove, p), true
+			}
 			size += proto.Size(p) + 4
 		}
 		return item, size, nil

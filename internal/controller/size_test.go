@@ -6,8 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -113,5 +116,56 @@ func TestAHugeItemIsRefused(t *testing.T) {
 		if !errors.Is(err, ErrPolicy) {
 			t.Errorf("item %d: got %v, want %v", i, err, ErrPolicy)
 		}
+	}
+}
+
+// longACLs returns n ACLs of 2 KiB for a topic.
+func longACLs(topic string, n int) (acls []auth.ACL) {
+	for i := range n {
+		a := readACL(strings.Repeat(topic, 990))
+		a.Principal = auth.User(fmt.Sprint(i, strings.Repeat("u", 1010)))
+		acls = append(acls, a)
+	}
+	return acls
+}
+
+// One filter may select a full image of ACLs. An entry that does not fit into a message would reach
+// no follower, and would hold up all later ones.
+func TestDeletedACLsFitIntoAMessage(t *testing.T) {
+	long.Test(t)
+	fc := newFakeCluster(t, testImage(1), 1)
+	c, ctx := fc.ctl(1), testContext(t)
+	for _, acls := range [][]auth.ACL{longACLs("a", 4100), longACLs("b", 20_000), longACLs("c", 500), longACLs("d", 4100)} {
+		wantErr(t, "ACLs", c.CreateACLs(ctx, acls)[len(acls)-1].Err, nil)
+	}
+	some := auth.Everything
+	name := strings.Repeat("a", 990)
+	some.Name = &name
+	for _, r := range c.DeleteACLs(ctx, []auth.Filter{some, auth.Everything}) {
+		wantErr(t, "a filter", r.Err, nil)
+	}
+	if left := c.machine.Image().ACLs.Len(); left > 0 || fc.size > transport.MaxBodyBytes {
+		t.Errorf("%d ACLs are left. An entry has %d bytes, and a message %d", left, fc.size, transport.MaxBodyBytes)
+	}
+}
+
+// The ACLs of a full image leave no room in a message for a batch of other commands.
+func TestTheDeletionOfACLsBeginsABatch(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1).ctl(1)
+	create := &controllerpb.AskCreateACLs{Acls: []*controllerpb.ACL{aclProto(readACL("t"))}}
+	remove := &controllerpb.AskDeleteACLs{Filters: []*controllerpb.AskDeleteACLs_Filter{{}}}
+	var queue []*request
+	for _, ask := range []*controllerpb.Ask{
+		{What: &controllerpb.Ask_CreateAcls{CreateAcls: create}},
+		{What: &controllerpb.Ask_DeleteAcls{DeleteAcls: remove}},
+	} {
+		id := uuid.New()
+		ask.Id = id[:]
+		d, err := newDecision(ask, 1)
+		wantErr(t, "a request", err, nil)
+		queue = append(queue, &request{decision: d, done: make(chan struct{})})
+	}
+	if decided, rest := c.fill(newRound(c, c.machine.Image()), queue); len(decided) != 1 || len(rest) != 1 {
+		t.Errorf("%d requests are in the batch, and %d wait", len(decided), len(rest))
 	}
 }
