@@ -154,6 +154,7 @@ func (sh *shard) handle(ev *event) {
 	// The bytes count as backlog until the log has made them durable, or the replica drops them.
 	r.backlog += ev.backlog
 	if r.stopped || r.fenced.Load() || r.rn == nil {
+		ev.refuseSleep()
 		r.failAll(r.stoppedError())
 		ev.fail(r.stoppedError())
 		return

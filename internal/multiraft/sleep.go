@@ -143,6 +143,14 @@ func (r *Replica) sleepOffered(from Peer, body []byte) {
 	from.Send(transport.KindWake, nil)
 }
 
+// refuseSleep answers a KindSleep for a replica that takes no part. A sleeping leader would go on
+// counting it as active, and could begin a change of members that needs it.
+func (ev *event) refuseSleep() {
+	if ev.kind == evMessage && ev.env.Kind == transport.KindSleep {
+		ev.r.peer(ev.env.From, ev.node).Send(transport.KindWake, nil)
+	}
+}
+
 // A KindSleep body has the term, and the index up to which everything is committed.
 const sleepSize = 16
 

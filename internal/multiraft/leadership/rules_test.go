@@ -40,6 +40,7 @@ func campaigning(r *replica) { r.campaignUntil = 6 }
 func node(n int32, s NodeState) change { return func(r *replica) { r.Nodes[n] = s } }
 func match(i int, to uint64) change    { return func(r *replica) { r.Others[i].Match = to } }
 func silent(i int) change              { return func(r *replica) { r.Others[i].Active = false } }
+func learner(i int) change             { return func(r *replica) { r.Others[i].Learner = true } }
 func reports(id uint64) change         { return func(r *replica) { r.HeardFitness(id, Damaged, 1000) } }
 
 func (d Decision) text() string {
@@ -130,8 +131,9 @@ func TestWhatEachTickDoes(t *testing.T) {
 		{"a leader with a stalled log hands over", []change{leads, stalled}, 22, "1-20 tick; 21 tick, transfer to 1; 22 tick"},
 
 		{"an idle leader sleeps", []change{leads}, 60, "1-10 tick; 11 sleep"},
-		{"it sleeps without a node that is down", []change{leads, node(3, Down), match(1, 0)}, 60, "1-10 tick; 11 sleep"},
-		{"but not without a majority", []change{leads, node(1, Down), node(3, Down)}, 60, "1-60 tick"},
+		{"it sleeps without a node that is down", []change{leads, node(3, Down), silent(1), match(1, 0)}, 60, "1-10 tick; 11 sleep"},
+		{"but not while raft counts its replica as active", []change{leads, node(3, Down)}, 60, "1-60 tick"},
+		{"nor without a majority", []change{leads, learner(0), node(3, Down), silent(1)}, 60, "1-60 tick"},
 		{"nor while a follower lacks an entry", []change{leads, match(1, 39)}, 60, "1-60 tick"},
 		{"nor while a node sends no pulses", []change{leads, node(3, Connected)}, 60, "1-60 tick"},
 		{"nor while a follower is unfit", []change{leads, reports(3)}, 60, "1-60 tick"},

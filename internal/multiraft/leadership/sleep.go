@@ -24,7 +24,8 @@ func (s *State) idle(o *Observation) Action {
 }
 
 // allHave says whether a majority, and every replica on a connected node, has the whole log. A node
-// that is down does not count: its connection wakes the leader.
+// that is down does not count: its connection wakes the leader. But raft must have marked its
+// replica as inactive first. That takes ticks, and a change of members relies on the mark.
 func (s *State) allHave(o *Observation) bool {
 	if o.Joint || o.Transferring || s.keeps(o) {
 		return false
@@ -35,7 +36,7 @@ func (s *State) allHave(o *Observation) bool {
 	}
 	for _, p := range o.Others {
 		node, known := o.NodeOf(p.Replica)
-		if known && o.Nodes[node] == Down {
+		if known && o.Nodes[node] == Down && !p.Active {
 			continue
 		}
 		// A node without pulses is silent, or runs a release that does not know of sleeping.

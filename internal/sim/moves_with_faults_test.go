@@ -1,0 +1,203 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/sim/engine"
+)
+
+// faultyMove is a change of replicas on five nodes. Node 1 leads the partition, and node 5 the
+// metadata.
+type faultyMove struct {
+	name     string
+	from, to []int32 // without to, node 3 is drained
+	then     []int32 // the second target; a cancellation if it equals from
+	late     bool    // the Raft group has reached the first target, and has not reported that
+	victims  []int32 // one of these nodes has the fault
+}
+
+var faultyMoves = []faultyMove{
+	{name: "grow", from: []int32{1, 2, 3}, to: []int32{1, 2, 3, 4}, victims: []int32{1, 2, 4}},
+	{name: "grow from one", from: []int32{1}, to: []int32{1, 2}, victims: []int32{2}},
+	{name: "shrink", from: []int32{1, 2, 3}, to: []int32{1, 2}, victims: []int32{2, 3}},
+	{name: "shrink to one", from: []int32{1, 2, 3}, to: []int32{2}, victims: []int32{2, 3}},
+	{name: "move", from: []int32{1, 2, 3}, to: []int32{2, 3, 4}, victims: []int32{1, 2, 4}},
+	{name: "move and shrink", from: []int32{1, 2, 3}, to: []int32{2, 4}, victims: []int32{1, 2, 4}},
+	{name: "drain", from: []int32{1, 2, 3}, victims: []int32{1, 3, 4}},
+	{name: "cancel", from: []int32{1, 2, 3}, to: []int32{1, 2, 4}, then: []int32{1, 2, 3}, victims: []int32{2, 3, 4}},
+	{name: "other target", from: []int32{1, 2, 3}, to: []int32{1, 2, 4}, then: []int32{2, 5}, victims: []int32{2, 3, 4}},
+	{name: "late cancel", from: []int32{1, 2, 3}, to: []int32{1, 2, 4}, then: []int32{1, 2, 3}, late: true, victims: []int32{2, 3, 4}},
+	{name: "late cancel of growth", from: []int32{1, 2}, to: []int32{1, 2, 3}, then: []int32{1, 2}, late: true, victims: []int32{2, 3}},
+	{name: "late cancel of a move", from: []int32{1, 2}, to: []int32{1, 3}, then: []int32{1, 2}, late: true, victims: []int32{2}},
+	{name: "late other target", from: []int32{1, 2}, to: []int32{1, 3, 4}, then: []int32{2, 3}, late: true, victims: []int32{2, 3, 4}},
+	{name: "late larger target", from: []int32{1, 2}, to: []int32{1, 3}, then: []int32{1, 2, 3}, late: true, victims: []int32{2}},
+}
+
+// One replica has a fault while the replicas change, and the Raft group has a majority without it.
+// Each change ends with all records. A node that is dead for good is drained, as the manual says.
+func TestEveryChangeOfReplicasSurvivesOneFault(t *testing.T) {
+	long.TestOrRace(t)
+	for _, c := range faultyMoves {
+		for _, victim := range c.victims {
+			for _, fault := range []string{"fenced", "damaged", "dead"} {
+				t.Run(fmt.Sprintf("%s/node %d/%s", c.name, victim, fault), func(t *testing.T) { c.run(t, victim, fault) })
+			}
+		}
+	}
+}
+
+func (c faultyMove) run(t *testing.T, victim int32, fault string) {
+	s := newScript(5, 1, func(s *settings) { s.scrub = time.Second })
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	m := mover{trial{s, t}}
+	m.must(m.Topic("t", 1, int16(len(c.from)), "", c.from...))
+	m.lead(5, metadata.MetadataTopic)
+	m.lead(1, "t")
+	for range 8 {
+		m.put(1, strings.Repeat("x", 2000))
+	}
+	cut := c.begin(m)
+	m.strike(victim, fault)
+	m.must(m.Run(2 * time.Second))
+	if cut != 0 {
+		m.Cut(1, cut, false)
+	}
+	if fault == "dead" {
+		m.trial.drain(victim)
+	}
+	m.must(m.Throttle("t", "", -1))
+
+	var nodes []int32
+	ended := m.w.Run(time.Minute, func() bool {
+		p := m.image(5)
+		nodes = checks.NodesOf(p)
+		return p.Change == nil && !slices.ContainsFunc(m.w.Nodes, func(n *engine.Node) bool {
+			have := m.replica(n, "t")
+			if !slices.Contains(nodes, n.ID) {
+				return have != nil
+			}
+			return have == nil || m.raft(n.ID, "t") == nil || m.raft(n.ID, "t").Fenced() || len(have.Damage()) > 0 || have.HighWatermark() < 8 || c.to == nil && n.ID == 3
+		})
+	})
+	m.must(m.failure())
+	if !ended {
+		t.Fatalf("the change does not end: %+v %q", m.image(5).Change, m.Status("t"))
+	}
+	want := c.to
+	if c.then != nil {
+		want = c.then
+	}
+	if want != nil && (len(nodes) != len(want) || fault != "dead" && !slices.Equal(nodes, want)) {
+		t.Errorf("the partition is on the nodes %v, want %v", nodes, want)
+	}
+	for _, n := range nodes {
+		m.await("all records", func() bool {
+			got, err := m.Read(n, "t", "")
+			return err == nil && strings.Count(got, "(2000 bytes)") == 8
+		})
+	}
+}
+
+// begin starts the change and holds it up. It returns the node that it has cut off from node 1 for
+// that, or 0.
+func (c faultyMove) begin(m mover) (cut int32) {
+	m.must(m.Throttle("t", "", 2000))
+	if len(c.to) > 0 && !slices.ContainsFunc(c.to, func(n int32) bool { return !slices.Contains(c.from, n) }) {
+		cut = 2 // a shrink has nothing to copy, but waits for a replica that stays
+		m.Cut(1, cut, true)
+		m.must(m.Run(2 * time.Second))
+	}
+	if c.to == nil {
+		m.trial.drain(3)
+	} else {
+		m.move(5, c.to...)
+	}
+	m.await("the change", func() bool { return m.image(5).Change != nil })
+	m.must(m.Run(time.Second))
+	if c.late {
+		cut = 5
+		m.Cut(1, cut, true)
+		m.await("the first target", m.voters(len(c.to)))
+	}
+	if c.then != nil {
+		first := m.image(5).Change.Number
+		if slices.Equal(c.then, c.from) {
+			m.move(5)
+		} else {
+			m.move(5, c.then...)
+		}
+		m.await("the second target", func() bool { now := m.image(5).Change; return now == nil || now.Number != first })
+	}
+	return cut
+}
+
+// voters returns a condition: the configuration of node 1 has n voters and no other members, and
+// is not joint.
+func (m mover) voters(n int) func() bool {
+	is := false
+	return func() bool {
+		m.raft(1, "t").Configuration(func(c multiraft.Configuration, _ error) {
+			is = len(c.Voters) == n && len(c.Progress) == n && len(c.Outgoing) == 0
+		})
+		m.w.Recheck(m.w.Nodes[0].Process)
+		return is
+	}
+}
+
+// strike fences a node's replica, damages its first batch, or kills the node.
+func (m mover) strike(node int32, fault string) {
+	n, p := m.w.Nodes[node-1], m.w.LatestImage().Topics.At("t").Partitions[0]
+	switch fault {
+	case "dead":
+		m.Kill(node)
+	case "fenced":
+		for _, r := range p.All() {
+			if r.Node == node {
+				m.damage(n, p.LogOf(r))
+			}
+		}
+	case "damaged":
+		for _, f := range n.LogFiles() {
+			if strings.Contains(f, "/t/") && strings.HasSuffix(f, "00000000.log") && n.FS.FlipBit(f, 500, 0) == nil {
+				n.FlippedBits++
+			}
+		}
+		if n.FlippedBits == 0 {
+			m.t.Fatalf("node %d has no batch to damage", node)
+		}
+	}
+}
+
+// A follower fails shortly before its Raft group falls asleep. The leader must notice that all the
+// same. Otherwise it would later begin a change that needs this follower, and the partition would
+// stop.
+func TestAShrinkWaitsForAReplicaThatFailedBeforeTheGroupSlept(t *testing.T) {
+	for _, fault := range []string{"dead", "fenced"} {
+		for _, after := range []time.Duration{70 * ms, 120 * ms, 170 * ms} {
+			t.Run(fmt.Sprint(fault, " after ", after), func(t *testing.T) {
+				m := newMover(t, 5, 1, 2, 3)
+				m.w.Config.Current = true
+				m.lead(5, metadata.MetadataTopic)
+				m.lead(1, "t")
+				m.Cut(2, 5, true) // so that a fenced replica is not replaced
+				m.must(m.Run(2 * time.Second))
+				m.put(1, "second")
+				m.must(m.Run(after))
+				m.strike(2, fault)
+				m.must(m.Run(5 * time.Second))
+				m.move(5, 1, 2)
+				m.must(m.Run(3 * time.Second))
+				m.put(1, "third")
+			})
+		}
+	}
+}
