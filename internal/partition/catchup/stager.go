@@ -267,7 +267,7 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 		s.inbox.Open(a.session, a.source)
 	}
 	s.mu.Unlock()
-	a.begun, a.waiting, a.copying = true, false, false
+	a.begun, a.waiting, a.copying, a.verify = true, false, false, false
 	if a.target.StateBytes > 0 {
 		a.next, a.state = 0, nil
 		return nil
