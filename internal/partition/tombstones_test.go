@@ -1,10 +1,13 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -170,5 +173,144 @@ func TestARepairDuringAPauseRemovesNoTombstone(t *testing.T) {
 	c.cleanedByAll()
 	if l.has("gone=") || f.has("gone=") {
 		t.Error("the tombstone stays after the pause")
+	}
+}
+
+// removeTombstonesAlone has a replica remove its tombstones as release e197422 did.
+func (nd *node) removeTombstonesAlone() {
+	nd.c.t.Helper()
+	nd.cleanAlone()
+	nd.c.advance(time.Second)
+	if nd.cleanAlone().Tombstones == 0 {
+		nd.c.t.Fatal("no tombstone was removed")
+	}
+}
+
+// A delta turns into a full copy, and a trim overtakes that copy. It must begin again at the new
+// log start, and not where the replica's old log ends.
+func TestATrimDuringAFullCopyLosesNoRecordBehindIt(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	for i := range 60 {
+		c.write(fmt.Sprint("stays", i), make([]byte, 100))
+	}
+	f.apply()
+	c.write("gone", nil)
+	for range 60 {
+		c.write("k", make([]byte, 100))
+	}
+	c.advance(10 * time.Second)
+	l.removeTombstonesAlone()
+	chunks := 0
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind != transport.KindDeltaChunk {
+			return 1
+		}
+		if chunk, _ := catchup.DecodeChunk(env.Body); chunk.From < 59 { // of the full copy
+			chunks++
+		}
+		return min(1, max(0, 2-chunks))
+	}
+	snap, r := c.stage(1, 0)
+	c.settle()
+	l.p.DeleteRecords(30, func(int64, error) {})
+	c.propose(false)
+	c.commit()
+	l.apply()
+	c.drop = nil
+	c.fetched(r)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	f.apply()
+	if got, want := len(f.values()), len(l.values()); got != want || len(f.p.Damage()) > 0 {
+		t.Errorf("the copy has %d of %d records; damage: %+v", got, want, f.p.Damage())
+	}
+}
+
+// The leader has removed a tombstone too early, and supplies a repair. It misses one request, which
+// a replica answers that still has the deleted record. The two must not be combined.
+func TestARepairCombinesNoRecordWithTheGapOfItsTombstone(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	l.removeTombstonesAlone()
+	requests := 0
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind != transport.KindDeltaRequest {
+			return 1
+		}
+		if q, _ := catchup.DecodeRequest(env.Body); q.From == 0 && env.To == 100 {
+			requests++
+			return 0
+		}
+		return 1
+	}
+	f.damageAt(10)
+	c.advance(3 * time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || requests == 0 {
+		t.Fatalf("damage %+v, %d requests lost", d, requests)
+	}
+	if f.has("gone=old") && !f.has("gone=") {
+		t.Error("the deleted record is there without its tombstone")
+	}
+}
+
+// All replicas are damaged at different places, and only the leader has removed a tombstone too
+// early. It can't supply everything, so the followers must repair each other first.
+func TestReplicasWithAllTombstonesRepairEachOther(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	c.deleteKey("gone")
+	c.nodes[0].removeTombstonesAlone()
+	for i, offset := range []int64{25, 10, 15} {
+		c.nodes[i].damageAt(offset)
+	}
+	c.advance(3 * time.Minute)
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) > 0 || nd.has("gone=old") && !nd.has("gone=") {
+			t.Errorf("node %d has damage %+v; without any, the deleted record is back", nd.id, d)
+		}
+	}
+}
+
+// A header is damaged, so that the whole segment is fetched. The damage lies behind the tombstones
+// that the source has removed too early, but the segment begins in front of them.
+func TestARepairOfAWholeSegmentLeavesNoRecordWithoutItsTombstone(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	const tombstone = 31
+	l.removeTombstonesAlone()
+	if err := errors.Join(l.p.current().ForgetHorizon(math.MaxInt64), l.p.current().AllowHoles(0, tombstone+1)); err != nil {
+		t.Fatal(err)
+	}
+	for range 60 {
+		c.write("k", make([]byte, 100))
+	}
+	c.advance(10 * time.Second)
+	l.clean()
+	snap, r := c.stage(1, 0) // the delta allows gaps in the follower's log
+	c.fetched(r)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	name, at := f.position(tombstone + 3)
+	if err := f.fs.FlipBit(name, at+9, 3); err != nil { // in the batch's length
+		t.Fatal(err)
+	}
+	f.scrub()
+	if d := f.p.Damage(); len(d) != 1 || d[0].From <= tombstone {
+		t.Fatalf("damage %+v", d)
+	}
+	c.advance(time.Minute)
+	if d := f.p.Damage(); len(d) > 0 {
+		t.Fatalf("still damaged: %+v", d)
+	}
+	if f.has("gone=old") && !f.has("gone=") {
+		t.Error("the deleted record is there without its tombstone")
 	}
 }

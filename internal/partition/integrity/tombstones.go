@@ -18,9 +18,12 @@ type single struct {
 // tombstones that the other may not have: deleted records would stay here for good, or come back
 // from the source. The repair then begins again, and takes everything below them from this source.
 // The old segments stay in use until all of the new ones are complete.
+//
+// Nor may another replica fill in for the single source, even one with all tombstones: it may send
+// a record whose tombstone the single source lacks. The repair begins again with that replica.
 func (r *repair) lacksTombstones(c *catchup.Chunk) bool {
 	horizon := max(c.Horizon, r.gen.CleanPoint().Horizon)
-	if horizon <= c.From || r.single.replica == r.source.Replica && horizon <= r.single.below {
+	if max(horizon, r.single.below) <= c.From || r.single.replica == r.source.Replica && horizon <= r.single.below {
 		return false
 	}
 	if r.single.below > 0 { // another source could not go on
