@@ -16,7 +16,7 @@ type checkpoints struct {
 	pointData  []byte        // its bytes, if it is usable
 	pointState fileState
 
-	epochs     epochs // leader-epoch-checkpoint; if it is outdated, the part that the point confirms
+	epochs     epochs // leader-epoch-checkpoint; if it is extended, the part that the point confirms
 	epochSum   int64  // its CRC-32C
 	epochState fileState
 
@@ -34,12 +34,18 @@ const (
 	fileBlank                // created and never written before the power failed
 	fileUnreadable           // it holds something else than it should
 	fileOutdated             // the recovery point was written with another content of it
+	fileExtended             // outdated, but only by entries behind the recovery point
 	fileLost                 // missing or unreadable, but segment-summaries repeats CleanPoint.Holes
 	fileUsable
 )
 
 // hasPoint reports whether it is known up to where the log was flushed.
 func (c *checkpoints) hasPoint() bool { return c.pointState == fileUsable }
+
+// hasEpochs reports whether the leader epochs of the flushed batches need not be read from them.
+func (c *checkpoints) hasEpochs() bool {
+	return c.epochState == fileUsable || c.epochState == fileExtended
+}
 
 func readCheckpoints(fsys vfs.FS, dir string, summed bool) (c checkpoints, err error) {
 	if err := c.readPoint(fsys, dir); err != nil {
@@ -93,7 +99,7 @@ func (c *checkpoints) readEpochs(fsys vfs.FS, dir string) error {
 		c.epochState = fileOutdated
 		// Usually a flush has only added epochs. Those of lost batches can't be read from the log.
 		if e := epochs.below(c.point.offset); int64(crc32.Checksum(e.encode(), castagnoli)) == c.point.epochSum {
-			c.epochs = e
+			c.epochs, c.epochState = e, fileExtended
 		}
 	default:
 		c.epochs, c.epochSum, c.epochState = epochs, sum, fileUsable

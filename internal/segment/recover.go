@@ -12,7 +12,7 @@ import (
 func (r *recovery) recoverSegments() error {
 	l := r.l
 	from, pos := r.flushedPart()
-	if r.epochState != fileUsable && (from > 0 || pos > 0) {
+	if !r.hasEpochs() && (from > 0 || pos > 0) {
 		if err := r.rebuildEpochs(from, pos); err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func (r *recovery) take(s *segment, h record.Header, pos int64) {
 // look wrong. So noteEpoch ignores batches that were flushed, if leader-epoch-checkpoint is known
 // to have their epochs, and batches entirely below the log start, for whose epochs no client asks.
 func (r *recovery) noteEpoch(h record.Header) {
-	written := r.epochState == fileUsable && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < r.point.offset
+	written := r.hasEpochs() && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < r.point.offset
 	if written || h.LastOffset() < r.logStart {
 		return
 	}

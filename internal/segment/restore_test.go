@@ -158,3 +158,39 @@ func TestForgottenEpochsAreReadFromARestoredFile(t *testing.T) {
 		t.Errorf("after the restore: %+v", lost)
 	}
 }
+
+// A power cut leaves a recovery point that is older than the last leader epoch, and the epoch of an
+// earlier batch changes on the disk. If that epoch were believed, it would refute all later ones.
+func TestAChangedEpochIsNotBelievedAfterAPowerCut(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0"}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := o.open()
+	for at := range int64(3) {
+		must(l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)))
+		seal(t, l)
+	}
+	point, err := vfs.ReadFile(mem, l.file(pointFile), pointBytes)
+	must(err)
+	must(l.Append(batchAt(t, 3, 4, 1, 80, record.None)))
+	flush(t, l)
+	closeLog(t, l)
+	must(vfs.WriteFileAtomic(mem, l.file(pointFile), point))
+	must(vfs.WriteFileAtomic(mem, l.file(fileName(0, logExt)), batchAt(t, 0, 1|64, 1, 80, record.None)))
+
+	l = o.reopen(mem, 4)
+	must(l.Append(batchAt(t, 4, 5, 1, 80, record.None)))
+	flush(t, l)
+	if lost := append(l.Lost(), scrub(t, l).Lost...); len(lost) > 0 {
+		t.Errorf("lost %+v, with the epochs %v", lost, l.epochs)
+	}
+	closeLog(t, l)
+	if lost := o.lost(); len(lost) > 0 {
+		t.Errorf("at the next start: %+v", lost)
+	}
+}
