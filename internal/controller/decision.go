@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // decision holds the results decided so far for a request. The request's items are decided in
@@ -114,7 +115,7 @@ func (d *decision) rollback() {
 func (d *decision) refuseDecided(e *Error) {
 	for _, item := range d.ans.Items[d.committed:d.next] {
 		if item.Error == nil {
-			item.Error = e.proto()
+			item.Error, item.Acls = e.proto(), nil
 		}
 	}
 }
@@ -153,19 +154,25 @@ func newRound(c *Controller, img *metadata.Image) *round {
 func (r *round) full() bool { return r.bytes >= r.c.cfg.Limits.CommandBytes }
 
 // noRoom refuses an addition to an image that has reached Limits.ImageBytes. A larger image could
-// not be sent, so no node could join or catch up.
+// not be sent, so no node could join or catch up. The batch counts as if it only added, because the
+// rest of a message is needed for partitions: they are larger in the image than in their commands.
 func (r *round) noRoom() *Error {
 	most := r.c.cfg.Limits.ImageBytes
-	if !r.c.machine.exceeds(most) {
+	if !r.c.machine.exceeds(most - r.bytes) {
 		return nil
 	}
 	return refuse(ErrPolicy, "the cluster's metadata have reached their limit of %d MiB: "+
 		"delete topics, configs, ACLs, users or quotas first", most>>20)
 }
 
-// maxItemBytes bounds the configs that one item sets. A full image, a full batch and one more item
-// must fit into a message together.
+// maxItemBytes bounds the configs that one item sets. A full image and one more item must fit into
+// a message together.
 const maxItemBytes = 4 << 20
+
+// maxCommandBytes bounds a command. An entry that does not fit into a message would reach no
+// follower, and would hold up all later ones. Only a deletion of ACLs can come near it, in an image
+// that an earlier release has let grow beyond Limits.ImageBytes.
+const maxCommandBytes = transport.MaxBodyBytes - 1<<20
 
 // checkItemSize refuses an item that sets too many bytes of configs.
 func checkItemSize(item proto.Message) *Error {
@@ -219,8 +226,13 @@ func (r *round) take(d *decision) {
 	if slices.ContainsFunc(done, func(b byte) bool { return b != 0 }) {
 		cmd.Request, cmd.Done = d.id[:], done
 	}
-	if _, err := proto.Marshal(cmd); err != nil { // The batch would fail, with all of its requests.
+	data, err := proto.Marshal(cmd)
+	if err != nil { // The batch would fail, with all of its requests.
 		d.refuseDecided(notEncodable(err))
+		return
+	}
+	if len(data) > maxCommandBytes {
+		d.refuseDecided(refuse(ErrPolicy, "the change has %d bytes, at most %d are taken: make it in parts", len(data), maxCommandBytes))
 		return
 	}
 	refusal, damage := applyCommand(r.b, cmd)

@@ -102,7 +102,7 @@ func TestNothingGrowsInAFullImage(t *testing.T) {
 	}
 }
 
-// A batch takes its last item whole, and Kafka's flexible versions do not bound a string.
+// A batch takes its last item whole.
 func TestAHugeItemIsRefused(t *testing.T) {
 	c, ctx := newFakeCluster(t, testImage(1), 1).ctl(1), testContext(t)
 	huge := strings.Repeat("0", 5<<20)
@@ -133,7 +133,7 @@ func longACLs(topic string, n int) (acls []auth.ACL) {
 // no follower, and would hold up all later ones.
 func TestDeletedACLsFitIntoAMessage(t *testing.T) {
 	long.Test(t)
-	fc := newFakeCluster(t, testImage(1), 1)
+	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.ImageBytes = 56 << 20 })
 	c, ctx := fc.ctl(1), testContext(t)
 	for _, acls := range [][]auth.ACL{longACLs("a", 4100), longACLs("b", 20_000), longACLs("c", 500), longACLs("d", 4100)} {
 		wantErr(t, "ACLs", c.CreateACLs(ctx, acls)[len(acls)-1].Err, nil)
@@ -167,5 +167,46 @@ func TestTheDeletionOfACLsBeginsABatch(t *testing.T) {
 	}
 	if decided, rest := c.fill(newRound(c, c.machine.Image()), queue); len(decided) != 1 || len(rest) != 1 {
 		t.Errorf("%d requests are in the batch, and %d wait", len(decided), len(rest))
+	}
+}
+
+// A partition takes several times as many bytes in the image as in its command.
+func TestTheLastBatchLeavesRoomForItsPartitions(t *testing.T) {
+	long.Test(t)
+	fc := newFakeCluster(t, testImage(9), 1)
+	configs := map[string]string{"leader.replication.throttled.replicas": "0:" + strings.Repeat("0", 32_000)}
+	topics := make([]NewTopic, 1800)
+	for i := range topics {
+		topics[i] = NewTopic{Name: fmt.Sprint("t", i), Partitions: 1, ReplicationFactor: 9, Configs: configs}
+	}
+	first, last := topics[:1560], topics[1560:]
+	mustCreate(t, fc.ctl(1), first...) // the image is nearly full
+	for i := range 19 {
+		last[i].Partitions = 10_000
+	}
+	wantErr(t, "a topic", fc.ctl(1).CreateTopics(testContext(t), last, false)[0].Err, nil)
+	if size := len(fc.encodedAll(t)); size > transport.MaxBodyBytes {
+		t.Errorf("the image has %d bytes, and a message %d", size, transport.MaxBodyBytes)
+	}
+}
+
+// Earlier releases had no limit for the image, so their ACLs may be more than a message takes.
+func TestTooManyACLsAreNotDeletedAtOnce(t *testing.T) {
+	long.Test(t)
+	img := testImage(1)
+	img.ACLs = img.ACLs.With(append(longACLs("a", 17_000), longACLs("b", 17_000)...), nil)
+	fc := newFakeCluster(t, img, 1)
+	c, ctx := fc.ctl(1), testContext(t)
+	if r := c.DeleteACLs(ctx, []auth.Filter{auth.Everything})[0]; !errors.Is(r.Err, ErrPolicy) || len(r.Deleted) > 0 {
+		t.Errorf("%d ACLs are deleted by an entry of %d bytes, with the error %v", len(r.Deleted), fc.size, r.Err)
+	}
+	some := auth.Everything
+	name := strings.Repeat("a", 990)
+	some.Name = &name
+	for _, r := range c.DeleteACLs(ctx, []auth.Filter{some, auth.Everything}) {
+		wantErr(t, "a half", r.Err, nil)
+	}
+	if left := c.machine.Image().ACLs.Len(); left > 0 {
+		t.Errorf("%d ACLs are left", left)
 	}
 }
