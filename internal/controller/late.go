@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -31,10 +32,12 @@ func leadersTerm(s multiraft.Status) uint64 {
 	return s.Term
 }
 
-// The bounds of lastAnswers: the number of answers, and their items together.
+// The bounds of lastAnswers: the number of answers, and their items and bytes together. The last
+// answer is always kept.
 const (
 	maxLastAnswers     = 512
 	maxLastAnswerItems = 50_000
+	maxLastAnswerBytes = 32 << 20
 )
 
 // lastAnswers has this node's answers to requests whose earlier attempts may still arrive, the
@@ -46,6 +49,7 @@ type lastAnswer struct {
 	request uuid.UUID
 	term    uint64 // the term that the answered attempt has named
 	answer  *controllerpb.Answer
+	bytes   int
 }
 
 // to returns the answer for an attempt, or nil. An answer does not hold for an attempt that names a
@@ -64,10 +68,11 @@ func (l *lastAnswers) add(d *decision) {
 	if !d.again || !d.harmsLate() {
 		return
 	}
-	all, items := append(*l, lastAnswer{d.id, d.term, d.answer()}), 0
+	all := append(*l, lastAnswer{d.id, d.term, d.answer(), proto.Size(d.answer())})
+	items, bytes := 0, 0
 	for i, a := range slices.Backward(all) {
-		items += len(a.answer.Items)
-		if len(all)-i > maxLastAnswers || items > maxLastAnswerItems {
+		items, bytes = items+len(a.answer.Items), bytes+a.bytes
+		if n := len(all) - i; n > maxLastAnswers || items > maxLastAnswerItems || n > 1 && bytes > maxLastAnswerBytes {
 			all = slices.Delete(all, 0, i+1)
 			break
 		}

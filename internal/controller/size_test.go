@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -208,5 +209,30 @@ func TestTooManyACLsAreNotDeletedAtOnce(t *testing.T) {
 	}
 	if left := c.machine.Image().ACLs.Len(); left > 0 {
 		t.Errorf("%d ACLs are left", left)
+	}
+}
+
+// An answer repeats the names of its request, and no limit counts those that the leader remembers.
+func TestRememberedAnswersAreBoundedInBytes(t *testing.T) {
+	fc := newFakeCluster(t, testImage(2), 2)
+	keys := make([]TopicKey, 200)
+	for i := range keys {
+		keys[i].Name = fmt.Sprint(i, strings.Repeat("n", 32_000))
+	}
+	for range 3 {
+		fc.mu.Lock()
+		fc.lost[1] = 1
+		fc.mu.Unlock()
+		if err := fc.ctl(2).DeleteTopics(testContext(t), keys)[0].Err; !errors.Is(err, ErrUnknownTopic) {
+			t.Fatalf("got %.100v", err)
+		}
+	}
+	fc.ctl(1).Close()
+	kept := 0
+	for _, a := range fc.ctl(1).answers {
+		kept += proto.Size(a.answer)
+	}
+	if kept == 0 || kept > 32<<20 {
+		t.Errorf("the leader keeps %d bytes of answers", kept)
 	}
 }
