@@ -39,6 +39,7 @@ var faultyMoves = []faultyMove{
 	{name: "late cancel of a move", from: []int32{1, 2}, to: []int32{1, 3}, then: []int32{1, 2}, late: true, victims: []int32{2}},
 	{name: "late other target", from: []int32{1, 2}, to: []int32{1, 3, 4}, then: []int32{2, 3}, late: true, victims: []int32{2, 3, 4}},
 	{name: "late larger target", from: []int32{1, 2}, to: []int32{1, 3}, then: []int32{1, 2, 3}, late: true, victims: []int32{2}},
+	{name: "late cancel of a shrink", from: []int32{1, 2}, to: []int32{1}, then: []int32{1, 2}, late: true, victims: []int32{2}},
 }
 
 // One replica has a fault while the replicas change, and the Raft group has a majority without it.
@@ -111,7 +112,8 @@ func (c faultyMove) run(t *testing.T, victim int32, fault string) {
 // that, or 0.
 func (c faultyMove) begin(m mover) (cut int32) {
 	m.must(m.Throttle("t", "", 2000))
-	if len(c.to) > 0 && !slices.ContainsFunc(c.to, func(n int32) bool { return !slices.Contains(c.from, n) }) {
+	shrinks := len(c.to) > 0 && !slices.ContainsFunc(c.to, func(n int32) bool { return !slices.Contains(c.from, n) })
+	if shrinks && !c.late {
 		cut = 2 // a shrink has nothing to copy, but waits for a replica that stays
 		m.Cut(1, cut, true)
 		m.must(m.Run(2 * time.Second))
@@ -122,7 +124,11 @@ func (c faultyMove) begin(m mover) (cut int32) {
 		m.move(5, c.to...)
 	}
 	m.await("the change", func() bool { return m.image(5).Change != nil })
-	m.must(m.Run(time.Second))
+	if shrinks && c.late {
+		m.await("the shrink", m.voters(len(c.to))) // its report follows a step later
+	} else {
+		m.must(m.Run(time.Second))
+	}
 	if c.late {
 		cut = 5
 		m.Cut(1, cut, true)
