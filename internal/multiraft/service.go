@@ -268,6 +268,7 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 		*lists = make([][]event, len(s.shards))
 	}
 	byShard := *lists
+	var toWake []Peer // leaders that have offered sleep to a replica that is not here
 	s.mu.RLock()
 	for i := range envs {
 		env := &envs[i]
@@ -277,6 +278,9 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 		}
 		r := s.byRaftGroup[env.Group]
 		if r == nil || env.To != r.id {
+			if env.Kind == transport.KindSleep {
+				toWake = append(toWake, NewPeer(from, env.Group, env.To, env.From, s.cfg.Sender))
+			}
 			continue
 		}
 		ev := event{r: r, kind: evMessage, node: from, env: *env}
@@ -295,6 +299,10 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 		byShard[r.shard.index] = append(byShard[r.shard.index], ev)
 	}
 	s.mu.RUnlock()
+	for _, leader := range toWake {
+		// As in refuseSleep. The lock is not held, because Send may call HandleDropped.
+		leader.Send(transport.KindWake, nil)
+	}
 	for i, evs := range byShard {
 		if len(evs) > 0 {
 			s.shards[i].post(evs...)

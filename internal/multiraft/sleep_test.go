@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -222,6 +223,49 @@ func TestGroupSleepsWithoutANodeThatIsAway(t *testing.T) {
 	c.connect(away)
 	c.expect("a")
 	c.fallAsleep()
+}
+
+// A follower fails at any moment before or during its group's sleep. The leader must not go on
+// counting it as active, because a change of members relies on that. Beside a dead node the group
+// sleeps, and stays asleep.
+func TestAFailedFollowerDoesNotStayActive(t *testing.T) {
+	for _, fault := range []string{"dead", "fenced", "not opened after a restart"} {
+		for after := range 40 {
+			t.Run(fmt.Sprint(fault, "/", after), func(t *testing.T) {
+				c := newSleepers(t)
+				l := c.leader()
+				c.tick(after / 4)
+				c.mustPropose(l, "a")
+				c.tick(after % 4 * 4)
+				failed := c.others(l)[1]
+				if fault == "fenced" {
+					c.replica(failed).fence(errPlanted)
+				} else {
+					c.kill(failed)
+					for _, id := range c.others(failed) {
+						c.nodes[id].svc.HandlePeerDown(failed)
+					}
+				}
+				if fault == "not opened after a restart" {
+					c.tick(2)
+					c.start(failed)
+					c.connect(failed)
+				}
+				c.tick(40)
+				var all []Progress
+				c.replica(l).Progress(func(_ uint64, p []Progress, _ error) { all = p })
+				c.settle()
+				if len(all) != 3 || slices.ContainsFunc(all, func(p Progress) bool { return p.Node == failed && p.Active }) {
+					t.Fatalf("node %d has failed, and the leader reports %+v", failed, all)
+				}
+				for i := 0; fault == "dead" && i < 100; i++ {
+					if c.tick(1); c.asleep() != 2 {
+						t.Fatalf("%d of 2 replicas sleep", c.asleep())
+					}
+				}
+			})
+		}
+	}
 }
 
 // While any of this holds, somebody needs ticks.
