@@ -248,6 +248,48 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	c.read().compare(t, "from copies of different moments", want)
 }
 
+// A group's offsets come from a later copy than the records of one partition. New records get the
+// offsets of the missing ones, and the group must read them.
+func TestAGroupSkipsNothingAfterCopiesOfDifferentMoments(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	const heading = "### Copies of different moments"
+	c := start(t)
+	write := func(value string) {
+		c.must("for p in 0 1 2; do echo " + value + " | chronik produce orders -p $p; done")
+	}
+	c.must("chronik topic create orders -p 3 -r 1")
+	write("copied")
+	early := c.Nodes[0]
+	for _, block := range section(t, "backup.md", "## Copy the data directories") {
+		c.on(early, block)
+	}
+	c.ready(early)
+	write("later")
+	c.must("chronik consume orders -g shop -n 6")
+	c.Stop()
+	c.put(early)
+	c.everywhere(section(t, "backup.md", heading)[0], c.Nodes...)
+	first, others := c.startOrder()
+	c.run(first...)
+	c.run(others...)
+	c.must("chronik consume orders -e") // all partitions have a leader
+
+	commands := inline(t, "backup.md", heading)
+	described := c.must(commands[0], "GROUP", "shop")
+	ahead := regexp.MustCompile(`(?m)^orders +(\d) +2 +1 `).FindStringSubmatch(described)
+	if ahead == nil {
+		t.Fatalf("no committed offset is above the end:\n%s", described)
+	}
+	c.must(commands[1], "GROUP", "shop", "TOPIC", "orders", "PARTITION", ahead[1])
+	write("new")
+	write("last")
+	got := c.must("chronik consume orders -g shop -n 6 2>/dev/null | sort | xargs")
+	if got != "last last last new new new\n" {
+		t.Errorf("the group has read %q", got)
+	}
+}
+
 // startOrder returns the nodes that the page starts first from copies of different moments, and
 // the other nodes.
 func (c *cluster) startOrder() (first, others []*harness.Node) {
