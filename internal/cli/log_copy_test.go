@@ -143,6 +143,31 @@ func TestLogVerifyFindsAWrongTransactionIndex(t *testing.T) {
 	}
 }
 
+// The manual lets an operator remove the file of leader epochs if the check then passes. A raised
+// epoch in a restored file's last batch must not pass: the server would refuse all new batches.
+func TestLogVerifyFindsARaisedEpochInTheLastBatch(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "only\n", "produce", "t")
+	closeLeft(t, n)
+	files, _ := filepath.Glob(filepath.Join(dir, "topics", "t", "*", "*", "*.log"))
+	if len(files) != 1 {
+		t.Fatalf("segments: %v", files)
+	}
+	// A start without the file loses the sum of its headers, which the recovery point holds.
+	for _, name := range []string{"recovery-point", "leader-epoch-checkpoint"} {
+		if err := os.Remove(filepath.Join(filepath.Dir(files[0]), name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(t, "", "log", "verify", dir)
+	flip(t, files[0], 14) // the leader epoch
+	if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "leader epoch") {
+		t.Errorf("code %d\n%s", code, out)
+	}
+}
+
 // The CRC does not cover a batch's offset. One that has become higher must not hide the sound
 // batches behind it, because the dump may be the last source of the records.
 func TestLogCommandsGoOnBehindAChangedOffset(t *testing.T) {

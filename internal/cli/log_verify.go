@@ -202,7 +202,7 @@ func (v *verifier) partition(topic, dir string) error {
 		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
 		return nil
 	case s.New:
-		return v.generation(name, sub, 0, -1)
+		return v.generation(name, sub, g, 0, -1)
 	case foreign:
 		// A crash came just after a snapshot was installed. Its log may begin later than the
 		// snapshot says, if the leader deleted records in the meantime.
@@ -211,16 +211,20 @@ func (v *verifier) partition(topic, dir string) error {
 		}
 		fallthrough
 	default:
-		return v.generation(name, sub, s.Start, s.End)
+		return v.generation(name, sub, g, s.Start, s.End)
 	}
 }
 
 // generation checks one directory of segments. start and flushed are the offsets at which the
 // checkpoint says that it begins and ends, or -1.
-func (v *verifier) generation(name, dir string, start, flushed int64) error {
+func (v *verifier) generation(name, dir string, g wal.GroupReport, start, flushed int64) error {
 	rep, err := segment.VerifyDir(vfs.OS{}, dir, start, flushed)
 	if err != nil {
 		return err
+	}
+	// Only the term refutes a raised epoch in the last batch, which would refute all new batches.
+	if term := max(g.Hard.Term, g.Checkpoint.Term); uint64(rep.UnsavedEpoch) > term {
+		rep.Missing = append(rep.Missing, segment.DamageError{File: dir, Reason: fmt.Sprintf("a batch has leader epoch %d, and the group has only reached term %d", rep.UnsavedEpoch, term)})
 	}
 	return v.report(name, dir, rep)
 }

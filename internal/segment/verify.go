@@ -40,6 +40,9 @@ type DirReport struct {
 	Notes []string
 	// Start and End are the offsets that the log will have after the next start.
 	Start, End int64
+	// UnsavedEpoch is the highest leader epoch below the offset flushed if there is no usable
+	// leader-epoch-checkpoint, otherwise 0. The next start may believe it.
+	UnsavedEpoch int32
 }
 
 // Sound reports whether nothing is lost.
@@ -95,6 +98,9 @@ func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error
 			}
 		}
 		c.out.Files = append(c.out.Files, r)
+	}
+	if e, known := c.epochs.at(flushed - 1); known && !c.epochsSaved {
+		c.out.UnsavedEpoch = e
 	}
 	c.ends(start, next)
 	return c.out, nil
