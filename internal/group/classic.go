@@ -2,6 +2,7 @@ package group
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,7 +54,7 @@ type classicGroup struct {
 	supported map[string]int     // number of members that support a protocol
 	bytes     int                // size of the members' protocols
 	joining   int                // number of members that wait for the next generation
-	// otherBytes is the size of the members' names and assignments, and of pendingIDs.
+	// otherBytes is the size of the members' names and assignments, of pendingIDs and subscribed.
 	otherBytes int
 
 	// pendingIDs has the member ids that the coordinator has assigned and that no member has used
@@ -81,8 +82,8 @@ type classicGroup struct {
 	unwrittenJoins int           // generations that are being written, and whose joins are not answered yet
 	onJoinsWritten []func(error) // called when unwrittenJoins is 0 again
 	// subscribed has the topics that the members subscribe to, for protocol type "consumer" from
-	// the choice of a protocol on. nil: they are not known.
-	subscribed map[string]bool
+	// the choice of a protocol on, sorted. nil: they are not known.
+	subscribed []string
 }
 
 // Protocol is a protocol that a member supports, with the member's metadata for it. The coordinator
@@ -293,7 +294,7 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 
 // readSubscriptions reads the topics that consumers subscribe to from their metadata.
 func (c *classicGroup) readSubscriptions() {
-	c.subscribed = nil
+	c.setSubscribed(nil)
 	if c.protocolType != consumerProtocol || c.protocol == "" || len(c.members) == 0 {
 		return
 	}
@@ -307,6 +308,19 @@ func (c *classicGroup) readSubscriptions() {
 		if err != nil || len(topics) > consumer.MaxTopics {
 			return // These members use the protocol type "consumer" with metadata of their own.
 		}
+	}
+	names := slices.AppendSeq(make([]string, 0, len(topics)), maps.Keys(topics))
+	slices.Sort(names)
+	c.setSubscribed(names)
+}
+
+// setSubscribed sets subscribed, and updates its part of otherBytes.
+func (c *classicGroup) setSubscribed(topics []string) {
+	for _, name := range c.subscribed {
+		c.otherBytes -= subscribedBytes + len(name)
+	}
+	for _, name := range topics {
+		c.otherBytes += subscribedBytes + len(name)
 	}
 	c.subscribed = topics
 }
@@ -325,7 +339,8 @@ func (c *classicGroup) subscribes(topic string) bool {
 	if c.state == Empty || c.protocolType != consumerProtocol {
 		return false
 	}
-	return c.subscribed == nil || c.subscribed[topic]
+	_, found := slices.BinarySearch(c.subscribed, topic)
+	return c.subscribed == nil || found
 }
 
 // unusedSince returns since when (ms since 1970) no member has needed an offset. ok is false while
@@ -337,7 +352,7 @@ func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok boo
 	case c.state == Empty:
 		return max(c.since, o.committed), true
 	case c.state == Stable && c.protocolType == consumerProtocol && c.subscribed != nil:
-		return o.committed, !c.subscribed[topic]
+		return o.committed, !c.subscribes(topic)
 	}
 	return 0, false
 }

@@ -85,7 +85,8 @@ func (s *shard) completeJoin(g *group) {
 	c.generation++
 	now := s.coordinator.WallTime()
 	if len(c.members) == 0 {
-		c.protocol, c.leader, c.subscribed = "", "", nil
+		c.protocol, c.leader = "", ""
+		c.setSubscribed(nil)
 		c.setState(Empty, now)
 		s.writeEmptyGroup(g)
 		return

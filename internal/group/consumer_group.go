@@ -83,7 +83,7 @@ func (s *shard) runQueue(g *group) {
 	for c := g.consumer; c != nil && !c.writing && len(c.queue) > 0; c = g.consumer {
 		w := &changeWrite{change: &consumer.Change{}}
 		s.runOps(g, w, c.queue[:min(len(c.queue), maxOps)])
-		c.queue = slices.Delete(c.queue, 0, len(w.ops))
+		c.queue = coord.Trim(slices.Delete(c.queue, 0, len(w.ops)))
 		if len(w.change.Records) == 0 {
 			s.answerOps(w, nil)
 			continue

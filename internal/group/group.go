@@ -17,8 +17,8 @@ type group struct {
 	offsets  map[record.TopicPartition]*offset
 	pending  pendingOffsets
 	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
-	// Coordinator.usedBytes. See memory.
-	offsetBytes, countedBytes int
+	// Coordinator.usedBytes. See memory. peakBytes is the most that was counted since shrink.
+	offsetBytes, countedBytes, peakBytes int
 
 	writes    []*write // on their way into the log, in the order in which they began
 	onWritten []func() // functions given to afterWrites that writeEnded must call

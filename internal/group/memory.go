@@ -4,18 +4,22 @@ import (
 	"math"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
 // About how many bytes of memory groups take in addition to the data that clients send: for each
 // group, each member with its session, each offset, each offset of a transaction that has not
-// ended, and each member id that was assigned and is not used yet.
+// ended, its entry in the transaction, each member id that was assigned and is not used yet, and
+// each topic to which a classic group subscribes.
 const (
 	groupBytes         = 1 << 10
 	memberBytes        = 512
 	offsetBytes        = 192
 	pendingOffsetBytes = 256
+	pendingAtBytes     = 48
 	pendingIDBytes     = 256
+	subscribedBytes    = 16
 )
 
 // memory returns about how many bytes the group takes. It is cheap, because the parts keep their
@@ -68,7 +72,24 @@ func (s *shard) updateMemory(g *group) {
 	}
 	now := g.memory()
 	s.addMemory(now - g.countedBytes)
-	g.countedBytes = now
+	g.countedBytes, g.peakBytes = now, max(g.peakBytes, now)
+	if now < g.peakBytes/2 {
+		g.shrink()
+	}
+}
+
+// shrink releases the memory that the group's maps and lists keep for deleted entries, which is
+// not counted.
+func (g *group) shrink() {
+	g.peakBytes = g.countedBytes
+	g.offsets, g.pending.byPartition = consumer.Shrunk(g.offsets), consumer.Shrunk(g.pending.byPartition)
+	c := g.classic
+	c.members, c.instances, c.order = consumer.Shrunk(c.members), consumer.Shrunk(c.instances), slices.Clone(c.order)
+	c.supported, c.pendingIDs = consumer.Shrunk(c.supported), consumer.Shrunk(c.pendingIDs)
+	if c := g.consumer; c != nil {
+		c.sessions = consumer.Shrunk(c.sessions)
+		c.state.Shrink()
+	}
 }
 
 // discard removes a group from memory.
@@ -77,7 +98,6 @@ func (s *shard) discard(g *group) {
 		return
 	}
 	delete(s.groups, g.id)
-	g.pending = pendingOffsets{} // for transactions that still refer to the group
 	s.addMemory(-g.countedBytes)
 	g.countedBytes = 0
 }

@@ -273,6 +273,9 @@ func (w *world) checkMemory() {
 	w.t.Helper()
 	sum := int64(0)
 	w.lead().Each(func(st coord.State) {
+		for _, t := range st.(*shard).transactions {
+			sum += int64(t.bytes)
+		}
 		for _, g := range st.(*shard).groups {
 			if sum += int64(g.countedBytes); g.countedBytes != g.memory() {
 				w.t.Fatalf("group %q counts for %d bytes and takes %d", g.id, g.countedBytes, g.memory())

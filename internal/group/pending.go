@@ -87,10 +87,11 @@ type transaction struct {
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt
+	bytes   int // their part of Coordinator.usedBytes
 }
 
 type pendingAt struct {
-	group *group
+	group string // It may have been deleted since.
 	tp    record.TopicPartition
 }
 
@@ -127,7 +128,14 @@ func (s *shard) forgetUnused(producer int64) {
 func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o *offset) {
 	if g.pending.put(tp, producer, o) {
 		t := s.transaction(producer)
-		t.offsets = append(t.offsets, pendingAt{g, tp})
+		id, n := g.id, pendingAtBytes+len(tp.Topic)
+		if last := len(t.offsets) - 1; last >= 0 && t.offsets[last].group == id {
+			id = t.offsets[last].group // A group that was created again has another copy of it.
+		} else {
+			n += len(id)
+		}
+		t.offsets, t.bytes = append(t.offsets, pendingAt{id, tp}), t.bytes+n
+		s.addMemory(n)
 	}
 }
 
@@ -139,22 +147,27 @@ func (s *shard) endTransaction(producer int64, commit bool) {
 		return
 	}
 	ended := t.offsets
-	t.offsets, t.marked = nil, t.came
+	s.addMemory(-t.bytes)
+	t.offsets, t.bytes, t.marked = nil, 0, t.came
 	s.forgetUnused(producer)
 	nameOnly := false
 	for i, p := range ended {
-		if o := p.group.pending.take(p.tp, producer); o != nil && commit {
-			p.group.put(p.tp, o)
+		g := s.groups[p.group]
+		if g == nil {
+			continue
 		}
-		if o := p.group.offsets[p.tp]; o != nil && o.nameOnly {
+		if o := g.pending.take(p.tp, producer); o != nil && commit {
+			g.put(p.tp, o)
+		}
+		if o := g.offsets[p.tp]; o != nil && o.nameOnly {
 			nameOnly = s.identified
 		}
 		if i == len(ended)-1 || ended[i+1].group != p.group {
 			if nameOnly {
-				s.writeTopicIDs(p.group)
+				s.writeTopicIDs(g)
 				nameOnly = false
 			}
-			s.discardUnused(p.group)
+			s.discardUnused(g)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -25,7 +26,7 @@ func (g *group) beginWrite(partitions []record.TopicPartition) *write {
 // it.
 func (g *group) endWrite(w *write) {
 	i := slices.Index(g.writes, w)
-	g.writes = slices.Delete(g.writes, i, i+1)
+	g.writes = coord.Trim(slices.Delete(g.writes, i, i+1))
 	if i > 0 {
 		before := g.writes[i-1]
 		before.waiting = append(before.waiting, w.waiting...)
@@ -50,7 +51,7 @@ func (s *shard) afterWrites(g *group, f func()) {
 func (s *shard) writeEnded(g *group) {
 	for len(g.onWritten) > 0 {
 		f := g.onWritten[0]
-		g.onWritten = slices.Delete(g.onWritten, 0, 1)
+		g.onWritten = coord.Trim(slices.Delete(g.onWritten, 0, 1))
 		f()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/coord"
 )
 
 // A transaction is refused further partitions while a batch still has room for its decision. One
@@ -27,5 +28,26 @@ func TestATransactionKeepsNoRoomForRepeatedPartitions(t *testing.T) {
 	got := new(facts).with(slices.Repeat([]Partition{{Topic: "t"}}, 1000), 1).partitions
 	if len(got) != 1 || cap(got) > 2 {
 		t.Errorf("%d partitions, and room for %d", len(got), cap(got))
+	}
+}
+
+func TestAnIDKeepsNoRoomForRequestsThatHaveWaited(t *testing.T) {
+	for _, wait := range []bool{false, true} {
+		w := newWorld(t, 1)
+		p := w.init("x", anew).ok()
+		w.log.hold = true
+		for range 1000 {
+			w.join("x", p, false, 1)
+		}
+		if wait {
+			w.clock.Advance(holdTime)
+		} else {
+			w.log.release(nil)
+		}
+		w.nodes[0].Each(func(st coord.State) {
+			if q := st.(*shard).ids["x"].queue; cap(q) > 16 {
+				t.Errorf("%d requests wait, and there is room for %d", len(q), cap(q))
+			}
+		})
 	}
 }

@@ -49,7 +49,7 @@ func (g *Group) problem(topics *Topics) *problem {
 		if r.member.Instance != nil {
 			s.instance = *r.member.Instance
 		}
-		if g.subscribesAsPrevious(i) {
+		if subscribesAsPrevious(g.rows, i) {
 			s.topics = p.members[i-1].topics
 			continue
 		}

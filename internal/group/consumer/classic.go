@@ -238,7 +238,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 			for _, p := range free {
 				taken[p] = true
 			}
-			return NewAssignment(free)
+			return NewAssignment(slices.Clone(free)) // The room of the others would not count.
 		}
 		for i := range members {
 			m := members[i].Member

@@ -142,6 +142,25 @@ func (g *Group) Written() bool { return g.written || len(g.members) > 0 }
 // Bytes returns about how much memory the members' subscriptions, names and assignments take.
 func (g *Group) Bytes() int { return g.bytes + g.names + g.shares }
 
+// Shrink releases the memory that the group's maps and lists keep for deleted entries.
+func (g *Group) Shrink() {
+	g.members, g.target, g.current = Shrunk(g.members), Shrunk(g.target), Shrunk(g.current)
+	g.resolved, g.matched = Shrunk(g.resolved), Shrunk(g.matched)
+	g.statics, g.owners = Shrunk(g.statics), Shrunk(g.owners)
+	g.ids, g.rows = slices.Clone(g.ids), slices.Clone(g.rows)
+}
+
+// Shrunk returns a copy of a map without the room of deleted entries, which maps.Clone would keep.
+// The copy of nil is nil.
+func Shrunk[K comparable, V any](m map[K]V) map[K]V {
+	if m == nil {
+		return nil
+	}
+	out := make(map[K]V, len(m))
+	maps.Copy(out, m)
+	return out
+}
+
 // checkGrowth returns an error if the group has grown beyond Env.MaxSize, or if the node has no
 // memory for its growth. bytes and members are the earlier results of Bytes and Size.
 func (g *Group) checkGrowth(env *Env, bytes, members int) error {
@@ -370,15 +389,15 @@ func (g *Group) Subscribes(topic string) bool {
 
 // subscribesAsPrevious reports whether the member of a row has the same subscription as that of the
 // row before. In most groups all members have the same.
-func (g *Group) subscribesAsPrevious(i int) bool {
-	return i > 0 && g.rows[i].member.sameSubscription(g.rows[i-1].member)
+func subscribesAsPrevious(rows []row, i int) bool {
+	return i > 0 && rows[i].member.sameSubscription(rows[i-1].member)
 }
 
 // subscribed returns all topics to which members subscribe, sorted.
 func (g *Group) subscribed() []string {
 	all := map[string]bool{}
 	for i := range g.rows {
-		if g.subscribesAsPrevious(i) {
+		if subscribesAsPrevious(g.rows, i) {
 			continue
 		}
 		for _, t := range g.topicsOf(g.rows[i].member) {

@@ -112,3 +112,18 @@ func TestListsOfTopicsKeepNoRoomForRemovedNames(t *testing.T) {
 	check("repeated names", w.g.Member("a").Topics)
 	check("hidden topics", w.g.resolved["t.*"].Topics)
 }
+
+// A leader may assign the same partitions to several members. Only the first one has them.
+func TestUpgradeKeepsNoRoomForPartitionsOfOtherMembers(t *testing.T) {
+	w := newWorld(t, topic(1, 1000))
+	var all []int32
+	for i := range 1000 {
+		all = append(all, int32(i))
+	}
+	if err := w.g.Upgrade(&Change{}, w.env, 1, []ClassicMember{formerMember("a", all...), formerMember("b", all...)}); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.g.target["b"]; cap(got) > 0 {
+		t.Errorf("%d partitions, and room for %d", len(got), cap(got))
+	}
+}
