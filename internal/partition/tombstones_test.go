@@ -314,3 +314,35 @@ func TestARepairOfAWholeSegmentLeavesNoRecordWithoutItsTombstone(t *testing.T) {
 		t.Error("the deleted record is there without its tombstone")
 	}
 }
+
+// The source of a repair sends a deleted record, and then removes its tombstone too early. The
+// damaged replica has removed as many, so that only the source's own horizon shows the change.
+func TestARepairBeginsAgainWhenItsSourceRemovesATombstone(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	f.removeTombstonesAlone()
+	sent := false
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind != transport.KindDeltaChunk {
+			return 1
+		}
+		chunk, _ := catchup.DecodeChunk(env.Body)
+		if sent = sent || chunk.From == 0; sent && chunk.From > 0 {
+			return 0
+		}
+		return 1
+	}
+	f.damageAt(10)
+	c.settle()
+	l.removeTombstonesAlone()
+	c.drop = nil
+	c.advance(time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || !sent {
+		t.Fatalf("damage %+v; the record was sent: %v", d, sent)
+	}
+	if f.has("gone=old") && !f.has("gone=") {
+		t.Error("the deleted record is there without its tombstone")
+	}
+}
