@@ -66,3 +66,20 @@ func TestWrongRecordsInOtherBatchesAreReplaced(t *testing.T) {
 		}
 	}
 }
+
+// A batch in front of such records is damaged, so that the repair begins there. It must include the
+// following files all the same.
+func TestDamageInFrontOfWrongRecordsIsRepaired(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	for range 60 {
+		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+		c.flow()
+	}
+	c.flushAll()
+	bad := c.nodes[2]
+	bad.recut(16, 200, 1, 4)
+	bad.damageAt(4)
+	bad.p.health.Report(integrity.Damage{From: 16, To: 200, Diverged: true})
+	c.repairAll(bad)
+}
