@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -173,23 +174,30 @@ func (c *cluster) cleanedByAll() {
 
 // cleanAlone compacts a replica as the release before did: tombstones go, whatever the other
 // replicas hold.
-func (nd *node) cleanAlone() (done compact.Progress) {
+func (nd *node) cleanAlone() compact.Progress {
 	nd.c.t.Helper()
+	done, err := nd.tryCleanAlone()
+	if err != nil {
+		nd.c.t.Fatal(err)
+	}
+	return done
+}
+
+func (nd *node) tryCleanAlone() (done compact.Progress, err error) {
 	log := nd.p.current()
 	pass, err := log.Clean(compact.Options{
 		Limit: nd.p.upkeep.cleanLimit(), Now: nd.c.clk.Now(), KeepTombstones: math.MaxInt64,
 		Map: compact.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.upkeep.lastOfProducer,
 	})
 	for ok := false; !ok && err == nil; done = pass.Progress() {
-		ok, err = pass.Step(1 << 10)
+		if ok, err = pass.Step(1 << 10); err != nil {
+			pass.Abort()
+		}
 	}
-	if err == nil && done.Tombstones+done.Markers > 0 {
-		err = log.AllowHoles(0, log.CleanPoint().Clean)
+	if done.Tombstones+done.Markers > 0 {
+		err = errors.Join(err, log.AllowHoles(0, log.CleanPoint().Clean))
 	}
-	if err != nil {
-		nd.c.t.Fatal(err)
-	}
-	return done
+	return done, err
 }
 
 // has says whether a replica has a record.

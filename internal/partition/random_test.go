@@ -27,14 +27,16 @@ import (
 //
 // CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones for so
 // long, or those from the seed CHRONIK_COMPACTION_FROM on.
-func TestRandomCompactionDamageAndRepair(t *testing.T) {
+func TestRandomCompactionDamageAndRepair(t *testing.T) { runSeeds(t, runCompacted) }
+
+func runSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 	long.OneThread(t)
 	if s := os.Getenv("CHRONIK_COMPACTION_SEED"); s != "" {
 		seed, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {
 			t.Fatal(err)
 		}
-		runCompacted(t, seed)
+		run(t, seed)
 		return
 	}
 	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
@@ -45,7 +47,7 @@ func TestRandomCompactionDamageAndRepair(t *testing.T) {
 		first = uint64(until.Unix()) * 1000
 	}
 	for seed := first; seed < first+long.Or[uint64](2, 12) || time.Now().Before(until); seed++ {
-		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { runCompacted(t, seed) }) {
+		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, seed) }) {
 			return
 		}
 	}
@@ -60,7 +62,7 @@ type compactedRun struct {
 	steps []string
 
 	records   []written
-	deleted   int64 // clients have deleted the records below this offset
+	deleted   int64 // clients or retention have deleted the records below this offset
 	sequences map[int64]int32
 	open      map[int64][]int // records of each producer's open transaction
 	passes    [3]*Clean
@@ -80,10 +82,12 @@ type copying struct {
 	result *stageResult
 }
 
-var operations = []struct {
+type operation struct {
 	weight int
 	do     func(h *compactedRun)
-}{
+}
+
+var operations = []operation{
 	{50, (*compactedRun).write}, {10, (*compactedRun).writeInTransaction}, {8, (*compactedRun).endTransaction},
 	{6, (*compactedRun).applySome}, {8, (*compactedRun).wait}, {10, (*compactedRun).compact},
 	{3, (*compactedRun).flipBits}, {1, (*compactedRun).loseFile}, {2, (*compactedRun).changeOffset},
@@ -91,7 +95,9 @@ var operations = []struct {
 	{3, (*compactedRun).checkOne},
 }
 
-func runCompacted(t *testing.T, seed uint64) {
+func runCompacted(t *testing.T, seed uint64) { newCompactedRun(t, seed).run(operations) }
+
+func newCompactedRun(t *testing.T, seed uint64) *compactedRun {
 	h := &compactedRun{t: t, rng: newRand(seed), x: &coordinator{number: 1}, sequences: map[int64]int32{}, open: map[int64][]int{}}
 	h.c = newCluster(t, 3, func(c *cluster) {
 		c.join = h.x.join
@@ -102,6 +108,10 @@ func runCompacted(t *testing.T, seed uint64) {
 	})
 	h.c.drop = func(transport.Envelope) (copies int) { return min(1, h.rng.IntN(20)) + h.rng.IntN(20)/19 }
 	h.c.elect(0, false)
+	return h
+}
+
+func (h *compactedRun) run(operations []operation) {
 	total := 0
 	for _, op := range operations {
 		total += op.weight
@@ -153,6 +163,7 @@ func (h *compactedRun) commit() {
 	h.c.propose(false)
 	h.c.commit()
 	h.c.leader.apply()
+	h.deleted = max(h.deleted, h.c.leader.p.LogStart())
 }
 
 func (h *compactedRun) key() string {
@@ -441,7 +452,6 @@ func (h *compactedRun) deleteRecords() {
 		}
 	})
 	h.commit()
-	h.deleted = to
 	h.note("records below %d are deleted", to)
 }
 

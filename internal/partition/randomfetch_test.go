@@ -1,0 +1,127 @@
+package partition
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// TestRandomChangesBetweenChunks is TestRandomCompactionDamageAndRepair with a network that holds
+// back the chunks of deltas, full copies and repairs. Between any two of them the source may trim
+// its log, compact it, remove tombstones as release e197422 did, or give way to another source.
+func TestRandomChangesBetweenChunks(t *testing.T) { runSeeds(t, runSlowFetches) }
+
+// slowFetches is a compactedRun whose chunks arrive one by one.
+type slowFetches struct {
+	*compactedRun
+	held []message
+}
+
+func runSlowFetches(t *testing.T, seed uint64) {
+	s := &slowFetches{compactedRun: newCompactedRun(t, seed)}
+	s.c.drop = s.hold
+	s.c.cfg.Compaction.Only = false
+	if seed%4 == 3 {
+		s.c.cfg.Segment.RetentionBytes = 6 << 10
+	}
+	s.run([]operation{
+		{25, (*compactedRun).write}, {3, (*compactedRun).writeInTransaction}, {6, (*compactedRun).endTransaction},
+		{1, (*compactedRun).applySome}, {2, (*compactedRun).compact}, {1, (*compactedRun).crash},
+		{int(seed % 2), (*compactedRun).flipBits}, {3, (*compactedRun).copyFromLeader}, {3, (*compactedRun).readAndCheckOne},
+		{3, (*compactedRun).wait}, {6, (*compactedRun).removeTombstonesEarly},
+		{1, (*compactedRun).changeSource}, {1, (*compactedRun).applyWhileCopying},
+		{40, func(*compactedRun) { s.release() }}, {2, func(*compactedRun) { s.trim() }},
+	})
+}
+
+// hold keeps the latest chunks back.
+func (s *slowFetches) hold(env transport.Envelope) (copies int) {
+	if env.Kind != transport.KindDeltaChunk {
+		return 1
+	}
+	env.Body = slices.Clone(env.Body)
+	s.held = append(s.held, message{to: int(env.To - 100), from: int(env.From - 100), env: env})
+	s.held = s.held[max(0, len(s.held)-2*catchup.Window):]
+	return 0
+}
+
+// release delivers one chunk, usually the oldest. Some are lost.
+func (s *slowFetches) release() {
+	if len(s.held) == 0 {
+		s.c.advance(catchup.RetryInterval)
+		return
+	}
+	i := 0
+	if s.rng.IntN(10) == 0 {
+		i = s.rng.IntN(len(s.held))
+	}
+	if s.rng.IntN(20) > 0 {
+		s.c.net = append(s.c.net, s.held[i])
+	}
+	s.held = slices.Delete(s.held, i, i+1)
+	s.c.settle()
+}
+
+// trim moves the log start close to an offset at which a fetch decides something: where a chunk
+// ends, or where a replica's log does.
+func (s *slowFetches) trim() {
+	to := s.c.nodes[s.rng.IntN(3)].p.current().EndOffset()
+	if len(s.held) > 0 && s.rng.IntN(3) > 0 {
+		chunk, _ := catchup.DecodeChunk(s.held[len(s.held)-1].env.Body)
+		to = chunk.End
+	} else if s.rng.IntN(10) > 0 {
+		return
+	}
+	l := s.c.leader.p
+	if to += s.rng.Int64N(5) - 1; to > l.LogStart() && to <= l.HighWatermark() {
+		l.DeleteRecords(to, func(int64, error) {})
+		s.commit()
+		s.note("records below %d are deleted", to)
+	}
+}
+
+// removeTombstonesEarly has a replica compact without regard to the others.
+func (h *compactedRun) removeTombstonesEarly() {
+	nd := h.c.leader
+	if h.rng.IntN(2) == 0 {
+		nd = h.c.nodes[h.rng.IntN(3)]
+	}
+	if _, ok := nd.p.CleanState(h.c.clk.Now()); ok && h.passes[nd.id] == nil {
+		_, err := nd.tryCleanAlone()
+		h.note("%d compacted alone: %+v, %v", nd.id, nd.p.current().CleanPoint(), nd.p.health.ReportReadError(-1, err))
+	}
+}
+
+// changeSource elects another leader, whose snapshot replaces those that are being fetched.
+func (h *compactedRun) changeSource() {
+	h.changeLeader()
+	for id, x := range h.copies {
+		if x != nil {
+			snap, r := h.c.stage(id, h.c.leader.id)
+			h.copies[id] = &copying{snap, r}
+			h.note("%d fetches another snapshot", id)
+		}
+	}
+}
+
+// applyWhileCopying has a replica apply entries that lie below the snapshot that it fetches.
+func (h *compactedRun) applyWhileCopying() {
+	nd := h.c.nodes[h.rng.IntN(3)]
+	if x := h.copies[nd.id]; x != nil && nd.applied+5 < x.snap.Metadata.Index {
+		if err := nd.tryApply(nd.applied + 1 + h.rng.Uint64N(4)); err != nil {
+			h.fail("node %d applies: %v", nd.id, err)
+		}
+	}
+}
+
+// readAndCheckOne is checkOne after a first read. The scrubber ignores damage below the log start,
+// so a reader may be the first to find that it hides the batches behind it.
+func (h *compactedRun) readAndCheckOne() {
+	nd := h.c.nodes[h.rng.IntN(3)]
+	_, _ = nd.p.Fetch(FetchRequest{Offset: nd.p.LogStart(), MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+	if len(nd.p.Damage()) == 0 {
+		h.check(nd, "meanwhile")
+	}
+}
