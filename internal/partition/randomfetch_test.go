@@ -120,7 +120,7 @@ func (h *compactedRun) applyWhileCopying() {
 // so a reader may be the first to find that it hides the batches behind it.
 func (h *compactedRun) readAndCheckOne() {
 	nd := h.c.nodes[h.rng.IntN(3)]
-	_, _ = nd.p.Fetch(FetchRequest{Offset: nd.p.LogStart(), MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+	_, _ = nd.p.Fetch(FetchRequest{Offset: nd.p.LogStart(), MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true, Committed: true})
 	if len(nd.p.Damage()) == 0 {
 		h.check(nd, "meanwhile")
 	}
