@@ -22,6 +22,10 @@ import (
 //
 // Before the leader answers with the latest offset, a quorum confirms that it still leads
 // (docs/raft.md, rule 17).
+//
+// librdkafka does not retry UNKNOWN_TOPIC_OR_PARTITION here, but follows auto.offset.reset, and may
+// skip to the end. So in one-address mode, where any node may be asked, only the latest metadata
+// causes that error. A node that may be behind answers NOT_LEADER_OR_FOLLOWER.
 
 func init() {
 	serve(api{
@@ -49,7 +53,10 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 		func(t *kmsg.ListOffsetsRequestTopic) (string, bool) { return t.Topic, true })
 	resp := kmsg.NewPtrListOffsetsResponse()
 	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, len(req.Topics))
-	img := b.cfg.Cluster.Image()
+	img, outdated := b.cfg.Cluster.Image(), false
+	if rc.Mode.OneAddress && !hasListed(img, req) {
+		img, outdated = latestImage(b, ctx)
+	}
 	asked, answered := map[partKey]int{}, map[partKey]bool{}
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
@@ -77,6 +84,9 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 			}
 			work = append(work, func() {
 				if kerror := b.listOffset(ctx, rc, may, img, rt, rp, req.IsolationLevel, op); kerror != nil {
+					if outdated && kerror == kerr.UnknownTopicOrPartition {
+						kerror = kerr.NotLeaderForPartition
+					}
 					b.metrics.refusal(rc.Key, kerror)
 					op.ErrorCode, op.Timestamp, op.Offset, op.LeaderEpoch = kerror.Code, -1, -1, -1
 				}
@@ -86,6 +96,20 @@ func handleListOffsets(b *Broker, ctx context.Context, rc *RequestContext, r kms
 	inParallel(b.cfg.Clock, work, parallelLookups)
 	restore(&resp.Topics, refusedOffsets)
 	return resp, nil
+}
+
+// hasListed says whether an image has all partitions of the request.
+func hasListed(img *metadata.Image, req *kmsg.ListOffsetsRequest) bool {
+	for i := range req.Topics {
+		rt := &req.Topics[i]
+		t := img.Topics.At(rt.Topic)
+		for j := range rt.Partitions {
+			if t == nil || int(rt.Partitions[j].Partition) >= len(t.Partitions) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 func refusedOffsets(t *kmsg.ListOffsetsRequestTopic) kmsg.ListOffsetsResponseTopic {
@@ -135,6 +159,9 @@ func (b *Broker) listOffsetAt(ctx context.Context, may permit, at *place, rp *km
 	})
 	if err != nil {
 		return errorOf(err)
+	}
+	if got.ErrorCode == kerr.UnknownTopicOrPartition.Code { // that node may be behind this one
+		return kerr.NotLeaderForPartition
 	}
 	op.Offset, op.Timestamp, op.LeaderEpoch = got.Offset, got.Timestamp, got.LeaderEpoch
 	return kerr.TypedErrorForCode(got.ErrorCode)
