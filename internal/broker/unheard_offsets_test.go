@@ -59,6 +59,7 @@ func TestOffsetsOfATopicThatTheClientsNodeDidNotKnow(t *testing.T) {
 func TestOffsetsOfATopicThatTheCoordinatorDoesNotKnow(t *testing.T) {
 	f := newGroupFleet(t, 1)
 	n := f.nodes[1]
+	n.b.cfg.Cluster = lagsUntilAwaited{n}
 	f.topic(group.Topic, 1, 1)
 	f.allow("ANONYMOUS", auth.Read, auth.Group, "g")
 	f.allow("ANONYMOUS", auth.Read, auth.Topic, "t")
@@ -72,7 +73,6 @@ func TestOffsetsOfATopicThatTheCoordinatorDoesNotKnow(t *testing.T) {
 
 	// The metadata arrives while the request waits for it.
 	n.keep(old)
-	n.b.cfg.Cluster = lagsUntilAwaited{n}
 	g := ask[*kmsg.OffsetFetchResponse](c, 10, fetch).Groups[0]
 	if g.ErrorCode != 0 || g.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Errorf("%+v", g)
