@@ -281,7 +281,7 @@ func TestTLSConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// corked keeps what is written after cork, and sends it in one piece when it is closed.
+// corked keeps the bytes that are written after cork, and sends them in one piece when it closes.
 type corked struct {
 	net.Conn
 	cork bool

@@ -132,7 +132,7 @@ func inline(t *testing.T, page, heading string) (commands []string) {
 }
 
 // shell runs commands as they stand in the manual, with the node's paths in place of a package's,
-// and returns what they print. sync does nothing, because it would wait for other tests' files.
+// and returns their output. sync does nothing, because it would wait for other tests' files.
 func (c *cluster) shell(commands string, replace ...string) (out string, err error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), bound)
 	defer cancel()
