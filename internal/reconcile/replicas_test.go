@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/uuid"
@@ -16,16 +17,22 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// fakePartitions opens everything.
+// fakePartitions records which partitions are open.
 type fakePartitions struct {
 	Partitions
 	open map[uint64]string // topics by Raft group
 	next func()            // is called with each that is opened, if it is not nil
+	// refuses says whether the disk has no space for a topic. Nil: it has.
+	refuses func(topic string) bool
 }
 
 func (p fakePartitions) Open(t *metadata.Topic, part *metadata.Partition, _ metadata.Replica) error {
+	if p.refuses != nil && p.refuses(t.Name) {
+		return partition.ErrStorage
+	}
 	p.open[part.Group] = t.Name
 	if p.next != nil {
 		p.next()
@@ -195,4 +202,24 @@ func TestPeersOfTheConfigurationReplaceNoKnownAddress(t *testing.T) {
 			t.Errorf("the node's peers are %v, want %v", peers.addrs, want)
 		}
 	}
+}
+
+// The disk is checked at any time, also while replicas are being opened again. A replica that has
+// just failed once more must be neither forgotten nor left closed.
+func TestADiskCheckDuringARetryLeavesNoReplicaClosed(t *testing.T) {
+	c := newCrowded(t)
+	r := &Reconciler{replicas: c.l}
+	full := map[string]bool{"a": true, "b": true}
+	c.parts.refuses = func(topic string) bool { return full[topic] }
+	c.parts.next = sync.OnceFunc(func() {
+		clear(full)
+		r.DiskWritable()
+	})
+	c.l.cfg.Partitions = c.parts
+	c.add("a", 1)
+	c.add("b", 1)
+	c.reconcile(map[string]int{})
+	delete(full, "b") // a fails again, and there is space for it while b is opened
+	r.DiskWritable()
+	c.reconcile(map[string]int{"a": 1, "b": 1})
 }
