@@ -125,6 +125,9 @@ func partitionOf(img *metadata.Image, log uint64, dir string) (raftGroup uint64)
 	if err != nil || topic == nil || i >= len(topic.Partitions) {
 		return 0
 	}
+	if log < topic.Partitions[i].Group {
+		return 0 // Ids only grow, so the log belonged to an earlier topic of this name.
+	}
 	return topic.Partitions[i].Group
 }
 

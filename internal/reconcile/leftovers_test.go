@@ -49,10 +49,11 @@ type slowRemoval struct {
 	Logs
 	Partitions
 	logs, deleted []uint64
+	dirs          map[uint64]string
 }
 
 func (s *slowRemoval) Groups() []uint64                              { return s.logs }
-func (s *slowRemoval) Directories() (map[uint64]string, error)       { return nil, nil }
+func (s *slowRemoval) Directories() (map[uint64]string, error)       { return s.dirs, nil }
 func (s *slowRemoval) DeleteLogs(logs []uint64, _ map[uint64]string) { s.deleted = logs }
 
 // The removal of a log takes time, on a full disk without a bound. Each answer starts another
@@ -83,5 +84,25 @@ func TestALogIsAskedForOnceAndThenForgotten(t *testing.T) {
 		if len(r.departures.asked) > 0 {
 			t.Errorf("the log is gone, and its question stays: %v", r.departures.asked)
 		}
+	}
+}
+
+// The new topic may get no leader before the old one's files are gone: the disk may be full.
+func TestTheLogOfADeletedTopicDoesNotWaitForANewOneOfItsName(t *testing.T) {
+	img := metadata.Empty()
+	img.NextGroup = 100
+	p := &metadata.Partition{Group: 71, Replicas: []metadata.Replica{{ID: 20, Node: 1, Dir: uuid.UUID{1}}}}
+	metadatatest.Put(img, &metadata.Topic{Name: "t", Partitions: []*metadata.Partition{p}})
+	disk := &slowRemoval{logs: []uint64{70}, dirs: map[uint64]string{70: "topics/t/0.70"}}
+	r := New(Config{Node: 1, Dir: uuid.UUID{1}, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler),
+		Metadata: fakeMetadata{img}, Logs: disk, Partitions: disk,
+		OpenReplica: func(uint64) (uint64, bool) { return 0, false },
+		Leader:      func(uint64) int32 { return -1 }})
+	for range 2 {
+		r.replicas.leftovers.deleteLogs(t.Context(), img)
+		r.departures.step(t.Context())
+	}
+	if len(disk.deleted) != 1 {
+		t.Errorf("the logs %v are deleted, want 70", disk.deleted)
 	}
 }
