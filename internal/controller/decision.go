@@ -111,10 +111,11 @@ func (d *decision) rollback() {
 	d.next = d.committed
 }
 
-// refuseDecided refuses the items that were accepted since the last commit.
-func (d *decision) refuseDecided(e *Error) {
-	for _, item := range d.ans.Items[d.committed:d.next] {
-		if item.Error == nil {
+// refuseDecided refuses the items that were accepted since the last commit, except those that an
+// earlier attempt has carried out (mark).
+func (d *decision) refuseDecided(mark metadata.RequestMark, e *Error) {
+	for i := d.committed; i < d.next; i++ {
+		if item := d.ans.Items[i]; item.Error == nil && !mark.Has(i) {
 			item.Error, item.Acls = e.proto(), nil
 		}
 	}
@@ -228,11 +229,11 @@ func (r *round) take(d *decision) {
 	}
 	data, err := proto.Marshal(cmd)
 	if err != nil { // The batch would fail, with all of its requests.
-		d.refuseDecided(notEncodable(err))
+		d.refuseDecided(mark, notEncodable(err))
 		return
 	}
 	if len(data) > maxCommandBytes {
-		d.refuseDecided(refuse(ErrPolicy, "the change has %d bytes, at most %d are taken: make it in parts", len(data), maxCommandBytes))
+		d.refuseDecided(mark, refuse(ErrPolicy, "the change has %d bytes, at most %d are taken: make it in parts", len(data), maxCommandBytes))
 		return
 	}
 	refusal, damage := applyCommand(r.b, cmd)
@@ -240,7 +241,7 @@ func (r *round) take(d *decision) {
 		// Every replica would refuse the command as well. This is a bug: deciding and applying
 		// disagree. Do not propose it.
 		r.c.log.Error("a decided metadata command does not apply", "refusal", refusal, "error", damage)
-		d.refuseDecided(refuse(ErrInvalidRequest, "the request was decided and does not apply: %v", firstError(refusal, damage)))
+		d.refuseDecided(mark, refuse(ErrInvalidRequest, "the request was decided and does not apply: %v", firstError(refusal, damage)))
 		return
 	}
 	r.batch.Commands = append(r.batch.Commands, cmd)

@@ -49,3 +49,17 @@ func TestANameThatIsNotUTF8FailsOnlyItsRequest(t *testing.T) {
 		})
 	}
 }
+
+// The first attempt has carried out the first part of a request. The refusal of the next part must
+// not deny that.
+func TestARefusedCommandDeniesNoEarlierPart(t *testing.T) {
+	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Limits.CommandBytes = 1 })
+	fc.fates = []fate{commitUnknown}
+	quotas := [][]quota.Change{produceQuota("a", 1000), produceQuota("caf\xe9", 1000)}
+	results := fc.ctl(1).ChangeQuotas(testContext(t), quotas, false)
+	if n := fc.ctl(1).machine.Image().Quotas.Len(); n != 1 {
+		t.Fatalf("%d entities have quotas", n)
+	}
+	wantErr(t, "the quota that is set", results[0].Err, nil)
+	wantErr(t, "the other", results[1].Err, ErrInvalidRequest)
+}
