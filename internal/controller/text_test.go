@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/quota"
 )
 
@@ -62,4 +63,18 @@ func TestARefusedCommandDeniesNoEarlierPart(t *testing.T) {
 	}
 	wantErr(t, "the quota that is set", results[0].Err, nil)
 	wantErr(t, "the other", results[1].Err, ErrInvalidRequest)
+}
+
+// A leader carries out the other items of a request with such a name. If it then loses the
+// leadership, it can't send the request to the next leader, and must not say that nothing was done.
+func TestARequestThatCannotBeSentAgainHasAnUnknownOutcome(t *testing.T) {
+	fc := newFakeCluster(t, testImage(2), 2)
+	mustCreate(t, fc.ctl(1), topic("t"))
+	fc.fates = []fate{commitUnknown}
+	fc.after = sync.OnceFunc(func() { fc.setLeader(2) })
+	results := fc.ctl(1).DeleteTopics(testContext(t), []TopicKey{{Name: "t"}, {Name: "caf\xe9"}})
+	if fc.ctl(2).machine.Image().Topics.At("t") != nil {
+		t.Fatal("the topic is not deleted")
+	}
+	wantErr(t, "the topic that is deleted", results[0].Err, multiraft.ErrUnknownOutcome)
 }
