@@ -16,7 +16,8 @@ import (
 // effect:
 //
 //   - A marker with that number or a lower one was written before. It is acknowledged, and nothing
-//     is written.
+//     is written. The number expires with the producer. So the leader that has begun a transaction
+//     also ignores markers with a lower number than that of this transaction.
 //   - A batch that the coordinator had assigned to such a transaction is refused.
 //   - A marker is not written either if the producer has a later epoch here: an administrator has
 //     ended the transaction, and nothing of it is open. The coordinator is told that the
@@ -210,6 +211,8 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 			return false, multiraft.ErrOverloaded // the first such marker is not committed yet
 		}
 		return false, nil
+	case pr.Number != 0 && pr.Number < p.ov.begun[pr.ProducerID]:
+		return false, nil // a coordinator begins a transaction only after all markers of the one before
 	case pr.Epoch < known.epoch && pr.Number != 0:
 		if a := p.st.producers.get(pr.ProducerID); a == nil || a.epoch <= pr.Epoch {
 			return false, multiraft.ErrOverloaded // the later epoch is not committed yet
@@ -236,6 +239,7 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 	pr.base = p.ov.end
 	record.SetOffset(pr.batch, pr.base, epoch)
 	p.ov.end++
+	delete(p.ov.begun, pr.ProducerID)
 	p.pending(pr.ProducerID, pr.Epoch, pr.base, e).finish(&m, pr.base)
 	return true, nil
 }
