@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // ListOffsets (key 2), 1–11.
@@ -137,6 +138,11 @@ func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may permit,
 		return b.listOffsetAt(ctx, may, &at, rp, isolation, op)
 	}
 	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == readCommitted)
+	// In one-address mode a client that knows a topic which was created again may reach the leader
+	// of the deleted one. Its offset would skip records. The latest offset is confirmed already.
+	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && (rc.Mode.OneAddress || rc.FromPeer) {
+		err = at.local.Confirm(ctx)
+	}
 	if err != nil {
 		return fetchError(err)
 	}
