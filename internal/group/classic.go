@@ -292,8 +292,10 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 	return nil, ErrUnknownMember
 }
 
-// readSubscriptions reads the topics that consumers subscribe to from their metadata.
-func (c *classicGroup) readSubscriptions() {
+// readSubscriptions reads the topics that consumers subscribe to from their metadata. They stay
+// unknown if they are many and take more than room bytes, which only keeps offsets for longer.
+func (c *classicGroup) readSubscriptions(room int) {
+	room = max(room+subscribedSize(c.subscribed), memberBytes*len(c.members))
 	c.setSubscribed(nil)
 	if c.protocolType != consumerProtocol || c.protocol == "" || len(c.members) == 0 {
 		return
@@ -310,18 +312,15 @@ func (c *classicGroup) readSubscriptions() {
 		}
 	}
 	names := slices.AppendSeq(make([]string, 0, len(topics)), maps.Keys(topics))
-	slices.Sort(names)
-	c.setSubscribed(names)
+	if subscribedSize(names) <= room {
+		slices.Sort(names)
+		c.setSubscribed(names)
+	}
 }
 
 // setSubscribed sets subscribed, and updates its part of otherBytes.
 func (c *classicGroup) setSubscribed(topics []string) {
-	for _, name := range c.subscribed {
-		c.otherBytes -= subscribedBytes + len(name)
-	}
-	for _, name := range topics {
-		c.otherBytes += subscribedBytes + len(name)
-	}
+	c.otherBytes += subscribedSize(topics) - subscribedSize(c.subscribed)
 	c.subscribed = topics
 }
 

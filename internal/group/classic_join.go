@@ -404,7 +404,7 @@ func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, 
 		m.written = &old
 	}
 	s.renewSession(m)
-	c.readSubscriptions()
+	c.readSubscriptions(s.coordinator.reserveMemory())
 	r := JoinResult{Generation: c.generation, ProtocolType: c.protocolType, Protocol: c.protocol, Leader: c.leader, Member: id}
 	switch {
 	case wasLeader && req.CanSkipAssignment:
@@ -451,7 +451,7 @@ func (s *shard) staticMemberWritten(g *group, c *classicGroup, m *member, restar
 	m.incarnation = *written
 	c.count(m.protocols, 1)
 	s.renewSession(m)
-	c.readSubscriptions()
+	c.readSubscriptions(s.coordinator.reserveMemory())
 	c.recount(m)
 }
 

@@ -93,7 +93,7 @@ func (s *shard) completeJoin(g *group) {
 	}
 	c.protocol = c.chooseProtocol()
 	c.setState(CompletingRebalance, now)
-	c.readSubscriptions()
+	c.readSubscriptions(s.coordinator.reserveMemory())
 	s.beginGeneration(g)
 }
 

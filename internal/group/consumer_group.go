@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/coord"
@@ -81,7 +82,7 @@ const maxOps = 500
 // runQueue runs the operations that wait, as one change, and writes that.
 func (s *shard) runQueue(g *group) {
 	for c := g.consumer; c != nil && !c.writing && len(c.queue) > 0; c = g.consumer {
-		w := &changeWrite{change: &consumer.Change{}}
+		w := &changeWrite{change: &consumer.Change{}, before: consumer.UsageOf(c.state)}
 		s.runOps(g, w, c.queue[:min(len(c.queue), maxOps)])
 		c.queue = coord.Trim(slices.Delete(c.queue, 0, len(w.ops)))
 		if len(w.change.Records) == 0 {
@@ -136,15 +137,18 @@ func (s *shard) runOps(g *group, w *changeWrite, ops []consumerOp) {
 // it.
 type changeWrite struct {
 	change *consumer.Change
+	before consumer.Usage
 	ops    []consumerOp
 	errs   []error // by operation: the result of its run
 }
+
+var errNoMemory = fmt.Errorf("%w: no memory for the group's growth", ErrNotAvailable)
 
 // writeChange writes a change of a consumer group, which is already made in memory. There are three
 // outcomes:
 //
 //   - It is committed (changeCommitted).
-//   - It is not in the log. Then it is undone (changeRefused).
+//   - It is not in the log, or the node has no memory for it. Then it is undone (changeRefused).
 //   - The shard's state is dropped meanwhile. Then there is nothing to undo, and the operations are
 //     only answered (changeDropped).
 //
@@ -156,7 +160,7 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 	}
 	c.writing = true
 	under := g.beginWrite(nil)
-	s.AppendInOrder(changeRecords(g, w.change), func(partly bool, err error) {
+	ended := func(partly bool, err error) {
 		if partly {
 			// The log has a group that a coordinator can load (Change.EpochFirst). It is not the
 			// group in memory, neither with the change nor without it.
@@ -172,7 +176,13 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 		} else {
 			s.changeCommitted(g, c, w)
 		}
-	}, func(err error) { s.changeDropped(w, err) })
+	}
+	// A group can't work without assignments. So a small group is never refused.
+	if w.before.Exceeded(c.state, s.coordinator.reserveMemory()) && c.state.Bytes() > memberBytes*c.state.Size() {
+		ended(false, errNoMemory)
+		return
+	}
+	s.AppendInOrder(changeRecords(g, w.change), ended, func(err error) { s.changeDropped(w, err) })
 }
 
 // changeRecords returns the records to write for a change. The first change of a group that was a

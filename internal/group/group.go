@@ -19,6 +19,8 @@ type group struct {
 	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
 	// Coordinator.usedBytes. See memory. peakBytes is the most that was counted since shrink.
 	offsetBytes, countedBytes, peakBytes int
+	// writingBytes is how much memory the commits that are being written will add.
+	writingBytes int
 
 	writes    []*write // on their way into the log, in the order in which they began
 	onWritten []func() // functions given to afterWrites that writeEnded must call

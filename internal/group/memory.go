@@ -26,7 +26,7 @@ const (
 // sizes up to date.
 func (g *group) memory() int {
 	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
-	return n + len(g.id) + len(g.classic.protocolType) + g.classic.otherBytes + g.kind().memory()
+	return n + len(g.id) + len(g.classic.protocolType) + g.classic.otherBytes + g.writingBytes + g.kind().memory()
 }
 
 // recount updates a member's part of otherBytes, after its names or assignments have changed.
@@ -58,6 +58,13 @@ func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
 func (w *commitWrite) fits(c *Coordinator, g *group) bool {
 	isNew := func(tp record.TopicPartition) bool { return g.offsets[tp] == nil }
 	return w.bytes <= c.freeMemory() || w.bytes <= c.reserveMemory() && !slices.ContainsFunc(w.partitions, isNew)
+}
+
+func subscribedSize(topics []string) (n int) {
+	for _, name := range topics {
+		n += subscribedBytes + len(name)
+	}
+	return n
 }
 
 func offsetSize(tp record.TopicPartition, o *offset) int {

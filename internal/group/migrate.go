@@ -201,7 +201,7 @@ func (s *shard) downgraded(g *group) *classicGroup {
 		classic.add(m)
 	}
 	classic.leader, classic.protocol = classic.order[0].id, classic.chooseProtocol()
-	classic.readSubscriptions()
+	classic.readSubscriptions(s.coordinator.reserveMemory())
 	return classic
 }
 

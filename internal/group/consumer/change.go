@@ -115,9 +115,12 @@ func (ch *Change) target(g *Group, id string, a Assignment, known bool) {
 }
 
 func (ch *Change) targetEpoch(g *Group, epoch int32, now int64) {
-	oldEpoch, oldTime := g.targetEpoch, g.targetTime
+	oldEpoch, oldTime, planned := g.targetEpoch, g.targetTime, g.planned
 	g.targetEpoch, g.targetTime = epoch, now
-	ch.write(key(kindTargetEpoch, g.ID, ""), encodeEpoch(epoch, now), func() { g.targetEpoch, g.targetTime = oldEpoch, oldTime })
+	g.planned = plannedBytes(g.rows)
+	ch.write(key(kindTargetEpoch, g.ID, ""), encodeEpoch(epoch, now), func() {
+		g.targetEpoch, g.targetTime, g.planned = oldEpoch, oldTime, planned
+	})
 }
 
 // current sets a member's current assignment, or removes it if c is nil.

@@ -29,8 +29,9 @@ type Group struct {
 	statics map[string]string    // member ids by group.instance.id
 	owners  map[Partition]string // the members that have a partition, or have not given it up yet
 	bytes   int                  // size of the members' subscriptions
-	names   int                  // size of the members' ids, racks and client ids
-	shares  int                  // memory of targets, current assignments and matched topics
+	names   int                  // size of the members' ids, racks and client ids, and of matched topics
+	shares  int                  // memory of targets and current assignments
+	planned int                  // shares once the members have reached the last complete target
 	classic int                  // number of members by the classic protocol
 
 	matched map[string]match // by regular expression
@@ -139,8 +140,29 @@ func (g *Group) Size() int { return len(g.members) }
 // Written reports whether the log has anything of the group.
 func (g *Group) Written() bool { return g.written || len(g.members) > 0 }
 
-// Bytes returns about how much memory the members' subscriptions, names and assignments take.
-func (g *Group) Bytes() int { return g.bytes + g.names + g.shares }
+// Bytes returns about how much memory the members' subscriptions, names and assignments take. A
+// target counts as reached, so that the later steps of a rebalance need no further memory.
+func (g *Group) Bytes() int { return g.bytes + g.names + max(g.shares, g.planned) }
+
+// plannedBytes returns the memory of the members' targets and assignments once these are equal.
+func plannedBytes(rows []row) (n int) {
+	for i := range rows {
+		n += (targetBytes + ownedBytes) * len(rows[i].target)
+	}
+	return n
+}
+
+// Usage is the size of a group before a change.
+type Usage struct{ bytes, planned, members int }
+
+// UsageOf returns a group's present size.
+func UsageOf(g *Group) Usage { return Usage{g.Bytes(), g.planned, g.Size()} }
+
+// Exceeded reports whether the group has grown by more than room bytes. It is false for a removal
+// of members without a larger target, because a group must always be able to become empty.
+func (u Usage) Exceeded(g *Group, room int) bool {
+	return g.Bytes()-u.bytes > room && (g.Size() >= u.members || g.planned > u.planned)
+}
 
 // Shrink releases the memory that the group's maps and lists keep for deleted entries.
 func (g *Group) Shrink() {
@@ -273,7 +295,7 @@ func (g *Group) setCurrent(id string, c *Current) {
 // setResolved sets the topics that a regular expression matches, or removes them if r is nil.
 func (g *Group) setResolved(expression string, r *Resolved) {
 	if old := g.resolved[expression]; old != nil {
-		g.shares -= topicBytes * len(old.Topics)
+		g.names -= topicBytes * len(old.Topics)
 	}
 	if r == nil {
 		delete(g.resolved, expression)
@@ -281,7 +303,7 @@ func (g *Group) setResolved(expression string, r *Resolved) {
 		return
 	}
 	g.resolved[expression] = r
-	g.shares += topicBytes * len(r.Topics)
+	g.names += topicBytes * len(r.Topics)
 }
 
 // EntryBytes is about how much memory a protocol takes besides its bytes, in the lists and maps

@@ -76,6 +76,7 @@ func (g *Group) Loaded() (orphans []Record) {
 			ch.target(g, id, nil, false)
 		}
 	}
+	g.planned = plannedBytes(g.rows)
 	if !g.Written() {
 		g.Tombstones(ch)
 	}
