@@ -376,3 +376,18 @@ func TestRehearsal(t *testing.T) {
 		t.Errorf("the cluster was started %d times", ups)
 	}
 }
+
+// The server follows symbolic links, by which an operator may move a directory to another disk. A
+// copy must have the records, not the link.
+func TestACopyFollowsSymbolicLinks(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.must("chronik topic create orders -p 1 -r 3 && seq 100 | chronik produce orders")
+	c.Stop()
+	n := c.Nodes[0]
+	c.must("mkdir disk && for d in topics wal; do mv DIR/$d disk && ln -s $PWD/disk/$d DIR; done", "DIR", n.Dir)
+	c.must("chronik log verify " + n.Dir)
+	c.on(n, section(t, "backup.md", "## Copy the data directories")[1])
+	c.must("rm -r disk")
+	c.put(n)
+}
