@@ -153,7 +153,11 @@ func (r *recovery) take(s *segment, h record.Header, pos int64) {
 // look wrong. So noteEpoch ignores batches that were flushed, if leader-epoch-checkpoint is known
 // to have their epochs, and batches entirely below the log start, for whose epochs no client asks.
 func (r *recovery) noteEpoch(h record.Header) {
-	written := r.hasEpochs() && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < r.point.offset
+	below := r.point.offset
+	if r.epochState == fileUsable {
+		below = max(below, r.durable) // a power cut may have left an older point
+	}
+	written := r.hasEpochs() && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < below
 	if written || h.LastOffset() < r.logStart {
 		return
 	}

@@ -194,3 +194,36 @@ func TestAChangedEpochIsNotBelievedAfterAPowerCut(t *testing.T) {
 		t.Errorf("at the next start: %+v", lost)
 	}
 }
+
+// A power cut leaves a recovery point that is older than the checkpoint, and the epoch of a batch
+// between the two changes on the disk. Only that batch is damaged.
+func TestAChangedEpochBehindAnOlderPointIsNotBelieved(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0"}
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l := o.open()
+	must(l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
+	flush(t, l)
+	point, err := vfs.ReadFile(mem, l.file(pointFile), pointBytes)
+	must(err)
+	for at := int64(1); at < 4; at++ {
+		must(l.Append(batchAt(t, at, 1, 1, 80, record.None)))
+	}
+	flush(t, l)
+	closeLog(t, l)
+	must(vfs.WriteFileAtomic(mem, l.file(pointFile), point))
+	must(mem.FlipBit(l.file(fileName(0, logExt)), int64(len(batchAt(t, 0, 1, 1, 80, record.None)))+14, 4))
+
+	l = o.reopen(mem, 4)
+	must(l.Append(batchAt(t, 4, 2, 1, 80, record.None)))
+	flush(t, l)
+	if lost := append(l.Lost(), scrub(t, l).Lost...); len(lost) != 1 || lost[0].From != 1 || lost[0].To != 2 {
+		t.Errorf("lost %+v, with the epochs %v; want offset 1 only", lost, l.epochs)
+	}
+	closeLog(t, l)
+}
