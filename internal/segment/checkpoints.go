@@ -4,6 +4,7 @@ import (
 	"hash/crc32"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -17,6 +18,7 @@ type checkpoints struct {
 	pointState fileState
 
 	epochs     epochs // leader-epoch-checkpoint; if it is extended, the part that the point confirms
+	allEpochs  epochs // the whole file, if it is extended
 	epochSum   int64  // its CRC-32C
 	epochState fileState
 
@@ -99,7 +101,7 @@ func (c *checkpoints) readEpochs(fsys vfs.FS, dir string) error {
 		c.epochState = fileOutdated
 		// Usually a flush has only added epochs. Those of lost batches can't be read from the log.
 		if e := epochs.below(c.point.offset); int64(crc32.Checksum(e.encode(), castagnoli)) == c.point.epochSum {
-			c.epochs, c.epochState = e, fileExtended
+			c.epochs, c.allEpochs, c.epochState = slices.Clone(e), epochs, fileExtended
 		}
 	default:
 		c.epochs, c.epochSum, c.epochState = epochs, sum, fileUsable

@@ -152,6 +152,9 @@ func (r *recovery) take(s *segment, h record.Header, pos int64) {
 // noteEpoch adds a batch's leader epoch to the log's. A changed epoch would make all later ones
 // look wrong. So noteEpoch ignores batches that were flushed, if leader-epoch-checkpoint is known
 // to have their epochs, and batches entirely below the log start, for whose epochs no client asks.
+//
+// A power cut may leave a recovery point below the offset durable. The file was written before the
+// checkpoint, so a batch between the two has no higher epoch than the file's last.
 func (r *recovery) noteEpoch(h record.Header) {
 	below := r.point.offset
 	if r.epochState == fileUsable {
@@ -160,6 +163,9 @@ func (r *recovery) noteEpoch(h record.Header) {
 	written := r.hasEpochs() && r.hasPoint() && r.point.epochSum >= 0 && h.BaseOffset < below
 	if written || h.LastOffset() < r.logStart {
 		return
+	}
+	if all := r.allEpochs; len(all) > 0 && h.BaseOffset < r.durable && h.LeaderEpoch > all[len(all)-1].epoch {
+		h.LeaderEpoch, _ = all.at(h.BaseOffset)
 	}
 	if e, changed := r.l.epochs.note(h.LeaderEpoch, h.BaseOffset); changed {
 		r.l.epochs, r.l.epochsDirty = e, true

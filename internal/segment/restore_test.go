@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -226,4 +227,46 @@ func TestAChangedEpochBehindAnOlderPointIsNotBelieved(t *testing.T) {
 		t.Errorf("lost %+v, with the epochs %v; want offset 1 only", lost, l.epochs)
 	}
 	closeLog(t, l)
+}
+
+// An epoch changes between an old recovery point and the checkpoint. Only that batch may be
+// lost, whether or not an epoch has begun since the point.
+func TestAChangedEpochBehindAnOldRecoveryPointIsNotBelieved(t *testing.T) {
+	for _, epochs := range [][]int32{{1, 1, 1, 1}, {1, 2, 2, 3}, {1, 1, 2, 2}} {
+		for changed := int64(1); changed < 4; changed++ {
+			mem := vfs.NewMem(1)
+			o := opener{t: t, fs: mem, dir: "/data/t-0"}
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			l := o.open()
+			var point, file []byte
+			for i, epoch := range epochs {
+				must(l.Append(batchAt(t, int64(i), epoch, 1, 80, record.None)))
+				flush(t, l)
+				if int64(i) == changed {
+					epoch |= 64
+				}
+				if file = append(file, batchAt(t, int64(i), epoch, 1, 80, record.None)...); i == 0 {
+					point = slices.Clone(l.pointData)
+				}
+			}
+			closeLog(t, l)
+			must(vfs.WriteFileAtomic(mem, l.file(pointFile), point))
+			must(vfs.WriteFileAtomic(mem, l.file(fileName(0, logExt)), file))
+
+			l = o.reopen(mem, 4)
+			must(l.Append(batchAt(t, 4, 5, 1, 80, record.None)))
+			flush(t, l)
+			for _, x := range append(l.Lost(), scrub(t, l).Lost...) {
+				if x.From != changed || x.To != changed+1 {
+					t.Errorf("epochs %v, changed at %d: lost %+v", epochs, changed, x)
+				}
+			}
+			closeLog(t, l)
+		}
+	}
 }
