@@ -346,3 +346,119 @@ func TestARepairBeginsAgainWhenItsSourceRemovesATombstone(t *testing.T) {
 		t.Error("the deleted record is there without its tombstone")
 	}
 }
+
+// A repair has given a replica a record and its tombstone again, and its horizon has stayed. It
+// sends the record, and then takes the records of a replica that has neither.
+func TestARepairBeginsAgainWhenItsSourceLosesATombstoneAgain(t *testing.T) {
+	for _, how := range []string{"repair", "full copy"} {
+		c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+		c.elect(0, false)
+		l, source, f := c.nodes[0], c.nodes[1], c.nodes[2]
+		c.deleteKey("gone")
+		l.removeTombstonesAlone()
+		source.removeTombstonesAlone()
+		asks := func(env transport.Envelope, from, to *node) bool {
+			return env.Kind == transport.KindDeltaRequest && int(env.From-100) == from.id && int(env.To-100) == to.id
+		}
+		c.drop = func(env transport.Envelope) int {
+			if asks(env, source, l) {
+				return 0
+			}
+			return 1
+		}
+		source.damageAt(10)
+		c.advance(3 * time.Minute)
+		if !source.has("gone=old") {
+			t.Fatalf("the repair has not brought the record back: %+v", source.p.Damage())
+		}
+		sent := false
+		c.drop = func(env transport.Envelope) int {
+			if asks(env, f, l) || sent && asks(env, f, source) {
+				return 0
+			}
+			if asks(env, f, source) {
+				q, _ := catchup.DecodeRequest(env.Body)
+				sent = q.From == 0
+			}
+			return 1
+		}
+		f.damageAt(10)
+		for i := 0; i < 600 && !sent; i++ {
+			c.advance(100 * time.Millisecond)
+		}
+		if how == "repair" {
+			source.damageAt(5)
+			c.settle()
+		} else {
+			source.copyWhole()
+		}
+		if !sent || source.has("gone=") {
+			t.Fatalf("%s: the record was sent: %v; its tombstone is there: %v", how, sent, source.has("gone="))
+		}
+		c.drop = func(env transport.Envelope) int {
+			if asks(env, f, l) {
+				return 0
+			}
+			return 1
+		}
+		c.advance(3 * time.Minute)
+		if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") && !f.has("gone=") {
+			t.Errorf("%s: damage %+v; without any, the deleted record is back", how, d)
+		}
+	}
+}
+
+// copyWhole has a follower fetch a full copy: the first chunk of its delta names a high horizon.
+func (nd *node) copyWhole() {
+	c := nd.c
+	c.t.Helper()
+	for range 3 {
+		c.write("k", make([]byte, 100))
+	}
+	drop, full := c.drop, false
+	c.drop = func(env transport.Envelope) int {
+		if chunk, err := catchup.DecodeChunk(env.Body); env.Kind == transport.KindDeltaChunk && err == nil && !full && int(env.To-100) == nd.id {
+			full, chunk.Horizon = true, math.MaxInt32
+			env.Body = chunk.Encode()
+			c.net = append(c.net, message{to: nd.id, from: c.leader.id, env: env})
+			return 0
+		}
+		return drop(env)
+	}
+	snap, r := c.stage(nd.id, c.leader.id)
+	c.fetched(r)
+	if err := nd.install(snap); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// The replica that a repair asks first does not answer. The repair waits for it once, and not
+// before each chunk.
+func TestARepairWaitsOnceForASilentSource(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.limits.DeltaChunkBytes = 512 })
+	c.elect(0, false)
+	f := c.nodes[1]
+	c.fillAll(50)
+	c.advance(10 * time.Second)
+	asked := map[int]map[int64]bool{0: {}, 2: {}} // offsets, by replica
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind != transport.KindDeltaRequest {
+			return 1
+		}
+		q, _ := catchup.DecodeRequest(env.Body)
+		if asked[int(env.To-100)][q.From] = true; env.To == 100 {
+			return 0
+		}
+		return 1
+	}
+	name, _ := f.position(0)
+	f.down(0, true)
+	if err := f.fs.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	f.open()
+	c.advance(10 * time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || len(asked[0]) != 1 || len(asked[2]) < 3 {
+		t.Errorf("damage %+v; the offsets that each replica was asked for: %v", d, asked)
+	}
+}

@@ -226,7 +226,9 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 		return err
 	}
 	c := l.CleanPoint()
-	c.Holes, c.Horizon = max(c.Holes, r.holes), max(c.Horizon, r.horizon)
+	if c.Holes = max(c.Holes, r.holes); r.horizon > r.base {
+		c.Horizon = max(c.Horizon, c.HorizonAfter(r.horizon, l.EndOffset()))
+	}
 	c.Clean = min(c.Clean, r.base) // batches from another replica may not be as clean
 	c.passed = min(c.passed, r.base)
 	if err := l.setCleanPoint(c); err != nil {

@@ -127,7 +127,7 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 	case s.lacksTombstones(a, c):
 		return false, nil
 	case a.full:
-		return true, s.appendFull(a, c, first)
+		return true, s.appendFull(g, a, c, first)
 	}
 	return s.appendDelta(g, a, c, first)
 }
@@ -204,9 +204,13 @@ func sameLast(g *store.Generation, c *Chunk) bool {
 
 // appendFull appends to the new generation. It begins with the batch that holds the log start or,
 // if compaction has removed that, the first one after it.
-func (s *Stager) appendFull(a *attempt, c *Chunk, first int64) error {
+func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk, first int64) error {
 	a.copying = true
-	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), min(c.Horizon, a.target.End)); err != nil {
+	horizon := min(c.Horizon, a.target.End)
+	if horizon > a.start {
+		horizon = g.CleanPoint().HorizonAfter(horizon, a.target.End)
+	}
+	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), horizon); err != nil {
 		return s.failure("filling", err)
 	}
 	if end := a.gen.EndOffset(); first >= 0 && first < end {
