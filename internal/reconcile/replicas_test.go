@@ -3,6 +3,7 @@ package reconcile
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -222,4 +224,50 @@ func TestADiskCheckDuringARetryLeavesNoReplicaClosed(t *testing.T) {
 	delete(full, "b") // a fails again, and there is space for it while b is opened
 	r.DiskWritable()
 	c.reconcile(map[string]int{"a": 1, "b": 1})
+}
+
+// meeting lets no Open return before as many run as it expects. It refuses the topic "bad".
+type meeting struct {
+	Partitions
+	arrived, all chan struct{}
+	mu           sync.Mutex
+	open         map[uint64]bool
+}
+
+func (m *meeting) Open(t *metadata.Topic, part *metadata.Partition, _ metadata.Replica) error {
+	m.mu.Lock()
+	if m.arrived <- struct{}{}; len(m.arrived) == 4 {
+		close(m.all)
+	}
+	m.mu.Unlock()
+	select {
+	case <-m.all:
+	case <-time.After(10 * time.Second):
+		return errors.New("opened alone")
+	}
+	if t.Name == "bad" {
+		return partition.ErrStorage
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.open[part.Group] = true
+	return nil
+}
+
+// Replicas of different topics are opened together, and no more than there is memory for. One that
+// fails leaves its place to another.
+func TestReplicasAreOpenedTogether(t *testing.T) {
+	c := newCrowded(t)
+	m := &meeting{arrived: make(chan struct{}, 9), all: make(chan struct{}), open: map[uint64]bool{}}
+	c.l.cfg.Partitions, c.l.cfg.OpenAtOnce = m, 4
+	c.add("a", 2)   // Raft groups 2 and 3
+	c.add("bad", 1) // 4
+	c.add("c", 6)   // 5 to 10
+	c.l.openTopics(t.Context(), c.img)
+	if got := slices.Sorted(maps.Keys(m.open)); !slices.Equal(got, []uint64{2, 3, 5, 6, 7}) || c.l.open != 5 {
+		t.Errorf("open are %v, counted as %d; logged: %s", got, c.l.open, c.log.String())
+	}
+	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 4 {
+		t.Errorf("the replicas %v are reported as not opened", closed)
+	}
 }

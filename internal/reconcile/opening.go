@@ -1,0 +1,68 @@
+package reconcile
+
+import (
+	"errors"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/metadata"
+)
+
+// opening is a replica that is about to be opened.
+type opening struct {
+	topic   *metadata.Topic
+	part    *metadata.Partition
+	replica metadata.Replica
+	err     error
+}
+
+// openSoon has a replica opened together with others, at the latest by the next openDue. After a
+// crash each replica that has got records syncs several files while it opens, and file systems make
+// concurrent syncs durable with one write of their journal.
+func (l *localReplicas) openSoon(o opening) {
+	if l.open >= l.cfg.MostReplicas && !o.topic.Internal {
+		l.recordOpen(o.replica.ID, errMemory)
+		return
+	}
+	l.due = append(l.due, o)
+	if len(l.due) >= min(l.cfg.OpenAtOnce, l.cfg.MostReplicas-l.open) {
+		l.openDue()
+	}
+}
+
+// openDue opens the replicas that openSoon has collected, and waits for all of them.
+func (l *localReplicas) openDue() {
+	if len(l.due) == 0 {
+		return
+	}
+	due := l.due
+	l.due = nil
+	open := func(o *opening) { o.err = l.cfg.Partitions.Open(o.topic, o.part, o.replica) }
+	others := clock.Group{Clock: l.cfg.Clock}
+	for i := 1; i < len(due); i++ {
+		others.Go(func() { open(&due[i]) })
+	}
+	open(&due[0])
+	others.Wait()
+	for _, o := range due {
+		l.opened(o)
+	}
+}
+
+// opened counts a replica that was opened, or remembers why it was not.
+func (l *localReplicas) opened(o opening) {
+	if o.err == nil {
+		l.open++
+	}
+	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
+	before := l.recordOpen(o.replica.ID, o.err)
+	switch {
+	case errors.Is(before, errMemory) && o.err == nil: // tellClosed counts them
+	case o.err != nil && (before == nil || errors.Is(before, errMemory)):
+		logger.Error("a partition does not open; its other replicas go on without this one", "error", o.err)
+	case o.err == nil && before != nil:
+		logger.Info("a partition was opened that could not be opened before", "reason", before)
+	}
+	if beyondRepair(o.err) {
+		l.replace(o.part.Group, o.replica.ID)
+	}
+}
