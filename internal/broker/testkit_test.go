@@ -374,7 +374,8 @@ func (n *fleetNode) Call(ctx context.Context, node int32, method uint16, body []
 	}
 	return answer, err
 }
-func (n *fleetNode) Forward(node int32, method uint16, body []byte, done func([]byte, error)) {
+func (n *fleetNode) Forward(node int32, method uint16, head, body []byte, done func([]byte, error)) {
+	body = slices.Concat(head, body)
 	deliver := func() { n.f.nodes[node].b.HandleForward(n.id, method, slices.Clone(body), done) }
 	n.f.mu.Lock()
 	intercept := n.f.intercept
