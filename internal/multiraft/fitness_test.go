@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"strings"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -268,4 +269,31 @@ func TestADamagedLeaderStepsDownForOutgoingVoters(t *testing.T) {
 		c.mustPropose(c.leader(), "b")
 		c.expect("a", "b")
 	}
+}
+
+// As above, and each time that the damaged replica leads it has more entries than may be in flight.
+// It sends them before it steps down. Otherwise it would refuse its vote, and be elected again.
+func TestADamagedLeaderStepsDownUnderLoad(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) {
+		c.tune = func(cfg *Config) { cfg.MaxEntryBytes, cfg.MaxInflightBytes = 100, 100 }
+	})
+	l := c.leader()
+	others := c.others(l)
+	c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
+		{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[0])}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
+	c.replica(l).SetUnfit(true)
+	for range 5 {
+		c.tick(3)
+		for range 10 {
+			c.propose(l, strings.Repeat("x", 100))
+		}
+		c.step()
+		c.replica(l).StepDown()
+		c.tick(leadership.DamagedPatience * 10)
+		if now := c.leader(); now != l {
+			c.mustPropose(now, "a")
+			return
+		}
+	}
+	t.Fatal("the damaged replica is elected again and again")
 }

@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"slices"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -29,21 +31,50 @@ func (r *Replica) TransferTo(replica uint64) {
 // StepDown ends the leadership of a damaged replica that can't be repaired while it leads. It is
 // for successors that no transfer reaches: voters on unfit nodes, and outgoing ones. They campaign
 // before a damaged replica does. Without an undamaged voter that keeps up, it does nothing.
+//
+// A successor may need this replica's vote, and gets it only with the whole log. So the leader
+// first holds proposals back until the successor has it, for two election timeouts at most.
 func (r *Replica) StepDown() {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() {
 		st := r.rn.BasicStatus()
-		if !r.unfit || st.RaftState != raft.StateLeader || st.LeadTransferee != raft.None {
+		if st.RaftState != raft.StateLeader || r.resigning != nil {
 			return
 		}
 		for _, p := range r.progress() {
-			if p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
-				r.sayThatLeaderLeaves()
-				// Package raft has no call for this. An answer of a later term deposes a leader.
-				r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: p.Replica, To: r.id, Term: st.Term + 1})
+			if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+				r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
+				r.resigning.advance(r)
 				return
 			}
 		}
 	}})
+}
+
+// resignation is a StepDown under way.
+type resignation struct {
+	term, successor uint64
+	at              uint64 // the tick from which the successor is not waited for
+}
+
+// advance ends the leadership if that is due, or forgets g if it is not needed. g may be nil.
+func (g *resignation) advance(r *Replica) {
+	if g == nil {
+		return
+	}
+	st := r.rn.BasicStatus()
+	if !r.unfit || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+		r.resigning = nil
+		return
+	}
+	last, _ := r.settled()
+	complete := func(p Progress) bool { return p.Replica == g.successor && p.Match >= last }
+	if r.tickCount < g.at && !slices.ContainsFunc(r.progress(), complete) {
+		return
+	}
+	r.resigning = nil
+	r.sayThatLeaderLeaves()
+	// Package raft has no call for this. An answer of a later term deposes a leader.
+	r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: g.successor, To: r.id, Term: st.Term + 1})
 }
 
 // SetUnfit says whether this replica should not lead because of its state machine's health. It
