@@ -119,6 +119,9 @@ type Configuration struct {
 	// Voters are the incoming voters if the configuration is joint. Outgoing are the old ones then.
 	Voters, Outgoing, Learners []uint64
 	Progress                   []Progress
+	// Presumed says that silent voters may be marked as active, because no majority has answered
+	// lately and their nodes are alive (rule 25). Such a voter may be fenced, or not open.
+	Presumed bool
 }
 
 // Configuration calls done with the Raft group's configuration. If this replica does not lead, or
@@ -140,7 +143,7 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 		done(Configuration{
 			Term: v.term, Commit: r.commit.Load(), Self: r.id,
 			Voters: slices.Clone(cs.Voters), Outgoing: slices.Clone(cs.VotersOutgoing), Learners: slices.Clone(cs.Learners),
-			Progress: r.progress(),
+			Progress: r.progress(), Presumed: r.lead.Keeps(r.tickCount),
 		}, nil)
 	}})
 }

@@ -116,6 +116,9 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 // leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
 // it is completed first: Raft has no other way out of a joint configuration.
 func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) memberStep {
+	if c.Presumed {
+		return awaitAnswers
+	}
 	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
 	if !stays && successor(c, c.Voters) == 0 {
 		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
@@ -193,6 +196,9 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 		}
 		changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: id})
 	}
+	if c.Presumed {
+		return awaitAnswers
+	}
 	reachable := 0
 	for _, id := range voters {
 		if p, ok := progressOf(c, id); ok && p.Active {
@@ -226,7 +232,10 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 		Change: raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}}
 }
 
-var awaitRepair = memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+var (
+	awaitRepair  = memberStep{Kind: stepWait, Why: "waiting until one of the future replicas is repaired"}
+	awaitAnswers = memberStep{Kind: stepWait, Why: "waiting until slow replicas answer again"}
+)
 
 // dropsLastSound says whether there are voters without damage that are present, while the future
 // voters have no such replica. A repair fetches records from members only.

@@ -207,3 +207,29 @@ func TestAShrinkWaitsForAReplicaThatFailedBeforeTheGroupSlept(t *testing.T) {
 		}
 	}
 }
+
+// A shrink waits for a replica that was fenced long ago. The other follower pauses, so the leader
+// counts both as active to stay in office. The shrink must not begin then: it would need the fenced
+// replica, and the partition would stop.
+func TestAShrinkWaitsForAFencedReplicaWhileAnotherIsSlow(t *testing.T) {
+	m := newMover(t, 5, 1, 2, 3)
+	m.w.Config.Current = true
+	m.lead(5, metadata.MetadataTopic)
+	m.lead(1, "t")
+	m.Cut(2, 5, true) // so that the fenced replica is not replaced yet
+	m.must(m.Run(2 * time.Second))
+	m.strike(2, "fenced")
+	m.must(m.Run(2 * time.Second))
+	m.move(5, 1, 2)
+	m.must(m.Run(2 * time.Second))
+	m.put(1, "second")
+
+	m.Pause(3, true)
+	m.must(m.Run(600 * ms))
+	m.Pause(3, false)
+	m.must(m.Run(2 * time.Second))
+	m.Cut(2, 5, false)
+	m.must(m.Moved("t", 1, 2))
+	m.lead(1, "t")
+	m.put(1, "third")
+}

@@ -143,5 +143,5 @@ func (s *State) keepFollowers(o *Observation) Action {
 	return KeepFollowers
 }
 
-// keeps says whether Progress.Active may be due to keepFollowers.
-func (s *State) keeps(o *Observation) bool { return s.keptAt > 0 && o.Now-s.keptAt <= s.election }
+// Keeps says whether Progress.Active may be due to keepFollowers.
+func (s *State) Keeps(now uint64) bool { return s.keptAt > 0 && now-s.keptAt <= s.election }

@@ -27,7 +27,7 @@ func (s *State) idle(o *Observation) Action {
 // that is down does not count: its connection wakes the leader. But raft must have marked its
 // replica as inactive first. That takes ticks, and a change of members relies on the mark.
 func (s *State) allHave(o *Observation) bool {
-	if o.Joint || o.Transferring || s.keeps(o) {
+	if o.Joint || o.Transferring || s.Keeps(o.Now) {
 		return false
 	}
 	voters := 0
