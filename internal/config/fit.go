@@ -200,16 +200,6 @@ func (n *Node) MostReplicas() int {
 	return int((n.mostGoal() - baseMemory) / idleReplicaMemory)
 }
 
-// OpenAtOnce returns how many replicas the node opens at the same time. Each needs memory for the
-// batches that it checks, and a few files.
-func (n *Node) OpenAtOnce() int {
-	const most, memoryEach = 32, 128 << 20
-	if n.Limits.MemoryLimit <= 0 {
-		return most
-	}
-	return int(min(most, max(1, n.Limits.MemoryLimit/memoryEach)))
-}
-
 func (n *Node) fitFiles(files int64) (notes []string) {
 	if files <= 0 {
 		return nil
