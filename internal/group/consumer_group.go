@@ -182,6 +182,7 @@ func (s *shard) writeChange(g *group, w *changeWrite) {
 		ended(false, errNoMemory)
 		return
 	}
+	s.endClassicWaits(g)
 	s.AppendInOrder(changeRecords(g, w.change), ended, func(err error) { s.changeDropped(w, err) })
 }
 
@@ -243,10 +244,10 @@ func (s *shard) changeRefused(g *group, c *consumerGroup, w *changeWrite, err er
 	c.endSessions(s, g)
 	s.runQueue(g)
 	s.writeEnded(g)
-	if staysClassic {
+	if staysClassic && !errors.Is(err, errNoMemory) { // That is known before endClassicWaits.
 		s.revertToClassic(g)
-		s.beginAnew(waiting)
 	}
+	s.beginAnew(waiting)
 }
 
 // changeDropped answers the operations of a change whose shard has dropped its state. err is nil if

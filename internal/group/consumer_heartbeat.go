@@ -81,7 +81,6 @@ func (s *shard) consumerHeartbeat(hb *consumer.Heartbeat, done func(ConsumerAnsw
 			if err = ch.Try(func() (err error) { answer.Answer, err = finish(ch); return err }); err != nil {
 				return err
 			}
-			s.endClassicWaits(g)
 			if hb.Epoch >= 0 {
 				_, answer.Interval = s.coordinator.cfg.Consumer(g.id)
 				s.renewConsumerSession(g, answer.Member)

@@ -142,3 +142,38 @@ func TestSessionsEndAboveTwiceTheLimit(t *testing.T) {
 		t.Errorf("the group is %s", d.State)
 	}
 }
+
+// A static member that is restarted with the consumer protocol is no new member, and its client
+// repeats the join.
+func TestUpgradeWithoutMemoryLeavesTheClassicGroupAlone(t *testing.T) {
+	w, _ := newConsumerWorld(t, 1, map[string]int{"t": 100})
+	classic := func(instance, member string) JoinRequest {
+		return request(member, func(r *JoinRequest) {
+			r.Instance, r.Protocols[0].Metadata = &instance, (&kmsg.ConsumerMemberMetadata{Topics: []string{"t"}}).AppendTo(nil)
+		})
+	}
+	joins := []*call[JoinResult]{w.join(classic("stays", "")), w.join(classic("restarts", ""))}
+	w.clock.Advance(6 * time.Second)
+	for _, j := range joins {
+		w.sync(SyncRequest{Group: "g", Member: j.ok().Member, Generation: j.ok().Generation}).ok()
+	}
+	w.lead().cfg.Limits.Bytes = 1
+	hb := joining("new", "t")
+	hb.Instance = ptr("restarts")
+	w.consume(hb).is(ErrNotAvailable)
+	w.checkMemory()
+	stays := joins[0].ok()
+	if err := w.beat(stays.Member, stays.Generation); err != nil {
+		t.Errorf("the other member's heartbeat: %v", err)
+	}
+	// If each attempt ended the joins that wait, the group would never get its next generation.
+	again := w.join(classic("stays", stays.Member))
+	w.consume(hb).is(ErrNotAvailable)
+	again.waits()
+
+	w.lead().cfg.Limits.Bytes = 1 << 20
+	w.consume(hb).ok()
+	if d := w.describeConsumer(); len(d.Members) != 2 {
+		t.Errorf("%d members after the upgrade", len(d.Members))
+	}
+}
