@@ -225,6 +225,7 @@ func (op *fetchOp) read(ctx context.Context) {
 	// This memory is reserved during the read only. The records that were read are counted by hold.
 	defer op.b.fetchHeld.Release(op.reserve(ctx))
 	began := op.rc.begin()
+	var confirmBy time.Time
 	for i := range op.reads {
 		r := &op.reads[i]
 		if r.refused {
@@ -232,7 +233,7 @@ func (op *fetchOp) read(ctx context.Context) {
 		}
 		if r.local != nil {
 			op.readLocal(r)
-			op.confirmRange(ctx, r)
+			op.confirmRange(ctx, r, &confirmBy)
 		} else {
 			op.fitRemote(r)
 		}
@@ -308,17 +309,23 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	r.res = res
 }
 
-// confirmTimeout bounds how long a fetch waits until a quorum has confirmed where the log ends.
+// confirmTimeout bounds how long one read of all partitions waits for quorums. It is below
+// remoteGrace, so that a forwarded fetch with very many such partitions is answered in time.
 const confirmTimeout = 3 * time.Second
 
 // confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an
 // offset beyond the end of the log, because consumers reset their position then. An isolated
-// replica may still believe that it leads, and lack the new leader's records.
-func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead) {
-	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() {
+// replica may still believe that it leads, and lack the new leader's records. An offset before
+// the log start is confirmed if the log may be a deleted topic's. The first wait sets deadline.
+func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *time.Time) {
+	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() && !mayReachDeleted(op.rc) {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, confirmTimeout)
+	now := op.b.cfg.Clock.Now()
+	if deadline.IsZero() {
+		*deadline = now.Add(confirmTimeout)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, op.b.cfg.Clock, deadline.Sub(now))
 	defer cancel()
 	if r.local.Confirm(ctx) != nil {
 		r.err, r.leader = kerr.NotLeaderForPartition, op.b.currentLeader(op.rc.Mode, r.raftGroup)

@@ -138,9 +138,8 @@ func (b *Broker) listOffset(ctx context.Context, rc *RequestContext, may permit,
 		return b.listOffsetAt(ctx, may, &at, rp, isolation, op)
 	}
 	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == readCommitted)
-	// In one-address mode a client that knows a topic which was created again may reach the leader
-	// of the deleted one. Its offset would skip records. The latest offset is confirmed already.
-	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && (rc.Mode.OneAddress || rc.FromPeer) {
+	// The offset of a deleted topic would skip records. The latest offset is confirmed already.
+	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && mayReachDeleted(rc) {
 		err = at.local.Confirm(ctx)
 	}
 	if err != nil {

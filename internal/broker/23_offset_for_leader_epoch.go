@@ -76,6 +76,9 @@ func (b *Broker) epochEnd(ctx context.Context, rc *RequestContext, may permit, i
 	}
 	if at.local != nil {
 		epoch, end, err := at.local.EpochEnd(ctx, rp.CurrentLeaderEpoch, rp.LeaderEpoch)
+		if err == nil && mayReachDeleted(rc) { // The client would take a lower end for a truncation.
+			err = at.local.Confirm(ctx)
+		}
 		if err != nil {
 			return fetchError(err)
 		}

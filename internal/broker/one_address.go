@@ -69,6 +69,11 @@ func (b *Broker) elsewhere(rc *RequestContext, raftGroup uint64) (node int32, kn
 	}
 }
 
+// mayReachDeleted says whether a client that knows a topic which was created again may reach the
+// leader of the deleted one, on a node that has not heard of the change. A quorum must then confirm
+// the leader before an answer moves a consumer. That fails once the other replicas are deleted.
+func mayReachDeleted(rc *RequestContext) bool { return rc.Mode.OneAddress || rc.FromPeer }
+
 // imageWith returns this node's metadata. In one-address mode the client may have learnt of a new
 // topic from another node earlier than this node. So if has says that the metadata lacks something
 // that the request names, imageWith waits for the latest metadata. outdated says that the wait has
