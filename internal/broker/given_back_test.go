@@ -79,9 +79,9 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 	const size = 16 << 20
 	f := newFleet(t, 2)
 	topic, n := f.topic("t", 1, 2), f.nodes[1]
-	hanging := make(chan func(error), 1)
+	hanging := make(chan func(), 1)
 	f.edit(func() {
-		f.intercept = func(_ int32, _ func(), fail func(error)) bool { hanging <- fail; return true }
+		f.intercept = func(_ int32, deliver func(), _ func(error)) bool { hanging <- deliver; return true }
 	})
 	c, before := n.dial(t, "one"), liveHeap()
 	req := produceReq(topic, 0, batch(t, "a", 1), -1)
@@ -91,13 +91,13 @@ func TestABatchForAHangingNodeDoesNotKeepItsAnsweredRequest(t *testing.T) {
 	if got := ask[*kmsg.ProduceResponse](c, 9, req).Topics[0].Partitions[0].ErrorCode; got != kerr.RequestTimedOut.Code {
 		t.Fatalf("error %d", got)
 	}
-	fail := <-hanging
+	deliver := <-hanging
 	c.nc.Close()
 	until(t, "closed", func() bool { return n.srv.Connections() == 0 })
 	if kept := liveHeap() - before; kept > size/2 {
 		t.Errorf("%d bytes are kept", kept)
 	}
-	runtime.KeepAlive(fail)
+	runtime.KeepAlive(deliver)
 }
 
 // A client needs no permission to be refused, and the answers last as long as its connection.
