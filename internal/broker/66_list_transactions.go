@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -65,7 +66,7 @@ func fullPattern(p *string) (*regexp.Regexp, error) {
 	if p == nil || *p == "" {
 		return nil, nil
 	}
-	return regexp.Compile("^(?:" + *p + ")$")
+	return consumer.CompileRegex(*p)
 }
 
 func wanted(req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp, d *txn.Description, now int64) bool {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group/consumer"
@@ -167,8 +168,12 @@ func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
 		s.enqueue(k.g, consumerOp{run: nothing, assigned: nothing, done: func(error) {}})
 		return nil
 	}
-	needed := c.state.Needed()
+	var topics []string
+	for _, tp := range sortedPartitions(k.g.offsets) {
+		topics = append(topics, tp.Topic)
+	}
+	needed := c.state.Needed(slices.Compact(topics))
 	return func(topic string, o *offset) (int64, bool) {
-		return max(o.committed, emptySince), !needed(topic)
+		return max(o.committed, emptySince), !needed[topic]
 	}
 }

@@ -3,9 +3,7 @@ package consumer
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"sync"
 )
 
 // Group is a consumer group. It is not safe for concurrent use.
@@ -440,26 +438,23 @@ func expressionsOf(rows []row) map[string]bool {
 	return used
 }
 
-// Needed returns the function that reports whether a member needs the offsets of a topic. It
-// matches regular expressions itself: they may have been resolved with old metadata, or the log may
-// lack the batch with their topics.
-func (g *Group) Needed() func(topic string) bool {
+// Needed returns a set that has those of the topics whose offsets a member needs. It matches
+// regular expressions itself: they may have been resolved with old metadata, or the log may lack
+// the batch with their topics. It compiles one at a time, because no limit counts that memory.
+func (g *Group) Needed(topics []string) map[string]bool {
 	needed := map[string]bool{}
 	for _, t := range g.subscribed() {
 		needed[t] = true
 	}
-	compiled := sync.OnceValue(func() (all []*regexp.Regexp) {
-		for expression := range expressionsOf(g.rows) {
-			if re, err := compileRegex(expression); err == nil {
-				all = append(all, re)
-			}
-		}
-		return all
-	})
-	return func(topic string) bool {
-		if _, known := needed[topic]; !known {
-			needed[topic] = slices.ContainsFunc(compiled(), func(re *regexp.Regexp) bool { return re.MatchString(topic) })
-		}
-		return needed[topic]
+	others := slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return needed[t] })
+	if len(others) == 0 {
+		return needed
 	}
+	for expression := range expressionsOf(g.rows) {
+		re, err := CompileRegex(expression)
+		for _, t := range others {
+			needed[t] = needed[t] || err != nil || re.MatchString(t) // An earlier release allowed more.
+		}
+	}
+	return needed
 }

@@ -270,7 +270,7 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 		m.Regex = *hb.Regex
 	}
 	if m.Regex != "" && g.resolved[m.Regex] == nil {
-		if _, err := compileRegex(m.Regex); err != nil {
+		if _, err := CompileRegex(m.Regex); err != nil {
 			return err
 		}
 	}
@@ -368,7 +368,7 @@ func (g *Group) resolve(ch *Change, env *Env) {
 		if old != nil && (g.topicsVersion == v || g.matched[expression].version == v) {
 			continue
 		}
-		re, err := compileRegex(expression)
+		re, err := CompileRegex(expression)
 		if err != nil {
 			continue // It was checked when the member sent it, so this does not happen.
 		}

@@ -26,7 +26,7 @@ func (ch *Change) match(g *Group, env *Env, expression string) {
 	if age := env.Now - last.time; sameTopics && (!last.hides || age >= 0 && age < matchPause) {
 		return
 	}
-	re, err := compileRegex(expression)
+	re, err := CompileRegex(expression)
 	if err != nil {
 		return // It was checked when the member sent it, so this does not happen.
 	}

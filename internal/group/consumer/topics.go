@@ -49,9 +49,18 @@ func (t *Topics) WithID(id TopicID) *Topic { return t.byID[id] }
 // does nothing else meanwhile. A list of two hundred names with | between them is within the limit.
 const maxRegexSteps = 5_000
 
-// compileRegex compiles a regular expression so that it matches whole names of topics. The syntax
-// is RE2's.
-func compileRegex(expression string) (*regexp.Regexp, error) {
+// maxWideClasses limits the Unicode classes and the ranges beyond ASCII in a regular expression.
+// Parsing one takes many KiB, or milliseconds if case is ignored. So they are counted in the text.
+const maxWideClasses = 32
+
+var wideClass = regexp.MustCompile(`\\[pP]|-(?:\\x\{|[[:^ascii:]])`)
+
+// CompileRegex compiles a client's regular expression so that it matches whole names. The syntax is
+// RE2's. It refuses an expression that would take much memory or time.
+func CompileRegex(expression string) (*regexp.Regexp, error) {
+	if len(wideClass.FindAllStringIndex(expression, maxWideClasses+1)) > maxWideClasses {
+		return nil, fmt.Errorf("%w: it has more than %d Unicode classes or ranges", ErrInvalidRegularExpression, maxWideClasses)
+	}
 	// The expression is parsed on its own first. "a)(b" is invalid, but would be valid between the
 	// parentheses added below.
 	parsed, err := syntax.Parse(expression, syntax.Perl)
@@ -61,7 +70,9 @@ func compileRegex(expression string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRegularExpression, err)
 	}
-	re, err := regexp.Compile(`\A(?:` + expression + `)\z`)
+	// The group around \A keeps regexp from building its one-pass matcher, which copies a class for
+	// each step.
+	re, err := regexp.Compile(`(\A)(?:` + expression + `)\z`)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRegularExpression, err)
 	}
