@@ -66,7 +66,7 @@ func (b *Broker) groupsAt(ctx context.Context, rc *RequestContext, node int32, r
 		resp := answer.(*kmsg.ListGroupsResponse)
 		return resp.Groups, kerr.ErrorForCode(resp.ErrorCode)
 	}
-	list, err := wait(b, ctx, b.cfg.RequestTimeout, func(done func([]group.Listed, error)) {
+	list, err := listHere(b, ctx, func(done func([]group.Listed, error)) {
 		b.cfg.Groups.List(req.StatesFilter, req.TypesFilter, done)
 	})
 	for _, l := range list {

@@ -90,7 +90,7 @@ func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *
 			}
 			return resp.TransactionStates, nil
 		}
-		all, err := wait(b, ctx, b.cfg.RequestTimeout, b.cfg.Transactions.List)
+		all, err := listHere(b, ctx, b.cfg.Transactions.List)
 		now := b.cfg.Clock.Now().UnixMilli()
 		for i := range all {
 			if d := &all[i]; wanted(req, pattern, d, now) {

@@ -11,6 +11,12 @@ import (
 // An answer may be much larger than its request, even without records. Its memory is reserved
 // before it is built, and released when it has been sent.
 
+// answerLimits bound the memory of answers other than records.
+type answerLimits struct {
+	answers *capacity.Limit // large answers to clients
+	lists   *capacity.Limit // the number of lists that wait for a quorum (listHere)
+}
+
 // answerMemory returns the limit that a request's answer counts against. A client's request may
 // hold memory while it asks another node. So the requests of other nodes have a limit of their own,
 // or two nodes could wait for each other's memory.

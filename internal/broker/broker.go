@@ -189,7 +189,7 @@ type Broker struct {
 	streams   *capacity.Adaptive // those of them that are forwarded, by node
 	fetchHeld *capacity.Limit    // buffers under Fetch responses
 	decoded   *capacity.Limit    // large requests
-	answers   *capacity.Limit    // large answers to clients, other than records
+	answerLimits
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -218,8 +218,11 @@ func New(cfg Config) (*Broker, error) {
 		streams:   capacity.NewAdaptive(cfg.Clock, int64(cfg.ForwardBytes), int64(cfg.ForwardBytes), int64(cfg.ForwardBytes)),
 		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
-		answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
-		proxied:   proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
+		answerLimits: answerLimits{
+			answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
+			lists:   capacity.NewLimit(cfg.Clock, maxLists),
+		},
+		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {

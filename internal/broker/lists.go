@@ -74,6 +74,23 @@ func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []i
 	return slices.Concat(lists...), nil
 }
 
+// maxLists bounds the lists that this node's coordinators keep until a quorum confirms them. Their
+// memory is counted only afterwards.
+const maxLists = 8
+
+// listHere waits for a list of one of this node's coordinators.
+func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, error))) ([]T, error) {
+	if !b.lists.Acquire(ctx, 1, memoryTimeout, b.draining.ch) {
+		return nil, coord.ErrNotAvailable
+	}
+	return wait(b, ctx, b.cfg.RequestTimeout, func(done func([]T, error)) {
+		list(func(all []T, err error) {
+			b.lists.Release(1)
+			done(all, err)
+		})
+	})
+}
+
 // confirmLeaders returns nil if quorums confirm that the partitions of t still have these leaders.
 // ListOffsets asks the quorum, and checks the epoch. An epoch has only one leader.
 func confirmLeaders(b *Broker, ctx context.Context, img *metadata.Image, t *metadata.Topic, leaders []proxy.Leader) error {
