@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -322,11 +321,6 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	}
 	b.metrics.forwarded.Inc()
 	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: s.to.Epoch, Conn: c.rc.conn.id, Incarnation: s.incarnation, Transaction: transaction, Records: s.records}
-	if !again && c.rc.frameBytes > n {
-		// The stream may keep the records after the answer. They would keep the whole frame in
-		// memory, of which only n bytes count then. A batch that is sent again is a copy already.
-		batch.Records = bytes.Clone(s.records)
-	}
 	routes.Forward(b.cfg.Forwarder, s.to.Node, batch, func(o proxy.Outcome) {
 		took := b.cfg.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)

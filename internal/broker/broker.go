@@ -145,7 +145,6 @@ type RequestContext struct {
 	clientHost string // the client's address as the asking node gave it; empty if the client is connected to this node
 	conn       *conn  // the client's connection to this node; nil if another node asks
 	held       int64  // bytes of answerMemory that the answer holds
-	frameBytes int64  // the size of the client's request, from the client's id on
 
 	timed bool          // the client has a quota for the time of its requests
 	busy  time.Duration // the request's processor time, if timed

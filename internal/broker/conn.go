@@ -137,7 +137,6 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		rc: RequestContext{
 			Key: key, Version: version, ClientID: r.clientID, Listener: c.Listener, Mode: c.mode,
 			Local: c.Local, Remote: c.Remote, Received: c.b.cfg.Clock.Now(), conn: c, who: c.who, policy: policy,
-			frameBytes: int64(len(rest)),
 		},
 		req: r.req, handle: a.handle, size: r.size,
 	}

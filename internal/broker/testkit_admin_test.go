@@ -191,7 +191,7 @@ func (c *adminCluster) Call(context.Context, int32, uint16, []byte) ([]byte, err
 	return nil, errors.New("no admin request calls another node here")
 }
 
-func (c *adminCluster) Forward(_ int32, _ uint16, _, _ []byte, done func([]byte, error)) {
+func (c *adminCluster) Forward(_ int32, _ uint16, _ []byte, done func([]byte, error)) {
 	done(nil, errors.New("no admin request forwards here"))
 }
 

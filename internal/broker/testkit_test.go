@@ -374,15 +374,14 @@ func (n *fleetNode) Call(ctx context.Context, node int32, method uint16, body []
 	}
 	return answer, err
 }
-func (n *fleetNode) Forward(node int32, method uint16, head, body []byte, done func([]byte, error)) {
-	// deliver keeps the caller's memory, as the transport does.
-	deliver := func() { n.f.nodes[node].b.HandleForward(n.id, method, slices.Concat(head, body), done) }
+func (n *fleetNode) Forward(node int32, method uint16, body []byte, done func([]byte, error)) {
+	deliver := func() { n.f.nodes[node].b.HandleForward(n.id, method, slices.Clone(body), done) }
 	n.f.mu.Lock()
 	intercept := n.f.intercept
 	n.f.mu.Unlock()
 	switch {
 	case intercept != nil && intercept(node, deliver, func(err error) { done(nil, err) }):
-	case len(head)+len(body) > transport.MaxBodyBytes:
+	case len(body) > transport.MaxBodyBytes:
 		done(nil, errors.Join(transport.ErrNotSent, transport.ErrTooLarge))
 	case !n.Live(node):
 		done(nil, transport.ErrNotSent)

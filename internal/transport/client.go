@@ -142,10 +142,9 @@ func (c *Client) Call(ctx context.Context, node int32, method uint16, body []byt
 // does a request that is forwarded before the failure of an earlier one was reported, even if the
 // peer's address has changed in between. Otherwise it would overtake the retry of the earlier one.
 //
-// The peer gets head and body as one request, so the caller need not copy them together. They must
-// not be changed any more, even after a failure: a socket may still be reading them. done is called
-// before Forward returns only if the client is closed.
-func (c *Client) Forward(node int32, method uint16, head, body []byte, done func(body []byte, err error)) {
+// body must not be changed any more, even after a failure: a socket may still be reading it. done
+// is called before Forward returns only if the client is closed.
+func (c *Client) Forward(node int32, method uint16, body []byte, done func(body []byte, err error)) {
 	if c.closed.Load() {
 		done(nil, fmt.Errorf("forward to node %d: %w: %w", node, ErrNotSent, ErrClosed))
 		return
@@ -157,7 +156,7 @@ func (c *Client) Forward(node int32, method uint16, head, body []byte, done func
 	case c.pool.unknown.failing(node): // The node has just become a peer.
 		why = errBehind
 	default:
-		p.forward.push(method, head, body, done)
+		p.forward.push(method, body, done)
 		return
 	}
 	err := fmt.Errorf("forward to node %d: %w: %w", node, ErrNotSent, why)

@@ -470,7 +470,7 @@ func TestCloseIsQuietAndFinal(t *testing.T) {
 	drops, history := len(a.rec.dropped()), a.rec.history()
 	a.cl.Send(2, heartbeat(1, 2, 3))
 	called := false
-	a.cl.Forward(2, 1, nil, nil, func(_ []byte, err error) { called = err != nil })
+	a.cl.Forward(2, 1, nil, func(_ []byte, err error) { called = err != nil })
 	if !called {
 		t.Error("a forward on a closed client did not end with an error")
 	}

@@ -47,7 +47,6 @@ type forwardClient struct {
 type forwardRequest struct {
 	id       uint64
 	method   uint16
-	head     []byte
 	body     []byte
 	size     int
 	deadline time.Time
@@ -75,8 +74,8 @@ func (f *forwardClient) errorf(errs ...error) error {
 	return fmt.Errorf("forward to node %d: %w", f.node, errors.Join(errs...))
 }
 
-func (f *forwardClient) push(method uint16, head, body []byte, done func([]byte, error)) {
-	r := &forwardRequest{method: method, head: head, body: body, size: len(head) + len(body) + forwardOverhead, done: done,
+func (f *forwardClient) push(method uint16, body []byte, done func([]byte, error)) {
+	r := &forwardRequest{method: method, body: body, size: len(body) + forwardOverhead, done: done,
 		deadline: f.cfg.Clock.Now().Add(f.cfg.ForwardTimeout)}
 	f.mu.Lock()
 	var err error
@@ -85,7 +84,7 @@ func (f *forwardClient) push(method uint16, head, body []byte, done func([]byte,
 		f.mu.Unlock()
 		done(nil, f.errorf(ErrNotSent, ErrClosed))
 		return
-	case len(head)+len(body) > MaxBodyBytes:
+	case len(body) > MaxBodyBytes:
 		err = f.errorf(ErrNotSent, ErrTooLarge)
 	case len(f.failed) > 0 || f.reporting || !f.previousEnded():
 		// The caller does not know yet that an earlier request has failed. If this one were sent,
@@ -163,7 +162,7 @@ func (f *forwardClient) reportLocked(done func([]byte, error), err error) {
 
 func (f *forwardClient) endLocked(r *forwardRequest) {
 	r.ended = true
-	r.head, r.body = nil, nil
+	r.body = nil
 	f.bytes -= r.size
 	delete(f.waiting, r.id)
 }
@@ -314,7 +313,7 @@ func (f *forwardClient) takeLocked() {
 		bytes += r.size
 		f.waiting[r.id] = r
 		f.written = append(f.written, r)
-		f.batch = append(f.batch, forwardItem{id: r.id, method: r.method, head: r.head, body: r.body})
+		f.batch = append(f.batch, forwardItem{id: r.id, method: r.method, body: r.body})
 		f.queue[n] = nil
 		n++
 	}

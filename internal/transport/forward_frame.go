@@ -15,7 +15,6 @@ type forwardItem struct {
 	method uint16
 	failed bool   // responses only
 	code   uint32 // responses only
-	head   []byte // is sent in front of body, and arrives as a part of it
 	body   []byte
 }
 
@@ -39,8 +38,7 @@ func encodeForwards(w *frameWriter, kind byte, items []forwardItem) mem.BufferSl
 			w.byte(failed)
 			w.uvarint(uint64(it.code))
 		}
-		w.uvarint(uint64(len(it.head) + len(it.body)))
-		w.data(it.head)
+		w.uvarint(uint64(len(it.body)))
 		w.data(it.body)
 	}
 	return w.finish()

@@ -22,13 +22,13 @@ func TestForwardThatIsNotSentInTimeFailsThoseBehindIt(t *testing.T) {
 	c := clock.NewSim(time.UnixMilli(1_700_000_000_000))
 	f := newForwardClient(&Config{Clock: c, ForwardTimeout: 10 * time.Second, ForwardBytes: 1 << 20, FrameBytes: 1 << 20}, 2)
 	var o outcome
-	f.push(1, nil, nil, o.done("first"))
+	f.push(1, nil, o.done("first"))
 	c.Advance(6 * time.Second)
-	f.push(1, nil, nil, o.done("second"))
+	f.push(1, nil, o.done("second"))
 	c.Advance(6 * time.Second)
 	f.expire(c.Now())
 	f.attach(sink{})
-	f.push(1, nil, nil, o.done("third")) // The caller does not know yet that the others have failed.
+	f.push(1, nil, o.done("third")) // The caller does not know yet that the others have failed.
 	f.step()
 	f.report()
 	if !slices.Equal(o.ends, []string{"first", "second", "third"}) || len(f.written) != 0 {
@@ -39,7 +39,7 @@ func TestForwardThatIsNotSentInTimeFailsThoseBehindIt(t *testing.T) {
 			t.Errorf("%s: %v", o.ends[i], err)
 		}
 	}
-	f.push(1, nil, nil, o.done("first again"))
+	f.push(1, nil, o.done("first again"))
 	f.step()
 	if len(f.written) != 1 || len(o.ends) != 3 {
 		t.Errorf("%d requests are sent, %d have failed", len(f.written), len(o.ends))
@@ -58,7 +58,7 @@ func TestForwardsTimeOutWhileThePeerTakesNothing(t *testing.T) {
 	var o outcome
 	const n = 60 // MiB, far more than the flow-control windows allow
 	for range n {
-		a.cl.Forward(2, 1, nil, make([]byte, 1<<20), o.done("x"))
+		a.cl.Forward(2, 1, make([]byte, 1<<20), o.done("x"))
 	}
 	if _, errs := o.wait(t, n); !errors.Is(errs[0], ErrUnknownOutcome) || !errors.Is(errs[n-1], ErrNotSent) {
 		t.Errorf("the first: %v; the last: %v", errs[0], errs[n-1])
@@ -80,7 +80,7 @@ func TestForwardsStayInOrderWhenAPeerChanges(t *testing.T) {
 				}
 			}
 			failing, release := make(chan error), make(chan struct{})
-			a.cl.Forward(2, 1, nil, nil, func(_ []byte, err error) {
+			a.cl.Forward(2, 1, nil, func(_ []byte, err error) {
 				failing <- err
 				<-release // The caller does not know yet that the request has failed.
 			})
@@ -91,14 +91,14 @@ func TestForwardsStayInOrderWhenAPeerChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			var o outcome
-			a.cl.Forward(2, 1, nil, nil, o.done("second"))
+			a.cl.Forward(2, 1, nil, o.done("second"))
 			close(release)
 			if _, errs := o.wait(t, 1); !errors.Is(errs[0], ErrNotSent) {
 				t.Errorf("the second request was not refused: %v", errs[0])
 			}
 			within(t, "a request is answered", func() bool {
 				end := make(chan error, 1)
-				a.cl.Forward(2, 1, nil, nil, func(_ []byte, err error) { end <- err })
+				a.cl.Forward(2, 1, nil, func(_ []byte, err error) { end <- err })
 				return <-end == nil
 			})
 		})

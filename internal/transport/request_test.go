@@ -238,8 +238,7 @@ func TestForwardsAreHandledInOrder(t *testing.T) {
 		if i%100 == 0 {
 			body = append(body, make([]byte, 10<<10)...)
 		}
-		cut := int(i) % (len(body) + 1)
-		a.cl.Forward(2, 9, body[:cut], body[cut:], func(answer []byte, err error) {
+		a.cl.Forward(2, 9, body, func(answer []byte, err error) {
 			if err != nil || !bytes.Equal(answer, body) {
 				t.Errorf("forward %d: %d bytes, %v", i, len(answer), err)
 			}
@@ -267,7 +266,7 @@ func TestForwardAnswersComeInAnyOrder(t *testing.T) {
 	a.connect(b)
 	var o outcome
 	for _, name := range []string{"a", "b", "c"} {
-		a.cl.Forward(2, 4, nil, []byte(name), o.done(name))
+		a.cl.Forward(2, 4, []byte(name), o.done(name))
 	}
 	within(t, "handled", func() bool { mu.Lock(); defer mu.Unlock(); return len(replies) == 3 })
 	replies[2]([]byte("3"), nil)
@@ -297,7 +296,7 @@ func TestForwardsOfABrokenStream(t *testing.T) {
 	var o outcome
 	const n = 60
 	for i := range n { // 60 MiB, far more than the flow-control windows allow
-		a.cl.Forward(2, 1, nil, make([]byte, 1<<20), o.done(fmt.Sprint(i)))
+		a.cl.Forward(2, 1, make([]byte, 1<<20), o.done(fmt.Sprint(i)))
 	}
 	within(t, "the stream fills", func() bool {
 		f := a.cl.pool.peer(2).forward
@@ -337,7 +336,7 @@ func TestForwardThatCannotBeSent(t *testing.T) {
 	one := func(id int32, size int, want ...error) {
 		t.Helper()
 		var o outcome
-		a.cl.Forward(id, 1, nil, make([]byte, size), o.done("x"))
+		a.cl.Forward(id, 1, make([]byte, size), o.done("x"))
 		_, errs := o.wait(t, 1)
 		for _, w := range want {
 			if !errors.Is(errs[0], w) {
@@ -358,7 +357,7 @@ func TestForwardThatCannotBeSent(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(bound); time.Now().Before(end); time.Sleep(time.Millisecond) { // the forward stream may open after the others
 			failed := make(chan error, 1)
-			a.cl.Forward(2, 1, nil, make([]byte, 900), func(body []byte, err error) {
+			a.cl.Forward(2, 1, make([]byte, 900), func(body []byte, err error) {
 				if err == nil {
 					o.done(name)(body, nil)
 				}
@@ -392,7 +391,7 @@ func TestForwardWithoutAnAnswerIsBounded(t *testing.T) {
 	late := 0
 	within(t, "three forwards, each of which takes nearly all of the room, are given up", func() bool {
 		var o outcome
-		a.cl.Forward(2, 1, nil, make([]byte, 900), o.done("x"))
+		a.cl.Forward(2, 1, make([]byte, 900), o.done("x"))
 		_, errs := o.wait(t, 1)
 		switch {
 		case errors.Is(errs[0], ErrUnknownOutcome) && strings.Contains(errs[0].Error(), "no answer within"):
@@ -412,7 +411,7 @@ func TestForwardsEndWhenTheClientCloses(t *testing.T) {
 	}).started()
 	a.connect(b)
 	var o outcome
-	a.cl.Forward(2, 1, nil, []byte("x"), o.done("x"))
+	a.cl.Forward(2, 1, []byte("x"), o.done("x"))
 	<-handled
 	a.cl.Close()
 	if ends, errs := o.wait(t, 1); len(ends) != 1 || !errors.Is(errs[0], ErrUnknownOutcome) {
@@ -440,7 +439,7 @@ func TestForwardServerBoundsWhatIsHandled(t *testing.T) {
 	var o outcome
 	const n = 100
 	for i := range n {
-		a.cl.Forward(2, 1, nil, make([]byte, 1000), o.done(fmt.Sprint(i)))
+		a.cl.Forward(2, 1, make([]byte, 1000), o.done(fmt.Sprint(i)))
 	}
 	within(t, "all are answered", func() bool {
 		mu.Lock()

@@ -20,8 +20,7 @@ type Batch struct {
 	Incarnation uint32
 	// Transaction is nil for a plain batch.
 	Transaction *partition.Transaction
-	// Records must not be changed after Forward: a socket may read them even after the outcome.
-	Records []byte
+	Records     []byte
 }
 
 const batchHeader = 1 + 8 + 4 + 8 + 4
@@ -30,11 +29,13 @@ const batchHeader = 1 + 8 + 4 + 8 + 4
 // are transactions, and then all nodes know it.
 const transactional = 2
 
-// head returns the bytes in front of the records, big endian: format, Raft group, leader epoch,
-// connection, incarnation of the route; for a transaction 1 if the partition joins it, and the
-// transactional id.
-func (f *Batch) head() []byte {
-	size, kind := batchHeader, byte(format)
+// encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the
+// route; for a transaction 1 if the partition joins it, and the transactional id; records.
+//
+// The records are copied. The stream may keep them after the client was answered, and they would
+// keep the whole request in memory, which no limit counts any more.
+func (f *Batch) encode() []byte {
+	size, kind := batchHeader+len(f.Records), byte(format)
 	if f.Transaction != nil {
 		size, kind = size+3+len(f.Transaction.ID), transactional
 	}
@@ -51,7 +52,7 @@ func (f *Batch) head() []byte {
 		}
 		b = appendText(append(b, joins), t.ID)
 	}
-	return b
+	return append(b, f.Records...)
 }
 
 func decodeBatch(b []byte) (f Batch, err error) {
@@ -80,7 +81,7 @@ func decodeBatch(b []byte) (f Batch, err error) {
 // It is never repeated from here, because a batch that is sent again would overtake those behind it
 // (docs/raft.md, rule 21). done is called exactly once and must not block.
 func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
-	to.Forward(node, MethodProduce, batch.head(), batch.Records, func(body []byte, err error) {
+	to.Forward(node, MethodProduce, batch.encode(), func(body []byte, err error) {
 		if err != nil {
 			done(notForwarded(node, err))
 			return

@@ -62,7 +62,7 @@ func TestQueuesKeepTheirOrderAndHoldUpNoOther(t *testing.T) {
 // receiveOn gives a receiver a batch of a route. It returns whether the batch follows a failure,
 // and a function that fails the batch.
 func receiveOn(r *Receiver, conn uint64, incarnation uint32) (followsFailure bool, fail func()) {
-	body := (&Batch{RaftGroup: 2, Conn: conn, Incarnation: incarnation}).head()
+	body := (&Batch{RaftGroup: 2, Conn: conn, Incarnation: incarnation}).encode()
 	r.Receive(1, MethodProduce, body, func([]byte, error) {}, func(_ *Batch, follows bool, done func(Outcome)) {
 		followsFailure = follows
 		fail = func() { done(Outcome{Err: kerr.NotEnoughReplicas, BreaksRoute: true}) }

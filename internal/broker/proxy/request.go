@@ -53,9 +53,9 @@ type Forwarder interface {
 	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
 	// Forward sends one request of the ordered stream to a node: the node handles them in the order
 	// of the calls. It does not block; done is called exactly once, from anywhere, and must not
-	// block. No request is sent between one that was not and the call of its done. The request is
-	// head followed by body. They must not be changed afterwards.
-	Forward(node int32, method uint16, head, body []byte, done func(body []byte, err error))
+	// block. No request is sent between one that was not and the call of its done. body must not be
+	// changed afterwards.
+	Forward(node int32, method uint16, body []byte, done func(body []byte, err error))
 }
 
 // Client is the client that a request is sent for.

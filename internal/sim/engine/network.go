@@ -523,7 +523,7 @@ func remoteError(node int32, method uint16, err error) error {
 const forwardTimeout = 10 * time.Second
 
 // Forward implements node.Peers.
-func (p *Process) Forward(to int32, method uint16, head, body []byte, done func([]byte, error)) {
+func (p *Process) Forward(to int32, method uint16, body []byte, done func([]byte, error)) {
 	w := p.Node.w
 	n := w.Network
 	l := n.Link(p.Node.ID, to)
@@ -533,11 +533,11 @@ func (p *Process) Forward(to int32, method uint16, head, body []byte, done func(
 		return
 	}
 	x := &exchange{done: done}
-	request, from := slices.Concat(head, body), p.Node.ID
+	request, from := bytes.Clone(body), p.Node.ID
 	w.After(forwardTimeout, func() {
 		n.finish(p, x, nil, fmt.Errorf("forward to node %d: %w", to, transport.ErrUnknownOutcome))
 	})
-	n.exchange(p, l, streamForward, len(request), x, func(dest *Process, reply func([]byte, error)) {
+	n.exchange(p, l, streamForward, len(body), x, func(dest *Process, reply func([]byte, error)) {
 		if dest.Core == nil {
 			reply(nil, remoteError(dest.Node.ID, method, errStarting))
 			return
