@@ -350,13 +350,18 @@ func TestARepairBeginsAgainWhenItsSourceRemovesATombstone(t *testing.T) {
 // A repair has given a replica a record and its tombstone again, and its horizon has stayed. It
 // sends the record, and then takes the records of a replica that has neither.
 func TestARepairBeginsAgainWhenItsSourceLosesATombstoneAgain(t *testing.T) {
-	for _, how := range []string{"repair", "full copy"} {
+	for _, how := range []string{"repair", "repair, horizon at the end", "full copy"} {
 		c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
 		c.elect(0, false)
 		l, source, f := c.nodes[0], c.nodes[1], c.nodes[2]
 		c.deleteKey("gone")
 		l.removeTombstonesAlone()
 		source.removeTombstonesAlone()
+		if how == "repair, horizon at the end" { // as in an idle log whose last record was a tombstone
+			if err := source.p.current().AllowHoles(0, source.p.HighWatermark()); err != nil {
+				t.Fatal(err)
+			}
+		}
 		asks := func(env transport.Envelope, from, to *node) bool {
 			return env.Kind == transport.KindDeltaRequest && int(env.From-100) == from.id && int(env.To-100) == to.id
 		}
@@ -386,7 +391,7 @@ func TestARepairBeginsAgainWhenItsSourceLosesATombstoneAgain(t *testing.T) {
 		for i := 0; i < 600 && !sent; i++ {
 			c.advance(100 * time.Millisecond)
 		}
-		if how == "repair" {
+		if how != "full copy" {
 			source.damageAt(5)
 			c.settle()
 		} else {

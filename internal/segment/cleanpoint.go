@@ -39,11 +39,12 @@ type CleanPoint struct {
 // dirtyFrom returns the offset from which the next pass collects keys.
 func (c CleanPoint) dirtyFrom() int64 { return max(c.Clean, c.passed) }
 
-// HorizonAfter returns the Horizon of a log that ends at end, once records in it are replaced by
-// those of a log with the given horizon. It rises even if it was as high before: this log may have
-// had tombstones below it again, and a replica that is fetching from here must notice their loss.
-func (c CleanPoint) HorizonAfter(horizon, end int64) int64 {
-	return min(max(horizon, c.Horizon+1), end)
+// HorizonAfter returns the log's Horizon once records in it are replaced by those of a log with the
+// given horizon. It rises even if it was as high before, also beyond the log's end: this log may
+// have had tombstones below it again, and a replica that is fetching from here must notice their
+// loss.
+func (c CleanPoint) HorizonAfter(horizon int64) int64 {
+	return max(horizon, c.Horizon+1)
 }
 
 func (c CleanPoint) encode() []byte {

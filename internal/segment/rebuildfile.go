@@ -227,7 +227,7 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 	}
 	c := l.CleanPoint()
 	if c.Holes = max(c.Holes, r.holes); r.horizon > r.base {
-		c.Horizon = max(c.Horizon, c.HorizonAfter(r.horizon, l.EndOffset()))
+		c.Horizon = c.HorizonAfter(r.horizon)
 	}
 	c.Clean = min(c.Clean, r.base) // batches from another replica may not be as clean
 	c.passed = min(c.passed, r.base)

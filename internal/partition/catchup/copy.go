@@ -208,7 +208,7 @@ func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk, first int
 	a.copying = true
 	horizon := min(c.Horizon, a.target.End)
 	if horizon > a.start {
-		horizon = g.CleanPoint().HorizonAfter(horizon, a.target.End)
+		horizon = g.CleanPoint().HorizonAfter(horizon)
 	}
 	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), horizon); err != nil {
 		return s.failure("filling", err)
