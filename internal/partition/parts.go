@@ -97,7 +97,8 @@ func (e integrityEnv) Copying() bool { return e.stager.Busy() }
 
 func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses.Load() > 0 }
 
-func (e integrityEnv) Fenced() bool { return e.fault.Load() != nil }
+func (e integrityEnv) Fenced() bool      { return e.fault.Load() != nil }
+func (e integrityEnv) SavedStart() int64 { return e.upkeep.savedStart.Load() }
 
 func (e integrityEnv) Raft() integrity.Replica {
 	if r := e.raft(); r != nil {

@@ -3,7 +3,6 @@ package segment
 import (
 	"errors"
 	"slices"
-	"sort"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -76,8 +75,7 @@ type abortQuery struct {
 
 // take adds those of the next transactions of the log that belong to the answer.
 func (q *abortQuery) take(txns []AbortedTxn) {
-	i := sort.Search(len(txns), func(i int) bool { return txns[i].Last >= q.from })
-	for _, x := range txns[i:] {
+	for _, x := range markedFrom(txns, q.from) {
 		if x.First < q.to {
 			q.out = append(q.out, x)
 		}

@@ -164,13 +164,14 @@ func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) e
 }
 
 // checkTxnIndex compares the file of a sealed segment with the transactions that its batches abort,
-// and replaces it if it has others.
-func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error {
+// and replaces it if it has others. Below the offset from, aborted may lack damaged markers. Their
+// entries stay, because a crash may undo the trim that has made them needless.
+func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn, from int64) error {
+	var list []AbortedTxn
 	f, err := openTxnFile(file, math.MaxInt64)
 	if err == nil {
 		defer file.release()
-		var list []AbortedTxn
-		if list, err = f.entries(0, f.n); err == nil && !slices.Equal(list, aborted) {
+		if list, err = f.entries(0, f.n); err == nil && !slices.Equal(markedFrom(list, from), markedFrom(aborted, from)) {
 			err = &DamageError{File: f.Name(), Reason: "transaction index does not match the log"}
 		}
 	}
@@ -178,18 +179,29 @@ func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error 
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if s.txns.file == file {
-			s.txns.sum, s.txns.summed = crc32.Checksum(encodeTxnIndex(aborted), castagnoli), true
+			s.txns.sum, s.txns.summed = crc32.Checksum(encodeTxnIndex(list), castagnoli), true
 		}
 		return nil
 	}
 	if damageOf(err) == nil && !errors.Is(err, errNotExist) {
 		return err
 	}
-	if l.replaceTxnIndex(s, file, txnIndex{list: aborted}, err) && l.flushMu.TryLock() {
+	by := txnIndex{list: aborted}
+	if from > 0 { // a reader that needs the markers reads them, or meets the damage
+		l.mu.RLock()
+		by = txnIndex{since: s.end, unread: s.size}
+		l.mu.RUnlock()
+	}
+	if l.replaceTxnIndex(s, file, by, err) && l.flushMu.TryLock() {
 		defer l.flushMu.Unlock()
 		l.saveTxnIndexes()
 	}
 	return nil
+}
+
+// markedFrom returns the transactions of a list whose markers lie at or above an offset.
+func markedFrom(list []AbortedTxn, offset int64) []AbortedTxn {
+	return list[sort.Search(len(list), func(i int) bool { return list[i].Last >= offset }):]
 }
 
 // newTxnIndex returns the state of a segment whose list is in its file.

@@ -32,6 +32,8 @@ type Partition interface {
 	// LogStart and HighWatermark bound the offsets that clients may read.
 	LogStart() int64
 	HighWatermark() int64
+	// SavedStart returns the log start with which a restart begins at the least.
+	SavedStart() int64
 	// Copying says that records are fetched from another replica, or wait to be installed.
 	Copying() bool
 	// CompactionPaused says that a reader needs the tombstones of the records that it has read.
