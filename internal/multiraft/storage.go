@@ -22,8 +22,8 @@ import (
 type storage struct {
 	r        *Replica
 	log      *wal.Group
-	missed   bool           // the last call of Entries started a prefetch, or found one under way
-	loading  bool           // a prefetch is under way
+	missed   bool           // the last call of Entries has to wait for a prefetch
+	wanted   []uint64       // the indexes to prefetch from, in turn; the first prefetch is under way
 	uncached []raftpb.Entry // entries that a prefetch has read and the log's cache has no space for; only set during fetched
 }
 
@@ -47,9 +47,10 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 		return nil, raft.ErrCompacted
 	}
 	ents, err := s.log.Entries(lo, hi, maxSize)
-	if err == nil && len(ents) > 0 {
+	if err == nil && len(ents) > 0 && len(s.wanted) == 0 {
 		// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch
-		// for each heartbeat.
+		// for each heartbeat. Not during a prefetch: throttled followers could evict each other's
+		// entries and have them read again without end.
 		if next := ents[len(ents)-1].Index + 1; next <= s.r.raftApplied && !s.log.Cached(next) {
 			s.prefetch(next)
 		}
@@ -74,11 +75,18 @@ func (s *storage) fromUncached(lo, hi, maxSize uint64) []raftpb.Entry {
 	return slices.Clone(ents[:n])
 }
 
+// prefetch has the entries from lo on read, after those that were asked for earlier. So a follower
+// that makes no progress, such as a throttled learner, can't keep the others waiting.
 func (s *storage) prefetch(lo uint64) {
-	if s.loading {
+	if slices.Contains(s.wanted, lo) {
 		return
 	}
-	s.loading = true
+	if s.wanted = append(s.wanted, lo); len(s.wanted) == 1 {
+		s.load(lo)
+	}
+}
+
+func (s *storage) load(lo uint64) {
 	bytes, to := uint64(s.r.svc.cfg.PrefetchBytes), s.r.raftApplied // applied entries are never replaced by others
 	s.log.Prefetch(lo, bytes, func() {
 		var uncached []raftpb.Entry
@@ -88,14 +96,18 @@ func (s *storage) prefetch(lo uint64) {
 			// once more, still off the shard, and kept outside of the cache.
 			uncached, _ = s.log.Entries(lo, to+1, bytes)
 		}
-		s.r.shard.post(event{r: s.r, kind: evFunc, fn: func() { s.fetched(lo, uncached) }})
+		s.r.shard.post(event{r: s.r, kind: evFunc, fn: func() {
+			s.fetched(lo, uncached)
+			if s.wanted = slices.Delete(s.wanted, 0, 1); len(s.wanted) > 0 {
+				s.load(s.wanted[0])
+			}
+		}})
 	})
 }
 
 // fetched has raft send again to the followers that waited for the prefetch at lo. It runs on the
 // shard.
 func (s *storage) fetched(lo uint64, uncached []raftpb.Entry) {
-	s.loading = false
 	if d := s.log.Damage(); d != nil {
 		s.r.fence(damaged(s.r.raftGroup, *d))
 		return

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/wal"
 )
 
 // throttledLearner is a cluster of three nodes to which node 4 is added as a learner. Only the test
@@ -184,5 +185,40 @@ func TestCommitsWithout(t *testing.T) {
 	}
 	if !r.commitsWithout(replicaOf(others[0])) {
 		t.Error("the leader does not commit without the replica that is down")
+	}
+}
+
+// The cache is full of entries that wait for a voter, which needs entries from the disk. So does a
+// throttled learner, which always answers first. The voter gets its turn all the same.
+func TestAThrottledLearnerDoesNotKeepColdEntriesFromAVoter(t *testing.T) {
+	x := newThrottledLearner(t, 0, 0)
+	x.walOf = func(o *wal.Options) { o.CacheBytes = 32 << 10 }
+	throttled := x.tune
+	x.tune = func(cfg *Config) { throttled(cfg); cfg.MaxEntryBytes, cfg.PrefetchBytes = 4<<10, 16<<10 }
+	for _, id := range x.order {
+		x.stop(id)
+		x.restart(id)
+	}
+	l := x.cluster.leader()
+	far, near := x.others(l)[0], x.others(l)[1]
+	x.join(l)
+	x.order = []int32{4, l, far, near}
+	for i := range 130 {
+		if i == 30 {
+			x.kill(far)
+		}
+		x.mustPropose(l, strings.Repeat("x", 1000))
+	}
+	x.kill(near)
+	var last *outcome
+	for range 60 {
+		last = x.propose(l, strings.Repeat("y", 1000))
+		x.settle()
+	}
+	x.restart(far)
+	x.second(200)
+	if !last.done || last.err != nil {
+		t.Fatalf("a proposal with a majority up: %+v; the voter is at %d, the leader's log ends at %d", last,
+			x.replica(far).AppliedIndex(), x.nodes[l].log.Group(testGroup).LastIndex())
 	}
 }
