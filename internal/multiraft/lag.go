@@ -36,6 +36,14 @@ func (r *Replica) lagTick() {
 	}
 }
 
+// dueIndex returns the index that a replica must have in order not to lag at the next look.
+func (l *lag) dueIndex(r *Replica) uint64 {
+	if l.term != r.view.Load().term {
+		return r.commit.Load() // this leader has had no tick yet
+	}
+	return l.commit
+}
+
 // lookForLag reports the nodes of the voters that lack entries up to index, if there are others
 // than at the last look.
 func (r *Replica) lookForLag(index uint64) {

@@ -17,6 +17,8 @@ type Progress struct {
 	Learner bool
 	// Active says that the leader has heard from the replica within the last election timeout.
 	Active bool
+	// Lags says that the replica lacks an entry that was committed up to an election timeout ago.
+	Lags bool
 	// Unfit says that the replica has reported not to be able to serve everything. It would refuse
 	// the leadership.
 	Unfit bool
@@ -94,6 +96,7 @@ func (r *Replica) progress() []Progress {
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		p := Progress{Member: Member{Replica: id, Node: -1}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
 			Unfit: r.lead.Unfit(id, r.tickCount)}
+		p.Lags = pr.Match < r.lag.dueIndex(r)
 		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.unfit
 		if node, ok := r.nodeOf(id); ok {
 			p.Node = node

@@ -199,16 +199,16 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	if c.Presumed {
 		return awaitAnswers
 	}
-	reachable := 0
+	keepUp := 0
 	for _, id := range voters {
-		if p, ok := progressOf(c, id); ok && p.Active {
-			reachable++
+		if p, ok := progressOf(c, id); ok && p.Active && !p.Lags {
+			keepUp++
 		}
 	}
 	majority := len(voters)/2 + 1
 	for _, ch := range changes {
 		p, _ := progressOf(c, ch.NodeID)
-		if !p.Active && goal.SkipsAbsent && reachable > majority {
+		if !p.Active && goal.SkipsAbsent && keepUp > majority {
 			continue
 		}
 		if !p.Active || p.Match < caughtUp {
@@ -216,9 +216,9 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 		}
 	}
 	// The new majority is needed as soon as the change is in the log. Without one the Raft group
-	// would stop.
-	if reachable < majority {
-		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached"}
+	// would stop, and with one that lags it would take no writes until that has caught up.
+	if keepUp < majority {
+		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached and has caught up"}
 	}
 	if dropsLastSound(c, voters, func(p multiraft.Progress) bool { return p.Active }) {
 		return awaitRepair

@@ -233,3 +233,32 @@ func TestAShrinkWaitsForAFencedReplicaWhileAnotherIsSlow(t *testing.T) {
 	m.lead(1, "t")
 	m.put(1, "third")
 }
+
+// A shrink waits for a dead node. The node returns with a full disk, so its replica answers and
+// can't catch up. The shrink must go on waiting: writes would need this replica.
+func TestAShrinkWaitsForAReplicaThatLags(t *testing.T) {
+	m := newMover(t, 5, 1, 2, 3)
+	m.w.Config.Current = true
+	m.lead(5, metadata.MetadataTopic)
+	m.lead(1, "t")
+	m.Kill(2)
+	for range 100 {
+		m.put(1, strings.Repeat("x", 8000))
+	}
+	m.must(m.Run(2 * time.Second))
+	m.move(5, 1, 2)
+	m.must(m.Run(time.Second))
+
+	full := m.w.Nodes[1]
+	m.Cut(1, 2, true)
+	m.must(m.Start(2))
+	m.must(m.Run(time.Second))
+	full.Full = true
+	full.FS.SetCapacity(full.FS.Used() + 100<<10)
+	m.Cut(1, 2, false)
+	m.must(m.Run(5 * time.Second))
+	m.put(1, "second")
+
+	full.FS.SetCapacity(1 << 40)
+	m.must(m.Moved("t", 1, 2))
+}
