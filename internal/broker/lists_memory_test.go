@@ -15,22 +15,22 @@ import (
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
-// slowQuorum is an empty log that commits at once, and keeps its barriers waiting.
-type slowQuorum struct {
+// waitingLog is an empty log that commits at once, and keeps its barriers waiting.
+type waitingLog struct {
 	coord.Log
 	barriers []func(error)
 }
 
-func (*slowQuorum) Leading() uint64                                    { return 1 }
-func (*slowQuorum) Bounds() (start, end int64)                         { return 0, 0 }
-func (*slowQuorum) OpenTransactions() []int64                          { return nil }
-func (*slowQuorum) PauseCompaction() func()                            { return func() {} }
-func (*slowQuorum) Append(_ uint64, _ []byte, done func(int64, error)) { done(0, nil) }
-func (l *slowQuorum) Barrier(done func(error))                         { l.barriers = append(l.barriers, done) }
+func (*waitingLog) Leading() uint64                                    { return 1 }
+func (*waitingLog) Bounds() (start, end int64)                         { return 0, 0 }
+func (*waitingLog) OpenTransactions() []int64                          { return nil }
+func (*waitingLog) PauseCompaction() func()                            { return func() {} }
+func (*waitingLog) Append(_ uint64, _ []byte, done func(int64, error)) { done(0, nil) }
+func (l *waitingLog) Barrier(done func(error))                         { l.barriers = append(l.barriers, done) }
 
 // A coordinator keeps each list until a quorum confirms it, even if the client has given up.
 func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
-	log := &slowQuorum{}
+	log := &waitingLog{}
 	co, err := txn.New(txn.Config{
 		Clock: clock.System{}, Partitions: func() int32 { return 1 },
 		Log:      func(int32) (coord.Log, bool) { return log, true },
