@@ -413,6 +413,46 @@ func TestARepairBeginsAgainWhenItsSourceLosesATombstoneAgain(t *testing.T) {
 	}
 }
 
+// The source sends a deleted record, takes a full copy from a replica without a horizon, and then
+// loses the tombstone by a repair. Its horizon must be higher than it was at first.
+func TestAFullCopyHidesNoLaterLossOfATombstone(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, source, f := c.nodes[0], c.nodes[1], c.nodes[2]
+	c.deleteKey("gone")
+	if err := source.p.current().AllowHoles(0, source.p.HighWatermark()); err != nil { // as after a repair
+		t.Fatal(err)
+	}
+	sent, held := false, true
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind != transport.KindDeltaRequest || env.From != 102 {
+			return 1
+		}
+		if env.To == 100 || sent && held {
+			return 0
+		}
+		q, _ := catchup.DecodeRequest(env.Body)
+		sent = sent || q.From == 0
+		return 1
+	}
+	f.damageAt(10)
+	for i := 0; i < 600 && !sent; i++ {
+		c.advance(100 * time.Millisecond)
+	}
+	source.copyWhole()
+	l.removeTombstonesAlone()
+	source.damageAt(5)
+	c.settle()
+	if !sent || source.has("gone=") {
+		t.Fatalf("the record was sent: %v; its tombstone is there: %v", sent, source.has("gone="))
+	}
+	held = false
+	c.advance(3 * time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") && !f.has("gone=") {
+		t.Errorf("damage %+v; without any, the deleted record is back", d)
+	}
+}
+
 // copyWhole has a follower fetch a full copy: the first chunk of its delta names a high horizon.
 func (nd *node) copyWhole() {
 	c := nd.c

@@ -206,9 +206,11 @@ func sameLast(g *store.Generation, c *Chunk) bool {
 // if compaction has removed that, the first one after it.
 func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk, first int64) error {
 	a.copying = true
-	horizon := min(c.Horizon, a.target.End)
+	own, horizon := g.CleanPoint(), min(c.Horizon, a.target.End)
 	if horizon > a.start {
-		horizon = g.CleanPoint().HorizonAfter(horizon)
+		horizon = own.HorizonAfter(horizon)
+	} else if own.Horizon > a.start {
+		horizon = own.Horizon // a lower one could rise unnoticed by a replica that is fetching from here
 	}
 	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), horizon); err != nil {
 		return s.failure("filling", err)
