@@ -113,8 +113,12 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 	if d := now.Sub(x.at); d > 0 {
 		x.tokens, x.at = x.tokens+d.Seconds()*x.rate, now
 	}
-	if x.rate != l.Rate { // the credit or debt is worth as many seconds as before
-		x.tokens *= l.Rate / x.rate
+	if x.rate != l.Rate {
+		// A credit or debt is worth as many seconds as before, but a debt never grows. So a higher
+		// quota shortens the wait that a much too low one has caused.
+		if x.tokens > 0 || l.Rate < x.rate {
+			x.tokens *= l.Rate / x.rate
+		}
 		x.rate = l.Rate
 	}
 	x.tokens = min(x.tokens, window*x.rate)

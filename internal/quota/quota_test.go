@@ -116,10 +116,10 @@ func TestABudgetFollowsItsQuota(t *testing.T) {
 	if wait := b.Spend(now, ProduceRate, Limit{100, of}, 2000); wait != 10*time.Second {
 		t.Fatalf("wait %s", wait)
 	}
-	if wait := b.Wait(now, ProduceRate, Limit{1000, of}); wait != 10*time.Second {
+	if wait := b.Wait(now, ProduceRate, Limit{1000, of}); wait != time.Second {
 		t.Errorf("after the quota was raised: wait %s", wait)
 	}
-	if left := b.Left(now.Add(15*time.Second), ProduceRate, Limit{1000, of}); left != 5000 {
+	if left := b.Left(now.Add(6*time.Second), ProduceRate, Limit{1000, of}); left != 5000 {
 		t.Errorf("%v left", left)
 	}
 	if wait := b.Spend(now, FetchRate, Limit{100, of}, 10); wait != 0 {
@@ -163,4 +163,17 @@ func TestBudgetsKeepNoLongClientIDs(t *testing.T) {
 		t.Errorf("%d bytes are kept", kept)
 	}
 	runtime.KeepAlive(&b)
+}
+
+// An operator has left out the unit of a quota, and corrects it after one batch.
+func TestRaisingAQuotaShortensTheWait(t *testing.T) {
+	var b Budgets
+	now, of := time.Unix(1e9, 0), Entity{User: Named("billing")}
+	b.Spend(now, ProduceRate, Limit{10, of}, 1<<20)
+	if wait := b.Wait(now, ProduceRate, Limit{10 << 20, of}); wait > time.Second/10 {
+		t.Errorf("1 MiB at 10 MiB a second: wait %s", wait)
+	}
+	if wait := b.Wait(now, ProduceRate, Limit{10, of}); wait > time.Second/10 {
+		t.Errorf("after the quota was lowered again: wait %s", wait)
+	}
 }
