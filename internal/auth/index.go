@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"iter"
 	"net/netip"
 	"slices"
 	"sort"
@@ -84,28 +85,30 @@ func (s *ACLs) Has(a ACL) bool {
 }
 
 // List returns the ACLs that a filter selects, sorted.
-func (s *ACLs) List(f Filter) []ACL {
-	var out []ACL
-	if s == nil {
-		return out
-	}
-	if a, one := f.Exact(); one {
-		if s.Has(a) {
-			out = append(out, a)
+func (s *ACLs) List(f Filter) []ACL { return slices.SortedFunc(s.Unsorted(f), ACL.Compare) }
+
+// Unsorted yields the ACLs that a filter selects without copying them, in any order.
+func (s *ACLs) Unsorted(f Filter) iter.Seq[ACL] {
+	return func(yield func(ACL) bool) {
+		if s == nil {
+			return
 		}
-		return out
-	}
-	for _, r := range s.rules.All() {
-		for _, part := range r {
-			for _, a := range part.acls {
-				if f.Matches(a) {
-					out = append(out, a)
+		if a, one := f.Exact(); one {
+			if s.Has(a) {
+				yield(a)
+			}
+			return
+		}
+		for _, r := range s.rules.All() {
+			for _, part := range r {
+				for _, a := range part.acls {
+					if f.Matches(a) && !yield(a) {
+						return
+					}
 				}
 			}
 		}
 	}
-	slices.SortFunc(out, ACL.Compare)
-	return out
 }
 
 // With returns the set without the ACLs in remove and with those in add: s if that changes nothing,

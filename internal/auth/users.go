@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"math/big"
@@ -171,6 +172,14 @@ func (u *Users) Names() []string {
 		return nil
 	}
 	return slices.Sorted(u.by.Keys())
+}
+
+// Unsorted yields the names of all users without copying them, in any order.
+func (u *Users) Unsorted() iter.Seq[string] {
+	if u == nil {
+		u = &Users{}
+	}
+	return u.by.Keys()
 }
 
 // Has says whether there is a user of that name.

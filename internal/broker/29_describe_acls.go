@@ -47,12 +47,12 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r km
 		return resp, nil
 	}
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
-	list := b.cfg.Cluster.Image().ACLs.List(auth.Filter{
+	acls, filter := b.cfg.Cluster.Image().ACLs, auth.Filter{
 		Type: auth.ResourceType(req.ResourceType), Name: req.ResourceName, Pattern: auth.Pattern(req.ResourcePatternType),
 		Principal: req.Principal, Host: req.Host, Operation: auth.Operation(req.Operation), Permission: auth.Permission(req.PermissionType),
-	})
+	}
 	size := int64(0)
-	for _, a := range list {
+	for a := range acls.Unsorted(filter) {
 		size += aclBytes + int64(len(a.Principal)+len(a.Resource.Name))
 	}
 	if err := b.reserveAnswer(ctx, rc, size); err != nil {
@@ -60,7 +60,7 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *RequestContext, r km
 	}
 	resp.Resources = []kmsg.DescribeACLsResponseResource{}
 	last := auth.Resource{}
-	for _, a := range list { // sorted by resource
+	for _, a := range acls.List(filter) { // sorted by resource
 		if a.Resource != last {
 			last = a.Resource
 			resp.Resources = append(resp.Resources, kmsg.DescribeACLsResponseResource{

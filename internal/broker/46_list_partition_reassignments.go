@@ -25,7 +25,7 @@ func init() {
 	})
 }
 
-func handleListPartitionReassignments(b *Broker, _ context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListPartitionReassignmentsRequest)
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	resp.Topics = []kmsg.ListPartitionReassignmentsResponseTopic{}
@@ -51,6 +51,17 @@ func handleListPartitionReassignments(b *Broker, _ context.Context, rc *RequestC
 		}
 	}
 	if req.Topics == nil {
+		size := int64(0)
+		for name, t := range img.Topics.All() {
+			for _, p := range t.Partitions {
+				if p.Change != nil {
+					size += int64(2*itemBytes + len(name))
+				}
+			}
+		}
+		if err := b.reserve(ctx, rc, size); err != nil {
+			return nil, err
+		}
 		for _, name := range b.sortedTopics(img) {
 			list(img.Topics.At(name), slices.Values(img.Topics.At(name).Partitions))
 		}

@@ -35,7 +35,10 @@ const (
 	matchAny     = 2
 )
 
-func handleDescribeClientQuotas(b *Broker, _ context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+// quotaBytes is the memory of an entity in an answer, decoded and encoded, without its names.
+const quotaBytes = 400
+
+func handleDescribeClientQuotas(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
 	err := b.mayCluster(rc, auth.DescribeConfigs)
@@ -49,6 +52,15 @@ func handleDescribeClientQuotas(b *Broker, _ context.Context, rc *RequestContext
 	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
 	quotas := b.cfg.Cluster.Image().Quotas
+	size := int64(0)
+	for e := range quotas.Unsorted() {
+		if selects(req, e) {
+			size += int64(quotaBytes + len(e.User.Name) + len(e.Client.Name) + len(e.IP.Name))
+		}
+	}
+	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+		return nil, err
+	}
 	for _, e := range quotas.Entities() {
 		if selects(req, e) {
 			resp.Entries = append(resp.Entries, describeQuotas(e, quotas.Of(e)))

@@ -37,14 +37,17 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Requ
 	for i := range req.Users {
 		times[req.Users[i].Name]++
 	}
-	names := slices.Sorted(maps.Keys(times))
-	if len(names) == 0 {
-		names = users.Names()
+	names, size := maps.Keys(times), int64(0)
+	if len(times) == 0 {
+		names = users.Unsorted()
 	}
-	if err := b.reserveAnswer(ctx, rc, int64(len(names))*aclBytes); err != nil {
+	for name := range names {
+		size += int64(itemBytes + len(name))
+	}
+	if err := b.reserveAnswer(ctx, rc, size); err != nil {
 		return nil, err
 	}
-	for _, name := range names {
+	for _, name := range slices.Sorted(names) {
 		out := kmsg.NewDescribeUserSCRAMCredentialsResponseResult()
 		out.User = name
 		switch {

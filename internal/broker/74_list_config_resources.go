@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strconv"
 
@@ -28,7 +29,7 @@ func init() {
 	})
 }
 
-func handleListConfigResources(b *Broker, _ context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleListConfigResources(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListConfigResourcesRequest)
 	resp := req.ResponseKind().(*kmsg.ListConfigResourcesResponse)
 	if err := b.mayCluster(rc, auth.DescribeConfigs); err != nil {
@@ -43,6 +44,19 @@ func handleListConfigResources(b *Broker, _ context.Context, rc *RequestContext,
 		types = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeGroupConfig)}
 	}
 	img := b.cfg.Cluster.Image()
+	size := int64(0)
+	count := func(t kmsg.ConfigResourceType, names iter.Seq[string]) {
+		if slices.Contains(types, int8(t)) {
+			for name := range names {
+				size += int64(itemBytes + len(name))
+			}
+		}
+	}
+	count(kmsg.ConfigResourceTypeTopic, img.Topics.Keys())
+	count(kmsg.ConfigResourceTypeGroupConfig, img.GroupConfigs.Keys())
+	if err := b.reserveAnswer(ctx, rc, size); err != nil {
+		return nil, err
+	}
 	add := func(t int8, name string) {
 		c := kmsg.NewListConfigResourcesResponseConfigResource()
 		c.Name, c.Type = name, t

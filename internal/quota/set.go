@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"net/netip"
 	"slices"
@@ -181,6 +182,14 @@ func (s *Set) Of(e Entity) Values {
 	}
 	v, _ := s.by.Get(e)
 	return v
+}
+
+// Unsorted yields all entities with quotas without copying them, in any order.
+func (s *Set) Unsorted() iter.Seq[Entity] {
+	if s == nil {
+		s = &Set{}
+	}
+	return s.by.Keys()
 }
 
 // Entities returns all entities with quotas, in an order that depends on nothing else.
