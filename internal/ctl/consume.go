@@ -46,7 +46,7 @@ func consumeCommand() *cobra.Command {
 	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Read records and print them", Args: cobra.MinimumNArgs(1),
 		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
 			"offsets. --from says where to begin. " + ops.PositionHelp + ".\n\n" +
-			"With --until-end, a compacted topic's output can lack the keys that are written meanwhile, unless min.compaction.lag.ms is longer than the command runs." +
+			"With --until-end, a compacted topic's output can lack the keys that are written again after the end at which the command stops. To prevent it, pause compaction meanwhile with min.compaction.lag.ms=36500d: the lag counts from the records' own times, which may be old." +
 			"\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
