@@ -146,11 +146,12 @@ func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) mem
 }
 
 // successor returns the most advanced of the incoming voters that can be reached and are among
-// staying, 0 if there is none. Those that are unfit to lead come last.
+// staying, 0 if there is none. Those that are unfit to lead come last. One that lags is none: a
+// transfer to it would stop the writes, and fail.
 func successor(c multiraft.Configuration, staying []uint64) uint64 {
 	var best multiraft.Progress
 	for _, p := range c.Progress {
-		if p.Replica == c.Self || !p.Active || !slices.Contains(c.Voters, p.Replica) || !slices.Contains(staying, p.Replica) {
+		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) || !slices.Contains(staying, p.Replica) {
 			continue
 		}
 		if best.Replica == 0 || best.Unfit && !p.Unfit || best.Unfit == p.Unfit && p.Match > best.Match {
@@ -237,12 +238,13 @@ var (
 	awaitAnswers = memberStep{Kind: stepWait, Why: "waiting until slow replicas answer again"}
 )
 
-// dropsLastSound says whether there are voters without damage that are present, while the future
-// voters have no such replica. A repair fetches records from members only.
+// dropsLastSound says whether a present voter without damage would leave, while the future voters
+// have no such replica that keeps up. A repair fetches records from members only.
 func dropsLastSound(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
-	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged && !p.Learner }
-	stays := func(p multiraft.Progress) bool { return present(p) && !p.Damaged && slices.Contains(voters, p.Replica) }
-	return slices.ContainsFunc(c.Progress, sound) && !slices.ContainsFunc(c.Progress, stays)
+	sound := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
+	leaves := func(p multiraft.Progress) bool { return sound(p) && !p.Learner && !slices.Contains(voters, p.Replica) }
+	stays := func(p multiraft.Progress) bool { return sound(p) && !p.Lags && slices.Contains(voters, p.Replica) }
+	return slices.ContainsFunc(c.Progress, leaves) && !slices.ContainsFunc(c.Progress, stays)
 }
 
 func progressOf(c multiraft.Configuration, replica uint64) (multiraft.Progress, bool) {

@@ -246,3 +246,30 @@ func TestAnyGoalIsReachedFromAnywhere(t *testing.T) {
 		g.want(slices.Sorted(slices.Values(goal.Voters))...)
 	}
 }
+
+// A replica that lags can't take the lead, and may lack the records that damaged ones need.
+func TestAJointConfigurationDoesNotCountOnAReplicaThatLags(t *testing.T) {
+	joint := func(self uint64, damaged ...uint64) multiraft.Configuration {
+		c := multiraft.Configuration{Self: self, Commit: 100, Voters: []uint64{1, 2, 3}, Outgoing: []uint64{1, 2, 3, 4, 5}}
+		for _, id := range c.Outgoing {
+			bad := slices.Contains(damaged, id)
+			c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: 100, Active: true, Unfit: bad, Damaged: bad})
+		}
+		c.Progress[2].Match, c.Progress[2].Lags = 10, true
+		return c
+	}
+	for name, c := range map[string]struct {
+		conf multiraft.Configuration
+		goal []uint64
+		want stepKind
+	}{
+		"only it is in the goal":        {joint(1), []uint64{3, 4, 5}, stepPropose},
+		"only it is sound and stays":    {joint(1, 1, 2), []uint64{1, 2, 3}, stepWait},
+		"and the leader is to go":       {joint(4, 1, 2), []uint64{1, 2, 3}, stepWait},
+		"no replica that goes is sound": {joint(1, 1, 2, 4, 5), []uint64{1, 2, 3}, stepPropose},
+	} {
+		if step := nextStep(c.conf, memberGoal{Voters: c.goal}, 100); step.Kind != c.want {
+			t.Errorf("%s: %+v", name, step)
+		}
+	}
+}

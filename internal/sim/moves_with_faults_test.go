@@ -262,3 +262,43 @@ func TestAShrinkWaitsForAReplicaThatLags(t *testing.T) {
 	full.FS.SetCapacity(1 << 40)
 	m.must(m.Moved("t", 1, 2))
 }
+
+// A move is cancelled in the joint configuration. The only incoming voter that is among the
+// previous replicas has a full disk and can't catch up. The leader must not keep offering it the
+// leadership: each attempt stops the writes, and the change does not go on.
+func TestACancelledMoveEndsBesideAReplicaThatLags(t *testing.T) {
+	m := newMover(t, 5, 1, 2, 3)
+	m.w.Config.Current = true
+	m.lead(5, metadata.MetadataTopic)
+	m.lead(1, "t")
+	m.lagOnAFullDisk(2)
+	m.move(5, 2, 4, 5)
+	joint := false
+	m.await("the joint configuration", func() bool {
+		m.raft(1, "t").Configuration(func(c multiraft.Configuration, _ error) { joint = len(c.Outgoing) > 0 })
+		m.w.Recheck(m.w.Nodes[0].Process)
+		return joint
+	})
+	m.move(5)
+	if !m.w.Run(2*time.Second, func() bool { return m.raft(4, "t").Status().Ready || m.raft(5, "t").Status().Ready }) {
+		t.Fatalf("no replica that keeps up has taken the lead: %q", m.Status("t"))
+	}
+	m.must(m.Moved("t", 1, 2, 3))
+}
+
+// lagOnAFullDisk makes a node's replica answer the leader on node 1 without catching up.
+func (m mover) lagOnAFullDisk(node int32) {
+	m.Kill(node)
+	for range 100 {
+		m.put(1, strings.Repeat("x", 8000))
+	}
+	m.must(m.Run(2 * time.Second))
+	full := m.w.Nodes[node-1]
+	m.Cut(1, node, true)
+	m.must(m.Start(node))
+	m.must(m.Run(time.Second))
+	full.Full = true
+	full.FS.SetCapacity(full.FS.Used() + 100<<10)
+	m.Cut(1, node, false)
+	m.must(m.Run(3 * time.Second))
+}
