@@ -141,7 +141,8 @@ type Config struct {
 	// ForwardBytes limits the bytes of requests to one peer that are not answered yet, and on the
 	// server the bytes of requests and responses of one stream. Default 64 MiB.
 	ForwardBytes int
-	// ForwardTimeout limits the wait for the answer to a Forward. Default 30 s.
+	// ForwardTimeout limits the wait for the answer to a Forward, and on the server how long
+	// requests without an answer can block their stream. Default 30 s.
 	ForwardTimeout time.Duration
 	// CallTimeout limits a Call whose context has no deadline, on both sides. Default 30 s.
 	CallTimeout time.Duration

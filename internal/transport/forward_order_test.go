@@ -104,3 +104,32 @@ func TestForwardsStayInOrderWhenAPeerChanges(t *testing.T) {
 		})
 	}
 }
+
+// A partition that has lost its majority answers its batches only when it has one again. They must
+// not block the stream for the batches of other partitions until then.
+func TestUnansweredForwardsDoNotBlockTheStreamForEver(t *testing.T) {
+	const unanswered, answered = 1, 2
+	small := func(c *Config, _ *recorder) { c.ForwardBytes, c.ForwardTimeout = 1000, 100*time.Millisecond }
+	held := make(chan func([]byte, error), 1)
+	a := newNode(t, 1, func(c *Config, _ *recorder) { c.ForwardBytes = 1 << 20 })
+	b := newNode(t, 2, small, func(_ *Config, r *recorder) {
+		r.onForward = func(_ int32, method uint16, _ []byte, reply func([]byte, error)) {
+			if method == unanswered {
+				held <- reply
+				return
+			}
+			reply(nil, nil)
+		}
+	}).started()
+	a.connect(b)
+	var o outcome
+	a.cl.Forward(2, unanswered, make([]byte, 900), o.done("first"))
+	a.cl.Forward(2, answered, make([]byte, 2000), o.done("second"))
+	if ends, errs := o.wait(t, 1); errs[0] != nil {
+		t.Fatalf("%v: %v", ends, errs)
+	}
+	(<-held)([]byte("late"), nil)
+	if ends, errs := o.wait(t, 2); !slices.Equal(ends, []string{"second=", "first=late"}) {
+		t.Errorf("%v: %v", ends, errs)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 )
@@ -11,17 +12,20 @@ import (
 // forwardServer is the serving side of one forward stream. It limits the memory of requests that
 // are being handled, and sends answers in the order in which the handler gives them.
 type forwardServer struct {
-	limit int
+	limit   int
+	timeout time.Duration // after which the peer has given a request up
 
-	mu     sync.Mutex
-	cond   sync.Cond
-	bytes  int // of requests that are being handled and of answers that are not sent yet
-	out    []forwardItem
-	closed bool
+	mu      sync.Mutex
+	cond    sync.Cond
+	bytes   int    // of the requests in handled and of answers that are not sent yet
+	handled int    // bytes of this round's requests that are not answered yet
+	round   uint64 // changes when admit stops counting the requests that are being handled
+	out     []forwardItem
+	closed  bool
 }
 
-func newForwardServer(limit int) *forwardServer {
-	fs := &forwardServer{limit: limit}
+func newForwardServer(limit int, timeout time.Duration) *forwardServer {
+	fs := &forwardServer{limit: limit, timeout: timeout}
 	fs.cond.L = &fs.mu
 	return fs
 }
@@ -33,17 +37,46 @@ func (fs *forwardServer) admit(n int) bool {
 	n += forwardOverhead
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	for !fs.closed && fs.bytes > 0 && fs.bytes+n > fs.limit {
-		fs.cond.Wait()
+	if fs.blocksLocked(n) {
+		fs.waitLocked(n)
 	}
 	fs.bytes += n
+	fs.handled += n
 	return !fs.closed
 }
 
+func (fs *forwardServer) blocksLocked(n int) bool {
+	return !fs.closed && fs.bytes > 0 && fs.bytes+n > fs.limit
+}
+
+// waitLocked waits until there is room for n bytes. After the timeout the peer has given up all
+// requests that are being handled, and they stop counting. A partition without a majority keeps
+// its batches for any time, within its own limits, and would block those of all other partitions.
+func (fs *forwardServer) waitLocked(n int) {
+	late := false
+	timer := time.AfterFunc(fs.timeout, func() {
+		fs.mu.Lock()
+		defer fs.mu.Unlock()
+		late = true
+		fs.cond.Broadcast()
+	})
+	defer timer.Stop()
+	for fs.blocksLocked(n) {
+		if late && fs.handled > 0 {
+			fs.bytes -= fs.handled
+			fs.handled = 0
+			fs.round++
+			continue
+		}
+		fs.cond.Wait()
+	}
+}
+
 // reply returns the function with which the handler answers the request with this id. Only its
-// first call has an effect.
+// first call has an effect. reply must follow the request's admit on the same goroutine.
 func (fs *forwardServer) reply(id uint64, size int) func([]byte, error) {
 	var done atomic.Bool
+	round := fs.round // only this goroutine changes it
 	return func(body []byte, err error) {
 		if done.Swap(true) {
 			return
@@ -58,7 +91,11 @@ func (fs *forwardServer) reply(id uint64, size int) func([]byte, error) {
 		}
 		fs.mu.Lock()
 		defer fs.mu.Unlock()
-		fs.bytes += len(it.body) - size
+		fs.bytes += len(it.body) + forwardOverhead
+		if round == fs.round {
+			fs.bytes -= size + forwardOverhead
+			fs.handled -= size + forwardOverhead
+		}
 		if !fs.closed {
 			fs.out = append(fs.out, it)
 		}

@@ -260,7 +260,7 @@ func (s *Server) Forward(stream grpc.BidiStreamingServer[peerpb.Frame, peerpb.Fr
 		return err
 	}
 	defer s.release(in)
-	fs := newForwardServer(s.cfg.ForwardBytes)
+	fs := newForwardServer(s.cfg.ForwardBytes, s.cfg.ForwardTimeout)
 	// The context ends with the connection. Closing fs then unblocks its admit and send.
 	defer context.AfterFunc(stream.Context(), fs.close)()
 	defer fs.close()
