@@ -78,7 +78,11 @@ func (e epochs) end(epoch int32, logEnd int64) (int32, int64) {
 // check reports a batch whose leader epoch is not the one known of its offset. The CRC does not
 // cover the epoch.
 func (e epochs) check(h record.Header) error {
-	if want, known := e.at(h.BaseOffset); known && h.LeaderEpoch != -1 && h.LeaderEpoch != want { // -1: no leader has set it
+	want, known := e.at(h.BaseOffset)
+	if !known { // the first epoch begins at the log start, which may lie within the batch
+		want, known = e.at(h.LastOffset())
+	}
+	if known && h.LeaderEpoch != -1 && h.LeaderEpoch != want { // -1: no leader has set it
 		return fmt.Errorf("leader epoch %d, expected %d", h.LeaderEpoch, want)
 	}
 	return nil
