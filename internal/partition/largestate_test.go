@@ -187,3 +187,36 @@ func TestTwoSlowFollowersGetTheirLargeStates(t *testing.T) {
 	}
 	c.advance(10 * time.Second)
 }
+
+// A throttled follower gets one snapshot after the other, until it fetches one before the leader's
+// log has dropped the following entries. Each snapshot has fewer new records, but the whole state.
+// So the throttle must not delay the state.
+func TestAThrottledFollowerWithALargeStateReachesTheLog(t *testing.T) {
+	const logKeeps = 2 * time.Second
+	c := largeStateCluster(t)
+	c.throttleable = true
+	rate := func() int64 { return 1 << 10 } // far above the rate of the writes
+	for round := range 5 {
+		began := c.clk.Now()
+		snap, r := c.stage(1, 0)
+		c.fetched(r)
+		if err := c.nodes[1].install(snap); err != nil {
+			t.Fatal(err)
+		}
+		if round == 0 { // it has the bulk of the records
+			for i, nd := range c.nodes {
+				nd.m.catchup.Throttle = &throttle.Replication{
+					Node: int32(i), Leader: throttle.NewLimit(rate), Follower: throttle.NewLimit(rate),
+					Replicas: func(string) (leader, follower throttle.Replicas) {
+						return throttle.ParseReplicas("*"), throttle.ParseReplicas("*")
+					},
+				}
+			}
+		} else if c.clk.Now().Sub(began) < logKeeps {
+			return
+		}
+		c.fill(1)
+		c.advance(10 * time.Second) // another checkpoint
+	}
+	t.Error("every snapshot takes longer than the log keeps its entries")
+}

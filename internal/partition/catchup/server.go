@@ -133,6 +133,9 @@ func (s *Server) Receive(body []byte, from multiraft.Peer) {
 		return
 	}
 	r.peer = from
+	// Every snapshot brings the whole state. With a throttle each might take longer than the log
+	// keeps the entries behind it, and the follower would never catch up.
+	r.peer.Throttleable = from.Throttleable && r.State == 0
 	if s.enqueue(r) {
 		s.cfg.Partition.Schedule(Serve, 0)
 	}

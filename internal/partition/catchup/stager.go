@@ -299,15 +299,14 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 }
 
 // request asks for the next chunks, and schedules a step that asks again if no answer has come.
-// Where a throttle is configured for this replica's incoming traffic, it asks for one chunk at a
-// time, even before the leader has said whether the throttle applies.
+// Where a throttle is configured for this replica's incoming traffic, it asks for one chunk of
+// records at a time, even before the leader has said whether the throttle applies.
 func (s *Stager) request(a *attempt, now time.Time) {
 	a.waiting, a.retryAt = true, now.Add(RetryInterval)
 	r := Request{Chunks: Window, Session: a.session, From: a.next, To: a.target.End}
 	if a.target.StateBytes > 0 {
 		r.State, r.To = a.target.Index, a.target.StateBytes
-	}
-	if s.receivesThrottled() {
+	} else if s.receivesThrottled() {
 		r.Chunks = 1
 		r.KiB = uint16(max(1, min(s.cfg.Node.Throttle.Follower.Piece(s.cfg.Node.ChunkBytes)>>10, math.MaxUint16)))
 	}
