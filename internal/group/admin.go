@@ -73,13 +73,11 @@ type Listed struct {
 // given, it lists only groups that have one of them; upper and lower case do not matter. The answer
 // is ErrLoading while a partition is still loading, because its groups are not known yet.
 func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
-	among := func(list []string, name string) bool {
-		return len(list) == 0 || slices.ContainsFunc(list, func(x string) bool { return strings.EqualFold(x, name) })
-	}
+	hasState, hasType := among(states), among(types)
 	var out []Listed
 	c.AskAll(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {
-			if l := g.kind().listed(); !g.deleting && among(states, l.State) && among(types, l.Type) {
+			if l := g.kind().listed(); !g.deleting && hasState(l.State) && hasType(l.Type) {
 				out = append(out, l)
 			}
 		}
@@ -91,6 +89,18 @@ func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 		slices.SortFunc(out, func(a, b Listed) int { return cmp.Compare(a.ID, b.ID) })
 		done(out, nil)
 	})
+}
+
+// among returns the function that reports whether a name passes a filter of List. It searches the
+// filter once for each name, because a filter may be long and the shard's lock is held.
+func among(filter []string) func(name string) bool {
+	passes := map[string]bool{}
+	return func(name string) bool {
+		if _, known := passes[name]; !known {
+			passes[name] = len(filter) == 0 || slices.ContainsFunc(filter, func(x string) bool { return strings.EqualFold(x, name) })
+		}
+		return passes[name]
+	}
 }
 
 // Delete deletes a group without members, and its offsets.
