@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -37,8 +38,7 @@ var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAb
 func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ListTransactionsRequest)
 	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
-	pattern, err := fullPattern(req.TransactionalIDPattern)
-	if err != nil {
+	if _, err := consumer.CompileRegex(patternOf(req)); err != nil {
 		resp.ErrorCode, _ = b.refusal(rc, kerr.InvalidRegularExpression)
 		return resp, nil
 	}
@@ -50,7 +50,7 @@ func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, 
 	if b.cfg.Transactions == nil {
 		return resp, nil
 	}
-	all, err := b.listTransactions(ctx, rc, req, pattern)
+	all, err := b.listTransactions(ctx, rc, req)
 	if err != nil {
 		resp.ErrorCode, _ = b.refusal(rc, err)
 		return resp, nil
@@ -61,27 +61,20 @@ func handleListTransactions(b *Broker, ctx context.Context, rc *RequestContext, 
 	return resp, nil
 }
 
-// fullPattern compiles a pattern that must match a whole transactional id. nil and "" match all.
-func fullPattern(p *string) (*regexp.Regexp, error) {
-	if p == nil || *p == "" {
-		return nil, nil
+// patternOf returns the pattern that must match a whole transactional id. "" matches all.
+func patternOf(req *kmsg.ListTransactionsRequest) string {
+	if req.TransactionalIDPattern == nil {
+		return ""
 	}
-	return consumer.CompileRegex(*p)
-}
-
-func wanted(req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp, d *txn.Description, now int64) bool {
-	return (len(req.StateFilters) == 0 || slices.Contains(req.StateFilters, d.State.String())) &&
-		(len(req.ProducerIDFilters) == 0 || slices.Contains(req.ProducerIDFilters, d.ProducerID)) &&
-		(req.DurationFilterMillis < 0 || now-d.Started >= req.DurationFilterMillis) && // As in Kafka, ids without a transaction are listed.
-		(pattern == nil || pattern.MatchString(d.ID))
+	return *req.TransactionalIDPattern
 }
 
 type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
 // listTransactions returns the transactional ids that match a request. It checks no permissions.
-func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest, pattern *regexp.Regexp) ([]listedTransaction, error) {
+func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
 	id := func(t *listedTransaction) string { return t.TransactionalID }
-	return listAll(b, ctx, rc, txn.Topic, id, func(ctx context.Context, node int32) (list []listedTransaction, err error) {
+	return listAll(b, ctx, rc, txn.Topic, id, func(ctx context.Context, node int32) ([]listedTransaction, error) {
 		if node != b.cfg.Cluster.NodeID() {
 			answer, err := b.askPeer(ctx, listPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)
@@ -90,13 +83,48 @@ func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *
 			}
 			return resp.TransactionStates, nil
 		}
-		all, err := listHere(b, ctx, b.cfg.Transactions.List)
-		now := b.cfg.Clock.Now().UnixMilli()
-		for i := range all {
-			if d := &all[i]; wanted(req, pattern, d, now) {
-				list = append(list, listedTransaction{TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String()})
-			}
-		}
-		return list, err
+		return transactionsHere(b, ctx, req)
 	})
+}
+
+// maxMatches bounds the requests that match a pattern at a time. Matching may be slow, and no limit
+// counts the compiled pattern or the list meanwhile. Requests without a pattern do not wait for it.
+const maxMatches = 4
+
+// transactionsHere is listTransactions for the ids that this node coordinates.
+func transactionsHere(b *Broker, ctx context.Context, req *kmsg.ListTransactionsRequest) (list []listedTransaction, err error) {
+	var pattern *regexp.Regexp
+	if p := patternOf(req); p != "" {
+		if !b.matches.Acquire(ctx, 1, memoryTimeout, b.draining.ch) {
+			return nil, txn.ErrNotAvailable
+		}
+		defer b.matches.Release(1)
+		if pattern, err = consumer.CompileRegex(p); err != nil {
+			return nil, err
+		}
+	}
+	all, err := listHere(b, ctx, b.cfg.Transactions.List)
+	now := b.cfg.Clock.Now()
+	states, producers := slices.Sorted(slices.Values(req.StateFilters)), slices.Sorted(slices.Values(req.ProducerIDFilters))
+	for i := range all {
+		d := &all[i]
+		// As in Kafka, the filter by duration passes ids without a transaction.
+		recent := req.DurationFilterMillis >= 0 && now.UnixMilli()-d.Started < req.DurationFilterMillis
+		if recent || !passes(states, d.State.String()) || !passes(producers, d.ProducerID) {
+			continue
+		}
+		if pattern != nil && (ctx.Err() != nil || b.cfg.Clock.Now().Sub(now) > b.cfg.RequestTimeout) {
+			return nil, fmt.Errorf("%w: matching the pattern takes too long", txn.ErrNotAvailable)
+		}
+		if pattern == nil || pattern.MatchString(d.ID) {
+			list = append(list, listedTransaction{TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String()})
+		}
+	}
+	return list, err
+}
+
+// passes reports whether a sorted filter is empty or has v.
+func passes[T cmp.Ordered](filter []T, v T) bool {
+	_, found := slices.BinarySearch(filter, v)
+	return found || len(filter) == 0
 }

@@ -15,6 +15,7 @@ import (
 type answerLimits struct {
 	answers *capacity.Limit // large answers to clients
 	lists   *capacity.Limit // the number of lists that wait for a quorum (listHere)
+	matches *capacity.Limit // the number of lists that are matched with a pattern
 }
 
 // answerMemory returns the limit that a request's answer counts against. A client's request may

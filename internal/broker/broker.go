@@ -220,6 +220,7 @@ func New(cfg Config) (*Broker, error) {
 		answerLimits: answerLimits{
 			answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
 			lists:   capacity.NewLimit(cfg.Clock, maxLists),
+			matches: capacity.NewLimit(cfg.Clock, maxMatches),
 		},
 		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}

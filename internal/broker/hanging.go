@@ -23,7 +23,7 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 	req.ProducerIDFilters, req.DurationFilterMillis = []int64{producer.ID}, -1
 	rc := &RequestContext{Key: req.Key(), Version: 1, Mode: ListenerConfig{OneAddress: true}}
 	defer b.releaseAbove(rc, 0)
-	known, err := b.listTransactions(ctx, rc, req, nil)
+	known, err := b.listTransactions(ctx, rc, req)
 	if err != nil {
 		return false, err
 	}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -28,9 +31,8 @@ func (*waitingLog) PauseCompaction() func()                            { return 
 func (*waitingLog) Append(_ uint64, _ []byte, done func(int64, error)) { done(0, nil) }
 func (l *waitingLog) Barrier(done func(error))                         { l.barriers = append(l.barriers, done) }
 
-// A coordinator keeps each list until a quorum confirms it, even if the client has given up.
-func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
-	log := &waitingLog{}
+// withTransactionalIDs returns a broker that coordinates so many ids.
+func withTransactionalIDs(t *testing.T, log coord.Log, prefix string, ids int64, edit ...func(int32, *Config)) *Broker {
 	co, err := txn.New(txn.Config{
 		Clock: clock.System{}, Partitions: func() int32 { return 1 },
 		Log:      func(int32) (coord.Log, bool) { return log, true },
@@ -43,26 +45,26 @@ func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
 	t.Cleanup(co.Close)
 	co.Observe()
 	co.Step()
+	for i := range ids {
+		co.Init(txn.InitRequest{ID: fmt.Sprint(prefix, i), TimeoutMs: 1, ProducerID: -1, NewProducerID: i}, func(int64, int16, error) {})
+	}
+	return newDryFleet(t, 1, append(edit, func(_ int32, c *Config) { c.Transactions = co })...).nodes[1].b
+}
+
+// A coordinator keeps each list until a quorum confirms it, even if the client has given up.
+func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
 	const ids = 1000
-	for i := range int64(ids) {
-		co.Init(txn.InitRequest{ID: fmt.Sprint(i), TimeoutMs: 1, ProducerID: -1, NewProducerID: i}, func(int64, int16, error) {})
-	}
-	b := newDryFleet(t, 1, func(_ int32, c *Config) { c.Transactions = co }).nodes[1].b
-	heap := func() int64 {
-		var m runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&m)
-		return int64(m.HeapAlloc)
-	}
+	log := &waitingLog{}
+	b := withTransactionalIDs(t, log, "", ids)
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	req, before := kmsg.NewPtrListTransactionsRequest(), heap()
+	req, before := kmsg.NewPtrListTransactionsRequest(), liveHeap()
 	for range 200 {
-		if _, err := b.listTransactions(gone, &RequestContext{}, req, nil); err == nil {
+		if _, err := b.listTransactions(gone, &RequestContext{}, req); err == nil {
 			t.Fatal("a list without a quorum")
 		}
 	}
-	if kept := heap() - before; kept > 4<<20 {
+	if kept := liveHeap() - before; kept > 4<<20 {
 		t.Errorf("%d MiB are kept for lists of %d ids", kept>>20, ids)
 	}
 	for i := 0; i < len(log.barriers); i++ {
@@ -71,4 +73,60 @@ func TestListsThatWaitForAQuorumTakeLittleMemory(t *testing.T) {
 	if n := b.lists.InUse(); n != 0 {
 		t.Errorf("%d lists still count after the confirmation", n)
 	}
+}
+
+// promptLog confirms its barriers at once.
+type promptLog struct{ waitingLog }
+
+func (*promptLog) Barrier(done func(error)) { done(nil) }
+
+func listMatching(b *Broker, ctx context.Context, pattern string) *kmsg.ListTransactionsResponse {
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.Version, req.TransactionalIDPattern = 2, &pattern
+	resp, _ := handleListTransactions(b, ctx, &RequestContext{Key: req.Key(), Version: 2}, req)
+	return resp.(*kmsg.ListTransactionsResponse)
+}
+
+// Matching all these ids takes many seconds. The request has a copy of the list meanwhile.
+func TestSlowPatternOfTransactionalIDsIsGivenUp(t *testing.T) {
+	for _, why := range []string{"its client has gone", "the timeout has passed"} {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		b := withTransactionalIDs(t, &promptLog{}, strings.Repeat("a", 200), 1000, func(_ int32, c *Config) {
+			if c.RequestTimeout = time.Millisecond; why == "its client has gone" {
+				c.RequestTimeout = time.Hour
+				cancel()
+			}
+		})
+		if resp := listMatching(b, ctx, "(?:.*){1000}"); resp.ErrorCode != kerr.CoordinatorNotAvailable.Code {
+			t.Errorf("a request matches %d ids although %s, error %d", len(resp.TransactionStates), why, resp.ErrorCode)
+		}
+		if n := b.lists.InUse() + b.matches.InUse(); n != 0 {
+			t.Errorf("%d lists still count", n)
+		}
+	}
+}
+
+// Each connection may have a request that waits, and a pattern of a few bytes compiles to 200 KiB.
+func TestWaitingListsKeepNoCompiledPatterns(t *testing.T) {
+	const requests = 50
+	b := withTransactionalIDs(t, &promptLog{}, "", 1, stoppedClock)
+	b.lists.Add(maxLists)
+	before := liveHeap()
+	var all sync.WaitGroup
+	for range requests {
+		all.Go(func() {
+			if resp := listMatching(b, t.Context(), "0|[ab]{0,999}[cd]{0,999}"); len(resp.TransactionStates) != 1 {
+				t.Errorf("the answer is %+v", resp)
+			}
+		})
+	}
+	for b.lists.Waiting()+b.matches.Waiting() < requests && !t.Failed() {
+		runtime.Gosched()
+	}
+	if kept := liveHeap() - before; kept > requests*40<<10 {
+		t.Errorf("a waiting request keeps %d KiB", kept/requests>>10)
+	}
+	b.lists.Release(maxLists)
+	all.Wait()
 }
