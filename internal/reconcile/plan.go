@@ -71,6 +71,10 @@ type memberGoal struct {
 	// other future voters are more than a majority. One absent node would otherwise keep all other
 	// votes from moving. A partition must wait, because its old replicas are deleted afterwards.
 	SkipsAbsent bool
+	// Offers says how often this leader has offered each replica the leadership. A replica can fail
+	// to take it without any other sign: Raft does not campaign before it has applied the
+	// configuration.
+	Offers map[uint64]int
 }
 
 type stepKind uint8
@@ -101,7 +105,7 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 	}
 	switch stateOf(c, goal) {
 	case stateJoint:
-		return leaveJoint(c, voters, caughtUp)
+		return leaveJoint(c, goal, caughtUp)
 	case stateSettling:
 		return settleLearners(c, goal)
 	case stateAgreed:
@@ -115,12 +119,13 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 
 // leaveJoint leaves a joint configuration. If the change that entered it was cancelled meanwhile,
 // it is completed first: Raft has no other way out of a joint configuration.
-func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) memberStep {
+func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) memberStep {
 	if c.Presumed {
 		return awaitAnswers
 	}
 	stays := slices.Contains(c.Voters, c.Self) // this leader votes after the joint configuration, too
-	if !stays && successor(c, c.Voters) == 0 {
+	to, found := successor(c, goal)
+	if !stays && !found {
 		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
 	}
 	// Damage may have been unknown when the configuration was entered. Raft marks all followers as
@@ -132,33 +137,38 @@ func leaveJoint(c multiraft.Configuration, voters []uint64, caughtUp uint64) mem
 	if dropsLastSound(c, c.Voters, present) {
 		return awaitRepair
 	}
-	if !stays || !slices.Contains(voters, c.Self) {
-		to := successor(c, voters)
-		if to == 0 && !stays {
-			to = successor(c, c.Voters) // the goal has changed meanwhile, and none of its replicas votes yet
-		}
-		// An unfit replica takes the leadership only from a leader that Raft is about to remove.
-		if p, _ := progressOf(c, to); to != 0 && !(stays && p.Unfit) {
-			return memberStep{Kind: stepTransfer, Replica: to, Why: "this leader is to go"}
-		}
+	// An unfit replica takes the leadership only from a leader that Raft is about to remove.
+	willing := found && !to.Unfit && goal.Offers[to.Replica] == 0
+	if !stays || willing && slices.Contains(goal.Voters, to.Replica) && !slices.Contains(goal.Voters, c.Self) {
+		return memberStep{Kind: stepTransfer, Replica: to.Replica, Why: "this leader is to go"}
 	}
 	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
 }
 
-// successor returns the most advanced of the incoming voters that can be reached and are among
-// staying, 0 if there is none. Those that are unfit to lead come last. One that lags is none: a
-// transfer to it would stop the writes, and fail.
-func successor(c multiraft.Configuration, staying []uint64) uint64 {
-	var best multiraft.Progress
+// successor chooses among the other incoming voters that keep up. Undamaged ones come first, then
+// those with the fewest offers, then fit ones, then those of goal, then the most advanced. A
+// transfer to one that lags would stop the writes, and fail.
+func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progress, found bool) {
 	for _, p := range c.Progress {
-		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) || !slices.Contains(staying, p.Replica) {
+		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) {
 			continue
 		}
-		if best.Replica == 0 || best.Unfit && !p.Unfit || best.Unfit == p.Unfit && p.Match > best.Match {
-			best = p
+		better := p.Match > best.Match
+		switch wanted := slices.Contains(goal.Voters, p.Replica); {
+		case p.Damaged != best.Damaged:
+			better = !p.Damaged
+		case goal.Offers[p.Replica] != goal.Offers[best.Replica]:
+			better = goal.Offers[p.Replica] < goal.Offers[best.Replica]
+		case p.Unfit != best.Unfit:
+			better = !p.Unfit
+		case wanted != slices.Contains(goal.Voters, best.Replica):
+			better = wanted
+		}
+		if !found || better {
+			best, found = p, true
 		}
 	}
-	return best.Replica
+	return best, found
 }
 
 // settleLearners removes learners that goal does not name, and adds those that are missing.

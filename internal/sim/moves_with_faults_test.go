@@ -302,3 +302,20 @@ func (m mover) lagOnAFullDisk(node int32) {
 	m.Cut(1, node, false)
 	m.must(m.Run(3 * time.Second))
 }
+
+// A replica that stays has the whole log but applies nothing, because its writes of records hang.
+// Raft does not let it campaign. The leader that is to go must turn to another one.
+func TestAMoveEndsBesideAReplicaThatAppliesNothing(t *testing.T) {
+	m := newMover(t, 5, 1, 2, 3)
+	m.w.Config.Current = true
+	m.lead(5, metadata.MetadataTopic)
+	m.lead(1, "t")
+	m.must(m.Run(time.Second))
+	m.w.Nodes[1].Process.StallAppliers(time.Hour)
+	m.move(5, 2, 3, 4)
+	m.await("the change", func() bool { return m.image(5).Change != nil })
+	if !m.w.Run(20*time.Second, func() bool { return m.image(5).Change == nil }) {
+		t.Fatalf("the move does not end: %q", m.Status("t"))
+	}
+	m.put(3, "second")
+}
