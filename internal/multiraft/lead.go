@@ -106,7 +106,7 @@ func (r *Replica) health() leadership.Health {
 	switch {
 	case r.unfit:
 		return leadership.Damaged
-	case r.svc.unfit.Load():
+	case r.svc.unfit.Load(), r.shard.logHangs:
 		return leadership.NodeUnfit
 	}
 	return leadership.Fit

@@ -30,6 +30,10 @@ type shard struct {
 	ticked   atomic.Uint64 // as ticks, for other goroutines
 
 	standstill atomic.Int64 // nanoseconds in total; see StoodStill
+
+	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
+	// so they report that they are unfit.
+	logHangs bool
 }
 
 type eventKind uint8
@@ -221,7 +225,9 @@ func (sh *shard) tickAll() {
 	if sh.svc.overloaded.Load() {
 		stall *= leadership.Leniency // it may be the log's writer that has to wait, and not the disk
 	}
-	logStalled := sh.svc.cfg.Log.Stalled() > stall
+	waited := sh.svc.cfg.Log.Stalled()
+	logStalled := waited > stall
+	sh.logHangs = waited > leadership.Leniency*stall
 	sh.wakeSleepers(logStalled)
 	awake := sh.awake[:0]
 	for _, r := range sh.awake {

@@ -319,3 +319,37 @@ func TestAMoveEndsBesideAReplicaThatAppliesNothing(t *testing.T) {
 	}
 	m.put(3, "second")
 }
+
+// Eight partitions are to move to a node whose log hangs. Its new replicas answer the leader, and
+// get nowhere. They must not keep other partitions from being repaired or moved.
+func TestMovesToAHangingDiskDoNotHoldUpOthers(t *testing.T) {
+	m := mover{newTrial(t, 5)}
+	m.w.Config.Current = true
+	m.lead(2, metadata.MetadataTopic)
+	for i := range 8 {
+		topic := fmt.Sprint("moved", i)
+		m.must(m.Topic(topic, 1, 1, "", 1))
+		_, err := m.Put(1, topic, strings.Repeat("x", 8000))
+		m.must(err)
+	}
+	m.must(m.Topic("t", 1, 1, "", 1))
+	m.Cut(1, 5, true) // so that the new replicas are open before they get entries
+	m.must(m.Run(time.Second))
+	begin := func(topic string, node int32) {
+		if got, err := m.BeginMove(topic, node); err != nil || got != "accepted" {
+			t.Fatal(got, err)
+		}
+	}
+	for i := range 8 {
+		begin(fmt.Sprint("moved", i), 5)
+	}
+	m.must(m.Run(time.Second))
+	m.Cut(1, 5, false)
+	m.must(m.Run(50 * ms))
+	m.w.Nodes[4].Process.StallLog(time.Hour)
+	m.must(m.Run(2 * time.Second))
+	begin("t", 4)
+	if !m.w.Run(40*time.Second, func() bool { return slices.Equal(checks.NodesOf(m.image(2)), []int32{4}) && m.image(2).Change == nil }) {
+		t.Fatalf("the move does not end: %q", m.Status("t"))
+	}
+}
