@@ -213,7 +213,9 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
 			x.addTime() // s is sealed
 		}
-		return follows, l.setIndexHeld(s, x, size)
+		// A small active segment has no index files yet, and gets none here. They would cost two
+		// syncs for each of thousands of partitions.
+		return follows, l.setIndexHeld(s, x, size, follows || s.hasIndex)
 	}
 	if damageOf(err) == nil {
 		return false, err

@@ -96,3 +96,31 @@ func TestAFlushMakesTheRemovalOfATailDurable(t *testing.T) {
 		t.Errorf("%d bytes were read, and differ from the %d that were flushed", len(got), len(want))
 	}
 }
+
+// A start cuts the tails of thousands of small logs, so each of them may cost few syncs only.
+func TestCuttingASmallLogWritesNoIndex(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := opener{t: t, fs: disk, dir: "/data/t-0", cfg: small, start: -1}
+	l := o.open()
+	want := fill(t, l, 2, 1)
+	checkpoint := flush(t, l)
+	fill(t, l, 1, 1)
+	disk.Kill()
+
+	l = o.open()
+	before := disk.Stats().Syncs
+	if err := l.CutTail(checkpoint); err != nil {
+		t.Fatal(err)
+	}
+	if n := disk.Stats().Syncs - before; n != 1 {
+		t.Errorf("%d files were synced, not only the recovery point", n)
+	}
+	want = append(want, fill(t, l, 60, 1)...)
+	flush(t, l)
+	disk.CrashWith(vfs.LoseUnsynced())
+	l = o.open()
+	defer closeLog(t, l)
+	if got := readAll(t, l, 0, l.EndOffset(), 1<<20); !bytes.Equal(got, want) {
+		t.Errorf("%d bytes are there, not the %d that were appended", len(got), len(want))
+	}
+}

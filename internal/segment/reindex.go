@@ -97,7 +97,7 @@ func (l *Log) reindex(s *segment, why error) error {
 	if x, size, err = l.indexed(s, !active, s.base); err != nil {
 		return err
 	}
-	return l.setIndexHeld(s, x, size)
+	return l.setIndexHeld(s, x, size, true)
 }
 
 // setIndex replaces the index files of a sealed segment by ones with the entries of x, which index
@@ -111,23 +111,26 @@ func (l *Log) setIndex(s *segment, x indexer, size int64) error {
 	if gone {
 		return &IOError{Op: "index", File: s.log.path(), Err: errNotExist}
 	}
-	return l.setIndexHeld(s, x, size)
+	return l.setIndexHeld(s, x, size, true)
 }
 
-// setIndexHeld is setIndex for a caller that holds appendMu. If the disk is full, the entries stay
-// in memory, so that the segment can be read. The old files go, and the next start makes new ones.
-// Flush and RemoveBelow may run meanwhile.
-func (l *Log) setIndexHeld(s *segment, x indexer, size int64) error {
-	index, times := x.encode()
+// setIndexHeld is setIndex for a caller that holds appendMu. Without write, or if the disk is full,
+// the entries stay in memory, so that the segment can be read. The old files go, and a spill or the
+// next start makes new ones. Flush and RemoveBelow may run meanwhile.
+func (l *Log) setIndexHeld(s *segment, x indexer, size int64, write bool) error {
 	oldIndex, oldTimes := s.index.slot, s.times.slot
-	err := replaceFile(l.files.fs, oldIndex.path(), index)
-	if err == nil {
-		err = replaceFile(l.files.fs, oldTimes.path(), times)
+	written := false
+	if write {
+		index, times := x.encode()
+		err := replaceFile(l.files.fs, oldIndex.path(), index)
+		if err == nil {
+			err = replaceFile(l.files.fs, oldTimes.path(), times)
+		}
+		if err != nil && !DiskFull(err) {
+			return err
+		}
+		written = err == nil
 	}
-	if err != nil && !DiskFull(err) {
-		return err
-	}
-	written := err == nil
 	l.mu.Lock()
 	deleted := s.gone
 	if !deleted {
