@@ -38,6 +38,10 @@ const electPreferred, electUnclean = 0, 1
 // attempt. Raft gives a transfer up after an election timeout, and does not report that.
 const transferAttempts = 3
 
+// maxElections bounds the requests for all partitions at a time. Each keeps memory for every
+// partition. It does not count as an answer's, because an election may take minutes.
+const maxElections = 4
+
 // refuseElection answers a client that may not elect leaders. Version 0 has errors of partitions
 // only.
 func (b *Broker) refuseElection(rc *RequestContext, req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) kmsg.Response {
@@ -62,8 +66,15 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r km
 	}
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
 	defer cancel()
-	img := b.cfg.Cluster.Image()
 	topics, all := req.Topics, req.Topics == nil
+	if all {
+		if !b.elections.Acquire(ctx, 1, memoryTimeout, nil) {
+			b.metrics.starved(rc.Key)
+			return nil, fmt.Errorf("%s: %w", requestName(rc.Key, rc.Version, rc.ClientID), errBusy)
+		}
+		defer b.elections.Release(1)
+	}
+	img := b.cfg.Cluster.Image()
 	if all {
 		topics = b.everyPartition(img)
 	}

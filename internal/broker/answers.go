@@ -13,9 +13,10 @@ import (
 
 // answerLimits bound the memory of answers other than records.
 type answerLimits struct {
-	answers *capacity.Limit // large answers to clients
-	lists   *capacity.Limit // the number of lists that wait for a quorum (listHere)
-	matches *capacity.Limit // the number of lists that are matched with a pattern
+	answers   *capacity.Limit // large answers to clients
+	lists     *capacity.Limit // the number of lists that wait for a quorum (listHere)
+	matches   *capacity.Limit // the number of lists that are matched with a pattern
+	elections *capacity.Limit // the number of elections of all partitions
 }
 
 // answerMemory returns the limit that a request's answer counts against. A client's request may

@@ -218,9 +218,10 @@ func New(cfg Config) (*Broker, error) {
 		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
 		answerLimits: answerLimits{
-			answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
-			lists:   capacity.NewLimit(cfg.Clock, maxLists),
-			matches: capacity.NewLimit(cfg.Clock, maxMatches),
+			answers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
+			lists:     capacity.NewLimit(cfg.Clock, maxLists),
+			matches:   capacity.NewLimit(cfg.Clock, maxMatches),
+			elections: capacity.NewLimit(cfg.Clock, maxElections),
 		},
 		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -129,4 +130,42 @@ func TestWaitingListsKeepNoCompiledPatterns(t *testing.T) {
 	}
 	b.lists.Release(maxLists)
 	all.Wait()
+}
+
+// A request for all partitions has a few bytes, and keeps a result for each partition until the
+// last leader has handed over. Each connection may have such a request.
+func TestWaitingElectionsOfAllPartitionsTakeLittleMemory(t *testing.T) {
+	const requests, partitions = 50, 5000
+	var handingOver atomic.Int32
+	f := newDryFleet(t, 2, stoppedClock, func(_ int32, c *Config) {
+		c.TransferLeadership = func(uint64, int32) { handingOver.Add(1) }
+	})
+	f.topic("t", partitions, 1)
+	last, b := f.part("t", partitions-1), f.nodes[2].b
+	f.lead(last, 2, 4)
+	before := liveHeap()
+	var all sync.WaitGroup
+	for range requests {
+		all.Go(func() {
+			r, err := handleElectLeaders(b, t.Context(), &RequestContext{Key: 43}, kmsg.NewPtrElectLeadersRequest())
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			for _, p := range r.(*kmsg.ElectLeadersResponse).Topics[0].Partitions {
+				if p.ErrorCode != 0 {
+					t.Errorf("partition %d has error %d", p.Partition, p.ErrorCode)
+				}
+			}
+		})
+	}
+	until(t, "all requests wait", func() bool { return int(handingOver.Load())+b.elections.Waiting() == requests })
+	if kept := liveHeap() - before; kept > 8<<20 {
+		t.Errorf("%d requests keep %d MiB", requests, kept>>20)
+	}
+	f.lead(last, 1, 5)
+	all.Wait()
+	if n := b.elections.InUse(); n != 0 {
+		t.Errorf("%d elections still count", n)
+	}
 }
