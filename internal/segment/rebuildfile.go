@@ -226,9 +226,7 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 		return err
 	}
 	c := l.CleanPoint()
-	if c.Holes = max(c.Holes, r.holes); r.horizon > r.base {
-		c.Horizon = c.HorizonAfter(r.horizon)
-	}
+	c.Holes, c.Horizon = max(c.Holes, r.holes), r.Horizon()
 	c.Clean = min(c.Clean, r.base) // batches from another replica may not be as clean
 	c.passed = min(c.passed, r.base)
 	if err := l.setCleanPoint(c); err != nil {

@@ -24,6 +24,18 @@ func (s *Store) Staged() (number uint64, since time.Time, ok bool) {
 	return s.staged.Number, s.stagedAt, true
 }
 
+// RaiseStagedHorizon raises the horizon of the generation that waits for Install, if there is one.
+// Only the manager's step calls it, with the generation in use acquired.
+func (s *Store) RaiseStagedHorizon(horizon int64) error {
+	s.unusedMu.Lock()
+	g := s.staged
+	s.unusedMu.Unlock()
+	if g == nil {
+		return nil
+	}
+	return g.AllowHoles(0, horizon)
+}
+
 // Install returns the generation to use for an installed snapshot, nil if the store is closed. If a
 // generation is staged under the snapshot's index, it takes the place of the one in use. replaced
 // is called then, before any other goroutine can use the new one.
