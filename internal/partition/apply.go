@@ -49,7 +49,7 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 	}
 	if len(entries) > 0 {
 		p.m.markDirty(p, bytes)
-		p.unstageBelow(entries[len(entries)-1].Index)
+		p.unstageUpTo(entries[len(entries)-1].Index)
 	}
 	if p.hw.Load() != hw || p.stable.Load() != stable || p.leading.Load() != leading {
 		p.wakeReadable()
@@ -257,10 +257,10 @@ func (p *Partition) moveLogStart() error {
 	return err
 }
 
-// unstageBelow gives up a staged generation for a snapshot below index. Entries have been applied
-// beyond that snapshot, so raft will not install it.
-func (p *Partition) unstageBelow(index uint64) {
-	if staged, _, ok := p.store.Staged(); ok && index > staged {
+// unstageUpTo gives up a staged generation for a snapshot at or below index. Entries have been
+// applied that far, so raft will not install it.
+func (p *Partition) unstageUpTo(index uint64) {
+	if staged, _, ok := p.store.Staged(); ok && index >= staged {
 		p.store.Unstage()
 		p.m.enqueue(p, taskRetire)
 	}

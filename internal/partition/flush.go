@@ -179,7 +179,8 @@ func (u *upkeep) stopIfFailed(l *segment.Log) {
 //     askCleaned.
 //  3. Note which producers are quiet.
 //  4. If this replica leads, propose a later log start if retention asks for it.
-//  5. Remove the files below the log start.
+//  5. Remove the files below the log start, and a full copy that entries had overtaken before it
+//     was complete.
 func (u *upkeep) maintain() {
 	p := u.p
 	now := p.m.cfg.Clock.Now()
@@ -205,6 +206,10 @@ func (u *upkeep) maintain() {
 		}
 	}
 	u.removeOld()
+	p.mu.Lock()
+	applied := p.st.index
+	p.mu.Unlock()
+	p.unstageUpTo(applied)
 }
 
 // retention returns the offset at which the log may start by the topic's configuration. Records
