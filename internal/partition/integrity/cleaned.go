@@ -196,6 +196,8 @@ func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
 	if last.term == term && last.round >= round {
 		return last.to, last.round == round
 	}
+	// This is asked before the files: the applier may install a copy at any time.
+	busy := c.cfg.Partition.Copying()
 	now := answered{term: term, round: round}
 	err := c.cfg.Store.With(func(l *segment.Log) error {
 		now.log, now.replaced, now.clean = l, l.Replaced(), l.CleanPoint().Clean
@@ -204,7 +206,7 @@ func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
 	follows := last.term == term && last.round == round-1 && last.log == now.log && last.replaced == now.replaced
 	// During a pause a reader may hold records that the last pass has removed since. A repair must
 	// find their tombstones on the other replicas.
-	busy := c.health.Unfit() || c.cfg.Partition.Copying() || c.cfg.Partition.CompactionPaused()
+	busy = busy || c.health.Unfit() || c.cfg.Partition.CompactionPaused()
 	if err == nil && follows && !busy {
 		now.to = min(last.clean, now.clean) // between the two rounds it had compacted that far
 	}
