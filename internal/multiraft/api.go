@@ -169,6 +169,7 @@ type Status struct {
 	Term       uint64
 	Commit     uint64
 	Applied    uint64
+	ConfIndex  uint64 // a replica that has applied this far knows the present members
 	Leader     uint64 // replica id, 0 if unknown
 	LeaderNode int32  // -1 if unknown
 	IsLeader   bool

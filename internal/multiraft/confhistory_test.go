@@ -29,6 +29,9 @@ func TestCheckpointCarriesTheMembersOfItsIndex(t *testing.T) {
 	if ids := r.MemberIDs(); len(ids) != 4 || ids[3] != 99 {
 		t.Errorf("the published members: %v", ids)
 	}
+	if st := r.Status(); st.ConfIndex <= before.index || st.ConfIndex > st.Applied {
+		t.Errorf("the change follows index %d: %+v", before.index, st)
+	}
 	r.Checkpoint(before.index, before.term, before.data)
 	c.settle()
 	cp := c.nodes[l].log.Group(testGroup).Checkpoint()

@@ -50,6 +50,7 @@ type cluster struct {
 	throttleable bool                                      // the Raft group commits without the replica that catches up
 	unlisted     *node                                     // a member that the others' metadata lack
 	removed      *node                                     // no member any more, but still in the followers' metadata
+	removedAt    uint64                                    // raft index of that change
 }
 
 type proposedEntry struct {
@@ -258,7 +259,7 @@ func (r replicaOf) ReadIndex(done func(error)) {
 
 func (r replicaOf) Status() multiraft.Status {
 	c := r.nd.c
-	st := multiraft.Status{Term: c.term, LeaderNode: -1, Applied: r.nd.applied}
+	st := multiraft.Status{Term: c.term, LeaderNode: -1, Applied: r.nd.applied, ConfIndex: c.removedAt}
 	if c.leader != nil {
 		st.Leader, st.LeaderNode = uint64(100+c.leader.id), int32(c.leader.id)
 		st.IsLeader = c.leader == r.nd
@@ -288,7 +289,7 @@ func (r replicaOf) ID() uint64 { return uint64(100 + r.nd.id) }
 
 func (r replicaOf) MemberIDs() (ids []uint64) {
 	for _, nd := range r.nd.c.nodes {
-		if nd != r.nd.c.removed {
+		if c := r.nd.c; nd != c.removed || r.nd.applied < c.removedAt {
 			ids = append(ids, replicaOf{nd}.ID())
 		}
 	}

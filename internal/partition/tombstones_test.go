@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -147,6 +149,38 @@ func TestARemovedReplicaIsNoSourceOfARepair(t *testing.T) {
 	c.advance(3 * time.Minute)
 	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") {
 		t.Errorf("damage %+v; without any, the deleted record is back", d)
+	}
+}
+
+// A follower hears from the leader, but has not applied the removal of a replica that never
+// compacted. It may still fetch a deleted record from there, so the tombstone must wait.
+func TestATombstoneWaitsUntilAllKnowOfARemoval(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	c.write("k", nil) // stands for the change of members
+	c.removed, c.removedAt = c.nodes[2], c.lastIndex()
+	compact := func() {
+		for range 2 {
+			l.clean()
+			f.clean()
+			c.advance(3 * time.Minute)
+		}
+	}
+	compact()
+	c.drop = func(env transport.Envelope) int {
+		if env.Kind == transport.KindDeltaRequest && env.To == 100 {
+			return 0
+		}
+		return 1
+	}
+	f.damageAt(1) // together with the gap in front of it
+	c.advance(3 * time.Minute)
+	f.apply()
+	compact()
+	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") || f.has("gone=") {
+		t.Errorf("damage %+v; the deleted record is there: %v, its tombstone: %v", d, f.has("gone=old"), f.has("gone="))
 	}
 }
 
@@ -455,6 +489,14 @@ func TestAFullCopyHidesNoLaterLossOfATombstone(t *testing.T) {
 
 // copyWhole has a follower fetch a full copy: the first chunk of its delta names a high horizon.
 func (nd *node) copyWhole() {
+	nd.c.t.Helper()
+	if err := nd.install(nd.stageWhole()); err != nil {
+		nd.c.t.Fatal(err)
+	}
+}
+
+// stageWhole is copyWhole without the installation.
+func (nd *node) stageWhole() *raftpb.Snapshot {
 	c := nd.c
 	c.t.Helper()
 	for range 3 {
@@ -468,13 +510,14 @@ func (nd *node) copyWhole() {
 			c.net = append(c.net, message{to: nd.id, from: c.leader.id, env: env})
 			return 0
 		}
+		if drop == nil {
+			return 1
+		}
 		return drop(env)
 	}
 	snap, r := c.stage(nd.id, c.leader.id)
 	c.fetched(r)
-	if err := nd.install(snap); err != nil {
-		c.t.Fatal(err)
-	}
+	return snap
 }
 
 // The replica that a repair asks first does not answer. The repair waits for it once, and not

@@ -140,6 +140,9 @@ func (c *Cleaned) step() {
 	if q := c.question; q != nil {
 		c.question = nil
 		if to, ok := c.answer(q.m.Sum, uint64(q.m.To)); ok {
+			if len(q.m.Points) > 0 && c.cfg.Partition.Raft().Status().Applied < q.m.Points[0].Index {
+				to = 0 // a repair could still fetch from a removed replica, which is not asked
+			}
 			m := Message{Kind: CleanedTo, From: to, To: q.m.To, Sum: q.m.Sum}
 			q.from.Send(transport.KindProof, m.Encode())
 		}
@@ -166,6 +169,7 @@ func (c *Cleaned) step() {
 		}
 	}
 	ask := Message{Kind: AskCleaned, From: c.ByAll(), To: int64(c.round), Sum: c.term}
+	ask.Points = []Point{{Index: c.cfg.Partition.Raft().Status().ConfIndex}}
 	for _, peer := range peers {
 		if c.waiting[peer.Replica] {
 			peer.Send(transport.KindProof, ask.Encode())

@@ -30,7 +30,8 @@ const (
 	// difference.
 	AdoptSum
 	// AskCleaned: the leader asks up to which offset a replica has compacted. From is the offset up
-	// to which all replicas have, To the number of the round, and Sum the leader's term.
+	// to which all replicas have, To the number of the round, and Sum the leader's term. The
+	// index of its one point is the leader's multiraft.Status.ConfIndex.
 	AskCleaned
 	// CleanedTo answers AskCleaned: From is the offset; see Cleaned.
 	CleanedTo
