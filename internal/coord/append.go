@@ -28,7 +28,6 @@ func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
 		b.ProducerID, b.ProducerEpoch, b.Transactional = t.ProducerID, t.Epoch, true
 	}
 	for _, r := range records {
-		b.Add(now, r.Key, r.Value)
 		size += r.size()
 	}
 	switch {
@@ -36,6 +35,9 @@ func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
 		return nil, fmt.Errorf("%w: %d bytes of records, at most %d", partition.ErrRecordTooLarge, size, maxRecordBytes/2)
 	case size >= compressedBytes:
 		b.Codec = record.Zstd
+	}
+	for _, r := range records {
+		b.Add(now, r.Key, r.Value)
 	}
 	return b.Build()
 }
