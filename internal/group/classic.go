@@ -106,6 +106,7 @@ type member struct {
 	synced bool                    // has requested its assignment in this generation
 	// awaited: it has only an id so far, and a rebalance waits until it joins with it.
 	awaited bool
+	removed bool // see classicGroup.updateOrder
 	// told is the member's last epoch from when this group was a consumer group; 0: none. It is
 	// valid until the next generation begins.
 	told int32
@@ -161,16 +162,23 @@ func (c *classicGroup) add(m *member) {
 	c.recount(m)
 }
 
-// remove removes a member. The caller must answer the requests of the member that wait.
+// remove removes a member. The caller must answer the requests of the member that wait, and call
+// updateOrder after the last removal.
 func (c *classicGroup) remove(m *member) {
 	delete(c.members, m.id)
-	c.order = slices.DeleteFunc(c.order, func(o *member) bool { return o == m })
+	m.removed = true
 	if m.instance != nil && c.instances[*m.instance] == m {
 		delete(c.instances, *m.instance)
 	}
 	c.count(m.protocols, -1)
 	c.otherBytes -= m.countedBytes
-	if c.leader == m.id {
+}
+
+// updateOrder takes the removed members from order, and replaces the leader if it is among them.
+func (c *classicGroup) updateOrder() {
+	leaderRemoved := slices.ContainsFunc(c.order, func(m *member) bool { return m.removed && m.id == c.leader })
+	c.order = slices.DeleteFunc(c.order, func(m *member) bool { return m.removed })
+	if leaderRemoved {
 		c.leader = ""
 		if len(c.order) > 0 {
 			c.leader = c.order[0].id

@@ -70,12 +70,13 @@ const rebalancePause = time.Second
 func (s *shard) completeJoin(g *group) {
 	c := g.classic
 	s.StopTimer(&c.joinTimer)
-	for _, m := range append([]*member(nil), c.order...) {
+	for _, m := range c.order {
 		if m.onJoin == nil && m.instance == nil {
 			s.StopTimer(&m.timer)
 			c.remove(m)
 		}
 	}
+	c.updateOrder()
 	if len(c.members) > 0 && !c.electLeader() {
 		// There are only static members, and none has joined. The rebalance continues.
 		s.SetTimer(&c.joinTimer, s.coordinator.Now()+max(c.rebalanceTimeout(), rebalancePause))
@@ -187,7 +188,7 @@ func (s *shard) syncTimeout(g *group) {
 		return
 	}
 	gone := false
-	for _, m := range append([]*member(nil), c.order...) {
+	for _, m := range c.order {
 		if !m.synced {
 			s.StopTimer(&m.timer)
 			c.remove(m)
@@ -195,6 +196,7 @@ func (s *shard) syncTimeout(g *group) {
 		}
 	}
 	if gone {
+		c.updateOrder()
 		s.log.Info("members that did not sync are removed", "group", g.id, "generation", c.generation)
 		s.rebalance(g)
 	}
@@ -250,10 +252,12 @@ func (s *shard) pendingIDDue(g *group, m *member) {
 // expel removes a member and begins a rebalance.
 func (s *shard) expel(g *group, m *member, err error) {
 	s.removeMember(g, m, err)
+	g.classic.updateOrder()
 	s.rebalance(g)
 }
 
-// removeMember removes a member, and answers its requests that wait with err.
+// removeMember removes a member, and answers its requests that wait with err. updateOrder must
+// follow.
 func (s *shard) removeMember(g *group, m *member, err error) {
 	s.StopTimer(&m.timer)
 	s.failJoin(g.classic, m, err)

@@ -249,6 +249,7 @@ func (s *shard) leaveGroup(g *group, members []LeaveMember, each []error) {
 	}
 	switch {
 	case left:
+		c.updateOrder()
 		s.rebalance(g)
 	case idDropped:
 		s.completeJoinIfReady(g)

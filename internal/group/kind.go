@@ -40,8 +40,9 @@ type kind interface {
 	checkFetch(req *FetchRequest) error
 	// checkDeleteOffsets returns an error if the group allows no deletion of offsets at all.
 	checkDeleteOffsets() error
-	// subscribes reports whether a member subscribes to the topic, or may do so.
-	subscribes(topic string) bool
+	// subscriptions returns a function that reports whether a member subscribes to a topic, or may
+	// do so.
+	subscriptions() func(topic string) bool
 	// retention returns a function that says since when no member has needed an offset, in ms since
 	// 1970; ok is false while one needs it. Nil postpones the group's check, because of a write.
 	retention(s *shard) func(topic string, o *offset) (since int64, ok bool)
@@ -71,7 +72,8 @@ func (k classicKind) unloaded(*shard)                {}
 func (k classicKind) changing() bool                 { return false }
 func (k classicKind) checkFetch(*FetchRequest) error { return nil }
 func (k classicKind) checkDeleteOffsets() error      { return k.g.classic.checkDeleteOffsets() }
-func (k classicKind) subscribes(topic string) bool   { return k.g.classic.subscribes(topic) }
+
+func (k classicKind) subscriptions() func(string) bool { return k.g.classic.subscribes }
 
 func (k classicKind) tombstones() []coord.Record {
 	if k.g.classic.hasRecord() {
@@ -104,12 +106,13 @@ func (k consumerKind) listed() Listed {
 	return Listed{k.g.id, consumerProtocol, k.g.consumer.state.State(), TypeConsumer}
 }
 
-func (k consumerKind) hasOnlyOffsets() bool         { return false }
-func (k consumerKind) deletable() bool              { return !k.g.consumer.inUse() }
-func (k consumerKind) resume(s *shard)              { s.runQueue(k.g) }
-func (k consumerKind) changing() bool               { return k.g.consumer.downgrading }
-func (k consumerKind) checkDeleteOffsets() error    { return nil }
-func (k consumerKind) subscribes(topic string) bool { return k.g.consumer.state.Subscribes(topic) }
+func (k consumerKind) hasOnlyOffsets() bool      { return false }
+func (k consumerKind) deletable() bool           { return !k.g.consumer.inUse() }
+func (k consumerKind) resume(s *shard)           { s.runQueue(k.g) }
+func (k consumerKind) changing() bool            { return k.g.consumer.downgrading }
+func (k consumerKind) checkDeleteOffsets() error { return nil }
+
+func (k consumerKind) subscriptions() func(string) bool { return k.g.consumer.state.Subscriptions() }
 
 // tombstones includes that of the classic group which this one may once have been.
 func (k consumerKind) tombstones() []coord.Record {
@@ -122,7 +125,7 @@ func (k consumerKind) tombstones() []coord.Record {
 }
 
 func (k consumerKind) memory() int {
-	return k.g.consumer.state.Bytes() + memberBytes*k.g.consumer.state.Size()
+	return k.g.consumer.state.Bytes() + (memberBytes+memberRecords*k.g.keyBytes())*k.g.consumer.state.Size()
 }
 
 // loaded gives the members a full session to find this coordinator.

@@ -26,8 +26,18 @@ const (
 // sizes up to date.
 func (g *group) memory() int {
 	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
+	n += g.keyBytes() * (len(g.offsets) + g.pending.count + memberRecords*len(g.classic.members))
 	return n + len(g.id) + len(g.classic.protocolType) + g.classic.otherBytes + g.writingBytes + g.kind().memory()
 }
+
+// memberRecords is the largest number of records for a member. A classic member gets them in an
+// upgrade.
+const memberRecords = 4
+
+// keyBytes is the memory that a long group id adds to each offset and to each record of a member.
+// Every record's key has the id, and one request can write all of them. The other constants cover
+// an id of ordinary length.
+func (g *group) keyBytes() int { return max(len(g.id)-consumer.MaxName, 0) }
 
 // recount updates a member's part of otherBytes, after its names or assignments have changed.
 func (c *classicGroup) recount(m *member) {

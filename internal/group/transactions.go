@@ -171,9 +171,9 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 		s.discardUnused(g)
 		return ErrNotAvailable
 	}
-	w := s.newCommitWrite(g, req.Partitions, -1, done)
+	w := s.newCommitWrite(req.Partitions, -1, done)
 	for i, tp := range w.partitions {
-		w.bytes += pendingSize(tp, w.offsets[i])
+		w.bytes += pendingSize(tp, w.offsets[i]) + g.keyBytes()
 	}
 	w.append = func(records []coord.Record, then func(int64, error), dropped func(error)) {
 		t.number, t.written = number, turn

@@ -99,7 +99,9 @@ func assignRange(p *problem) []Assignment {
 	subscribers := make([][]int, len(p.topics))
 	for _, m := range order {
 		for _, t := range p.members[m].topics {
-			subscribers[t] = append(subscribers[t], m)
+			if len(subscribers[t]) < int(p.topics[t].Partitions) { // Further members get none.
+				subscribers[t] = append(subscribers[t], m)
+			}
 		}
 	}
 	out := make([]Assignment, len(p.members))

@@ -128,7 +128,8 @@ func (g *Group) findMember(id string, instance *string) (*Member, error) {
 		case id == "":
 			id = old // An administrator means the member that has this instance id now.
 		case old != id:
-			return nil, fmt.Errorf("%w: %s, instance %s", ErrFencedInstance, old, *instance)
+			// The message lacks old, which may be long: each entry of a leave gets an error.
+			return nil, fmt.Errorf("%w: instance %s", ErrFencedInstance, *instance)
 		}
 	}
 	m := g.members[id]

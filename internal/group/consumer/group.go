@@ -397,14 +397,13 @@ func (g *Group) topicsOf(m *Member) []string {
 	return slices.Compact(all)
 }
 
-// Subscribes reports whether a member subscribes to a topic.
-func (g *Group) Subscribes(topic string) bool {
-	for _, id := range g.ids {
-		if _, ok := slices.BinarySearch(g.topicsOf(g.members[id]), topic); ok {
-			return true
-		}
+// Subscriptions returns a function that reports whether a member subscribes to a topic now.
+func (g *Group) Subscriptions() func(topic string) bool {
+	all := g.subscribed()
+	return func(topic string) bool {
+		_, found := slices.BinarySearch(all, topic)
+		return found
 	}
-	return false
 }
 
 // subscribesAsPrevious reports whether the member of a row has the same subscription as that of the

@@ -390,7 +390,11 @@ func (env *Env) visible(names []string, old *Resolved) []string {
 		return names
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
-		return old == nil || !slices.Contains(old.Topics, name)
+		if old == nil {
+			return true
+		}
+		_, had := slices.BinarySearch(old.Topics, name)
+		return !had
 	})
 }
 

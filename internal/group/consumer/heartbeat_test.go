@@ -183,7 +183,7 @@ func TestRegularExpressionsAreResolvedHere(t *testing.T) {
 		t.Fatalf("a new topic that matches is missing: %v", a.Assignment)
 	}
 	w.reload()
-	if !w.g.Subscribes("t13") || w.g.Subscribes("u") || len(w.g.resolved) != 1 {
+	if !w.g.Subscriptions()("t13") || w.g.Subscriptions()("u") || len(w.g.resolved) != 1 {
 		t.Errorf("after a reload: %v", w.g.resolved)
 	}
 	w.ok(&Heartbeat{Version: 1, Group: "g", Member: "a", Epoch: -1})

@@ -11,6 +11,9 @@ import (
 const (
 	// MaxTopics is the largest number of topics to which a member may subscribe.
 	MaxTopics = 100_000
+	// MaxName is the length of the longest name that a topic can have. A longer one is not looked
+	// up, which would read it again for each of its partitions.
+	MaxName = 249
 	// maxOwned is the largest number of partitions that a member may have.
 	maxOwned = 200_000
 	// maxGroupOwned is the largest number of partitions that all members may have when the group
@@ -76,12 +79,12 @@ func Revokes(subscription, assignment []byte) bool {
 	return err == nil && len(lost) > 0
 }
 
-// readNamed reads partitions by the names of their topics.
+// readNamed reads partitions by the names of their topics. It skips names that no topic can have.
 func readNamed(r *kbin.Reader, each func(name string, partition int32)) {
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
 		name := r.UnsafeString()
 		for m := r.ArrayLen(); m > 0 && r.Ok(); m-- {
-			if p := r.Int32(); r.Ok() && each != nil {
+			if p := r.Int32(); r.Ok() && each != nil && len(name) <= MaxName {
 				each(name, p)
 			}
 		}
