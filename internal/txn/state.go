@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -167,9 +168,21 @@ func (f *facts) has(all []Partition) bool {
 // names reports whether the transaction is ongoing and has partitions with these names, regardless
 // of the topics' ids.
 func (f *facts) names(all []Partition) bool {
-	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool {
-		return !slices.ContainsFunc(f.partitions, func(q Partition) bool { return q.Topic == p.Topic && q.Index == p.Index })
-	})
+	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool { return !hasNamed(f.partitions, p.Topic, p.Index) })
+}
+
+// hasNamed reports whether sorted has a partition of any topic with a name. It searches once for
+// each id that the name has there.
+func hasNamed(sorted []Partition, topic string, index int32) bool {
+	at, _ := slices.BinarySearchFunc(sorted, Partition{Topic: topic, Index: math.MinInt32}, comparePartitions)
+	for at < len(sorted) && sorted[at].Topic == topic {
+		id := sorted[at].ID
+		if _, found := slices.BinarySearchFunc(sorted, Partition{topic, id, index}, comparePartitions); found {
+			return true
+		}
+		at += sort.Search(len(sorted)-at, func(i int) bool { return sorted[at+i].Topic != topic || sorted[at+i].ID != id })
+	}
+	return false
 }
 
 // with returns the facts with more partitions. It begins a transaction if none is ongoing.
