@@ -38,7 +38,7 @@ func handleJoinGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 	bound := joinBound(req.RebalanceTimeoutMillis)
 	answer, err := b.memberRequest(ctx, rc, req.Group, bound, req)
 	if answer != nil {
-		return answer, nil
+		return reserveBuilt(b, ctx, rc, answer, joinedBytes(answer.(*kmsg.JoinGroupResponse)))
 	}
 	result := group.JoinResult{Generation: -1}
 	if err == nil {
@@ -71,5 +71,14 @@ func handleJoinGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 		out.MemberID, out.InstanceID, out.ProtocolMetadata = m.ID, m.Instance, m.Metadata
 		resp.Members = append(resp.Members, out)
 	}
-	return resp, nil
+	return resp, b.reserve(ctx, rc, int64(joinedBytes(resp))) // Until it is encoded, it shares the group's memory.
+}
+
+// joinedBytes estimates the memory of the members in the answer to a leader.
+func joinedBytes(resp *kmsg.JoinGroupResponse) (n int) {
+	for i := range resp.Members {
+		m := &resp.Members[i]
+		n += itemBytes + len(m.MemberID) + lenOf(m.InstanceID) + len(m.ProtocolMetadata)
+	}
+	return n
 }

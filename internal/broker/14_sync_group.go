@@ -33,7 +33,7 @@ func handleSyncGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 	bound := joinBound(0)
 	answer, err := b.memberRequest(ctx, rc, req.Group, bound, req)
 	if answer != nil {
-		return answer, nil
+		return reserveBuilt(b, ctx, rc, answer, len(answer.(*kmsg.SyncGroupResponse).MemberAssignment))
 	}
 	var result group.SyncResult
 	if err == nil {
@@ -54,5 +54,5 @@ func handleSyncGroup(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.
 	if result.Assignment != nil {
 		resp.MemberAssignment = result.Assignment
 	}
-	return resp, nil
+	return resp, b.reserve(ctx, rc, int64(len(resp.MemberAssignment))) // Until it is encoded, it shares the group's memory.
 }

@@ -36,9 +36,9 @@ func handleDescribeGroups(b *Broker, ctx context.Context, rc *RequestContext, r 
 		b.describeGroup(ctx, rc, groups[i], req.IncludeAuthorizedOperations, out)
 		for j := range out.Members {
 			m := &out.Members[j]
-			size += int64(itemBytes + len(m.MemberID) + len(m.ClientID) + len(m.ProtocolMetadata) + len(m.MemberAssignment))
+			size += int64(itemBytes + len(m.MemberID) + lenOf(m.InstanceID) + len(m.ClientID) + len(m.ProtocolMetadata) + len(m.MemberAssignment))
 		}
-		return size
+		return size + int64(len(out.ProtocolType)+len(out.Protocol))
 	})
 }
 

@@ -40,8 +40,8 @@ func handleListGroups(b *Broker, ctx context.Context, rc *RequestContext, r kmsg
 		resp.ErrorCode, _ = b.refusal(rc, group.ErrNotAvailable)
 		return resp, nil
 	}
-	id := func(g *kmsg.ListGroupsResponseGroup) string { return g.Group }
-	list, err := listAll(b, ctx, rc, group.Topic, id, func(ctx context.Context, node int32) ([]kmsg.ListGroupsResponseGroup, error) {
+	text := func(g *kmsg.ListGroupsResponseGroup) int { return len(g.Group) + len(g.ProtocolType) }
+	list, err := listAll(b, ctx, rc, group.Topic, text, func(ctx context.Context, node int32) ([]kmsg.ListGroupsResponseGroup, error) {
 		return b.groupsAt(ctx, rc, node, req)
 	})
 	if err != nil {

@@ -68,9 +68,12 @@ func (b *Broker) addPartitions(ctx context.Context, rc *RequestContext, t *kmsg.
 	refused := false
 	for _, rt := range t.Topics {
 		ot := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: rt.Topic, Partitions: []kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{}}
+		t, kerror := b.mayJoin(rc, img, rt.Topic)
 		for _, index := range rt.Partitions {
-			p := kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: index}
-			t, k := b.mayJoin(rc, img, rt.Topic, index)
+			p, k := kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: index}, kerror
+			if k == nil {
+				_, k = findPartition(t, index)
+			}
 			if k != nil {
 				p.ErrorCode, _ = b.refusal(rc, k)
 				refused = true
@@ -135,15 +138,11 @@ func joinedAt(out kmsg.AddPartitionsToTxnResponseTransaction, answer *kmsg.AddPa
 	return out
 }
 
-// mayJoin returns the topic of a partition, or the error if the partition can't join a transaction.
+// mayJoin returns a topic, or the error if its partitions can't join a transaction.
 // Partitions of internal topics are added by coordinators only, not by clients (versions below 4).
-func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string, index int32) (*metadata.Topic, *kerr.Error) {
+func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string) (*metadata.Topic, *kerr.Error) {
 	if !b.may(rc, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
 		return nil, kerr.TopicAuthorizationFailed
 	}
-	t, k := findTopic(img, false, topic, [16]byte{})
-	if k == nil {
-		_, k = findPartition(t, index)
-	}
-	return t, k
+	return findTopic(img, false, topic, [16]byte{})
 }

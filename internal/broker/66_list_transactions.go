@@ -73,8 +73,8 @@ type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
 // listTransactions returns the transactional ids that match a request. It checks no permissions.
 func (b *Broker) listTransactions(ctx context.Context, rc *RequestContext, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
-	id := func(t *listedTransaction) string { return t.TransactionalID }
-	return listAll(b, ctx, rc, txn.Topic, id, func(ctx context.Context, node int32) ([]listedTransaction, error) {
+	text := func(t *listedTransaction) int { return len(t.TransactionalID) }
+	return listAll(b, ctx, rc, txn.Topic, text, func(ctx context.Context, node int32) ([]listedTransaction, error) {
 		if node != b.cfg.Cluster.NodeID() {
 			answer, err := b.askPeer(ctx, listPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)

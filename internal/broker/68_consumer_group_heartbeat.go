@@ -33,8 +33,9 @@ func init() {
 
 func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
+	mayRead := b.sees(rc, auth.Read, auth.Group, req.Group) // memberRequest logs the decision.
 	for _, topic := range req.SubscribedTopicNames {
-		if b.may(rc, auth.Read, auth.Group, req.Group) && !b.may(rc, auth.Describe, auth.Topic, topic) {
+		if mayRead && !b.may(rc, auth.Describe, auth.Topic, topic) {
 			resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, kerr.TopicAuthorizationFailed)
 			return resp, nil
@@ -42,7 +43,7 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 	}
 	proxied, err := b.memberRequest(ctx, rc, req.Group, b.cfg.RequestTimeout, req)
 	if proxied != nil {
-		return proxied, nil
+		return reserveBuilt(b, ctx, rc, proxied, assignedBytes(proxied.(*kmsg.ConsumerGroupHeartbeatResponse)))
 	}
 	var answer group.ConsumerAnswer
 	if err == nil {
@@ -73,7 +74,17 @@ func handleConsumerGroupHeartbeat(b *Broker, ctx context.Context, rc *RequestCon
 			resp.Assignment.Topics = append(resp.Assignment.Topics, kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{TopicID: id, Partitions: partitions})
 		})
 	}
-	return resp, nil
+	return reserveBuilt(b, ctx, rc, resp, assignedBytes(resp))
+}
+
+// assignedBytes estimates the memory of the assignment in an answer.
+func assignedBytes(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
+	if resp.Assignment != nil {
+		for _, t := range resp.Assignment.Topics {
+			n += itemBytes + 4*len(t.Partitions)
+		}
+	}
+	return n
 }
 
 // quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of

@@ -43,10 +43,7 @@ func handleConsumerGroupDescribe(b *Broker, ctx context.Context, rc *RequestCont
 
 // consumerBytes estimates the memory of a member in an answer.
 func consumerBytes(m *kmsg.ConsumerGroupDescribeResponseGroupMember) int64 {
-	n := 2*itemBytes + len(m.MemberID) + len(m.ClientID)
-	if m.SubscribedTopicRegex != nil {
-		n += len(*m.SubscribedTopicRegex)
-	}
+	n := 2*itemBytes + len(m.MemberID) + len(m.ClientID) + lenOf(m.InstanceID) + lenOf(m.RackID) + lenOf(m.SubscribedTopicRegex)
 	for _, topic := range m.SubscribedTopics {
 		n += 16 + len(topic) // with the string's header
 	}

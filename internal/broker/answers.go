@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/broker/capacity"
 )
 
@@ -17,6 +19,7 @@ type answerLimits struct {
 	lists     *capacity.Limit // the number of lists that wait for a quorum (listHere)
 	matches   *capacity.Limit // the number of lists that are matched with a pattern
 	elections *capacity.Limit // the number of elections of all partitions
+	built     *capacity.Limit // members' answers that wait for memory (reserveBuilt)
 }
 
 // answerMemory returns the limit that a request's answer counts against. A client's request may
@@ -35,11 +38,16 @@ func (b *Broker) reserve(ctx context.Context, rc *RequestContext, n int64) error
 		return nil
 	}
 	if !answerMemory(b, rc).Acquire(ctx, n, memoryTimeout, nil) {
-		b.metrics.starved(rc.Key)
-		return fmt.Errorf("%s: an answer of about %d KiB: %w", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, errBusy)
+		return noMemory(b, rc, n)
 	}
 	rc.held += n
 	return nil
+}
+
+// noMemory refuses a request whose answer of n bytes finds no memory.
+func noMemory(b *Broker, rc *RequestContext, n int64) error {
+	b.metrics.starved(rc.Key)
+	return fmt.Errorf("%s: an answer of about %d KiB: %w", requestName(rc.Key, rc.Version, rc.ClientID), n>>10, errBusy)
 }
 
 // reserveAnswer is reserve for an answer whose size a small request does not limit. It refuses an
@@ -50,6 +58,19 @@ func (b *Broker) reserveAnswer(ctx context.Context, rc *RequestContext, n int64)
 		return err
 	}
 	return b.reserve(ctx, rc, n)
+}
+
+// reserveBuilt is reserve for an answer that takes its n bytes already, and that can't be asked for
+// again: its request has changed a group. Only few such answers may wait. It returns the answer.
+func reserveBuilt(b *Broker, ctx context.Context, rc *RequestContext, resp kmsg.Response, n int) (kmsg.Response, error) {
+	if b.growTo(rc, int64(n), false) {
+		return resp, nil
+	}
+	if !b.built.TryAcquire(int64(n)) {
+		return nil, noMemory(b, rc, int64(n))
+	}
+	defer b.built.Release(int64(n))
+	return resp, b.reserve(ctx, rc, int64(n))
 }
 
 // collect builds an answer whose size is known only afterwards, for example because other nodes
@@ -112,6 +133,14 @@ func (b *Broker) growTo(rc *RequestContext, n int64, force bool) bool {
 // itemBytes is the approximate memory of a member, a topic or an entry of a list in an answer,
 // without its strings.
 const itemBytes = 100
+
+// lenOf returns the length of a string that may be null.
+func lenOf(s *string) int {
+	if s == nil {
+		return 0
+	}
+	return len(*s)
+}
 
 // checkAnswerSize refuses an answer of n bytes if that is more than MaxAnswerBytes.
 func (b *Broker) checkAnswerSize(rc *RequestContext, n int64) error {

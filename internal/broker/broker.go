@@ -222,6 +222,7 @@ func New(cfg Config) (*Broker, error) {
 			lists:     capacity.NewLimit(cfg.Clock, maxLists),
 			matches:   capacity.NewLimit(cfg.Clock, maxMatches),
 			elections: capacity.NewLimit(cfg.Clock, maxElections),
+			built:     capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
 		},
 		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}

@@ -21,9 +21,9 @@ import (
 // A node lists nothing for a partition that it does not lead, and reports no error. This node's
 // knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
 // leaders in the same epochs before and after these leaders are asked.
-func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, id func(*T) string, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic string, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
-		return listOf(b, ctx, rc, []int32{b.cfg.Cluster.NodeID()}, id, list)
+		return listOf(b, ctx, rc, []int32{b.cfg.Cluster.NodeID()}, text, list)
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.RequestTimeout)
 	defer cancel()
@@ -44,7 +44,7 @@ func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic st
 		return nil, err
 	}
 	slices.Sort(nodes)
-	all, err := listOf(b, ctx, rc, slices.Compact(nodes), id, list)
+	all, err := listOf(b, ctx, rc, slices.Compact(nodes), text, list)
 	if err != nil {
 		return nil, err
 	}
@@ -54,13 +54,14 @@ func listAll[T any](b *Broker, ctx context.Context, rc *RequestContext, topic st
 	return all, nil
 }
 
-// listOf joins the lists of nodes, and reserves their memory. id returns the name of an entry.
-func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []int32, id func(*T) string, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
+// listOf joins the lists of nodes, and reserves their memory. text returns the length of an
+// entry's strings.
+func listOf[T any](b *Broker, ctx context.Context, rc *RequestContext, nodes []int32, text func(*T) int, list func(ctx context.Context, node int32) ([]T, error)) ([]T, error) {
 	lists, errs := make([][]T, len(nodes)), make([]error, len(nodes))
 	err := collect(b, ctx, rc, lists, func(i int, out *[]T) (size int64) {
 		*out, errs[i] = list(ctx, nodes[i])
 		for j := range *out {
-			size += int64(itemBytes + len(id(&(*out)[j])))
+			size += int64(itemBytes + text(&(*out)[j]))
 		}
 		return size
 	})
