@@ -30,7 +30,7 @@ const (
 type Node struct {
 	ID   int32
 	Rack string
-	// Up says that the node can be reached.
+	// Up says that the node can be reached, and that its log does not hang.
 	Up bool
 	// Leaving says that the node is to hold nothing.
 	Leaving bool

@@ -20,6 +20,8 @@ type Report struct {
 	Replicas           []ReplicaReport
 	// Unsound are the ids of the node's replicas that are damaged, fenced, or failed to open.
 	Unsound []uint64
+	// Hangs says that the node's log has been stalled for long.
+	Hangs bool
 }
 
 // ReplicaReport is a replica of a partition on that node.
@@ -30,11 +32,11 @@ type ReplicaReport struct {
 	Bytes, Written uint64
 }
 
-const reportVersion = 2
+const reportVersion = 3
 
 // Encode returns the version, the disk's size and free space, the number of replicas, and the three
-// numbers of each. Since version 2 the number of unsound replicas and their ids follow. All but the
-// version are uvarints.
+// numbers of each. Since version 2 the number of unsound replicas and their ids follow, and since
+// version 3 a 1 if the log hangs, else a 0. All but the version are uvarints.
 func (r *Report) Encode() []byte {
 	b := make([]byte, 0, 32+12*len(r.Replicas))
 	b = append(b, reportVersion)
@@ -50,7 +52,10 @@ func (r *Report) Encode() []byte {
 	for _, id := range r.Unsound {
 		b = binary.AppendUvarint(b, id)
 	}
-	return b
+	if r.Hangs {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 var errReport = errors.New("a node's report does not decode")
@@ -84,6 +89,9 @@ func DecodeReport(b []byte) (*Report, error) {
 		for left := next(); left > 0 && !bad; left-- {
 			r.Unsound = append(r.Unsound, next())
 		}
+	}
+	if version >= 3 {
+		r.Hangs = next() != 0
 	}
 	if bad {
 		return nil, errReport

@@ -188,7 +188,8 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 	s := balance.State{Partitions: make([]balance.Partition, 0, img.Groups.Len())}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		disk := use.Disks[id]
-		s.Nodes = append(s.Nodes, balance.Node{ID: id, Rack: img.Nodes[id].Rack, Up: slices.Contains(live, id), Leaving: Drains(img.BrokerConfigs[id]),
+		up := slices.Contains(live, id) && !slices.Contains(use.hanging, id)
+		s.Nodes = append(s.Nodes, balance.Node{ID: id, Rack: img.Nodes[id].Rack, Up: up, Leaving: Drains(img.BrokerConfigs[id]),
 			DiskSize: disk.Size, DiskFree: disk.Free})
 	}
 	incoming, staying := map[int32]int64{}, map[int32]int64{}

@@ -20,6 +20,7 @@ type Usage struct {
 	written map[uint64]uint64          // by Raft group, from the replica with the highest figure
 	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 	unsound map[int32]map[uint64]bool  // by node and replica id (cluster.Report.Unsound)
+	hanging []int32                    // the nodes whose log hangs
 }
 
 // Disk is the disk of a node, in bytes.
@@ -35,6 +36,9 @@ func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 		if r == nil {
 			next.Disks[id], next.held[id], next.unsound[id] = u.Disks[id], u.held[id], u.unsound[id]
 			continue
+		}
+		if r.Hangs {
+			next.hanging = append(next.hanging, id)
 		}
 		next.unsound[id] = map[uint64]bool{}
 		for _, replica := range r.Unsound {

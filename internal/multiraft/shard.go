@@ -221,13 +221,9 @@ func (sh *shard) tickAll() {
 	sh.ticks++
 	sh.ticked.Store(sh.ticks)
 	sh.noteStandstill()
-	stall := sh.svc.cfg.StallLimit
-	if sh.svc.overloaded.Load() {
-		stall *= leadership.Leniency // it may be the log's writer that has to wait, and not the disk
-	}
 	waited := sh.svc.cfg.Log.Stalled()
-	logStalled := waited > stall
-	sh.logHangs = waited > leadership.Leniency*stall
+	logStalled := waited > sh.svc.stallLimit()
+	sh.logHangs = logStalled && sh.svc.LogHangs()
 	sh.wakeSleepers(logStalled)
 	awake := sh.awake[:0]
 	for _, r := range sh.awake {
@@ -246,6 +242,17 @@ func (sh *shard) tickAll() {
 	clear(sh.awake[len(awake):])
 	sh.awake = awake
 }
+
+// stallLimit returns the age from which an unfinished write of the log counts as stalled.
+func (s *Service) stallLimit() time.Duration {
+	if s.overloaded.Load() {
+		return leadership.Leniency * s.cfg.StallLimit // the log's writer may have to wait, and not the disk
+	}
+	return s.cfg.StallLimit
+}
+
+// LogHangs says whether the node's log has been stalled for long.
+func (s *Service) LogHangs() bool { return s.cfg.Log.Stalled() > leadership.Leniency*s.stallLimit() }
 
 // wakeSleepers wakes leaders that can't write their log, so that they hand over, and followers
 // whose time is up.

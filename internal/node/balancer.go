@@ -32,7 +32,7 @@ func (c *Core) preferLeaders() {
 
 // report describes this node's disk and replicas.
 func (c *Core) report() *cluster.Report {
-	r := &cluster.Report{Unsound: c.reconciler.Unopened()}
+	r := &cluster.Report{Unsound: c.reconciler.Unopened(), Hangs: c.raft.LogHangs()}
 	if size, free, err := (dataDir{c.env.FS, c.cfg.DataDir}).Space(); err == nil {
 		r.DiskSize, r.DiskFree = size, free
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
@@ -352,4 +353,74 @@ func TestMovesToAHangingDiskDoNotHoldUpOthers(t *testing.T) {
 	if !m.w.Run(40*time.Second, func() bool { return slices.Equal(checks.NodesOf(m.image(2)), []int32{4}) && m.image(2).Change == nil }) {
 		t.Fatalf("the move does not end: %q", m.Status("t"))
 	}
+}
+
+// besideNode5 creates n partitions on the nodes 1 and 5, and then t on node 1. Node 1 leads
+// them. Once the log of node 5 hangs, its replicas answer heartbeats, and nothing is committed.
+func besideNode5(t *testing.T, n int) (m mover, topics []string) {
+	m = mover{newTrial(t, 5)}
+	m.w.Config.Current = true
+	m.lead(2, metadata.MetadataTopic)
+	for i := range n {
+		topics = append(topics, fmt.Sprint("stopped", i))
+		m.must(m.Topic(topics[i], 1, 2, "", 1, 5))
+		m.lead(1, topics[i])
+	}
+	m.must(m.Topic("t", 1, 1, "", 1))
+	return m, topics
+}
+
+// moveAll asks node 2 to move the topics' partitions, or without nodes to cancel their moves.
+func (m mover) moveAll(topics []string, nodes ...int32) {
+	for _, topic := range topics {
+		m.asClient(func(c *clients.Client) {
+			k := c.Dial(2)
+			defer k.Close()
+			if _, err := k.Ask(moveRequest(topic, 0, nodes), nil); err != nil {
+				m.t.Error(err)
+			}
+		})
+	}
+}
+
+// spreads fails the test unless a move of t to another node ends within a time.
+func (m mover) spreads(within time.Duration) {
+	m.t.Helper()
+	if !m.w.Run(within, func() bool { p := m.image(2); return p.Change == nil && !slices.Equal(checks.NodesOf(p), []int32{1}) }) {
+		m.t.Fatalf("the move does not end: %+v %q", m.image(2).Change, m.Status("t"))
+	}
+}
+
+// Eight partitions can't commit the entry that adds their new replica. They must not keep the
+// places for catching up.
+func TestMovesThatCommitNothingDoNotHoldUpOthers(t *testing.T) {
+	m, topics := besideNode5(t, 8)
+	m.w.Nodes[4].Process.StallLog(time.Hour)
+	m.moveAll(topics, 1, 3)
+	m.must(m.Run(time.Second))
+	m.moveAll([]string{"t"}, 4)
+	m.spreads(20 * time.Second)
+}
+
+// The moves of partitions that commit nothing are cancelled. Their leader waits in vain to be
+// confirmed. It must not do so for one after the other, before it reports the end of another move.
+func TestCancelledMovesThatCommitNothingDoNotHoldUpOthers(t *testing.T) {
+	m, topics := besideNode5(t, 8)
+	m.w.Nodes[4].Process.StallLog(time.Hour)
+	for _, topic := range topics { // most moves have not begun when they are cancelled
+		m.moveAll([]string{topic}, 1, 3)
+		m.moveAll([]string{topic})
+	}
+	m.must(m.Run(time.Second))
+	m.moveAll([]string{"t"}, 1, 4)
+	m.spreads(30 * time.Second)
+}
+
+// As many partitions as may move at a time need a node whose log hangs. A drain goes on with the
+// others.
+func TestAHangingDiskDoesNotStopADrain(t *testing.T) {
+	m, _ := besideNode5(t, 16)
+	m.trial.drain(1)
+	m.w.Nodes[4].Process.StallLog(time.Hour)
+	m.spreads(70 * time.Second)
 }
