@@ -163,6 +163,9 @@ func (r *Rebuild) Commit() error {
 		return ErrReplaced
 	}
 	known, changed := r.epochsWith(at)
+	if r.overtaken() {
+		return ErrReplaced
+	}
 	if err := r.describe(changed, refuted); err != nil {
 		return err
 	}
@@ -187,6 +190,14 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	return nil
+}
+
+// overtaken reports whether the log start has passed the whole range. The log has then forgotten
+// the leader epochs behind the range, and the result of epochsWith may be wrong.
+func (r *Rebuild) overtaken() bool {
+	r.log.mu.RLock()
+	defer r.log.mu.RUnlock()
+	return r.log.trimmed >= r.end
 }
 
 // mendNext mends the first batch behind the new files if its leader epoch is not the known one. No

@@ -1,0 +1,60 @@
+package segment
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// The log start moves while the first segment is rebuilt, so that the log forgets leader epochs.
+// The rebuild must not bring back an epoch that then seems to cover the batches of later ones.
+func TestARebuildThatTheLogStartOvertakesLeavesNoWrongEpochs(t *testing.T) {
+	for name, c := range map[string]struct {
+		copied  int   // batches in the new file when the start moves
+		start   int64 // the second segment begins at 9
+		changed bool  // the epoch of that segment's first batch
+	}{
+		"within the segment":   {copied: 1, start: 6},
+		"beyond the segment":   {copied: 3, start: 15},
+		"into a changed batch": {copied: 3, start: 10, changed: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			mem := vfs.NewMem(1)
+			batch := func(i int) []byte { return batchAt(t, int64(3*i), int32(i+1), 3, 150, record.None) }
+			l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}.open()
+			defer closeLog(t, l)
+			for i := range 8 {
+				must(l.Append(batch(i)))
+			}
+			flush(t, l)
+			r, err := l.Rebuild(6, 7)
+			must(err)
+			for i := range 3 {
+				must(r.Append(batch(i)))
+				if i+1 == c.copied {
+					l.SetStartOffset(c.start)
+				}
+			}
+			if c.changed {
+				must(mem.FlipBit(l.file(fileName(9, logExt)), 14, 4))
+			}
+			if err := r.Commit(); !errors.Is(err, ErrReplaced) || c.start < 9 {
+				must(err)
+			}
+			for i := range 8 {
+				h, _ := record.ParseHeader(batch(i))
+				if err := l.epochs.check(h); err != nil {
+					t.Errorf("the sound batch at %d is refused: %v", h.BaseOffset, err)
+				}
+			}
+		})
+	}
+}
