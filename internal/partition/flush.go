@@ -19,7 +19,9 @@ type upkeep struct {
 	// savedStart and savedEnd are the log's start and end in the last checkpoint that is known to
 	// be durable.
 	savedStart, savedEnd atomic.Int64
-	saveWanted           atomic.Bool // the write-ahead log waits for a checkpoint
+	savedIndex           atomic.Int64 // raft index of a durable checkpoint
+	saveWanted           atomic.Bool  // the write-ahead log waits for a checkpoint
+	syncWanted           atomic.Bool  // tombstones wait for savedIndex to rise
 	olderEntries         olderEntries
 	tombstonesWait       atomic.Int64 // compact.Progress.Waits of the last compaction
 	compactionPauses     atomic.Int32 // calls of PauseCompaction that are in force
@@ -84,11 +86,12 @@ func (u *upkeep) flush() {
 	// below the log start may be removed only once no restart can begin at an older log start, and
 	// segments may be compacted only below the records that no restart applies again.
 	var durable func(error)
-	if start > u.savedStart.Load() || u.compactable(g.Log, end) {
+	if u.syncWanted.Swap(false) || start > u.savedStart.Load() || u.compactable(g.Log, end) {
 		durable = func(err error) {
 			if err == nil {
 				raise(&u.savedStart, start)
 				raise(&u.savedEnd, end)
+				raise(&u.savedIndex, int64(index))
 				p.m.enqueue(p, taskRemoveOld)
 			}
 		}

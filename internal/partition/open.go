@@ -43,6 +43,7 @@ func (p *Partition) open(cp wal.Checkpoint, logKnown bool) error {
 	joins := !logKnown && cp.Index == 0 // a Raft group whose earlier leaders are not known here
 	p.upkeep.olderEntries.expected.Store(joins || logKnown && g.OlderRelease())
 	raise(&p.upkeep.savedStart, st.start)
+	raise(&p.upkeep.savedIndex, int64(st.index))
 	if logKnown {
 		raise(&p.upkeep.savedEnd, st.end)
 	}

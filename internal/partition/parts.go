@@ -100,6 +100,13 @@ func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses
 func (e integrityEnv) Fenced() bool      { return e.fault.Load() != nil }
 func (e integrityEnv) SavedStart() int64 { return e.upkeep.savedStart.Load() }
 
+func (e integrityEnv) SavedIndex() uint64 { return uint64(e.upkeep.savedIndex.Load()) }
+
+func (e integrityEnv) SaveDurably() {
+	e.upkeep.syncWanted.Store(true)
+	e.MarkDirty()
+}
+
 func (e integrityEnv) Raft() integrity.Replica {
 	if r := e.raft(); r != nil {
 		return r

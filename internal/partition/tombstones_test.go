@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -181,6 +182,48 @@ func TestATombstoneWaitsUntilAllKnowOfARemoval(t *testing.T) {
 	compact()
 	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") || f.has("gone=") {
 		t.Errorf("damage %+v; the deleted record is there: %v, its tombstone: %v", d, f.has("gone=old"), f.has("gone="))
+	}
+}
+
+// A replica loses power after the removal of one that never compacted, and with it the checkpoints
+// that had no fsync. It begins a repair before it has applied the removal again.
+func TestARestartMakesNoRemovedReplicaASource(t *testing.T) {
+	for _, restarts := range []int{0, 1} { // the leader, a follower
+		c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+		c.elect(0, false)
+		nd, other := c.nodes[restarts], c.nodes[1-restarts]
+		c.deleteKey("gone")
+		nd.holdCP = true
+		c.write("k", nil) // stands for the change of members
+		c.flow()
+		c.removed, c.removedAt = c.nodes[2], c.lastIndex()
+		for range 3 {
+			nd.clean()
+			other.clean()
+			c.advance(2 * time.Minute)
+			if slices.ContainsFunc(nd.cps, func(w checkpointWrite) bool { return w.done != nil }) {
+				nd.syncCP(len(nd.cps))
+			}
+			c.advance(2 * time.Minute)
+		}
+		if nd.has("gone=") {
+			t.Fatalf("node %d: the tombstone is still there", restarts)
+		}
+		nd.crash(0, false)
+		c.drop = func(env transport.Envelope) int {
+			if env.Kind == transport.KindDeltaRequest && env.To == uint64(100+other.id) {
+				return 0
+			}
+			return 1
+		}
+		nd.damageAt(1) // together with the gap in front of it
+		c.advance(time.Minute)
+		c.drop = nil
+		nd.apply()
+		c.advance(time.Minute)
+		if d := nd.p.Damage(); len(d) > 0 || nd.has("gone=old") {
+			t.Errorf("node %d: damage %+v; without any, the deleted record is back", restarts, d)
+		}
 	}
 }
 

@@ -140,8 +140,8 @@ func (c *Cleaned) step() {
 	if q := c.question; q != nil {
 		c.question = nil
 		if to, ok := c.answer(q.m.Sum, uint64(q.m.To)); ok {
-			if len(q.m.Points) > 0 && c.cfg.Partition.Raft().Status().Applied < q.m.Points[0].Index {
-				to = 0 // a repair could still fetch from a removed replica, which is not asked
+			if len(q.m.Points) > 0 && !c.membersSaved(q.m.Points[0].Index) {
+				to = 0
 			}
 			m := Message{Kind: CleanedTo, From: to, To: q.m.To, Sum: q.m.Sum}
 			q.from.Send(transport.KindProof, m.Encode())
@@ -160,22 +160,37 @@ func (c *Cleaned) step() {
 	}
 	c.dropRoundOfRemoved(peers)
 	c.more--
+	confIndex := c.cfg.Partition.Raft().Status().ConfIndex
 	if len(c.waiting) == 0 {
 		c.round++
 		c.lowest, _ = c.answer(c.term, c.round)
+		if !c.membersSaved(confIndex) {
+			c.lowest = 0
+		}
 		c.waiting = make(map[uint64]bool, len(peers))
 		for _, peer := range peers {
 			c.waiting[peer.Replica] = true
 		}
 	}
 	ask := Message{Kind: AskCleaned, From: c.ByAll(), To: int64(c.round), Sum: c.term}
-	ask.Points = []Point{{Index: c.cfg.Partition.Raft().Status().ConfIndex}}
+	ask.Points = []Point{{Index: confIndex}}
 	for _, peer := range peers {
 		if c.waiting[peer.Replica] {
 			peer.Send(transport.KindProof, ask.Encode())
 		}
 	}
 	c.endRound()
+}
+
+// membersSaved says whether this replica knows the members as of a raft index, also right after a
+// restart. If not, it asks for a checkpoint. Until then a repair could fetch deleted records from a
+// removed replica, which the leader does not ask.
+func (c *Cleaned) membersSaved(index uint64) bool {
+	if c.cfg.Partition.SavedIndex() >= index {
+		return true
+	}
+	c.cfg.Partition.SaveDurably()
+	return false
 }
 
 // dropRoundOfRemoved gives up a round that waits for a replica which is no member any more. The

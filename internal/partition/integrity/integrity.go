@@ -34,6 +34,10 @@ type Partition interface {
 	HighWatermark() int64
 	// SavedStart returns the log start with which a restart begins at the least.
 	SavedStart() int64
+	// SavedIndex returns the raft index with which a restart begins at the least.
+	SavedIndex() uint64
+	// SaveDurably asks for a checkpoint that raises SavedIndex to the applied index.
+	SaveDurably()
 	// Copying says that records are fetched from another replica, or wait to be installed.
 	Copying() bool
 	// CompactionPaused says that a reader needs the tombstones of the records that it has read.
