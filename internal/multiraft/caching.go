@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -220,8 +219,8 @@ func (c *caching) leaderKnown() { c.waitingSince, c.warned = 0, false }
 
 // answered gives raft a follower's answer to an append or a heartbeat.
 func (c *caching) answered(r *Replica, m raftpb.Message) {
-	if m.Type == raftpb.MsgAppResp && !m.Reject && m.Index > r.log.LastIndex() {
-		return // the follower has committed entries that this leader has lost: see diverges
+	if r.history.followerIsAhead(r, &m) {
+		return
 	}
 	st := r.view.Load()
 	r.step(m)
@@ -229,33 +228,4 @@ func (c *caching) answered(r *Replica, m raftpb.Message) {
 		// As in a transfer, the others vote although they have just heard of a leader.
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: m.From, To: r.id, Term: m.Term})
 	}
-}
-
-// diverges fences the replica, and returns true, if a leader's message shows that the leader lacks
-// entries which are committed here. All voters of its election had forgotten them, and this replica
-// was a learner then, or was not waited for. Raft would not notice, and the replicas would differ.
-func (c *caching) diverges(r *Replica, m *raftpb.Message) bool {
-	commit := r.hard.Commit
-	index, term := m.Index, m.LogTerm // of the leader's last entry up to commit that m names
-	switch {
-	case m.Term < r.hard.Term:
-		return false
-	case m.Type == raftpb.MsgSnap && m.Snapshot != nil:
-		index, term = m.Snapshot.Metadata.Index, m.Snapshot.Metadata.Term
-	case m.Type != raftpb.MsgApp:
-		return false
-	}
-	if index > commit {
-		return false
-	}
-	if n := min(commit-index, uint64(len(m.Entries))); n > 0 {
-		index, term = m.Entries[n-1].Index, m.Entries[n-1].Term
-	}
-	if own, err := r.log.Term(commit); err != nil || term <= own {
-		return false
-	}
-	reason := fmt.Sprintf("the entries up to %d are committed here, but the leader of term %d has another entry %d: the other replicas have lost cached records", commit, m.Term, index)
-	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
-	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
-	return true
 }

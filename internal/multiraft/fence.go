@@ -19,7 +19,7 @@ import (
 //   - Its log was damaged when the replica was registered (shard.start), or is found damaged later
 //     (Quarantine).
 //   - Its log has lost entries that the replica has acknowledged (hasLostEntries).
-//   - Its log has committed entries that the other replicas have lost (caching.diverges).
+//   - Its log has committed entries that the other replicas have lost (history.diverges).
 //   - The log refuses its writes (logRefused).
 //   - Its state machine returns an error, or raft or the state machine panics (guard, applier.do).
 

@@ -181,6 +181,7 @@ func (sh *shard) start(r *Replica) {
 		r.fence(damaged(r.raftGroup, *d))
 		return
 	}
+	r.history.inherited = r.log.LastIndex()
 	r.guard(r.open)
 	sh.giveTicks(r)
 	sh.activate(r)
