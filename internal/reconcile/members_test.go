@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -79,6 +80,31 @@ func TestEndsOfChangesDoNotWaitForEachOther(t *testing.T) {
 	ctl := &fakeController{refuse: 8}
 	reportTo(t, ctl, changeOf(7, fakeLeader{errors.New("no quorum"), 4}), changeOf(8, fakeLeader{nil, 4}), changeOf(9, fakeLeader{nil, 4}))
 	if !slices.Equal(ctl.ended, []uint64{8, 9}) {
+		t.Errorf("the controller was told of Raft groups %v", ctl.ended)
+	}
+}
+
+// leaderFunc leads term 4, and has a function for its Confirm.
+type leaderFunc func(done func(error))
+
+func (l leaderFunc) Confirm(done func(error)) { l(done) }
+func (l leaderFunc) Term() uint64             { return 4 }
+
+// All leaders are asked before any has answered. Each answer counts for its own Raft group, in
+// whichever order the answers come.
+func TestLeadersAreConfirmedAtTheSameTime(t *testing.T) {
+	var asked sync.WaitGroup
+	var ended []endedChange
+	for i, answer := range []error{nil, errors.New("no quorum"), nil} {
+		asked.Add(1)
+		ended = append(ended, changeOf(uint64(7+i), leaderFunc(func(done func(error)) {
+			asked.Done()
+			go func() { asked.Wait(); done(answer) }()
+		})))
+	}
+	ctl := &fakeController{}
+	reportTo(t, ctl, ended...)
+	if !slices.Equal(ctl.ended, []uint64{7, 9}) {
 		t.Errorf("the controller was told of Raft groups %v", ctl.ended)
 	}
 }
