@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"reflect"
 	"testing"
 )
@@ -25,5 +26,17 @@ func TestAReportOfTheFirstVersionDecodes(t *testing.T) {
 	want := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}}
 	if got, err := DecodeReport([]byte{1, 9, 8, 1, 3, 4, 5}); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
+	}
+}
+
+// Earlier releases accept any later version, and read as far as their own goes.
+func TestAReportBeginsAsThoseOfEarlierVersions(t *testing.T) {
+	r := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}, Unsound: []uint64{7}}
+	second := []byte{2, 9, 8, 1, 3, 4, 5, 1, 7}
+	if got, err := DecodeReport(second); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("version 2 became %+v, %v", got, err)
+	}
+	if b := r.Encode(); !bytes.HasPrefix(b[1:], second[1:]) {
+		t.Errorf("%v does not begin as %v", b, second)
 	}
 }
