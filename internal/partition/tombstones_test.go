@@ -593,3 +593,41 @@ func TestARepairWaitsOnceForASilentSource(t *testing.T) {
 		t.Errorf("damage %+v; the offsets that each replica was asked for: %v", d, asked)
 	}
 }
+
+// A follower's answer is lost while it does not know of a removal. It then fetches a deleted record
+// from the removed replica. Asked again, it must not answer for the files from before that.
+func TestARepeatedAnswerHidesNoRepairFromARemovedReplica(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	c.deleteKey("gone")
+	const tombstone = 31
+	c.write("k", nil) // stands for the change of members
+	c.removed, c.removedAt = c.nodes[2], c.lastIndex()
+	l.clean()
+	f.clean()
+	c.advance(3 * time.Minute)
+	c.drop = func(env transport.Envelope) int {
+		if env.To == 100 && (env.Kind == transport.KindProof || env.Kind == transport.KindDeltaRequest) {
+			return 0
+		}
+		return 1
+	}
+	c.advance(2 * time.Minute)
+	f.damageAt(1) // together with the gap in front of it
+	c.advance(3 * time.Minute)
+	if d := f.p.Damage(); len(d) > 0 || !f.has("gone=old") {
+		t.Fatalf("the repair has not brought the record back: %+v", d)
+	}
+	f.apply()
+	c.advance(2 * time.Minute)
+	c.drop = nil
+	c.advance(2 * time.Minute)
+	l.clean()
+	f.damageAt(tombstone)
+	c.advance(time.Minute)
+	f.clean()
+	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") {
+		t.Errorf("damage %+v; without any, the deleted record is back", d)
+	}
+}

@@ -139,10 +139,8 @@ func (c *Cleaned) step() {
 	defer c.mu.Unlock()
 	if q := c.question; q != nil {
 		c.question = nil
-		if to, ok := c.answer(q.m.Sum, uint64(q.m.To)); ok {
-			if len(q.m.Points) > 0 && !c.membersSaved(q.m.Points[0].Index) {
-				to = 0
-			}
+		saved := len(q.m.Points) == 0 || c.membersSaved(q.m.Points[0].Index)
+		if to, ok := c.answer(q.m.Sum, uint64(q.m.To), saved); ok {
 			m := Message{Kind: CleanedTo, From: to, To: q.m.To, Sum: q.m.Sum}
 			q.from.Send(transport.KindProof, m.Encode())
 		}
@@ -163,10 +161,7 @@ func (c *Cleaned) step() {
 	confIndex := c.cfg.Partition.Raft().Status().ConfIndex
 	if len(c.waiting) == 0 {
 		c.round++
-		c.lowest, _ = c.answer(c.term, c.round)
-		if !c.membersSaved(confIndex) {
-			c.lowest = 0
-		}
+		c.lowest, _ = c.answer(c.term, c.round, c.membersSaved(confIndex))
 		c.waiting = make(map[uint64]bool, len(peers))
 		for _, peer := range peers {
 			c.waiting[peer.Replica] = true
@@ -209,8 +204,9 @@ func (c *Cleaned) dropRoundOfRemoved(peers []multiraft.Peer) {
 }
 
 // answer returns this replica's answer in a round of a leader's term. A repeated request for a
-// round gets the same answer, and a request for an earlier round gets none. mu is held.
-func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
+// round gets the same answer, and a request for an earlier round gets none. saved is the result of
+// membersSaved. mu is held.
+func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 	last := c.answered
 	if last.term == term && last.round >= round {
 		return last.to, last.round == round
@@ -226,6 +222,9 @@ func (c *Cleaned) answer(term, round uint64) (to int64, ok bool) {
 	// During a pause a reader may hold records that the last pass has removed since. A repair must
 	// find their tombstones on the other replicas.
 	busy = busy || c.health.Unfit() || c.cfg.Partition.CompactionPaused()
+	if !saved { // also if asked again later: a repair from a removed replica may lie in between
+		busy = true
+	}
 	if err == nil && follows && !busy {
 		now.to = min(last.clean, now.clean) // between the two rounds it had compacted that far
 	}
