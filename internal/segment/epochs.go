@@ -150,7 +150,7 @@ func (l *Log) EpochEnd(epoch int32) (int32, int64) {
 // new batches there. The new batches came from a sound replica, while e may be part of the damage.
 // end is the offset after the last new batch. after has the epoch and the offset of the first batch
 // behind the new ones. That epoch may have begun between end and next, with batches that compaction
-// has removed.
+// has removed. If that batch is unreadable, after is as firstEpoch says.
 func (e epochs) replace(base, next int64, found epochs, end int64, after epochStart) (epochs, bool) {
 	var out epochs
 	for _, x := range e {
@@ -166,6 +166,13 @@ func (e epochs) replace(base, next int64, found epochs, end int64, after epochSt
 	for _, x := range e {
 		if x.epoch == after.epoch && x.start >= end {
 			after.start = min(after.start, x.start)
+		}
+	}
+	if before := e.below(next); after.epoch < 0 && after.start >= next && len(before) > 0 {
+		// The sound batches behind the unreadable one need the epoch that began in the gap. It
+		// moves to their segment, whose repair replaces it if it is wrong.
+		if x := before[len(before)-1]; x.start >= end && len(e.below(after.start+1)) == len(before) {
+			after.epoch = x.epoch
 		}
 	}
 	if n := len(out); after.epoch >= 0 && (n == 0 || out[n-1].epoch < after.epoch) {

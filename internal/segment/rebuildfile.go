@@ -367,7 +367,8 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 }
 
 // firstEpoch returns the leader epoch of the first batch in segs, and that batch's offset. The
-// epoch is -1 if there is no batch, or none that can be read.
+// epoch is -1 if there is no batch. So it is if that batch can't be read, and the offset is then
+// its segment's base.
 func firstEpoch(segs []*segment) epochStart {
 	for _, s := range segs {
 		if s.size > 0 {
@@ -376,7 +377,7 @@ func firstEpoch(segs []*segment) epochStart {
 			if h, _, _, err := f.batch(0, -1, nil); err == nil {
 				return epochStart{h.LeaderEpoch, h.BaseOffset}
 			}
-			break
+			return epochStart{-1, s.base}
 		}
 	}
 	return epochStart{epoch: -1}

@@ -58,3 +58,33 @@ func TestARebuildThatTheLogStartOvertakesLeavesNoWrongEpochs(t *testing.T) {
 		})
 	}
 }
+
+// A leader epoch begins in the gap at the end of a rebuilt segment, and the next segment's first
+// batch is damaged too. The sound batches behind that one must stay readable.
+func TestARebuildKeepsTheEpochThatBeginsInItsLastGap(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	mem := vfs.NewMem(1)
+	batch := func(i int) []byte { return batchAt(t, int64(3*i), int32(min(i, 2)+1), 3, 150, record.None) }
+	l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}.open()
+	defer closeLog(t, l)
+	for i := range 8 {
+		must(l.Append(batch(i)))
+	}
+	flush(t, l)
+	must(mem.FlipBit(l.file(fileName(9, logExt)), 100, 4))
+	r, err := l.Rebuild(3, 4)
+	must(err)
+	r.AllowHoles(9, 0) // the source has compacted the third batch away
+	must(r.Append(batch(0)))
+	must(r.Append(batch(1)))
+	r.Skip(9)
+	must(r.Commit())
+	if b, err := l.ReadRetained(18, 24, 1, nil); err != nil || len(b) == 0 {
+		t.Errorf("%d bytes of a sound segment: %v", len(b), err)
+	}
+}
