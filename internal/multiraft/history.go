@@ -19,6 +19,7 @@ import (
 // history is a replica's part in this. Only the shard uses it.
 type history struct {
 	inherited uint64 // the log's last index when the replica was started
+	committed uint64 // its commit index then: these entries are on disk, and are never replaced
 }
 
 // diverges fences the replica, and returns true, if a leader's message contradicts its log.
@@ -70,8 +71,8 @@ func (h *history) committedOther(r *Replica, index, term uint64) bool {
 }
 
 // inheritedOther says whether the replica was started with an entry that has e's index and term,
-// but other data. It may read the disk, which is rare: a leader must repeat an entry from before
-// the start.
+// but other data. It may read the disk on the shard (rule 10), which is rare: a leader must repeat
+// an entry from before the start.
 func (h *history) inheritedOther(r *Replica, e *raftpb.Entry) bool {
 	if e.Index > h.inherited {
 		return false
@@ -85,10 +86,11 @@ func (h *history) inheritedOther(r *Replica, e *raftpb.Entry) bool {
 
 // answersInPart answers an append that ends before the committed entries that the replica was
 // started with, and returns true then. Raft would acknowledge all of them unseen. This answer has
-// the leader send the rest, and names the commit index for followerIsAhead.
+// the leader send the rest, and names the commit index for followerIsAhead. It does not wait for
+// the log, so it must not cover entries that were committed after the start.
 func (h *history) answersInPart(r *Replica, m *raftpb.Message) bool {
 	end := m.Index + uint64(len(m.Entries))
-	if m.Type != raftpb.MsgApp || m.Term != r.hard.Term || end >= min(r.hard.Commit, h.inherited) || end < r.log.FirstIndex()-1 {
+	if m.Type != raftpb.MsgApp || m.Term != r.hard.Term || end >= h.committed || end < r.log.FirstIndex()-1 {
 		return false
 	}
 	r.send(raftpb.Message{Type: raftpb.MsgAppResp, From: r.id, To: m.From, Term: m.Term, Index: end, Commit: r.hard.Commit})

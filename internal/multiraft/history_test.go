@@ -78,3 +78,38 @@ func ledAgain(t *testing.T, writes int, lateProbe bool) {
 		t.Errorf("fenced: %v", fenced)
 	}
 }
+
+// A new leader replaces entries that a follower was started with, and a late append names one of
+// them. If the follower acknowledged it before it is on disk, it would have the old entry again
+// after a power cut, and the leader's next heartbeat would commit that.
+func TestAReplacedEntryIsNotAcknowledgedBeforeItIsOnDisk(t *testing.T) {
+	c := newCluster(t, 3)
+	old := c.leader()
+	c.expect()
+	var late []inFlight
+	c.cut = func(from, to int32, env *transport.Envelope) bool {
+		if late == nil && to == old && len(env.Raft.Entries) > 0 {
+			late = []inFlight{{from, to, *env}}
+		}
+		return from == old || to == old
+	}
+	for i := range 3 {
+		c.propose(old, fmt.Sprint("uncommitted ", i))
+		c.settle()
+	}
+	c.stop(old)
+	c.restart(old)
+	lead := c.leader()
+	c.mustPropose(lead, "new")
+	c.cut, c.noLog[old] = nil, true
+	c.tick(2)
+	if got, want := c.replica(old).Status().Commit, c.replica(lead).Status().Commit; got != want || late == nil {
+		t.Fatalf("the follower has committed %d of %d entries; the late append: %v", got, want, late)
+	}
+	c.queue = late
+	c.settle()
+	c.kill(old)
+	c.noLog[old] = false
+	c.restart(old)
+	c.expect("new")
+}

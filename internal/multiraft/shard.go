@@ -181,7 +181,7 @@ func (sh *shard) start(r *Replica) {
 		r.fence(damaged(r.raftGroup, *d))
 		return
 	}
-	r.history.inherited = r.log.LastIndex()
+	r.history = history{inherited: r.log.LastIndex(), committed: r.log.HardState().Commit}
 	r.guard(r.open)
 	sh.giveTicks(r)
 	sh.activate(r)
