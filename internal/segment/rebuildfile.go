@@ -144,7 +144,7 @@ func (r *Rebuild) Commit() error {
 	if err := r.confirmAgain(); err != nil {
 		return err
 	}
-	r.mendNext()
+	changedNext := r.mendNext()
 	l, refuted := r.log, r.refuted()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -162,7 +162,7 @@ func (r *Rebuild) Commit() error {
 	if at < 0 {
 		return ErrReplaced
 	}
-	known, changed := r.epochsWith(at)
+	known, changed := r.epochsWith(at, changedNext)
 	if r.overtaken() {
 		return ErrReplaced
 	}
@@ -201,22 +201,34 @@ func (r *Rebuild) overtaken() bool {
 }
 
 // mendNext mends the first batch behind the new files if its leader epoch is not the known one. No
-// CRC covers that epoch, and epochsWith believes it.
-func (r *Rebuild) mendNext() {
+// CRC covers that epoch, and epochsWith believes it. If the segment's headers have changed and
+// can't be mended, it returns the segment.
+func (r *Rebuild) mendNext() (changed *segment) {
 	l := r.log
 	l.mu.RLock()
 	segs, known := l.segs, l.epochs
 	l.mu.RUnlock()
 	after := firstEpoch(segs[segmentAt(segs, r.end):])
-	if known.check(record.Header{BaseOffset: after.start, LeaderEpoch: after.epoch}) != nil {
-		_, _ = l.mend(segs[segmentAt(segs, after.start)]) // a failed write makes the log unusable
+	if known.check(record.Header{BaseOffset: after.start, LeaderEpoch: after.epoch}) == nil {
+		return nil
 	}
+	s := segs[segmentAt(segs, after.start)]
+	found, _ := l.mend(s) // a failed write makes the log unusable
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	if found == mendUnsure && s.knownLocked().batches >= 0 {
+		return s
+	}
+	return nil
 }
 
 // epochsWith returns the log's leader epochs as they are with the new files in the place of the
-// segments from index at on, and whether that changes them.
-func (r *Rebuild) epochsWith(at int) (e epochs, changed bool) {
+// segments from index at on, and whether that changes them. changedNext is mendNext's result.
+func (r *Rebuild) epochsWith(at int, changedNext *segment) (e epochs, changed bool) {
 	after := firstEpoch(r.log.segments()[at+len(r.old):])
+	if changedNext != nil {
+		after = epochStart{-1, changedNext.base}
+	}
 	r.log.mu.RLock()
 	defer r.log.mu.RUnlock()
 	return r.log.epochs.replace(r.base, r.next, r.starts, r.last, after)

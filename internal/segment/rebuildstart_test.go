@@ -88,3 +88,34 @@ func TestARebuildKeepsTheEpochThatBeginsInItsLastGap(t *testing.T) {
 		t.Errorf("%d bytes of a sound segment: %v", len(b), err)
 	}
 }
+
+// The epoch of the next segment's first batch has changed, and so has a second header, so that
+// neither can be mended. The rebuild must not believe that epoch.
+func TestARebuildBelievesNoEpochThatCannotBeMended(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	mem := vfs.NewMem(1)
+	batch := func(i int) []byte { return batchAt(t, int64(3*i), 1, 3, 150, record.None) }
+	l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}.open()
+	defer closeLog(t, l)
+	for i := range 8 {
+		must(l.Append(batch(i)))
+	}
+	flush(t, l)
+	next := l.file(fileName(9, logExt))
+	must(mem.FlipBit(next, 14, 4))
+	must(mem.FlipBit(next, int64(len(batch(3)))+18, 4))
+	r, err := l.Rebuild(3, 4)
+	must(err)
+	for i := range 3 {
+		must(r.Append(batch(i)))
+	}
+	must(r.Commit())
+	if b, err := l.ReadRetained(18, 24, 1, nil); err != nil || len(b) == 0 {
+		t.Errorf("%d bytes of a sound segment: %v", len(b), err)
+	}
+}
