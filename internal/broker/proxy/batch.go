@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -35,7 +36,7 @@ const transactional = 2
 // The records are copied. The stream may keep them after the client was answered, and they would
 // keep the whole request in memory, which no limit counts any more.
 func (f *Batch) encode() []byte {
-	size, kind := batchHeader+len(f.Records), byte(format)
+	size, kind := batchHeader, byte(format)
 	if f.Transaction != nil {
 		size, kind = size+3+len(f.Transaction.ID), transactional
 	}
@@ -52,7 +53,7 @@ func (f *Batch) encode() []byte {
 		}
 		b = appendText(append(b, joins), t.ID)
 	}
-	return append(b, f.Records...)
+	return bytes.Join([][]byte{b, f.Records}, nil) // unlike make, Join does not clear the memory first
 }
 
 func decodeBatch(b []byte) (f Batch, err error) {
