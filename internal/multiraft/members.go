@@ -69,8 +69,9 @@ func (r *Replica) tellCommit(responses []raftpb.Message) {
 }
 
 // learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
-// Package raft accepts a commit index only from a leader's heartbeat. So learnCommit passes it a
-// heartbeat, and makes it forget this leader at once.
+// Package raft accepts a commit index only from a leader. So learnCommit passes it an empty append,
+// and makes it forget this leader at once. Unlike a heartbeat, that has raft check the entry's term
+// too: raft may have replaced the entry since the last Ready.
 func (r *Replica) learnCommit(m raftpb.Message) {
 	if !m.Reject || m.Index <= r.hard.Commit || r.view.Load().leader != 0 {
 		return
@@ -79,7 +80,8 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 		return
 	}
 	r.logger.Info("a replica that has left the group knows of more committed entries", "replica", m.From, "index", m.Index)
-	r.step(raftpb.Message{Type: raftpb.MsgHeartbeat, From: m.From, To: r.id, Term: r.rn.BasicStatus().Term, Commit: m.Index})
+	r.step(raftpb.Message{Type: raftpb.MsgApp, From: m.From, To: r.id, Term: r.rn.BasicStatus().Term,
+		Index: m.Index, LogTerm: m.LogTerm, Commit: m.Index})
 	if err := r.rn.ForgetLeader(); err != nil {
 		r.logger.Debug("the leader can't be forgotten", "error", err)
 	}

@@ -121,3 +121,83 @@ func TestAnImpossibleChangeOfMembersIsRefused(t *testing.T) {
 	}
 	c.mustPropose(l, "a")
 }
+
+// A replica that has left tells a candidate that an entry is committed. Just before, in the same
+// step of the shard, a late append of a deposed leader has replaced that entry there (Raft paper,
+// figure 8). The replacement must not be taken for committed.
+func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
+	c := newCluster(t, 6, func(c *cluster) {
+		c.tune = func(cfg *Config) { cfg.MaxEntryBytes = 1 } // one entry in each append
+	})
+	elect := func(id int32) {
+		t.Helper()
+		r := c.replica(id)
+		for range 2 {
+			r.shard.post(event{r: r, kind: evFunc, fn: func() { r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+			if c.settle(); r.IsLeader() {
+				return
+			}
+		}
+		t.Fatalf("node %d is not elected", id)
+	}
+	elect(1)
+	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
+		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(6)}}}, func(error) {})
+	c.expect()
+
+	// Only nodes 1 and 2 get the end of the joint configuration.
+	c.cut = func(_, to int32, _ *transport.Envelope) bool { return to > 2 }
+	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{}, func(error) {})
+	c.settle()
+	end := c.replica(2).log.LastIndex()
+	c.stop(1)
+
+	// Node 3 leads without it, but none of its appends arrives in time.
+	var late []transport.Envelope
+	c.cut = func(_, to int32, env *transport.Envelope) bool {
+		if to == 2 && env.Raft.Type == raftpb.MsgApp {
+			late = append(late, *env)
+		}
+		return to == 2 || env.Raft.Type == raftpb.MsgApp
+	}
+	elect(3)
+
+	// Node 1 leads again and commits it. Node 6 gets nothing after it, and leaves.
+	c.cut = func(_, to int32, env *transport.Envelope) bool {
+		return to == 2 || to == 6 && len(env.Raft.Entries) > 0 && c.replica(6).log.LastIndex() == end
+	}
+	c.restart(1)
+	c.settle()
+	c.noApply[1] = true
+	elect(1)
+	c.tick(2)
+	if r := c.replica(6); r.votes() || r.Status().Commit != end {
+		t.Fatalf("node 6 has not left at entry %d: %+v", end, r.Status())
+	}
+
+	var refusal []transport.Envelope
+	c.cut = func(from, to int32, env *transport.Envelope) bool {
+		if from == 6 && to == 2 && isVote(&env.Raft) {
+			refusal = []transport.Envelope{*env}
+		}
+		return to == 2 || to == 6 && from != 2
+	}
+	for i := 0; refusal == nil && i < 100; i++ {
+		c.tick(1)
+	}
+	if late == nil || refusal == nil {
+		t.Fatalf("the late append: %v; the refusal: %v", late, refusal)
+	}
+	c.nodes[2].svc.HandleEnvelopes(3, late)
+	c.nodes[2].svc.HandleEnvelopes(6, refusal)
+	c.settle()
+
+	c.cut, c.noApply[1] = nil, false
+	c.tick(30)
+	c.stop(6)
+	c.mustPropose(c.leader(), "a")
+	c.expect("a")
+	if r := c.replica(2); r.Fenced() || r.isMember(replicaOf(6)) {
+		t.Errorf("node 2 is fenced: %v; its members: %v", r.Fenced(), r.MemberIDs())
+	}
+}
