@@ -179,6 +179,9 @@ func (l *Log) ensureAborted(s *segment, from int64) error {
 		return nil // another goroutine has read them meanwhile
 	}
 	pos, ends, err := l.floorPos(s, from)
+	if err == nil {
+		err = checkEntry(s, pos, ends, x.unread)
+	}
 	var found []AbortedTxn
 	var since int64
 	if err == nil && pos > 0 {

@@ -55,7 +55,8 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 	if err != nil {
 		return offset, timestamp, epoch, err
 	}
-	from, err := l.floorTimePos(s, ts)
+	// Not the entry for ts itself: a changed offset in it may name a later batch of that time.
+	from, err := l.floorTimePos(s, max(ts, 0)-1)
 	if err != nil {
 		return offset, timestamp, epoch, err
 	}
