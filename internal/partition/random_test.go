@@ -411,6 +411,12 @@ func (h *compactedRun) changeLeader() {
 			return
 		}
 	}
+	for _, nd := range h.c.nodes { // only replicas that fetch a snapshot may be left
+		if h.c.leader == nil && len(nd.p.Damage()) == 0 && h.copies[nd.id] != nil {
+			h.note("%d gives up its snapshot", nd.id)
+			h.restart(nd, true, func() {})
+		}
+	}
 	if h.c.leader == nil {
 		h.fail("no replica is sound")
 	}
