@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -238,6 +237,7 @@ func TestCopiesOfDifferentMoments(t *testing.T) {
 	}
 	c.refused(c.Nodes[0])
 	c.Stop()
+	c.put(c.Nodes...)
 	for _, n := range c.Nodes {
 		c.on(n, section(t, "backup.md", "### Copies of different moments")[0])
 	}
@@ -290,23 +290,20 @@ func TestAGroupSkipsNothingAfterCopiesOfDifferentMoments(t *testing.T) {
 	}
 }
 
-// startOrder returns the nodes that the page starts first from copies of different moments, and
-// the other nodes.
+// startOrder returns the nodes in the order in which the page starts them from copies of different
+// moments: those that first make a majority, and the others.
 func (c *cluster) startOrder() (first, others []*harness.Node) {
 	c.t.Helper()
 	text, err := os.ReadFile(docs + "backup.md")
-	named := regexp.MustCompile(`for example nodes (\d) and (\d)`).FindStringSubmatch(string(text))
+	named := regexp.MustCompile(`for example ([1-3]), ([1-3]), ([1-3])`).FindSubmatch(text)
 	if named == nil {
-		c.t.Fatalf("backup.md does not name the nodes that start first (%v)", err)
+		c.t.Fatalf("backup.md does not name the order of the starts (%v)", err)
 	}
-	for _, n := range c.Nodes {
-		if slices.Contains(named[1:], fmt.Sprint(n.ID)) {
-			first = append(first, n)
-		} else {
-			others = append(others, n)
-		}
+	var order []*harness.Node
+	for _, id := range named[1:] {
+		order = append(order, c.Nodes[id[0]-'1'])
 	}
-	return first, others
+	return order[:2], order[2:]
 }
 
 // Records go into a file and back into a new topic.
