@@ -69,19 +69,54 @@ func (r *Replica) tellCommit(responses []raftpb.Message) {
 }
 
 // learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
-// Package raft accepts a commit index only from a leader. So learnCommit passes it an empty append,
-// and makes it forget this leader at once. Unlike a heartbeat, that has raft check the entry's term
-// too: raft may have replaced the entry since the last Ready.
 func (r *Replica) learnCommit(m raftpb.Message) {
-	if !m.Reject || m.Index <= r.hard.Commit || r.view.Load().leader != 0 {
+	if m.Reject && r.view.Load().leader == 0 {
+		commitWithoutLeader(r, m.From, m.Term, m.Index, m.LogTerm)
+	}
+}
+
+// The replica with the longest log can also be the only one that does not know of a committed
+// change. It refuses its vote, and can't be elected itself: it takes itself for a learner, or asks
+// for the votes of a joint configuration that has ended. So a request for a pre-vote names the
+// candidate's commit index (offerCommit), and such a replica takes it (acceptCommit).
+
+// offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
+// RejectHint. Replicas of earlier releases ignore both.
+func offerCommit(r *Replica, m *raftpb.Message) {
+	if m.Type != raftpb.MsgPreVote {
 		return
 	}
-	if term, err := r.store.Term(m.Index); err != nil || term != m.LogTerm {
+	if term, err := r.store.Term(r.hard.Commit); err == nil {
+		m.Commit, m.RejectHint = r.hard.Commit, term
+	}
+}
+
+// acceptCommit takes the commit index from a request for a pre-vote. Other voters do not, because
+// it would end their own campaigns. A learner does not wait until it has no leader: it has no
+// election timeout at which to forget a silent one.
+func acceptCommit(r *Replica, m raftpb.Message) {
+	if joint := len(r.confs.last().VotersOutgoing) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
+		commitWithoutLeader(r, m.From, m.Term-1, m.Commit, m.RejectHint) // m.Term is the candidate's next
+	}
+}
+
+// commitWithoutLeader commits the entry at index if it has entryTerm. The replica from, which is in
+// term, knows it to be committed. This replica moves on to that term, because the leader of an
+// earlier one may lack the entry.
+//
+// Package raft accepts a commit index only from a leader. So it gets an empty append, and forgets
+// this leader at once. Unlike a heartbeat, that has raft check the entry's term too: raft may have
+// replaced the entry since the last Ready.
+func commitWithoutLeader(r *Replica, from, term, index, entryTerm uint64) {
+	if index <= r.hard.Commit {
 		return
 	}
-	r.logger.Info("a replica that has left the group knows of more committed entries", "replica", m.From, "index", m.Index)
-	r.step(raftpb.Message{Type: raftpb.MsgApp, From: m.From, To: r.id, Term: r.rn.BasicStatus().Term,
-		Index: m.Index, LogTerm: m.LogTerm, Commit: m.Index})
+	if own, err := r.store.Term(index); err != nil || own != entryTerm {
+		return
+	}
+	r.logger.Info("a replica that does not lead knows of more committed entries", "replica", from, "index", index)
+	r.step(raftpb.Message{Type: raftpb.MsgApp, From: from, To: r.id, Term: max(term, r.rn.BasicStatus().Term),
+		Index: index, LogTerm: entryTerm, Commit: index})
 	if err := r.rn.ForgetLeader(); err != nil {
 		r.logger.Debug("the leader can't be forgotten", "error", err)
 	}

@@ -201,3 +201,60 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 		t.Errorf("node 2 is fenced: %v; its members: %v", r.Fenced(), r.MemberIDs())
 	}
 }
+
+// The leader dies when all but one replica know that a change of members is committed. That one has
+// the longest log. The others need its vote and can't get it, and by its own configuration it can't
+// be elected.
+func TestTheLongestLogLearnsOfAChangeFromACandidate(t *testing.T) {
+	one := func(typ raftpb.ConfChangeType, node int32) raftpb.ConfChangeSingle {
+		return raftpb.ConfChangeSingle{Type: typ, NodeID: replicaOf(node)}
+	}
+	joint := func(changes ...raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
+		return raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}
+	}
+	for _, tc := range []struct {
+		name  string
+		nodes int // the last one begins as a learner; node 1 leads
+		steps []raftpb.ConfChangeV2
+	}{
+		{"a promoted learner", 4, []raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 4), one(raftpb.ConfChangeRemoveNode, 2))}},
+		{"a joint configuration that has ended", 3, []raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 3)), {}}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c, longest := newCluster(t, tc.nodes), int32(tc.nodes)
+			l := c.replica(1)
+			l.shard.post(event{r: l, kind: evFunc, fn: func() { l.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+			c.settle()
+			learner := raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{one(raftpb.ConfChangeAddLearnerNode, longest)}}
+			steps := append([]raftpb.ConfChangeV2{learner}, tc.steps...)
+			for _, cc := range steps[:len(steps)-1] {
+				l.ProposeConfChange(cc, func(error) {})
+				c.tick(3)
+			}
+
+			// The entry after the last step reaches one replica, the commit index the others.
+			last := l.log.LastIndex() + 1
+			c.cut = func(_, to int32, env *transport.Envelope) bool {
+				if to == longest {
+					return env.Raft.Commit >= last
+				}
+				return slices.ContainsFunc(env.Raft.Entries, func(e raftpb.Entry) bool { return e.Index > last })
+			}
+			l.ProposeConfChange(steps[len(steps)-1], func(error) {})
+			c.step()
+			c.propose(1, "a")
+			c.tick(5)
+			c.kill(1)
+			c.cut = nil
+			for _, id := range c.order[1:] {
+				r := c.replica(id)
+				if knows, longer := r.Status().ConfIndex == last, r.log.LastIndex() > last; knows == longer || longer != (id == longest) {
+					t.Fatalf("node %d: %+v, last index %d; the last step is entry %d", id, r.Status(), r.log.LastIndex(), last)
+				}
+			}
+
+			c.mustPropose(c.leader(), "b")
+			c.expect("a", "b")
+		})
+	}
+}
