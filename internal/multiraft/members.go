@@ -81,9 +81,10 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 // candidate's commit index (offerCommit), and such a replica takes it (acceptCommit).
 
 // offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
-// RejectHint. Replicas of earlier releases ignore both.
+// RejectHint. Replicas of earlier releases ignore both. A damaged log refuses writes before the
+// replica is fenced, so it may still have an entry that the committed one has replaced.
 func offerCommit(r *Replica, m *raftpb.Message) {
-	if m.Type != raftpb.MsgPreVote {
+	if m.Type != raftpb.MsgPreVote || r.log.Damage() != nil {
 		return
 	}
 	if term, err := r.store.Term(r.hard.Commit); err == nil {

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -256,5 +257,63 @@ func TestTheLongestLogLearnsOfAChangeFromACandidate(t *testing.T) {
 			c.mustPropose(c.leader(), "b")
 			c.expect("a", "b")
 		})
+	}
+}
+
+// A damaged log refuses the entry that replaces another, and the replica is fenced only when the
+// log's writer comes to that. If it campaigns before, it must not call the old entry committed.
+func TestACandidateWithADamagedLogCommitsNoReplacedEntry(t *testing.T) {
+	c := newCluster(t, 6)
+	elect := func(id int32) {
+		r := c.replica(id)
+		r.shard.post(event{r: r, kind: evFunc, fn: func() { r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+		c.settle()
+	}
+	elect(1)
+	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
+		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(6)}}}, func(error) {})
+	c.expect()
+
+	// Only nodes 1 and 2 get an entry. The others commit another in its place.
+	c.cut = func(from, to int32, _ *transport.Envelope) bool { return (from > 2) != (to > 2) }
+	const needle = "needle-0123456789"
+	lost := c.propose(1, needle)
+	c.settle()
+	elect(3)
+	for i := 0; c.replica(1).IsLeader() && i < 100; i++ {
+		c.tick(1)
+	}
+
+	// Node 2 follows node 3 until its log refuses the replacement. Then their connection breaks.
+	c.stop(2)
+	c.restart(2) // its entries are on disk only
+	r := c.replica(2)
+	var replacement []transport.Envelope
+	c.cut = func(from, to int32, env *transport.Envelope) bool {
+		if to == 2 && len(env.Raft.Entries) > 0 {
+			replacement = []transport.Envelope{*env}
+			return true
+		}
+		return from == 1 || to == 1 && from != 2
+	}
+	c.tick(3)
+	c.noLog[2] = true
+	spoil(t, c.nodes[2], needle)
+	if _, err := r.log.Entries(r.log.LastIndex(), r.log.LastIndex()+1, 1); err == nil {
+		t.Fatal("the log has found no damage")
+	}
+	c.nodes[2].svc.HandleEnvelopes(3, replacement)
+	if c.settle(); r.Status().Commit != r.log.LastIndex() || r.Fenced() {
+		t.Fatalf("node 2: %+v, last index %d, fenced: %v", r.Status(), r.log.LastIndex(), r.Fenced())
+	}
+	c.cut = func(from, to int32, _ *transport.Envelope) bool { return (from > 2) != (to > 2) }
+	c.nodes[2].svc.HandlePeerDown(3)
+	c.tick(leadership.SuccessionTicks + 1)
+
+	c.cut, c.noLog[2] = nil, false
+	c.stop(2)
+	c.mustPropose(c.leader(), "a")
+	if c.expect("a"); lost.done && lost.err == nil {
+		t.Error("the replaced entry was acknowledged")
 	}
 }
