@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"log/slog"
+	"reflect"
 	"runtime"
 	"slices"
 	"strings"
@@ -52,7 +53,11 @@ func (a answering) Call(ctx context.Context, node int32, method uint16, body []b
 }
 
 func (n *fleetNode) alwaysGets(resp kmsg.Response) {
-	n.b.cfg.Forwarder = answering{n, kmsg.Key(resp.Key()), func(context.Context, kmsg.Request) (kmsg.Response, error) { return resp, nil }}
+	n.b.cfg.Forwarder = answering{n, kmsg.Key(resp.Key()), func(context.Context, kmsg.Request) (kmsg.Response, error) {
+		own := reflect.New(reflect.TypeOf(resp).Elem()) // concurrent calls each set the version
+		own.Elem().Set(reflect.ValueOf(resp).Elem())
+		return own.Interface().(kmsg.Response), nil
+	}}
 }
 
 func oneAddressRequest(req kmsg.Request) *RequestContext {
