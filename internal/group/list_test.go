@@ -5,11 +5,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // A client needs no permission to send a filter of 250,000 names. While a list is made, the
 // partition answers no heartbeat, and its members' sessions run out.
 func TestLongFilterOfAListDoesNotStopTheCoordinator(t *testing.T) {
+	long.OneThread(t)
 	const groups = 5000
 	w := newWorld(t, 1)
 	for i := range groups {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/group/consumer"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -128,6 +129,7 @@ func TestDeletionOfOffsetsReadsSubscriptionsOnce(t *testing.T) {
 
 // A member's metadata has a topic's name once, and four bytes for each partition.
 func TestLongTopicNameIsNotReadForEachPartition(t *testing.T) {
+	long.OneThread(t)
 	topics := map[string]int{}
 	for i := range 10 { // A smaller map may be searched without hashes.
 		topics[fmt.Sprint("t", i)] = 1
@@ -147,6 +149,7 @@ func TestLongTopicNameIsNotReadForEachPartition(t *testing.T) {
 }
 
 func TestManyMembersAreRemovedAtOnce(t *testing.T) {
+	long.OneThread(t)
 	const many = 100_000
 	w := newWorld(t, 1)
 	var all []LeaveMember

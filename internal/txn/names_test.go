@@ -6,10 +6,13 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // One request may verify many partitions, and the shard's lock is held meanwhile.
 func TestManyPartitionsAreVerifiedQuickly(t *testing.T) {
+	long.OneThread(t)
 	f := facts{state: Ongoing}
 	for i := range int32(100_000) { // The topic was created again, with other partitions in the transaction.
 		f.partitions = append(f.partitions, Partition{"t", uuid.UUID{byte(i % 2)}, i})

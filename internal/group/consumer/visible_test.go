@@ -5,10 +5,13 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // With ACLs each new topic makes a group compare its expressions' topics with the earlier ones.
 func TestManyMatchedTopicsAreComparedQuickly(t *testing.T) {
+	long.OneThread(t)
 	var names []string
 	for i := range 100_000 {
 		names = append(names, fmt.Sprintf("topic%06d", i))
