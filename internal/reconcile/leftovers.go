@@ -25,6 +25,8 @@ type leftovers struct {
 	// dirs are the directories found at the start that must still be examined, by the id of the
 	// replica's log. Nil: not listed yet.
 	dirs map[uint64]string
+	// logless are those of dirs that an image has given to this node, and that had no log.
+	logless map[uint64]bool
 	// saved is the index of an image that is known to be durable.
 	saved uint64
 }
@@ -145,8 +147,8 @@ func isFoundersLog(img *metadata.Image, log uint64, node int32, dir uuid.UUID) b
 // deleteDirectories deletes directories of replicas whose log is gone: the node stopped after it
 // had removed the log and before it had removed the files. Directories are listed once, at the
 // start. Those that the image does not know yet, or that still have a log, are examined again with
-// the next image.
-func (l *leftovers) deleteDirectories(img *metadata.Image) {
+// the next image. So are those of replicas that have lost their log, and therefore do not open.
+func (l *leftovers) deleteDirectories(ctx context.Context, img *metadata.Image) {
 	cfg := l.cfg
 	if l.dirs == nil {
 		var err error
@@ -160,10 +162,17 @@ func (l *leftovers) deleteDirectories(img *metadata.Image) {
 	}
 	held := logsOf(img, cfg.Node, cfg.Dir)
 	for _, log := range slices.Sorted(maps.Keys(l.dirs)) {
-		switch {
-		case held[log]:
+		switch hasLog := cfg.Logs.Group(log) != nil; {
+		case held[log] && hasLog:
 			delete(l.dirs, log) // it is in use, and will be deleted together with its replica
-		case log < img.NextGroup && cfg.Logs.Group(log) == nil:
+		case held[log]:
+			l.logless[log] = true
+		case log < img.NextGroup && !hasLog:
+			// Without its files, an older image would have the replica created again. Other
+			// directories do not wait: saving may need their space.
+			if l.logless[log] && l.saveImage(ctx, img) != nil {
+				return
+			}
 			cfg.Logger.Info("removing the directory of a deleted replica", "dir", l.dirs[log])
 			cfg.Partitions.Discard(l.dirs[log])
 			delete(l.dirs, log)
