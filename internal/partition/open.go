@@ -26,7 +26,11 @@ func (p *Partition) open(cp wal.Checkpoint, logKnown bool) error {
 	if err != nil {
 		return err
 	}
-	g, err := p.openGeneration(&st, isNew, logKnown)
+	numbers, err := p.store.Numbers()
+	if err != nil {
+		return err
+	}
+	g, err := p.openGeneration(&st, numbers, isNew, logKnown)
 	if err != nil {
 		return err
 	}
@@ -34,8 +38,10 @@ func (p *Partition) open(cp wal.Checkpoint, logKnown bool) error {
 	if err := p.reconcile(g, &st, isNew, logKnown); err != nil {
 		return errJoin(err, g.Close())
 	}
-	if err := p.store.RemoveExcept(g.Number); err != nil {
-		return errJoin(fmt.Errorf("%w: %w", ErrStorage, err), g.Close())
+	if slices.ContainsFunc(numbers, func(n uint64) bool { return n != g.Number }) {
+		if err := p.store.RemoveExcept(g.Number); err != nil {
+			return errJoin(fmt.Errorf("%w: %w", ErrStorage, err), g.Close())
+		}
 	}
 	st.replica, st.generation = p.self, g.Number
 	g.SetStartOffset(st.start)
@@ -81,19 +87,18 @@ func (p *Partition) unusable(offset int64, reason string) error {
 	return &store.UnusableError{Dir: p.store.Dir(), Offset: offset, Reason: reason}
 }
 
-// openGeneration opens the segments that hold the records of st.
-func (p *Partition) openGeneration(st *state, isNew, logKnown bool) (*store.Generation, error) {
-	numbers, err := p.store.Numbers()
-	if err != nil {
-		return nil, err
-	}
+// openGeneration opens the segments that hold the records of st. numbers are the generations on
+// the disk.
+func (p *Partition) openGeneration(st *state, numbers []uint64, isNew, logKnown bool) (*store.Generation, error) {
 	number, err := chooseGeneration(st, isNew, p.self, numbers)
 	if err != nil {
 		return nil, p.unusable(st.end, err.Error())
 	}
 	dir := p.store.Path(number)
-	if err := p.m.makeDir(dir); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrStorage, err)
+	if !slices.Contains(numbers, number) {
+		if err := p.m.makeDir(dir); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrStorage, err)
+		}
 	}
 	durable := int64(0)
 	if logKnown && !isNew {

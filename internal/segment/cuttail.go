@@ -80,8 +80,11 @@ func (l *Log) CutTail(offset int64) error {
 			return l.fail(err)
 		}
 	}
-	if err := l.syncBeforeCut(); err != nil {
-		return l.fail(err)
+	// A log that was never flushed is emptied by every start, whichever names a power cut leaves.
+	if offset > 0 || l.pointExists {
+		if err := l.syncBeforeCut(); err != nil {
+			return l.fail(err)
+		}
 	}
 	// No recovery point may name the next segment before a flush has made the new length durable: a
 	// restart would not cut this one again.

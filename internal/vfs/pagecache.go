@@ -31,7 +31,7 @@ func Evict(f File, size int64) bool {
 // Truncate alone fills the rest of the new last page with zeros, and later writes go to that page.
 // Nothing else may use f meanwhile.
 func TruncateSent(f File, size int64) error {
-	if d, ok := f.(interface{ detach(off int64) error }); ok {
+	if d, ok := f.(interface{ detach(off int64) error }); ok && size > 0 { // else no page stays
 		if err := d.detach(size); err != nil {
 			return err
 		}
