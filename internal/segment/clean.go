@@ -2,6 +2,7 @@ package segment
 
 import (
 	"errors"
+	"math"
 	"sort"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -23,14 +24,18 @@ func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
 	if l.closed {
 		return nil, ErrClosed
 	}
-	c := &cleaning{log: l, replaced: replaced, removing: o.Removing}
+	c := &cleaning{log: l, replaced: replaced, passed: able.passed, removing: o.Removing}
 	for _, s := range l.segs {
 		if s.base < able.To && s.end <= able.To {
 			c.sources = append(c.sources, s)
 			c.sealed = append(c.sealed, compact.Segment{Base: s.base, End: s.end, Size: s.size})
 		}
 	}
-	return compact.Begin(c, able.From, able.To, o), nil
+	unread := int64(math.MaxInt64)
+	if able.passed > 0 {
+		unread = able.unread
+	}
+	return compact.Begin(c, able.From, able.To, unread, o), nil
 }
 
 // cleaning is the compact.Log of one pass.
@@ -39,6 +44,7 @@ type cleaning struct {
 	sources  []*segment
 	sealed   []compact.Segment // the sources, as they were when the pass began
 	replaced int               // Log.replaced when the pass began
+	passed   int64             // Cleanable.passed when the pass began
 	removing func(begin bool)  // compact.Options.Removing
 
 	in    batchReader
@@ -120,8 +126,8 @@ func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
 	}
 	p := l.CleanPoint()
 	p.Clean, p.DeleteAt = max(p.Clean, min(below, unread)), deleteAt
-	if p.passed = max(p.passed, below); p.passed <= p.Clean {
-		p.passed = 0
+	if p.passed, p.unread = max(c.passed, below), unread; p.passed <= p.Clean {
+		p.passed, p.unread = 0, 0
 	}
 	return l.fail(l.setCleanPoint(p))
 }

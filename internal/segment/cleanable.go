@@ -18,6 +18,8 @@ type Cleanable struct {
 	// Unsure, if not negative, is the base of a segment of which it is not known whether it is old
 	// enough. More may be cleaned once CheckTimes has read its records.
 	Unsure int64
+
+	passed, unread int64 // those of the CleanPoint if it is held; otherwise 0
 }
 
 // Ratio returns the dirty part of the whole, Kafka's cleanable ratio.
@@ -37,7 +39,10 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 	if len(segs) == 0 {
 		return out, nil
 	}
-	out.From = max(c.dirtyFrom(), segs[0].base)
+	if c.held(segs[0].base) {
+		out.passed, out.unread = c.passed, c.unread
+	}
+	out.From = c.dirtyFrom(segs[0].base)
 	out.To = segs[0].base
 	for i := 0; i+1 < len(segs) && ends[i] <= min(limit, point); i++ {
 		if minLag > 0 {
@@ -69,10 +74,10 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 // the dirty part begins. It is NoTimestamp if there is none.
 func (l *Log) OldestDirty() (int64, error) {
 	l.mu.RLock()
-	segs, from := l.segs, l.cleaned.dirtyFrom()
+	segs := l.segs
 	var s *segment
 	for i := range segs {
-		if segs[i].end > from && segs[i].size > 0 {
+		if segs[i].end > l.cleaned.dirtyFrom(segs[0].base) && segs[i].size > 0 {
 			s = segs[i]
 			break
 		}

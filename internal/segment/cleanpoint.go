@@ -32,12 +32,23 @@ type CleanPoint struct {
 	DeleteAt int64
 
 	// passed is how far passes have come while an unreadable batch holds Clean back; otherwise 0.
-	// It is not stored, because a node may have the memory for that batch after a restart.
-	passed int64
+	// unread is the offset of that batch. They are not stored, because a node may have the memory
+	// for the batch after a restart.
+	passed, unread int64
 }
 
-// dirtyFrom returns the offset from which the next pass collects keys.
-func (c CleanPoint) dirtyFrom() int64 { return max(c.Clean, c.passed) }
+// held says whether an unreadable batch holds Clean back, in a log whose first segment begins at
+// base. Once that batch is deleted, the keys from Clean on are compared again: later batches may
+// have kept deleted records too.
+func (c CleanPoint) held(base int64) bool { return c.passed > c.Clean && c.unread >= base }
+
+// dirtyFrom returns the offset from which the next pass collects keys. base is as for held.
+func (c CleanPoint) dirtyFrom(base int64) int64 {
+	if c.held(base) {
+		return c.passed
+	}
+	return max(c.Clean, base)
+}
 
 // HorizonAfter returns the log's Horizon once records in it are replaced by those of a log with the
 // given horizon. It rises even if it was as high before, also beyond the log's end: this log may

@@ -185,3 +185,48 @@ func TestPassesWithAFullMapGetPastAnUnreadableBatch(t *testing.T) {
 	}
 	closeLog(t, l)
 }
+
+// A batch that can be read may be too large to be written again. A later pass has other keys, and
+// finds nothing to remove from it. The tombstone must stay as long as that batch does.
+func TestTombstonesStayBehindABatchThatCannotBeRewritten(t *testing.T) {
+	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
+	l, m := compacted(t, o, "early")
+	defer closeLog(t, l)
+	add := func(builder *record.Builder) {
+		builder.BaseOffset, builder.LeaderEpoch = l.EndOffset(), 1
+		b, err := builder.Build()
+		if err == nil {
+			err = l.Append(b)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		seal(t, l)
+	}
+	now := time.UnixMilli(t0)
+	passes := func() {
+		for range 3 {
+			now = now.Add(time.Hour)
+			opts := m.options(now, compact.NewOffsetMap(1<<16))
+			opts.MaxInflated, opts.KeepTombstones = 64<<10, l.CleanPoint().Clean
+			clean(t, l, opts)
+		}
+	}
+	for _, key := range []string{"a", "b"} {
+		add(record.NewBuilder().Add(t0, []byte(key), []byte("old")).Add(t0, []byte("large"+key), make([]byte, 128<<10)))
+	}
+	add(record.NewBuilder().Add(t0, []byte("a"), nil).Add(t0, []byte("b"), nil))
+	passes()
+	wantOffsets(t, l, 0, 1, 2, 3, 4, 5, 6)
+	for _, step := range []struct {
+		start int64
+		left  []int64
+	}{{3, []int64{3, 4, 5, 6}}, {5, nil}} {
+		l.SetStartOffset(step.start)
+		if err := l.RemoveBelow(step.start); err != nil {
+			t.Fatal(err)
+		}
+		passes()
+		wantOffsets(t, l, step.left...)
+	}
+}

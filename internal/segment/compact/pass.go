@@ -67,9 +67,10 @@ type Pass struct {
 	out     Replacement // nil in the first phase
 	first   int         // index of the first segment that out replaces
 	hurried bool        // retention was faster than a merge of segments, so no more are merged
-	// unread is the offset of the first batch that the second phase could not read, or MaxInt64.
+	// unread is the offset of the first batch that could not be read or written again, or MaxInt64.
 	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
-	unread int64
+	unread       int64
+	unreadBefore int64 // by earlier passes
 
 	state    func() error // does the next piece of work
 	done     Progress
@@ -80,9 +81,11 @@ type Pass struct {
 var errDone = errors.New("cleaned")
 
 // Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the
-// log. The caller has reset o.Map.
-func Begin(l Log, from, to int64, o Options) *Pass {
-	c := &Pass{log: l, options: o, from: from, end: to, holes: to, sources: l.Sealed()}
+// log. The caller has reset o.Map. unread is the first batch from which earlier passes could not
+// remove the records that keys below from replace, or MaxInt64. This pass lacks those keys, so it
+// may find nothing wrong with that batch.
+func Begin(l Log, from, to, unread int64, o Options) *Pass {
+	c := &Pass{log: l, options: o, from: from, end: to, holes: to, unreadBefore: unread, sources: l.Sealed()}
 	c.state = c.confirmAborts
 	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
 		c.current++
@@ -214,7 +217,7 @@ func (c *Pass) beginCopy() error {
 // copyFrom begins the second phase with the log's first segment, whose index is i.
 func (c *Pass) copyFrom(i int) {
 	c.current, c.reading, c.txns = i, false, transactions{}
-	c.unread, c.deleteAt, c.done.Waits = math.MaxInt64, -1, math.MaxInt64
+	c.unread, c.deleteAt, c.done.Waits = c.unreadBefore, -1, math.MaxInt64
 	c.beginFile()
 }
 
