@@ -4,10 +4,16 @@ import (
 	"encoding/binary"
 )
 
+// maxGrown is the size in bytes to which compaction lets a batch grow. A batch must fit into a
+// message between nodes, and is built in memory. A delete horizon makes records longer, which at
+// most doubles the largest batch. But a producer's zstd may have found repetitions that are too far
+// apart for zstdWindow, and then all of the decompressed bytes would be written.
+const maxGrown = 32 << 20
+
 // Compaction decides which records of a batch stay.
 type Compaction struct {
 	// MaxBytes bounds how many bytes are decompressed, and the size of the result. Beyond it the
-	// error is ErrTooLarge.
+	// error is ErrTooLarge. So it is if the batch would grow beyond 32 MiB.
 	MaxBytes int
 	// Keep reports whether the record at an offset stays. It is called once for each record, in
 	// order.
@@ -95,7 +101,8 @@ func (c *choices) stays(i int) bool { return c.bits[i/64]>>(i%64)&1 != 0 }
 
 // rewrite returns a batch with the header h and those records of batch that stay.
 func rewrite(batch []byte, h Header, keep *choices, maxBytes int) ([]byte, error) {
-	out := &limitedBuffer{b: append(make([]byte, 0, len(batch)), batch[:BatchOverhead]...), limit: BatchOverhead + maxBytes}
+	limit := min(BatchOverhead+maxBytes, max(maxGrown, len(batch)))
+	out := &limitedBuffer{b: append(make([]byte, 0, len(batch)), batch[:BatchOverhead]...), limit: limit}
 	w, release, err := compressor(h.Codec(), Levels{}, out)
 	if err != nil {
 		return nil, err
