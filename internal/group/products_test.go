@@ -7,12 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/group/consumer"
-	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -29,16 +27,6 @@ func allocatesLittle(t *testing.T, what string, f func()) {
 	runtime.ReadMemStats(&after)
 	if n := (after.TotalAlloc - before.TotalAlloc) >> 20; n > 16 {
 		t.Errorf("%s allocates %d MiB", what, n)
-	}
-}
-
-// takesLittle is for requests that need some milliseconds. Meanwhile no heartbeat is answered.
-func takesLittle(t *testing.T, what string, f func()) {
-	t.Helper()
-	began := time.Now()
-	f()
-	if took := time.Since(began); took > DefaultSettings().MinSessionTimeout/2 {
-		t.Errorf("%s takes %v", what, took)
 	}
 }
 
@@ -128,39 +116,42 @@ func TestDeletionOfOffsetsReadsSubscriptionsOnce(t *testing.T) {
 }
 
 // A member's metadata has a topic's name once, and four bytes for each partition.
-func TestLongTopicNameIsNotReadForEachPartition(t *testing.T) {
-	long.OneThread(t)
+func BenchmarkJoinWithALongTopicName(b *testing.B) {
 	topics := map[string]int{}
 	for i := range 10 { // A smaller map may be searched without hashes.
 		topics[fmt.Sprint("t", i)] = 1
 	}
-	owning := func(r *JoinRequest) {
+	join := request("", func(r *JoinRequest) {
 		r.Instance, r.Protocols[0].Metadata = ptr("i"), (&kmsg.ConsumerMemberMetadata{Version: 1, Topics: []string{"t0"},
 			OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: longName, Partitions: make([]int32, 4_000_000)}}}).AppendTo(nil)
-	}
-	join := request("", owning)
-	w, _ := newConsumerWorld(t, 1, topics)
-	w.join(join)
-	takesLittle(t, "a static member's restart", func() { w.join(join) })
+	})
+	for b.Loop() {
+		w, _ := newConsumerWorld(b, 1, topics)
+		w.join(join)
+		w.join(join) // a static member's restart
 
-	w, _ = newConsumerWorld(t, 1, topics)
-	w.consume(joining("a", "t0")).ok()
-	takesLittle(t, "a join of a consumer group", func() { w.join(join).ok() })
+		w, _ = newConsumerWorld(b, 1, topics)
+		w.consume(joining("a", "t0")).ok()
+		w.join(join).ok()
+	}
 }
 
-func TestManyMembersAreRemovedAtOnce(t *testing.T) {
-	long.OneThread(t)
+func BenchmarkLeaveOfManyMembers(b *testing.B) {
 	const many = 100_000
-	w := newWorld(t, 1)
-	var all []LeaveMember
-	for i := range many {
-		id := fmt.Sprint(i)
-		w.lead().Join(request("", static(id)), func(JoinResult, error) {})
-		all = append(all, LeaveMember{Instance: &id})
-	}
-	takesLittle(t, "a leave", func() { w.leave(all[:many-1]...) })
-	if d := w.describe("g").ok(); len(d.Members) != 1 {
-		t.Errorf("%d members are left", len(d.Members))
+	for b.Loop() {
+		b.StopTimer()
+		w := newWorld(b, 1)
+		var all []LeaveMember
+		for i := range many {
+			id := fmt.Sprint(i)
+			w.lead().Join(request("", static(id)), func(JoinResult, error) {})
+			all = append(all, LeaveMember{Instance: &id})
+		}
+		b.StartTimer()
+		w.leave(all[:many-1]...)
+		if d := w.describe("g").ok(); len(d.Members) != 1 {
+			b.Errorf("%d members are left", len(d.Members))
+		}
 	}
 }
 

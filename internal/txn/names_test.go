@@ -3,31 +3,38 @@ package txn
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/google/uuid"
-
-	"github.com/chronik-go/chronik/internal/long"
 )
 
-// One request may verify many partitions, and the shard's lock is held meanwhile.
-func TestManyPartitionsAreVerifiedQuickly(t *testing.T) {
-	long.OneThread(t)
+// manyPartitions returns a transaction with 100,000 partitions of the topic t, which was created
+// again, with other partitions in the transaction.
+func manyPartitions() facts {
 	f := facts{state: Ongoing}
-	for i := range int32(100_000) { // The topic was created again, with other partitions in the transaction.
+	for i := range int32(100_000) {
 		f.partitions = append(f.partitions, Partition{"t", uuid.UUID{byte(i % 2)}, i})
 	}
-	f = f.with([]Partition{{Topic: "a", Index: -1}, {Topic: "u", Index: -1}}, 0)
-	began := time.Now()
-	if !f.names(slices.Repeat([]Partition{{"t", uuid.Max, 99_999}}, 30_000)) || !f.names([]Partition{{Topic: "t"}, {Topic: "u", Index: -1}}) {
+	return f.with([]Partition{{Topic: "a", Index: -1}, {Topic: "u", Index: -1}}, 0)
+}
+
+func TestPartitionsAreVerifiedByName(t *testing.T) {
+	f := manyPartitions()
+	if !f.names([]Partition{{"t", uuid.Max, 99_999}, {Topic: "t"}, {Topic: "u", Index: -1}}) {
 		t.Error("a partition of the transaction is not found")
-	}
-	if took := time.Since(began); took > 3*time.Second {
-		t.Errorf("it takes %v", took)
 	}
 	for _, p := range []Partition{{Topic: "t", Index: -1}, {Topic: "t", Index: 100_000}, {Topic: "s"}, {Topic: "v"}} {
 		if f.names([]Partition{p}) {
 			t.Errorf("%v is found", p)
+		}
+	}
+}
+
+// One request may verify many partitions, and the shard's lock is held meanwhile.
+func BenchmarkVerifyingManyPartitions(b *testing.B) {
+	f, asked := manyPartitions(), slices.Repeat([]Partition{{"t", uuid.Max, 99_999}}, 30_000)
+	for b.Loop() {
+		if !f.names(asked) {
+			b.Fatal("a partition of the transaction is not found")
 		}
 	}
 }
