@@ -68,3 +68,22 @@ func TestAStartDoesNotChangeATailThatIsBeingSent(t *testing.T) {
 		closeLog(t, l)
 	}
 }
+
+// The same if the checkpoint ends where the file begins.
+func TestAStartDoesNotChangeAWholeFileThatIsBeingSent(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := opener{t: t, fs: disk, dir: "/t-0", cfg: Config{SegmentBytes: 1 << 20}, start: -1}
+	l := o.open()
+	fillLarge(t, l, 15)
+	sendFirst(t, l).Release()
+	disk.Kill()
+	l = o.open()
+	defer closeLog(t, l)
+	if err := l.CutTail(0); err != nil {
+		t.Fatal(err)
+	}
+	fillLarge(t, l, 10)
+	if n := disk.Stats().SentSpoiled; n > 0 {
+		t.Errorf("bytes that are being sent were changed %d times", n)
+	}
+}

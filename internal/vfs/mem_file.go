@@ -158,6 +158,9 @@ func (f *memFile) Truncate(size int64) error {
 	if err != nil {
 		return pathErr("truncate", f.name, err)
 	}
+	if size == 0 {
+		f.ino.data.sent = nil // the file has no page left, and slow clients keep the old ones
+	}
 	if f.ino.data.sending(size, f.m.time()) {
 		f.m.stats.SentSpoiled++ // the kernel fills the rest of the last page with zeros
 	}
