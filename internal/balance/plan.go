@@ -115,25 +115,29 @@ func (s *State) hangs(part *Partition) bool {
 // Waits says whether the change of a partition's replicas is held up by a node. The previous
 // replicas and the target need a majority each. A new replica needs a node that can be reached and
 // has space. An unsound replica counts as one that can't be reached.
+//
+// An earlier target may have removed a previous replica from the Raft group, which must then catch
+// up like a new one. The metadata do not show that. So it is assumed if no node loses its replica,
+// as after a cancellation, and if the target has a node that is gone and can be replaced.
 func (s *State) Waits(part *Partition) bool {
 	before, up, upAfter := 0, 0, 0
 	for _, n := range s.Nodes {
 		serves := n.Up && !slices.Contains(part.Unsound, n.ID)
-		if serves && slices.Contains(part.Nodes, n.ID) {
+		wanted, gains := slices.Contains(part.Nodes, n.ID), slices.Contains(part.Gaining, n.ID)
+		if serves && wanted {
 			upAfter++
 		}
 		switch {
-		case slices.Contains(part.Gaining, n.ID):
-			if !serves || n.Full() > evacuationMark {
-				return true
-			}
-		case slices.Contains(part.Nodes, n.ID), slices.Contains(part.Losing, n.ID):
+		case (gains || wanted && len(part.Losing) == 0) && (!serves || n.Full() > evacuationMark):
+			return true
+		case !gains && (wanted || slices.Contains(part.Losing, n.ID)):
 			if before++; serves {
 				up++
 			}
 		}
 	}
-	return up <= before/2 || upAfter <= len(part.Nodes)/2
+	spare := func(n Node) bool { return n.Up && !n.Leaving && !slices.Contains(part.Nodes, n.ID) }
+	return up <= before/2 || upAfter <= len(part.Nodes)/2 || s.hangs(part) && slices.ContainsFunc(s.Nodes, spare)
 }
 
 func (p *planner) node(id int32) *load {

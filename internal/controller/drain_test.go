@@ -139,3 +139,42 @@ func TestATopicAvoidsANodeThatIsDrainedInTheSameRound(t *testing.T) {
 		t.Errorf("node 1 has %d replicas, and the drained node %d", kept, drained)
 	}
 }
+
+// Changes return to a replica on a dead node, which their Raft groups may have removed already.
+// They must not keep the drain of that node from giving them another target.
+func TestChangesThatReturnToADeadNodeGetAnotherTarget(t *testing.T) {
+	b := newBalanced(t, 5, placed("t", movesAtOnce, 1, 2, 3))
+	b.live = []int32{1, 2, 4, 5}
+	for i := range int32(movesAtOnce) {
+		for _, nodes := range [][]int32{{1, 2}, {1, 3, 4}} {
+			move := []Reassignment{{Topic: "t", Partition: i, Nodes: nodes}}
+			wantErr(t, "moving", b.c.Reassign(testContext(t), move, false)[0].Err, nil)
+		}
+	}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	b.step(Usage{})
+	for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+		if slices.Contains(p.Target(), p.Replicas[2]) {
+			t.Fatalf("partition %d still waits for the dead node", p.Index)
+		}
+	}
+}
+
+// Each partition loses two dead nodes, one after the other. The limit holds meanwhile.
+func TestMovesOffTwoDeadNodesKeepTheLimit(t *testing.T) {
+	b := newBalanced(t, 7, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b.live = []int32{1, 2, 3, 6, 7}
+	for range 8 {
+		b.step(Usage{})
+		b.clk.ahead.Add(int64(voterAbsence / 4))
+	}
+	moving := 0
+	for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+		if p.Change != nil {
+			moving++
+		}
+	}
+	if moving != movesAtOnce {
+		t.Errorf("%d partitions move at a time", moving)
+	}
+}

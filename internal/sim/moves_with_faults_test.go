@@ -424,3 +424,41 @@ func TestAHangingDiskDoesNotStopADrain(t *testing.T) {
 	m.w.Nodes[4].Process.StallLog(time.Hour)
 	m.spreads(70 * time.Second)
 }
+
+// As many moves as may run at a time are cancelled after their Raft groups have dropped the replica
+// on a dead node. They wait for that node. This must stop neither the drain of another node, nor
+// that of the dead one.
+func TestMovesTurnedBackToADeadNodeDoNotStopADrain(t *testing.T) {
+	m := mover{newTrial(t, 5)}
+	m.w.Config.Current = true
+	m.lead(2, metadata.MetadataTopic)
+	var topics []string
+	for i := range 16 {
+		topics = append(topics, fmt.Sprint("cancelled", i))
+		m.must(m.Topic(topics[i], 1, 3, "", 1, 3, 5))
+		m.lead(1, topics[i])
+	}
+	m.must(m.Topic("t", 1, 1, "", 2))
+	m.Kill(3)
+	m.Cut(1, 4, true) // so that the moves wait until their ends can't be reported
+	m.moveAll(topics, 1, 4, 5)
+	m.must(m.Run(time.Second))
+	m.Cut(1, 2, true)
+	m.Cut(1, 4, false)
+	m.must(m.Run(3 * time.Second))
+	m.moveAll(topics)
+	m.Cut(1, 2, false)
+	m.must(m.Run(time.Second))
+
+	empties := func(node int32, topics ...string) {
+		m.trial.drain(node)
+		holds := func(topic string) bool {
+			return slices.Contains(m.w.Nodes[1].Image().Topics.At(topic).Partitions[0].Nodes(), node)
+		}
+		if !m.w.Run(time.Minute, func() bool { return !slices.ContainsFunc(topics, holds) }) {
+			t.Errorf("node %d is not emptied", node)
+		}
+	}
+	empties(2, "t")
+	empties(3, topics...)
+}
