@@ -24,18 +24,17 @@ func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
 	if l.closed {
 		return nil, ErrClosed
 	}
-	c := &cleaning{log: l, replaced: replaced, passed: able.passed, removing: o.Removing}
+	c := &cleaning{log: l, replaced: replaced, passed: able.passed, unread: math.MaxInt64, removing: o.Removing}
 	for _, s := range l.segs {
 		if s.base < able.To && s.end <= able.To {
 			c.sources = append(c.sources, s)
 			c.sealed = append(c.sealed, compact.Segment{Base: s.base, End: s.end, Size: s.size})
 		}
 	}
-	unread := int64(math.MaxInt64)
 	if able.passed > 0 {
-		unread = able.unread
+		c.unread = able.unread
 	}
-	return compact.Begin(c, able.From, able.To, unread, o), nil
+	return compact.Begin(c, able.From, able.To, c.unread, o), nil
 }
 
 // cleaning is the compact.Log of one pass.
@@ -44,10 +43,13 @@ type cleaning struct {
 	sources  []*segment
 	sealed   []compact.Segment // the sources, as they were when the pass began
 	replaced int               // Log.replaced when the pass began
-	passed   int64             // Cleanable.passed when the pass began
 	removing func(begin bool)  // compact.Options.Removing
 
+	passed, unread int64 // those of the CleanPoint when the pass began; 0 and MaxInt64 if not held
+	shrunk         bool  // the batch at unread was rewritten or removed
+
 	in    batchReader
+	base  int64 // offset of the batch that in has read last
 	tally tally // of the batches that in has read of its segment
 	out   output
 
@@ -82,6 +84,7 @@ func (c *cleaning) Open(i int) (aborted []compact.Aborted, err error) {
 func (c *cleaning) Next() (record.Header, []byte, error) {
 	h, b, err := c.in.batch()
 	if b != nil {
+		c.base = h.BaseOffset
 		c.tally.add(h)
 	}
 	if errors.Is(err, errNotExist) && damageOf(err) == nil {
@@ -126,7 +129,7 @@ func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
 	}
 	p := l.CleanPoint()
 	p.Clean, p.DeleteAt = max(p.Clean, min(below, unread)), deleteAt
-	if p.passed, p.unread = max(c.passed, below), unread; p.passed <= p.Clean {
+	if p.passed, p.unread = max(c.passed, below), unread; p.passed <= p.Clean || c.shrunk {
 		p.passed, p.unread = 0, 0
 	}
 	return l.fail(l.setCleanPoint(p))

@@ -63,6 +63,7 @@ func (o *output) Add(b []byte, latest int64, changed bool) error {
 	c := o.c
 	if changed {
 		o.differ()
+		c.shrunk = c.shrunk || c.base == c.unread
 	}
 	if len(b) == 0 {
 		return nil
@@ -202,6 +203,9 @@ func (o *output) swap(holes int64) error {
 	}
 	p := l.CleanPoint()
 	p.Holes = max(p.Holes, holes)
+	if c.shrunk { // the next pass tries the earlier keys again, also if this one ends early
+		p.passed, p.unread = 0, 0
+	}
 	if err := l.setCleanPoint(p); err != nil {
 		return l.fail(err)
 	}

@@ -38,8 +38,8 @@ type CleanPoint struct {
 }
 
 // held says whether an unreadable batch holds Clean back, in a log whose first segment begins at
-// base. Once that batch is deleted, the keys from Clean on are compared again: later batches may
-// have kept deleted records too.
+// base. Once that batch is deleted or rewritten, the keys from Clean on are compared again: later
+// batches may have kept deleted records too.
 func (c CleanPoint) held(base int64) bool { return c.passed > c.Clean && c.unread >= base }
 
 // dirtyFrom returns the offset from which the next pass collects keys. base is as for held.

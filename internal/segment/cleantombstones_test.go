@@ -192,17 +192,6 @@ func TestTombstonesStayBehindABatchThatCannotBeRewritten(t *testing.T) {
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
 	l, m := compacted(t, o, "early")
 	defer closeLog(t, l)
-	add := func(builder *record.Builder) {
-		builder.BaseOffset, builder.LeaderEpoch = l.EndOffset(), 1
-		b, err := builder.Build()
-		if err == nil {
-			err = l.Append(b)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		seal(t, l)
-	}
 	now := time.UnixMilli(t0)
 	passes := func() {
 		for range 3 {
@@ -213,9 +202,9 @@ func TestTombstonesStayBehindABatchThatCannotBeRewritten(t *testing.T) {
 		}
 	}
 	for _, key := range []string{"a", "b"} {
-		add(record.NewBuilder().Add(t0, []byte(key), []byte("old")).Add(t0, []byte("large"+key), make([]byte, 128<<10)))
+		addSealed(t, l, record.NewBuilder().Add(t0, []byte(key), []byte("old")).Add(t0, []byte("large"+key), make([]byte, 128<<10)))
 	}
-	add(record.NewBuilder().Add(t0, []byte("a"), nil).Add(t0, []byte("b"), nil))
+	addSealed(t, l, record.NewBuilder().Add(t0, []byte("a"), nil).Add(t0, []byte("b"), nil))
 	passes()
 	wantOffsets(t, l, 0, 1, 2, 3, 4, 5, 6)
 	for _, step := range []struct {
@@ -229,4 +218,72 @@ func TestTombstonesStayBehindABatchThatCannotBeRewritten(t *testing.T) {
 		passes()
 		wantOffsets(t, l, step.left...)
 	}
+}
+
+// Newer records may replace most or all of a batch that could not be rewritten. It then holds back
+// no tombstone any more, even if the pass that has made it smaller ends early.
+func TestTombstonesGoOnceABatchCanBeRewritten(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		keys  []string // that are written again
+		abort bool
+		left  []int64
+	}{
+		{"smaller", []string{"large"}, false, []int64{2, 5}},
+		{"smaller, and the pass ends early", []string{"large"}, true, []int64{2, 5}},
+		{"removed", []string{"a", "b", "large"}, false, []int64{5, 6, 7}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}
+			l, m := compacted(t, o, "a")
+			defer closeLog(t, l)
+			now := time.UnixMilli(t0)
+			options := func() compact.Options {
+				now = now.Add(time.Hour)
+				opts := m.options(now, compact.NewOffsetMap(1<<16))
+				opts.MaxInflated, opts.KeepTombstones = 64<<10, l.CleanPoint().Clean
+				return opts
+			}
+			batch := record.NewBuilder().Add(t0, []byte("a"), []byte("old")).Add(t0, []byte("b"), []byte("old"))
+			addSealed(t, l, batch.Add(t0, []byte("large"), make([]byte, 128<<10)))
+			addSealed(t, l, record.NewBuilder().Add(t0, []byte("a"), nil))
+			clean(t, l, options())
+			wantOffsets(t, l, 1, 2, 3, 4)
+
+			for _, key := range tc.keys {
+				addSealed(t, l, record.NewBuilder().Add(t0, []byte(key), []byte("new")))
+			}
+			if tc.abort {
+				pass, err := l.Clean(options())
+				for err == nil && len(offsets(t, l)) == 5 {
+					_, err = pass.Step(1)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				pass.Abort()
+			}
+			for range 4 {
+				clean(t, l, options())
+			}
+			wantOffsets(t, l, tc.left...)
+			if p := l.CleanPoint(); p.Clean != l.EndOffset() {
+				t.Fatalf("the other replicas keep their tombstones: %+v", p)
+			}
+		})
+	}
+}
+
+// addSealed appends a batch, and ends its segment.
+func addSealed(t *testing.T, l *Log, builder *record.Builder) {
+	t.Helper()
+	builder.BaseOffset, builder.LeaderEpoch = l.EndOffset(), 1
+	b, err := builder.Build()
+	if err == nil {
+		err = l.Append(b)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	seal(t, l)
 }
