@@ -69,7 +69,7 @@ const (
 	// sender grants.
 	Window    = 4
 	maxWindow = 16
-	// RetryInterval is how long a follower waits for an answer before it asks again.
+	// RetryInterval is how long a follower waits at least for an answer before it asks again.
 	RetryInterval = 500 * time.Millisecond
 )
 

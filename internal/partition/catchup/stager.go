@@ -68,6 +68,8 @@ type attempt struct {
 	retryAt      time.Time // when the request is sent again
 	lastProgress time.Time // also set while a throttle of this node, and not the source, delays the attempt
 
+	retryAfter time.Duration // from a request to its repetition; see noteDuplicate
+
 	// A full copy is fetched into a new generation, a delta into the one in use.
 	full    bool
 	verify  bool  // the next chunk begins with this replica's last batch, to be compared
@@ -89,7 +91,7 @@ func NewStager(cfg *Config) *Stager { return &Stager{cfg: cfg} }
 // done is called once, with nil when all of it is durable here.
 func (s *Stager) Begin(target Target, source multiraft.Peer, done func(error)) {
 	s.Cancel(ErrSuperseded)
-	a := &attempt{target: target, source: source, done: done, lastProgress: s.cfg.Node.Clock.Now()}
+	a := &attempt{target: target, source: source, done: done, lastProgress: s.cfg.Node.Clock.Now(), retryAfter: RetryInterval}
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
@@ -230,7 +232,9 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		}
 	}
 	c, left, received := s.inbox.Take()
-	if received {
+	if received && c.Status == OK && c.From < a.next {
+		s.noteDuplicate(a, now)
+	} else if received {
 		s.takeFlags(a, &c)
 		progress, err := s.takeChunk(g, a, &c)
 		if err != nil {
@@ -239,7 +243,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		if progress || c.Status == Deferred {
 			a.lastProgress = now
 		}
-		if c.Last && c.Status != Unavailable { // a source that can't read the records is asked again after RetryInterval
+		if c.Last && c.Status != Unavailable { // a source that can't read the records is asked again at retryAt
 			a.waiting = false
 		}
 	}
@@ -257,6 +261,14 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		s.request(a, now)
 	}
 	return false, nil
+}
+
+// noteDuplicate notes a chunk that has come before. The link is slow, and a request was repeated
+// too early. Further duplicates would fill the link until no new chunk arrives in time, so the
+// attempt waits longer from now on. The timeout still leaves room for several repetitions.
+func (s *Stager) noteDuplicate(a *attempt, now time.Time) {
+	a.retryAfter = max(RetryInterval, min(2*a.retryAfter, s.cfg.Node.Timeout/8))
+	a.lastProgress = now // the source is not silent
 }
 
 // begin decides between a delta and a full copy, and opens a session with the source.
@@ -299,11 +311,15 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 }
 
 // request asks for the next chunks, and schedules a step that asks again if no answer has come.
-// Where a throttle is configured for this replica's incoming traffic, it asks for one chunk of
-// records at a time, even before the leader has said whether the throttle applies.
+// A repeated request is for one chunk, because the earlier ones may still be on their way. Where a
+// throttle is configured for this replica's incoming traffic, it asks for one chunk of records at a
+// time, even before the leader has said whether the throttle applies.
 func (s *Stager) request(a *attempt, now time.Time) {
-	a.waiting, a.retryAt = true, now.Add(RetryInterval)
 	r := Request{Chunks: Window, Session: a.session, From: a.next, To: a.target.End}
+	if a.waiting {
+		r.Chunks = 1
+	}
+	a.waiting, a.retryAt = true, now.Add(a.retryAfter)
 	if a.target.StateBytes > 0 {
 		r.State, r.To = a.target.Index, a.target.StateBytes
 	} else if s.receivesThrottled() {
@@ -311,7 +327,7 @@ func (s *Stager) request(a *attempt, now time.Time) {
 		r.KiB = uint16(max(1, min(s.cfg.Node.Throttle.Follower.Piece(s.cfg.Node.ChunkBytes)>>10, math.MaxUint16)))
 	}
 	a.source.Send(transport.KindDeltaRequest, r.Encode())
-	s.cfg.Partition.Schedule(Stage, RetryInterval)
+	s.cfg.Partition.Schedule(Stage, a.retryAfter)
 }
 
 // receivesThrottled says whether follower.replication.throttled.rate is configured for this
