@@ -68,13 +68,20 @@ func TestAFullCopyPassesASlowLink(t *testing.T) {
 	}
 }
 
+// A large batch may take longer to arrive than a repair waits for a source at first.
 func TestARepairPassesASlowLink(t *testing.T) {
+	for _, interval := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second, 14 * time.Second} {
+		t.Run(fmt.Sprint(interval), func(t *testing.T) { repairOverSlowLink(t, interval) })
+	}
+}
+
+func repairOverSlowLink(t *testing.T, interval time.Duration) {
 	c := newCluster(t, 3, func(c *cluster) { c.cfg.Segment.SegmentBytes = 40 << 10 })
 	c.elect(0, false)
 	c.fillAll(200)
 	bad := c.nodes[1]
 	bad.flush()
-	link := newSlowLink(c, time.Second)
+	link := newSlowLink(c, interval)
 	bad.lose("00000000000000000000.log")
 	bad.crash(1, true)
 	bad.apply()
