@@ -60,6 +60,8 @@ type Partition struct {
 	Losing []int32
 	// Unsound are the nodes whose replica is damaged or takes no part, during that change.
 	Unsound []int32
+	// Stands says that the change was seen not to advance.
+	Stands bool
 	// Shrinks says that the partition may lose a replica if there are too few nodes for all.
 	Shrinks bool
 	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0

@@ -120,6 +120,9 @@ func (s *State) hangs(part *Partition) bool {
 // up like a new one. The metadata do not show that. So it is assumed if no node loses its replica,
 // as after a cancellation, and if the target has a node that is gone and can be replaced.
 func (s *State) Waits(part *Partition) bool {
+	if part.Stands {
+		return true
+	}
 	before, up, upAfter := 0, 0, 0
 	for _, n := range s.Nodes {
 		serves := n.Up && !slices.Contains(part.Unsound, n.ID)
@@ -136,7 +139,9 @@ func (s *State) Waits(part *Partition) bool {
 			}
 		}
 	}
-	spare := func(n Node) bool { return n.Up && !n.Leaving && !slices.Contains(part.Nodes, n.ID) }
+	spare := func(n Node) bool {
+		return !slices.Contains(part.Nodes, n.ID) && (&load{Node: n}).takes(part.toCopy(n.ID), evacuationMark)
+	}
 	return up <= before/2 || upAfter <= len(part.Nodes)/2 || s.hangs(part) && slices.ContainsFunc(s.Nodes, spare)
 }
 

@@ -28,6 +28,7 @@ type balancing struct {
 	stuck   string               // as logged last
 	moved   map[balance.Goal]int // partitions since toldAt, when that was logged last
 	toldAt  time.Time
+	still   standstill
 }
 
 // restInterval is the time between two plans while there is nothing to do. A plan looks at every
@@ -65,6 +66,7 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
 		return false, nil
 	}
+	use.standing = b.still.observe(img, &use, now)
 	state := BalanceState(img, live, use)
 	for i := range state.Nodes {
 		state.Nodes[i].Leaving = slices.Contains(leaving, state.Nodes[i].ID)
@@ -207,7 +209,7 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 				}
 			}
 			if part.Changing {
-				part.Unsound = use.unsoundNodes(p)
+				part.Unsound, part.Stands = use.unsoundNodes(p), use.standing[p.Group]
 			}
 			if part.Changing && s.Waits(&part) {
 				for _, id := range part.Losing {

@@ -178,3 +178,54 @@ func TestMovesOffTwoDeadNodesKeepTheLimit(t *testing.T) {
 		t.Errorf("%d partitions move at a time", moving)
 	}
 }
+
+// Moves keep their places as long as one of them copies. New replicas that only follow the writes
+// do not count as copying.
+func TestMovesKeepTheirPlacesWhileOneAdvances(t *testing.T) {
+	b := newBalanced(t, 2, placed("t", 3*movesAtOnce, 1))
+	wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
+	var use Usage
+	size := uint64(1000)
+	report := func(copied uint64) {
+		size += 10
+		reports := map[int32]*cluster.Report{1: {}, 2: {}}
+		for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+			replica := cluster.ReplicaReport{RaftGroup: p.Group, Bytes: size}
+			reports[1].Replicas = append(reports[1].Replicas, replica)
+			if p.Index == 0 {
+				replica.Bytes = copied
+			}
+			if p.Change != nil {
+				reports[2].Replicas = append(reports[2].Replicas, replica)
+			}
+		}
+		b.clk.ahead.Add(int64(standstillLimit / 2))
+		use.Add(b.clk.Now(), reports)
+		b.step(use)
+	}
+	for i := range uint64(8) {
+		report(100 * i)
+	}
+	if n := b.held()[2]; n != movesAtOnce {
+		t.Fatalf("%d partitions move while one of them copies", n)
+	}
+	for range 4 {
+		report(700)
+	}
+	if n := b.held()[2]; n != 2*movesAtOnce {
+		t.Errorf("%d partitions move after a standstill", n)
+	}
+}
+
+// A node without space can't replace the second dead node, so the moves count for the limit.
+func TestMovesOffTwoDeadNodesKeepTheLimitBesideAFullDisk(t *testing.T) {
+	b := newBalanced(t, 7, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b.live = []int32{1, 2, 3, 6, 7}
+	for range 4 {
+		b.step(Usage{Disks: map[int32]Disk{7: {Size: 100, Free: 5}}})
+		b.clk.ahead.Add(int64(voterAbsence / 4))
+	}
+	if n := b.held()[6]; n != movesAtOnce {
+		t.Errorf("%d partitions move at a time", n)
+	}
+}

@@ -21,6 +21,8 @@ type Usage struct {
 	held    map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 	unsound map[int32]map[uint64]bool  // by node and replica id (cluster.Report.Unsound)
 	hanging []int32                    // the nodes whose log hangs
+
+	standing map[uint64]bool // the Raft groups whose moves stand still; Balance sets it
 }
 
 // Disk is the disk of a node, in bytes.

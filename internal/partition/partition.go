@@ -216,14 +216,16 @@ func (p *Partition) EndOffset() int64 {
 	return p.proposedEnd()
 }
 
-// Size returns the bytes of record batches on disk.
+// Size returns the bytes of record batches on disk, or those of a full copy that is being fetched
+// if they are more. So the size of a new replica shows how far it has come.
 func (p *Partition) Size() int64 {
+	copied := p.stager.Copied()
 	g := p.store.Acquire()
 	defer p.store.Release()
 	if g == nil {
 		return 0
 	}
-	return g.Size()
+	return max(g.Size(), copied)
 }
 
 func (p *Partition) raft() Replica {

@@ -462,3 +462,42 @@ func TestMovesTurnedBackToADeadNodeDoNotStopADrain(t *testing.T) {
 	empties(2, "t")
 	empties(3, topics...)
 }
+
+// As many moves as may run at a time stand still, for reasons that the controller can't see. A
+// drain goes on with another partition.
+func TestMovesThatStandStillDoNotStopADrain(t *testing.T) {
+	for name, stop := range map[string]func(m mover, topics []string){
+		"broken link": func(m mover, topics []string) { m.moveAll(topics, 1, 4, 5) },
+		"removed replica": func(m mover, topics []string) {
+			m.Kill(3)
+			m.moveAll(topics, 1, 4, 5)
+			m.must(m.Run(time.Second))
+			m.Cut(1, 2, true) // so that the ends can't be reported
+			m.Cut(1, 4, false)
+			m.must(m.Run(3 * time.Second))
+			m.moveAll(topics, 1, 3, 4)
+			m.Cut(1, 2, false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := mover{newTrial(t, 6)}
+			m.w.Config.Current = true
+			m.lead(2, metadata.MetadataTopic)
+			var topics []string
+			for i := range 16 {
+				topics = append(topics, fmt.Sprint("still", i))
+				m.must(m.Topic(topics[i], 1, 3, "", 1, 3, 5))
+				m.lead(1, topics[i])
+			}
+			m.must(m.Topic("t", 1, 1, "", 6))
+			m.Cut(1, 4, true)
+			stop(m, topics)
+			m.must(m.Run(time.Second))
+			m.trial.drain(6)
+			emptied := func() bool { return !slices.Contains(checks.NodesOf(m.image(2)), 6) }
+			if !m.w.Run(2*time.Minute, emptied) {
+				t.Error("node 6 is not emptied")
+			}
+		})
+	}
+}

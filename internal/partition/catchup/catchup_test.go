@@ -250,6 +250,20 @@ func TestFullCopyIsStagedUntilItIsInstalled(t *testing.T) {
 	follower.equals(leader, 12)
 }
 
+// The controller tells from these bytes that a move advances.
+func TestAFullCopyCountsItsBytes(t *testing.T) {
+	leader, follower := pair(t)
+	leader.start = 12
+	var copied int64
+	leader.afterRead = func() { copied = max(copied, follower.stager.Copied()) }
+	if err := follower.fetch(100); err != nil {
+		t.Fatal(err)
+	}
+	if after := follower.stager.Copied(); copied == 0 || after != 0 {
+		t.Errorf("%d bytes during the copy, and %d after it", copied, after)
+	}
+}
+
 // Without an answer an attempt ends once Node.Timeout has passed.
 func TestSilentSourceEndsTheAttempt(t *testing.T) {
 	leader, follower := pair(t)

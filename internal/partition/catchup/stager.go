@@ -114,6 +114,20 @@ func (s *Stager) Busy() bool {
 	return staged || s.attempt != nil
 }
 
+// Copied returns how many bytes of a full copy the attempt under way has fetched.
+func (s *Stager) Copied() int64 {
+	var g *store.Generation
+	s.mu.Lock()
+	if s.attempt != nil {
+		g = s.attempt.gen
+	}
+	s.mu.Unlock()
+	if g == nil {
+		return 0
+	}
+	return g.Size()
+}
+
 // Cancel ends the attempt under way, if there is one, with err.
 func (s *Stager) Cancel(err error) {
 	s.mu.Lock()
