@@ -24,6 +24,9 @@ type Progress struct {
 	Unfit bool
 	// Damaged says that the replica's records or its log are known to be damaged.
 	Damaged bool
+	// CopyFails says that the replica could not take a snapshot, for example for lack of space, and
+	// has taken none since.
+	CopyFails bool
 	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the
 	// replica is known to have had everything that the leader had (KIP-836). Both are zero if that
 	// has not happened in this term, or without RegisterOptions.KeepTimes.
@@ -96,7 +99,7 @@ func (r *Replica) progress() []Progress {
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		p := Progress{Member: Member{Replica: id, Node: -1}, Match: pr.Match, Learner: typ == raft.ProgressTypeLearner, Active: pr.RecentActive || id == r.id,
 			Unfit: r.lead.Unfit(id, r.tickCount)}
-		p.Lags = pr.Match < r.lag.dueIndex(r)
+		p.Lags, p.CopyFails = pr.Match < r.lag.dueIndex(r), r.copyFails[id]
 		p.Damaged = r.lead.Damaged(id, r.tickCount) || id == r.id && r.unfit
 		if node, ok := r.nodeOf(id); ok {
 			p.Node = node

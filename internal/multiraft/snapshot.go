@@ -133,9 +133,11 @@ func (r *Replica) snapshotReported(from uint64, body []byte) {
 		r.snapshotEnds[from] = r.tickCount + snapshotTimeout
 	case snapshotDone:
 		delete(r.snapshotEnds, from)
+		delete(r.copyFails, from)
 		r.rn.ReportSnapshot(from, raft.SnapshotFinish)
 	case snapshotFailed:
 		delete(r.snapshotEnds, from)
+		r.copyFails[from] = true
 		r.rn.ReportSnapshot(from, raft.SnapshotFailure)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -500,4 +502,49 @@ func TestMovesThatStandStillDoNotStopADrain(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Eight partitions are to move to a disk that has space for none of them. Each copy fails and is
+// removed, so the disk never counts as full. They must not keep the places for catching up.
+func TestCopiesThatDoNotFitDoNotHoldUpOthers(t *testing.T) {
+	m := mover{newTrial(t, 5)}
+	m.w.Config.Current = true
+	m.lead(2, metadata.MetadataTopic)
+	var topics []string
+	for i := range 8 {
+		topic := fmt.Sprint("big", i)
+		topics = append(topics, topic)
+		m.must(m.Topic(topic, 1, 1, "", 1))
+		for range 100 {
+			_, err := m.Put(1, topic, strings.Repeat("x", 8000))
+			m.must(err)
+		}
+		m.asClient(func(c *clients.Client) {
+			k := c.Dial(1)
+			defer k.Close()
+			req := kmsg.NewPtrDeleteRecordsRequest()
+			req.Version, req.TimeoutMillis = 1, 5000
+			start := []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}} // forces a full copy
+			req.Topics = []kmsg.DeleteRecordsRequestTopic{{Topic: topic, Partitions: start}}
+			if _, err := k.Ask(req, nil); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	m.must(m.Topic("t", 1, 1, "", 1))
+	for range 100 { // so that the write-ahead log lets go of the other partitions' entries
+		m.put(1, strings.Repeat("x", 8000))
+	}
+	m.must(m.Run(3 * time.Second))
+	m.Cut(1, 5, true) // so that the new replicas are open before the disk shrinks
+	m.must(m.Run(time.Second))
+	m.moveAll(topics, 5)
+	m.must(m.Run(time.Second))
+	full := m.w.Nodes[4]
+	full.Full = true
+	full.FS.SetCapacity(full.FS.Used() + 600<<10)
+	m.Cut(1, 5, false)
+	m.must(m.Run(3 * time.Second))
+	m.moveAll([]string{"t"}, 4)
+	m.spreads(20 * time.Second)
 }
