@@ -229,3 +229,31 @@ func TestMovesOffTwoDeadNodesKeepTheLimitBesideAFullDisk(t *testing.T) {
 		t.Errorf("%d partitions move at a time", n)
 	}
 }
+
+// An old replica keeps deleted records until their whole file goes. So a new one that has caught up
+// is smaller, and its share rises with every write. That is no copy. A throttled copy that gets
+// less than is written still is one.
+func TestNewReplicasThatFollowTheWritesDoNotAdvance(t *testing.T) {
+	for copied, want := range map[uint64]int{1000: 2 * movesAtOnce, 990: 2 * movesAtOnce, 700: movesAtOnce} {
+		b := newBalanced(t, 2, placed("t", 3*movesAtOnce, 1))
+		wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
+		var use Usage
+		for i := range uint64(6) {
+			reports := map[int32]*cluster.Report{1: {}, 2: {}}
+			for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
+				old := cluster.ReplicaReport{RaftGroup: p.Group, Bytes: 100_000 + 1000*i}
+				reports[1].Replicas = append(reports[1].Replicas, old)
+				if p.Change != nil {
+					fresh := cluster.ReplicaReport{RaftGroup: p.Group, Bytes: 50_000 + copied*i}
+					reports[2].Replicas = append(reports[2].Replicas, fresh)
+				}
+			}
+			b.clk.ahead.Add(int64(standstillLimit / 2))
+			use.Add(b.clk.Now(), reports)
+			b.step(use)
+		}
+		if n := b.held()[2]; n != want {
+			t.Errorf("new replicas get %d of 1000 bytes: %d partitions move, want %d", copied, n, want)
+		}
+	}
+}

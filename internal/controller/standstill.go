@@ -24,7 +24,7 @@ type standstill struct {
 // moveProgress is how far a change of a partition's replicas has come.
 type moveProgress struct {
 	number uint64 // of the change
-	filled int64  // the highest result of Usage.filled so far
+	filled int64  // Usage.filled when it last advanced
 	stands bool   // it was part of a standstill, and has not advanced since
 }
 
@@ -38,7 +38,8 @@ func (s *standstill) observe(img *metadata.Image, use *Usage, now time.Time) map
 			continue
 		}
 		m, known := s.moves[id]
-		if filled := use.filled(p); !known || m.number != p.Change.Number || filled > m.filled {
+		filled := use.filled(p)
+		if !known || m.number != p.Change.Number || filled > m.filled && use.copies(p) {
 			m, s.since = moveProgress{number: p.Change.Number, filled: filled}, now
 		}
 		moves[id] = m
@@ -57,8 +58,7 @@ func (s *standstill) observe(img *metadata.Image, use *Usage, now time.Time) map
 	return standing
 }
 
-// filled returns how many millionths of a partition its new replicas have, added up. Unlike their
-// bytes, this does not rise for a replica that has caught up and gets the new records.
+// filled returns how many millionths of a partition its new replicas have, added up.
 func (u *Usage) filled(p *metadata.Partition) (sum int64) {
 	for _, r := range p.Target() {
 		if size := u.Bytes[p.Group]; size > 0 && !slices.Contains(p.Replicas, r) {
@@ -66,4 +66,16 @@ func (u *Usage) filled(p *metadata.Partition) (sum int64) {
 		}
 	}
 	return sum
+}
+
+// copies says whether a new replica of a partition has grown since the reports before, and not just
+// by about the partition's new records. The share of one that has caught up rises too while another
+// replica is larger, for example by deleted records in its first file.
+func (u *Usage) copies(p *metadata.Partition) bool {
+	written := u.Bytes[p.Group] - u.bytesBefore[p.Group]
+	return slices.ContainsFunc(p.Target(), func(r metadata.Replica) bool {
+		grown := u.held[r.Node][p.Group] - u.heldBefore[r.Node][p.Group]
+		follows := max(grown-written, written-grown) <= written/8
+		return !slices.Contains(p.Replicas, r) && grown > 0 && !follows
+	})
 }

@@ -22,6 +22,10 @@ type Usage struct {
 	unsound map[int32]map[uint64]bool  // by node and replica id (cluster.Report.Unsound)
 	hanging []int32                    // the nodes whose log hangs
 
+	// heldBefore and bytesBefore are held and Bytes of the reports before.
+	heldBefore  map[int32]map[uint64]int64
+	bytesBefore map[uint64]int64
+
 	standing map[uint64]bool // the Raft groups whose moves stand still; Balance sets it
 }
 
@@ -34,6 +38,7 @@ type Disk struct{ Size, Free int64 }
 func (u *Usage) Add(now time.Time, reports map[int32]*cluster.Report) {
 	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
 	next.held, next.unsound = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
+	next.heldBefore, next.bytesBefore = u.held, u.Bytes
 	for id, r := range reports {
 		if r == nil {
 			next.Disks[id], next.held[id], next.unsound[id] = u.Disks[id], u.held[id], u.unsound[id]
