@@ -14,16 +14,17 @@ type slowLink struct {
 	c        *cluster
 	interval time.Duration
 	queue    []transport.Envelope
+	size     int // of the queue
 	carried  int
 }
 
 func newSlowLink(c *cluster, interval time.Duration) *slowLink {
-	l := &slowLink{c: c, interval: interval}
+	l := &slowLink{c: c, interval: interval, size: 64}
 	c.drop = func(env transport.Envelope) int {
 		if env.Kind != transport.KindDeltaChunk {
 			return 1
 		}
-		if len(l.queue) < 64 {
+		if len(l.queue) < l.size {
 			l.queue = append(l.queue, env)
 		}
 		return 0
@@ -46,11 +47,18 @@ func (l *slowLink) carry() {
 // A follower asks again while its chunks are still on their way. The second answers must not crowd
 // out the new ones, because a full copy begins anew after each failure.
 func TestAFullCopyPassesASlowLink(t *testing.T) {
-	for _, interval := range []time.Duration{200 * time.Millisecond, 500 * time.Millisecond, time.Second} {
-		t.Run(fmt.Sprint(interval), func(t *testing.T) {
+	for _, tc := range []struct {
+		interval time.Duration
+		queue    int // large batches fill it sooner
+	}{
+		{200 * time.Millisecond, 64}, {500 * time.Millisecond, 64}, {time.Second, 64}, {2 * time.Second, 64},
+		{4 * time.Second, 64}, {14 * time.Second, 64}, {4 * time.Second, 2}, {14 * time.Second, 2},
+	} {
+		t.Run(fmt.Sprint(tc.interval, tc.queue), func(t *testing.T) {
 			c := behindLogStart(t)
 			c.fill(150)
-			link := newSlowLink(c, interval)
+			link := newSlowLink(c, tc.interval)
+			link.size = tc.queue
 			snap, r := c.stage(1, 0)
 			for r.n == 0 {
 				link.carry()

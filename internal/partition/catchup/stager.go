@@ -68,7 +68,7 @@ type attempt struct {
 	retryAt      time.Time // when the request is sent again
 	lastProgress time.Time // also set while a throttle of this node, and not the source, delays the attempt
 
-	retryAfter time.Duration // from a request to its repetition; see noteDuplicate
+	retryAfter time.Duration // the silence after which a request is repeated; see noteDuplicate
 
 	// A full copy is fetched into a new generation, a delta into the one in use.
 	full    bool
@@ -261,6 +261,9 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 			a.waiting = false
 		}
 	}
+	if received && a.waiting { // the link is not silent, so the other chunks may be on their way
+		s.retryLater(a, now)
+	}
 	mayAsk := !a.waiting || !now.Before(a.retryAt)
 	switch {
 	case a.begun && a.target.StateBytes == 0 && a.next >= a.target.End:
@@ -269,7 +272,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		return true, nil
 	case mayAsk && s.heldBack(a, now):
 		a.lastProgress = now // a delay by this node's throttle is not the source's fault
-	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout:
+	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval: // a repetition gets its time
 		return false, fmt.Errorf("%w: stuck at offset %d of %d", ErrNoProgress, a.next, a.target.End)
 	case mayAsk:
 		s.request(a, now)
@@ -277,12 +280,18 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	return false, nil
 }
 
-// noteDuplicate notes a chunk that has come before. The link is slow, and a request was repeated
-// too early. Further duplicates would fill the link until no new chunk arrives in time, so the
-// attempt waits longer from now on. The timeout still leaves room for several repetitions.
+// noteDuplicate notes a chunk that has come before: a request was repeated too early. The duplicate
+// has waited behind the previous chunk, so the time between them is what one chunk takes. From now
+// on the attempt waits for twice that time, because further duplicates would fill a slow link.
 func (s *Stager) noteDuplicate(a *attempt, now time.Time) {
-	a.retryAfter = max(RetryInterval, min(2*a.retryAfter, s.cfg.Node.Timeout/8))
+	a.retryAfter = max(a.retryAfter, min(2*now.Sub(a.lastProgress), s.cfg.Node.Timeout))
 	a.lastProgress = now // the source is not silent
+}
+
+// retryLater schedules a step that asks again if no chunk comes until then.
+func (s *Stager) retryLater(a *attempt, now time.Time) {
+	a.retryAt = now.Add(a.retryAfter)
+	s.cfg.Partition.Schedule(Stage, a.retryAfter)
 }
 
 // begin decides between a delta and a full copy, and opens a session with the source.
@@ -333,7 +342,7 @@ func (s *Stager) request(a *attempt, now time.Time) {
 	if a.waiting {
 		r.Chunks = 1
 	}
-	a.waiting, a.retryAt = true, now.Add(a.retryAfter)
+	a.waiting = true
 	if a.target.StateBytes > 0 {
 		r.State, r.To = a.target.Index, a.target.StateBytes
 	} else if s.receivesThrottled() {
@@ -341,7 +350,7 @@ func (s *Stager) request(a *attempt, now time.Time) {
 		r.KiB = uint16(max(1, min(s.cfg.Node.Throttle.Follower.Piece(s.cfg.Node.ChunkBytes)>>10, math.MaxUint16)))
 	}
 	a.source.Send(transport.KindDeltaRequest, r.Encode())
-	s.cfg.Partition.Schedule(Stage, a.retryAfter)
+	s.retryLater(a, now)
 }
 
 // receivesThrottled says whether follower.replication.throttled.rate is configured for this
