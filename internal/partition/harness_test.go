@@ -46,6 +46,7 @@ type cluster struct {
 	pending      []proposedEntry // proposed by the leader, not committed
 	net          []message
 	drop         func(env transport.Envelope) (copies int) // nil: one of each
+	registering  func(*node, *Partition)                   // runs while a replica is registered; may be nil
 	founders     []uint64                                  // replicas that initialised the Raft group; nil: all
 	throttleable bool                                      // the Raft group commits without the replica that catches up
 	unlisted     *node                                     // a member that the others' metadata lack
@@ -214,7 +215,13 @@ func (nd *node) Create(group uint64, cp wal.Checkpoint) error {
 	return nil
 }
 
-func (nd *node) Register(o Registration) (Replica, error) { return replicaOf{nd}, nil }
+func (nd *node) Register(o Registration) (Replica, error) {
+	nd.unfit = o.Unfit
+	if nd.c.registering != nil {
+		nd.c.registering(nd, o.SM.(*Partition))
+	}
+	return replicaOf{nd}, nil
+}
 
 func (nd *node) Unregister(_ string, _ int32, done func()) error {
 	if nd.c.leader == nd {

@@ -250,15 +250,17 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 			return errJoin(err, p.Close())
 		}
 	}
+	unfit := p.health.Unfit()
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: Members(part), SM: p,
-		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
+		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: unfit,
 	})
 	if err != nil {
 		return errJoin(err, p.Close())
 	}
 	p.replica.Store(&r)
-	if p.health.Unfit() {
+	if unfit || p.health.Unfit() { // damage may have been found meanwhile
+		r.SetUnfit(true) // the repair takes it back
 		m.enqueue(p, taskRepair)
 	}
 	return nil
