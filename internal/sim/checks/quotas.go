@@ -134,7 +134,18 @@ type usage struct {
 	at      time.Time // by the clock of the node
 	seconds float64   // that the quota has not made up for yet
 	largest float64   // of one request
+	rate    float64   // of the quota at that time
 	conns   map[any]bool
+}
+
+// advance lets the time pass until now, when the quota is rate. A higher quota makes up for a debt
+// sooner; a lower one does not lengthen the wait.
+func (u *usage) advance(now time.Time, rate float64) {
+	u.seconds = max(0, u.seconds-now.Sub(u.at).Seconds())
+	if u.seconds > saved && rate > u.rate {
+		u.seconds = saved + (u.seconds-saved)*u.rate/rate
+	}
+	u.at, u.rate = now, rate
 }
 
 type usageOf struct {
@@ -190,7 +201,7 @@ func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n flo
 		u = &usage{at: now, conns: map[any]bool{}}
 		q.usages[usageOf{p, k, of}] = u
 	}
-	u.seconds, u.at = max(0, u.seconds-now.Sub(u.at).Seconds()), now
+	u.advance(now, rate)
 	if n > 0 {
 		u.seconds, u.largest, u.conns[conn] = u.seconds+max(0, n/rate-now.Sub(since).Seconds()), max(u.largest, n/rate), true
 		q.w.Counts["requests under a quota"]++

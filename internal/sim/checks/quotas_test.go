@@ -2,6 +2,7 @@ package checks
 
 import (
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/quota"
 )
@@ -25,6 +26,20 @@ func TestWhichQuotaHolds(t *testing.T) {
 	}
 	if rate, _ := limit(s, quota.FetchRate, Who{"ann", "app"}); rate != 0 {
 		t.Errorf("another kind has the limit %v", rate)
+	}
+}
+
+func TestModelAndNodeAgreeOnADebtWhenTheQuotaChanges(t *testing.T) {
+	for _, rate := range []float64{25, 100, 400} {
+		now := time.Unix(0, 0)
+		var node quota.Budgets
+		node.Spend(now, quota.FetchRate, quota.Limit{Rate: 100}, 1900)
+		model := usage{at: now, rate: 100, seconds: 19}
+		now = now.Add(time.Second)
+		model.advance(now, rate)
+		if wait := node.Wait(now, quota.FetchRate, quota.Limit{Rate: rate}); wait.Seconds() != model.seconds-saved {
+			t.Errorf("at %v a second the node waits for %v, the model for %v s", rate, wait, model.seconds-saved)
+		}
 	}
 }
 
