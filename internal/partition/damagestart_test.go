@@ -55,3 +55,35 @@ func TestHealthThatChangesDuringTheStart(t *testing.T) {
 		}
 	})
 }
+
+// A flush that becomes due before the registration can't write a checkpoint. The partition stays
+// dirty, so later entries do not ask for another flush.
+func TestAFlushThatBecomesDueDuringTheStart(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	nd := c.nodes[0]
+	c.registering = func(nd *node, p *Partition) {
+		nd.m.markDirty(p, 0) // as maintenance and the scrubber do
+		c.advance(10 * time.Second)
+	}
+	nd.crash(1, true)
+	c.elect(0, false)
+	c.fill(5)
+	c.advance(2 * time.Minute)
+	if nd.cp.Index != nd.applied {
+		t.Fatalf("the checkpoint is at %d of %d", nd.cp.Index, nd.applied)
+	}
+}
+
+func TestADirectoryThatIsLostDuringTheStart(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	nd := c.nodes[1]
+	c.registering = func(nd *node, p *Partition) {
+		nd.p = p
+		nd.lose("")
+		nd.scrub()
+	}
+	nd.crash(1, true)
+	if !nd.fenced {
+		t.Fatal("Raft has not fenced the replica")
+	}
+}

@@ -83,6 +83,7 @@ type node struct {
 	ready     bool
 	fatal     error
 	unfit     bool
+	fenced    bool
 	stepsDown bool
 	full      error
 	lastCP    int
@@ -216,7 +217,7 @@ func (nd *node) Create(group uint64, cp wal.Checkpoint) error {
 }
 
 func (nd *node) Register(o Registration) (Replica, error) {
-	nd.unfit = o.Unfit
+	nd.unfit, nd.fenced = o.Unfit, false
 	if nd.c.registering != nil {
 		nd.c.registering(nd, o.SM.(*Partition))
 	}
@@ -279,7 +280,7 @@ func (r replicaOf) SetUnfit(unfit bool) { r.nd.unfit = unfit }
 
 func (r replicaOf) StepDown() { r.nd.stepsDown = true }
 
-func (r replicaOf) Fence(error) {}
+func (r replicaOf) Fence(error) { r.nd.fenced = true }
 
 func (r replicaOf) Placed(uint64) extent.Place { return extent.Place{} }
 

@@ -263,6 +263,12 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 		r.SetUnfit(true) // the repair takes it back
 		m.enqueue(p, taskRepair)
 	}
+	if fault := p.fault.Load(); fault != nil { // storageFailed had no replica to tell
+		r.Fence(*fault)
+	}
+	if p.upkeep.dirty.Load() { // a flush without a replica does nothing, and is not asked for again
+		m.enqueue(p, taskFlush)
+	}
 	return nil
 }
 
