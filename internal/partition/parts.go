@@ -62,9 +62,12 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 		p.prover.Receive(env.Body, from)
 	case transport.KindDeltaChunk:
 		c, err := catchup.DecodeChunk(env.Body)
-		switch {
-		case err != nil: // it is asked for again when the retry timer fires
+		if err != nil { // it is asked for again when the retry timer fires
 			p.logger.Warn("delta chunk dropped", "from", from.Node, "error", err)
+			return
+		}
+		p.m.catchup.Arrived(&c, from.Node)
+		switch {
 		case p.repairer.Receive(c, from):
 			p.m.enqueue(p, taskRepair)
 		case p.stager.Receive(c, from):

@@ -1,10 +1,13 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -103,4 +106,89 @@ func repairOverSlowLink(t *testing.T, interval time.Duration) {
 		}
 	}
 	c.agree()
+}
+
+// A chunk may show that a delta will not do. The full copy's first chunk then waits behind all that
+// the delta has asked for. A new attempt would begin with a delta again.
+func TestADeltaBecomesAFullCopyOnASlowLink(t *testing.T) {
+	for _, interval := range []time.Duration{time.Second, 3 * time.Second, 14 * time.Second} {
+		t.Run(fmt.Sprint(interval), func(t *testing.T) {
+			c := newCluster(t, 2, nil)
+			c.elect(0, false)
+			c.fill(4)
+			c.nodes[1].apply()
+			c.fill(30)
+			if err := c.leader.p.current().AllowHoles(60, 60); err != nil { // as after e197422's compaction
+				t.Fatal(err)
+			}
+			link := newSlowLink(c, interval)
+			snap, r := c.stage(1, 0)
+			for r.n == 0 {
+				link.carry()
+			}
+			if r.err != nil {
+				t.Fatalf("after %d chunks: %v", link.carried, r.err)
+			}
+			if err := c.nodes[1].install(snap); err != nil {
+				t.Fatal(err)
+			}
+			c.agree()
+		})
+	}
+}
+
+// The partitions of two nodes share a link. Each is a cluster of its own here, and gets all chunks.
+func TestFullCopiesShareASlowLink(t *testing.T) {
+	const interval = 2 * time.Second
+	var queue []transport.Envelope
+	var all []*cluster
+	var results []*stageResult
+	for i := range 4 {
+		c := behindLogStart(t)
+		c.fill(40)
+		c.nodes[1].m.sessions.Store(uint64(i) << 32)
+		c.drop = func(env transport.Envelope) int {
+			if env.Kind != transport.KindDeltaChunk {
+				return 1
+			}
+			if len(queue) < 64 {
+				queue = append(queue, env)
+			}
+			return 0
+		}
+		_, r := c.stage(1, 0)
+		c.settle()
+		all, results = append(all, c), append(results, r)
+	}
+	for slices.ContainsFunc(results, func(r *stageResult) bool { return r.n == 0 }) {
+		for _, c := range all {
+			if len(queue) > 0 {
+				c.net = append(c.net, message{to: 1, from: 0, env: queue[0]})
+			}
+		}
+		queue = queue[min(1, len(queue)):]
+		for _, c := range all {
+			c.advance(interval)
+		}
+	}
+	for i, r := range results {
+		if r.err != nil {
+			t.Errorf("partition %d: %v", i, r.err)
+		}
+	}
+}
+
+// Chunks of other sessions let a catch-up wait for a silent source longer, but not for ever.
+func TestACatchUpGivesUpOnABusyLink(t *testing.T) {
+	c := behindLogStart(t)
+	c.drop = func(transport.Envelope) int { return 0 }
+	_, r := c.stage(1, 0)
+	other := catchup.Chunk{Status: catchup.OK, Session: 1 << 32, End: 3, Batches: makeBatch(t, batchSpec{records: 3})}
+	for range 300 {
+		c.net = append(c.net, message{to: 1, from: 0, env: transport.Envelope{Kind: transport.KindDeltaChunk, Body: other.Encode()}})
+		c.advance(time.Second)
+	}
+	if !errors.Is(r.err, catchup.ErrNoProgress) {
+		t.Fatalf("%d answers: %v", r.n, r.err)
+	}
 }

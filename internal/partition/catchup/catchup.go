@@ -67,6 +67,8 @@ type Node struct {
 	Throttle *throttle.Replication
 	// Sessions numbers the fetches of this node, repairs included.
 	Sessions *atomic.Uint64
+
+	arrivals arrivals
 }
 
 // Config holds the dependencies that Server and Stager share for one partition.

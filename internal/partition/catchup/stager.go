@@ -69,6 +69,7 @@ type attempt struct {
 	lastProgress time.Time // also set while a throttle of this node, and not the source, delays the attempt
 
 	retryAfter time.Duration // the silence after which a request is repeated; see noteDuplicate
+	arrived    int64         // chunks from the source's node, as of the session's begin or last chunk
 
 	// A full copy is fetched into a new generation, a delta into the one in use.
 	full    bool
@@ -246,6 +247,9 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		}
 	}
 	c, left, received := s.inbox.Take()
+	if received {
+		a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks
+	}
 	if received && c.Status == OK && c.From < a.next {
 		s.noteDuplicate(a, now)
 	} else if received {
@@ -254,7 +258,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		if err != nil {
 			return false, err
 		}
-		if progress || c.Status == Deferred {
+		if progress || c.Status == Deferred || !a.begun { // also if the attempt starts over
 			a.lastProgress = now
 		}
 		if c.Last && c.Status != Unavailable { // a source that can't read the records is asked again at retryAt
@@ -272,7 +276,8 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		return true, nil
 	case mayAsk && s.heldBack(a, now):
 		a.lastProgress = now // a delay by this node's throttle is not the source's fault
-	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval: // a repetition gets its time
+	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval && // a repetition gets its time
+		!s.behindOthers(a, now):
 		return false, fmt.Errorf("%w: stuck at offset %d of %d", ErrNoProgress, a.next, a.target.End)
 	case mayAsk:
 		s.request(a, now)
@@ -288,10 +293,23 @@ func (s *Stager) noteDuplicate(a *attempt, now time.Time) {
 	a.lastProgress = now // the source is not silent
 }
 
-// retryLater schedules a step that asks again if no chunk comes until then.
+// behindOthers says whether the answer may be waiting on a slow link, behind chunks of other
+// partitions or of an earlier session. A new attempt would wait behind such chunks again.
+func (s *Stager) behindOthers(a *attempt, now time.Time) bool {
+	link := s.cfg.Node.arrivals.from(a.source.Node)
+	others := link.chunks - a.arrived
+	return !a.unavailable && others > 0 && others < maxAhead && now.Sub(link.last) < s.cfg.Node.Timeout
+}
+
+// retryLater schedules a step that asks again if no chunk comes until then. Behind other chunks the
+// wait grows, because the answer to each repetition takes a place on the link.
 func (s *Stager) retryLater(a *attempt, now time.Time) {
-	a.retryAt = now.Add(a.retryAfter)
-	s.cfg.Partition.Schedule(Stage, a.retryAfter)
+	wait := a.retryAfter
+	if s.behindOthers(a, now) {
+		wait = max(wait, now.Sub(a.lastProgress)/2)
+	}
+	a.retryAt = now.Add(wait)
+	s.cfg.Partition.Schedule(Stage, wait)
 }
 
 // begin decides between a delta and a full copy, and opens a session with the source.
@@ -303,6 +321,7 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 	}
 	s.mu.Unlock()
 	a.begun, a.waiting, a.copying, a.verify = true, false, false, false
+	a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks
 	if a.target.StateBytes > 0 {
 		a.next, a.state = 0, nil
 		return nil
