@@ -251,7 +251,7 @@ func (p *planner) empty() {
 	for k := range p.parts {
 		part := &p.parts[k]
 		i := p.firstToLeave(part)
-		if i < 0 || p.stays(part) && !p.hangs(part) {
+		if i < 0 || p.stays(part) && !p.hangs(part) && !p.waitsOnLeaving(part) {
 			continue
 		}
 		leaving := part.Nodes[i]
@@ -270,6 +270,13 @@ func (p *planner) empty() {
 			p.plan.Stuck = append(p.plan.Stuck, fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
 		}
 	}
+}
+
+// waitsOnLeaving says whether a change that is held up has a new replica on a leaving node. It may
+// never end, and the replacement of a damaged replica can't be cancelled.
+func (p *planner) waitsOnLeaving(part *Partition) bool {
+	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
+	return part.Changing && slices.ContainsFunc(part.Gaining, leaving) && p.Waits(part)
 }
 
 // firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be

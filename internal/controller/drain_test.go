@@ -7,6 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // Node 1 has the fewest replicas of topic b, and no memory for more. The controller refuses a move
@@ -255,5 +256,49 @@ func TestNewReplicasThatFollowTheWritesDoNotAdvance(t *testing.T) {
 		if n := b.held()[2]; n != want {
 			t.Errorf("new replicas get %d of 1000 bytes: %d partitions move, want %d", copied, n, want)
 		}
+	}
+}
+
+// replaceOn has the replica of t-0 that is to be on a node replaced.
+func (b *balanced) replaceOn(node int32) error {
+	p := b.c.machine.Image().Topics.At("t").Partitions[0]
+	i := slices.IndexFunc(p.Target(), func(r metadata.Replica) bool { return r.Node == node })
+	return b.c.ReplaceReplica(testContext(b.t), p.Group, p.Target()[i].ID, true)
+}
+
+// A replacement can't be cancelled. If it waits on a node that is drained, another node gets it.
+func TestADrainTakesAWaitingReplacementAway(t *testing.T) {
+	for name, use := range map[string]Usage{
+		"full disk":  {Disks: map[int32]Disk{3: {Size: 100, Free: 5}}},
+		"standstill": {},
+	} {
+		b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
+		wantErr(t, "replacing", b.replaceOn(3), nil)
+		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+		b.step(Usage{})
+		if b.held()[4] != 0 {
+			t.Errorf("%s: a replacement that may still end was given up", name)
+		}
+		if name == "standstill" {
+			use.At = b.clk.Now().Add(standstillLimit)
+		}
+		if b.step(use); b.held()[4] != 1 {
+			t.Errorf("%s: replicas by node: %v", name, b.held())
+		}
+	}
+}
+
+// A bad disk damages one replacement after the other, until no more are made. Then its node is
+// stopped and drained.
+func TestADrainEndsAChangeThatHasLostTooManyReplicas(t *testing.T) {
+	b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
+	for range maxAdded {
+		wantErr(t, "replacing", b.replaceOn(3), nil)
+	}
+	wantErr(t, "replacing once more", b.replaceOn(3), ErrPolicy)
+	b.live = []int32{1, 2, 4}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	if b.run(); b.held()[3] != 0 || b.held()[4] != 1 {
+		t.Errorf("replicas by node: %v", b.held())
 	}
 }
