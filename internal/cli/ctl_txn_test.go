@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -70,4 +71,37 @@ func TestTransactionsFromTheCommandLine(t *testing.T) {
 			t.Errorf("%s: code %d, %s", args, code, errs)
 		}
 	}
+}
+
+// A copy or a comparison that ends at an open transaction lacks the committed records behind it.
+// txn list and find-hanging need not show that transaction: the user may lack the permission, or
+// its marker may be late.
+func TestConsumeSaysThatAnOpenTransactionHidesRecords(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	read := func(args ...string) (out, errs string) {
+		code, out, errs := chronik(t, "", append([]string{"consume", "t", "--isolation", "committed"}, args...)...)
+		if code != 0 {
+			t.Fatalf("code %d: %s", code, errs)
+		}
+		return out, errs
+	}
+	must(t, "before\n", "produce", "t")
+	open := begin(t, "writer", "open")
+	must(t, "behind\n", "produce", "t")
+	if out, errs := read("--until-end"); out != "before\n" || !strings.Contains(errs, "t-0: an open transaction hides the offsets from 1 on") {
+		t.Errorf("read %q, with the notes %q", out, errs)
+	}
+	if _, errs := read("--count", "1"); errs != "" {
+		t.Errorf("a reader that waits for transactions notes %q", errs)
+	}
+	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if out, errs := read("--until-end"); out != "before\nopen\nbehind\n" || errs != "" {
+			return fmt.Errorf("read %q, with the notes %q", out, errs)
+		}
+		return nil
+	})
 }

@@ -205,7 +205,11 @@ func (r *reader) assign(ctx context.Context) error {
 		assigned[topic] = map[int32]kgo.Offset{}
 		for _, p := range found.All {
 			assigned[topic][p.Partition] = kgo.NewOffset().At(p.At)
-			if end := ends(p); end > p.At {
+			end := ends(p)
+			if c.untilEnd && end < p.Log.End {
+				s.note(fmt.Sprintf("%s-%d: an open transaction hides the offsets from %d on, also committed records", topic, p.Partition, end))
+			}
+			if end > p.At {
 				tp := record.TopicPartition{Topic: topic, Partition: p.Partition}
 				r.ends[tp], r.next[tp] = end, p.At
 			}
