@@ -302,3 +302,20 @@ func TestADrainEndsAChangeThatHasLostTooManyReplicas(t *testing.T) {
 		t.Errorf("replicas by node: %v", b.held())
 	}
 }
+
+// The losses on one bad disk do not count against other nodes. Otherwise the change could get no
+// other target, and a damaged new replica there would hold it up for ever.
+func TestABadDiskDoesNotUseUpTheReplacementsOfOtherNodes(t *testing.T) {
+	b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
+	for range maxAdded {
+		wantErr(t, "replacing", b.replaceOn(3), nil)
+	}
+	move := []Reassignment{{Topic: "t", Nodes: []int32{1, 2, 4}}}
+	if err := b.c.Reassign(testContext(t), move, true)[0].Err; err != nil {
+		t.Errorf("moving off the bad disk: %v", err)
+	}
+	b.live = []int32{1, 2, 4}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	b.step(Usage{})
+	wantErr(t, "replacing on a good disk", b.replaceOn(4), nil)
+}
