@@ -52,7 +52,7 @@ type Partition struct {
 	// Nodes has the preferred leader first.
 	Nodes []int32
 	// Changing says that the replicas are being changed. Then they stay as they are, unless one is
-	// to be on a node that is gone, or the change is held up and has a new one on a leaving node.
+	// to be on a node that is gone, or the change is held up and keeps one on a leaving node.
 	Changing bool
 	// Gaining are the nodes that fill a new replica in that change.
 	Gaining []int32

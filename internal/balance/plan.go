@@ -272,11 +272,14 @@ func (p *planner) empty() {
 	}
 }
 
-// waitsOnLeaving says whether a change that is held up has a new replica on a leaving node. It may
-// never end, and the replacement of a damaged replica can't be cancelled.
+// waitsOnLeaving says whether a change may be held up by a leaving node of its target. It may never
+// end, and the replacement of a damaged replica can't be cancelled. A previous replica may be the
+// cause too (see Waits), unless the change waits for a node that is away.
 func (p *planner) waitsOnLeaving(part *Partition) bool {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
-	return part.Changing && slices.ContainsFunc(part.Gaining, leaving) && p.Waits(part)
+	away := func(id int32) bool { n := p.node(id); return n == nil || !n.Up }
+	suspect := slices.ContainsFunc(part.Gaining, leaving) || !slices.ContainsFunc(part.Nodes, away)
+	return part.Changing && suspect && p.Waits(part)
 }
 
 // firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be

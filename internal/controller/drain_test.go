@@ -319,3 +319,28 @@ func TestABadDiskDoesNotUseUpTheReplacementsOfOtherNodes(t *testing.T) {
 	b.step(Usage{})
 	wantErr(t, "replacing on a good disk", b.replaceOn(4), nil)
 }
+
+// A move off node 3 is cancelled after the Raft group has removed the replica there, which must
+// catch up again. If it can't, a drain of its node gives the change another target.
+func TestADrainTakesAReturningReplicaAway(t *testing.T) {
+	for name, use := range map[string]Usage{
+		"full disk":  {Disks: map[int32]Disk{3: {Size: 100, Free: 5}}},
+		"standstill": {},
+	} {
+		b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
+		for _, move := range []Reassignment{{Topic: "t", Nodes: []int32{1, 2, 4}}, {Topic: "t", Cancel: true}} {
+			wantErr(t, "moving", b.c.Reassign(testContext(t), []Reassignment{move}, true)[0].Err, nil)
+		}
+		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+		b.step(Usage{})
+		if b.held()[4] != 0 {
+			t.Errorf("%s: a change that may still end was given up", name)
+		}
+		if name == "standstill" {
+			use.At = b.clk.Now().Add(standstillLimit)
+		}
+		if b.step(use); b.held()[4] != 1 {
+			t.Errorf("%s: replicas by node: %v", name, b.held())
+		}
+	}
+}
