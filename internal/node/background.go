@@ -27,8 +27,12 @@ func (c *Core) newScrubber() *scrub.Scrubber {
 	})
 }
 
-// scrub runs the scrubber until the core closes.
+// scrub runs the scrubber until the core closes. A pass reads only the partitions that are open
+// when it begins.
 func (c *Core) scrub() {
+	if c.reconciler.Await(c.ctx, c.metadata.Image().Index) != nil {
+		return
+	}
 	for {
 		wait := c.scrubber.Step()
 		if err := clock.Sleep(c.ctx, c.env.Clock, wait); err != nil {

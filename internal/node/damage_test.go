@@ -236,3 +236,26 @@ func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 	})
 	wantError(t, bad.Err(), "metadata", "damaged", "--data-dir", "--node-id")
 }
+
+// The next pass begins an hour later, and the node may have been restarted again by then.
+func TestTheScrubbersFirstPassReadsThePartitions(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	nodes := []*testNode{n}
+	startAll(nodes)
+	c := client(t, nodes)
+	createTopics(t, c, 200, 1, "first")
+	createTopics(t, c, 1, 1, "orders")
+	produce(t, c, "orders", 0, strings.Repeat("x", 500))
+	file := n.segmentOf(t, "orders")
+	n.stop()
+	if err := n.fs.(*vfs.Mem).FlipBit(file, record.BatchOverhead+10, 4); err != nil {
+		t.Fatal(err)
+	}
+	startAll(nodes)
+	core := n.core.Load()
+	until(t, "a pass has ended", func() bool { return core.scrubber.Stats().Passes > 0 })
+	if h := core.partitions.Health(); h.Found == 0 {
+		t.Errorf("the damage was not found: %+v", h)
+	}
+}

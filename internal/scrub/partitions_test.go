@@ -70,6 +70,7 @@ func newNode(t *testing.T, rate int64) *node {
 	}
 	n.scrubber = New(Config{Log: n.log, Partitions: n.m.Partitions, Partition: n.m.Group, Clock: n.clk, Logger: quiet,
 		Rate: func() int64 { return rate }, Interval: func() time.Duration { return 0 }})
+	n.scrubber.first = 0
 	return n
 }
 
@@ -169,6 +170,22 @@ func TestAPassEndsAlthoughALogGrowsFaster(t *testing.T) {
 				t.Errorf("damage found: %v, %+v", found(), st)
 			}
 		})
+	}
+}
+
+// A pass over a large disk takes days. If the node is restarted more often, no partition may always
+// be among those that are left.
+func TestRestartsLeaveNoPartitionUnread(t *testing.T) {
+	n := newNode(t, 1<<30)
+	found := n.damageLast()
+	for range 20 {
+		n.scrubber = New(n.scrubber.cfg)
+		for n.clk.Advance(time.Hour); !n.scrubber.inPass || len(n.scrubber.partitions) > 1 || n.scrubber.partition != nil; {
+			n.clk.Advance(n.scrubber.Step())
+		}
+	}
+	if !found() {
+		t.Error("each start has read the same partition")
 	}
 }
 

@@ -6,6 +6,8 @@ package scrub
 import (
 	"errors"
 	"log/slog"
+	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +49,9 @@ type Config struct {
 // may be called at any time.
 type Scrubber struct {
 	cfg Config
+	// first says with which partition the passes begin, as a part of their number. It differs with
+	// each start, because a node may be restarted more often than a pass ends.
+	first float64
 
 	// The rate's token bucket: how many bytes may be read, as of a time.
 	tokens   float64
@@ -74,7 +79,10 @@ type Stats struct {
 }
 
 // New makes a scrubber that begins with its first step.
-func New(cfg Config) *Scrubber { return &Scrubber{cfg: cfg, tokensAt: cfg.Clock.Now()} }
+func New(cfg Config) *Scrubber {
+	now := cfg.Clock.Now()
+	return &Scrubber{cfg: cfg, tokensAt: now, first: rand.New(rand.NewPCG(uint64(now.UnixNano()), 0)).Float64()}
+}
 
 // Stats returns the current figures.
 func (s *Scrubber) Stats() Stats {
@@ -118,7 +126,9 @@ func (s *Scrubber) begin(now time.Time) {
 	s.log = s.cfg.Log.Scrub()
 	s.partitions, s.partition = nil, nil
 	size := s.cfg.Log.Stats().Bytes
-	for _, p := range s.cfg.Partitions() {
+	all := s.cfg.Partitions()
+	first := int(s.first * float64(len(all)))
+	for _, p := range slices.Concat(all[first:], all[:first]) {
 		s.partitions = append(s.partitions, p.Group())
 		size += p.Size()
 	}
