@@ -191,7 +191,10 @@ func (l *Log) Reset(start int64) error {
 	segs := l.segs
 	l.segs, l.epochs, l.damage, l.lost = nil, nil, nil, nil
 	l.start, l.end, l.flushed, l.bytes = start, start, start, 0
-	l.trimmed, l.abortsFrom = 0, -1
+	l.trimmed = 0
+	if l.abortsFrom >= start { // a lost file below start may be restored, with its markers
+		l.abortsFrom = -1
+	}
 	l.epochsDirty, l.newNames, l.pointCurrent = true, true, false
 	pointExists := l.pointExists
 	l.pointExists, l.pointData = false, nil

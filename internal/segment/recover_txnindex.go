@@ -28,6 +28,18 @@ func (r *recovery) abortedAt(offset int64) {
 	}
 }
 
+// noteLostFront allows for markers in missing first segments that the recovery point does not
+// cover. The operator may restore these files, and a later start does not read them.
+func (r *recovery) noteLostFront() {
+	known := r.logStart
+	if r.hasPoint() {
+		known = max(known, r.point.offset)
+	}
+	if segs := r.l.segs; r.logStart >= 0 && len(segs) > 0 && known < min(segs[0].base, r.durable) {
+		r.abortedAt(known)
+	}
+}
+
 // restoreTxnIndexes notes, at the end of a recovery, which segments have no list.
 func (r *recovery) restoreTxnIndexes() {
 	for _, s := range r.l.segs {

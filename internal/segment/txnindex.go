@@ -248,13 +248,15 @@ func (l *Log) saveTxnIndexes() {
 }
 
 // waitingTxnIndexesLocked returns the segments whose lists writeTxnIndexes has to write. Those
-// below the first aborted transaction need none.
+// below the first aborted transaction need none. Nor does a file that has lost its end get one:
+// where gaps are allowed its list seems complete, and would be used for the restored file.
 func (l *Log) waitingTxnIndexesLocked() (segs []*segment) {
 	if l.abortsFrom < 0 {
 		return nil
 	}
 	for i, s := range l.segs {
-		if i+1 < len(l.segs) && s.size > 0 && s.end > l.abortsFrom && s.txns.since <= s.base && s.txns.file == nil {
+		short := s.size < s.wholeSize || s.summed && s.size < s.summary.bytes
+		if i+1 < len(l.segs) && s.size > 0 && !short && s.end > l.abortsFrom && s.txns.since <= s.base && s.txns.file == nil {
 			segs = append(segs, s)
 		}
 	}
