@@ -58,6 +58,9 @@ type Partition struct {
 	Gaining []int32
 	// Losing are the nodes that lose their replica in that change. It is still there.
 	Losing []int32
+	// Abandoned are the other nodes that have a replica until that change ends: they were in an
+	// earlier target.
+	Abandoned []int32
 	// Unsound are the nodes whose replica is damaged or takes no part, during that change.
 	Unsound []int32
 	// Stands says that the change was seen not to advance.

@@ -243,23 +243,25 @@ func (p *planner) place(part *Partition, i int, mark int64) *load {
 	return best
 }
 
-// empty moves replicas off the nodes that leave.
+// empty moves replicas off the nodes that leave. A change that is held up may never end, and not
+// every change can be cancelled. So it gets another target, without the nodes that leave, and then
+// without those that have run out of space.
 func (p *planner) empty() {
-	if !slices.ContainsFunc(p.nodes, func(n *load) bool { return n.Leaving && n.replicas > 0 }) {
+	if !slices.ContainsFunc(p.nodes, func(n *load) bool { return n.Leaving }) {
 		return
 	}
 	for k := range p.parts {
 		part := &p.parts[k]
 		i := p.firstToLeave(part)
-		if i < 0 || p.stays(part) && !p.hangs(part) && !p.waitsOnLeaving(part) {
+		if i < 0 {
+			p.avoidFullDisk(part)
+			continue
+		}
+		if p.stays(part) && !p.hangs(part) && !(part.Changing && p.Waits(part)) {
 			continue
 		}
 		leaving := part.Nodes[i]
-		to := p.place(part, i, targetMark)
-		if to == nil {
-			to = p.place(part, i, evacuationMark)
-		}
-		switch {
+		switch to := p.refuge(part, i); {
 		case p.full():
 			return
 		case to != nil:
@@ -272,14 +274,32 @@ func (p *planner) empty() {
 	}
 }
 
-// waitsOnLeaving says whether a change may be held up by a leaving node of its target. It may never
-// end, and the replacement of a damaged replica can't be cancelled. A previous replica may be the
-// cause too (see Waits), unless the change waits for a node that is away.
-func (p *planner) waitsOnLeaving(part *Partition) bool {
+// refuge is place for a partition that must move: it takes a well filled disk if there is no other.
+func (p *planner) refuge(part *Partition, i int) *load {
+	if to := p.place(part, i, targetMark); to != nil {
+		return to
+	}
+	return p.place(part, i, evacuationMark)
+}
+
+// avoidFullDisk replaces a node without space in the target of a change that stands still and keeps
+// a replica on a leaving node. New replicas come first. A previous one may have to catch up too
+// (see Waits).
+func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
-	away := func(id int32) bool { n := p.node(id); return n == nil || !n.Up }
-	suspect := slices.ContainsFunc(part.Gaining, leaving) || !slices.ContainsFunc(part.Nodes, away)
-	return part.Changing && suspect && p.Waits(part)
+	if !part.Stands || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
+		return
+	}
+	for _, id := range slices.Concat(part.Gaining, part.Nodes) {
+		n, i := p.node(id), slices.Index(part.Nodes, id)
+		if n == nil || i < 0 || n.Full() <= evacuationMark {
+			continue
+		}
+		if to := p.refuge(part, i); to != nil {
+			p.change(part, with(part.Nodes, i, to.ID), Empty, "it is to leave a node, and node %d has no space for it", id)
+		}
+		return
+	}
 }
 
 // firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be

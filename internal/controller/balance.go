@@ -210,6 +210,7 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 			}
 			if part.Changing {
 				part.Unsound, part.Stands = use.unsoundNodes(p), use.standing[p.Group]
+				part.Abandoned = abandonedNodes(p)
 			}
 			if part.Changing && s.Waits(&part) {
 				for _, id := range part.Losing {
@@ -227,6 +228,17 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 		}
 	}
 	return s
+}
+
+// abandonedNodes returns the nodes that only an earlier target of a partition's change has named.
+func abandonedNodes(p *metadata.Partition) (nodes []int32) {
+	named := p.Nodes()
+	for _, r := range p.Change.Adding {
+		if !slices.Contains(named, r.Node) {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return nodes
 }
 
 // checkDrain refuses to empty a node if its replicas have nowhere to go. The same request drains

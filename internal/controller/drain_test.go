@@ -344,3 +344,29 @@ func TestADrainTakesAReturningReplicaAway(t *testing.T) {
 		}
 	}
 }
+
+// The disk that a drain has chosen fills up. Another node gets the replica, also if the drained
+// node has only a replica of an earlier target.
+func TestADrainAvoidsADiskThatFillsUp(t *testing.T) {
+	for name, targets := range map[string][][]int32{
+		"previous replica": {{1, 2, 3}},
+		"earlier target":   {{1, 2}, {1, 2, 3}, {1, 2, 4}},
+	} {
+		b := newBalanced(t, 5, placed("t", 1, targets[0]...))
+		for _, nodes := range targets[1:] {
+			move := []Reassignment{{Topic: "t", Nodes: nodes}}
+			wantErr(t, "moving", b.c.Reassign(testContext(t), move, false)[0].Err, nil)
+		}
+		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+		b.step(Usage{})
+		use := Usage{Disks: map[int32]Disk{4: {Size: 100}}}
+		if b.step(use); b.held()[4] != 1 {
+			t.Errorf("%s: a move that may still end was given up: %v", name, b.held())
+		}
+		b.clk.ahead.Add(int64(standstillLimit))
+		use.At = b.clk.Now()
+		if b.step(use); b.held()[4] != 0 || b.held()[5] != 1 {
+			t.Errorf("%s: replicas by node: %v", name, b.held())
+		}
+	}
+}
