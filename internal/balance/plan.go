@@ -159,9 +159,14 @@ func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 // takes says whether a node may get a replica of so many bytes, with its disk at most at mark
 // afterwards.
 func (n *load) takes(bytes int64, mark int64) bool {
-	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
 	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
-	return n.Up && !n.Leaving && memory && (n.DiskSize <= 0 || used*100 <= n.DiskSize*mark)
+	return n.Up && !n.Leaving && memory && n.fits(bytes, mark)
+}
+
+// fits says whether a disk is at most at mark with its incoming replicas and so many more bytes.
+func (n *load) fits(bytes int64, mark int64) bool {
+	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
+	return n.DiskSize <= 0 || used*100 <= n.DiskSize*mark
 }
 
 // toCopy returns the bytes that a replica adds to a node's disk. A node that is losing its replica
@@ -284,15 +289,19 @@ func (p *planner) refuge(part *Partition, i int) *load {
 
 // avoidFullDisk replaces a node without space in the target of a change that stands still and keeps
 // a replica on a leaving node. New replicas come first. A previous one may have to catch up too
-// (see Waits).
+// (see Waits), but it stays while a new one's node is away, which is the likelier cause.
 func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
 	if !part.Stands || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
 		return
 	}
-	for _, id := range slices.Concat(part.Gaining, part.Nodes) {
+	suspects := part.Gaining
+	if !slices.ContainsFunc(part.Gaining, func(id int32) bool { n := p.node(id); return n == nil || !n.Up }) {
+		suspects = slices.Concat(part.Gaining, part.Nodes)
+	}
+	for _, id := range suspects {
 		n, i := p.node(id), slices.Index(part.Nodes, id)
-		if n == nil || i < 0 || n.Full() <= evacuationMark {
+		if n == nil || i < 0 || !n.lacksSpace(part) {
 			continue
 		}
 		if to := p.refuge(part, i); to != nil {
@@ -300,6 +309,12 @@ func (p *planner) avoidFullDisk(part *Partition) {
 		}
 		return
 	}
+}
+
+// lacksSpace says whether a disk is too full for a node's replica of a partition. For a new replica
+// the missing bytes count too: a node refuses a copy that does not fit before its disk is full.
+func (n *load) lacksSpace(part *Partition) bool {
+	return n.Full() > evacuationMark || slices.Contains(part.Gaining, n.ID) && !n.fits(0, evacuationMark)
 }
 
 // firstToLeave returns the place of a replica on a leaving node, or -1. A node that can't be

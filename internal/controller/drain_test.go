@@ -370,3 +370,44 @@ func TestADrainAvoidsADiskThatFillsUp(t *testing.T) {
 		}
 	}
 }
+
+// An operator's move off a drained node waits for a node that is away. The well filled disks of the
+// replicas that stay are not the cause, so the move keeps its target.
+func TestAMoveThatWaitsForANodeKeepsItsOtherReplicas(t *testing.T) {
+	b := newBalanced(t, 6, placed("t", 1, 1, 2, 3))
+	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
+	move := []Reassignment{{Topic: "t", Nodes: []int32{1, 2, 4}}}
+	wantErr(t, "moving", b.c.Reassign(testContext(t), move, true)[0].Err, nil)
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	b.live = []int32{1, 2, 3, 5, 6}
+	use := Usage{Disks: map[int32]Disk{1: {Size: 100, Free: 9}, 2: {Size: 100, Free: 9}}}
+	for range 4 {
+		b.step(use)
+		b.clk.ahead.Add(int64(standstillLimit))
+		use.At = b.clk.Now()
+	}
+	if held := b.held(); held[5]+held[6] != 0 {
+		t.Errorf("replicas by node: %v", held)
+	}
+}
+
+// A node refuses a copy that does not fit before it writes it. So its disk never looks full.
+func TestADrainAvoidsADiskThatIsTooSmallForTheCopy(t *testing.T) {
+	for free, want := range map[uint64]int{25: 1, 50: 0} {
+		b := newBalanced(t, 5, placed("t", 1, 1, 2, 3))
+		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+		b.step(Usage{})
+		group := b.c.machine.Image().Topics.At("t").Partitions[0].Group
+		has := &cluster.Report{DiskSize: 100, DiskFree: 70, Replicas: []cluster.ReplicaReport{{RaftGroup: group, Bytes: 30}}}
+		reports := map[int32]*cluster.Report{1: has, 2: has, 3: has, 4: {DiskSize: 100, DiskFree: free}, 5: {DiskSize: 100, DiskFree: 100}}
+		var use Usage
+		for range 6 {
+			use.Add(b.clk.Now(), reports)
+			b.step(use)
+			b.clk.ahead.Add(int64(standstillLimit))
+		}
+		if held := b.held(); held[5] != want || held[4] != 1-want {
+			t.Errorf("%d bytes are free for 30: replicas by node: %v", free, held)
+		}
+	}
+}
