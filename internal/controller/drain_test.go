@@ -391,7 +391,8 @@ func TestAMoveThatWaitsForANodeKeepsItsOtherReplicas(t *testing.T) {
 	}
 }
 
-// A node refuses a copy that does not fit before it writes it. So its disk never looks full.
+// A copy stops at the reserve, and one that starts over frees its space. So a disk that is too
+// small need not look full.
 func TestADrainAvoidsADiskThatIsTooSmallForTheCopy(t *testing.T) {
 	for free, want := range map[uint64]int{25: 1, 50: 0} {
 		b := newBalanced(t, 5, placed("t", 1, 1, 2, 3))
