@@ -2,11 +2,15 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -95,5 +99,133 @@ func restoreALongerFile(t *testing.T, before, left int) {
 	}
 	if done := nd.clean(); done.Records != 1 {
 		t.Errorf("compaction: %+v", done)
+	}
+}
+
+// wantRestored puts a backup in its place. Then verify and the node must find the log sound.
+func wantRestored(c *cluster, name string, backup []byte) {
+	t, nd := c.t, c.nodes[0]
+	t.Helper()
+	c.advance(10 * time.Second)
+	start, end := nd.p.LogStart(), nd.p.HighWatermark()
+	c.restartWith(func(disk vfs.FS) error {
+		if err := vfs.WriteFileAtomic(disk, name, backup); err != nil {
+			return err
+		}
+		report, err := segment.VerifyDir(disk, path.Dir(name), start, end)
+		if err == nil && !report.Sound() {
+			t.Errorf("verify: %+v", report)
+		}
+		return err
+	})
+	c.advance(2 * time.Minute)
+	_, _, _, err := nd.p.ListOffset(context.Background(), TimestampMax, -1, false)
+	if nd.scrub(); err != nil || nd.unfit {
+		t.Fatalf("%v, damage: %+v", err, nd.p.Damage())
+	}
+	nd.values()
+}
+
+// onlyReplica returns a cluster whose checkpoint covers the first batches, and not those behind.
+func onlyReplica(t *testing.T, first, behind int) (*cluster, *node) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	for i := range first + behind {
+		if c.write(fmt.Sprint(i), make([]byte, 100)); i+1 == first {
+			c.advance(10 * time.Second)
+		}
+	}
+	return c, c.nodes[0]
+}
+
+// A start cuts the damaged active file at the checkpoint. Neither the sum that it reads there, nor
+// the batches behind the checkpoint, may keep the backup from being used.
+func TestAFileThatAStartHasCutIsRestored(t *testing.T) {
+	for _, fault := range []string{"length", "checksum", "end", "end, and a second start"} {
+		t.Run(fault, func(t *testing.T) {
+			behind := map[string]int{"length": 3, "checksum": 3}[fault]
+			if behind == 0 {
+				behind = 30 // they reach into the next file
+			}
+			c, nd := onlyReplica(t, 5, behind)
+			name, at := nd.position(1)
+			backup := nd.backUp(name)
+			c.restartWith(func(disk vfs.FS) error {
+				switch fault {
+				case "length":
+					return nd.fs.FlipBit(name, at+11, 3)
+				case "checksum":
+					return nd.fs.FlipBit(name, at+18, 3)
+				}
+				return vfs.WriteFileAtomic(disk, name, backup[:at])
+			})
+			if fault == "end, and a second start" {
+				c.restartWith(func(vfs.FS) error { return nil })
+			}
+			for range 30 {
+				c.write("k", make([]byte, 100))
+			}
+			nd.scrub()
+			if now := nd.backUp(name); len(now) > len(backup) { // the backup follows the last write
+				backup = append(backup, now[len(backup):]...)
+			}
+			wantRestored(c, name, backup)
+		})
+	}
+}
+
+// One range of damage covers two files. The first is deleted, and the second restored.
+func TestAFileIsRestoredBehindADeletedOne(t *testing.T) {
+	c, nd := onlyReplica(t, 80, 0)
+	bases := nd.p.current().Bases(0, 80)
+	first, at := nd.position(3)
+	second, _ := nd.position(bases[1])
+	backup := nd.backUp(second)
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(vfs.WriteFileAtomic(disk, first, nd.backUp(first)[:at]), disk.Remove(second))
+	})
+	nd.startsAt(bases[1])
+	wantRestored(c, second, backup)
+}
+
+// A start that has no recovery point reads the restored file. Its batches behind the old checkpoint
+// were not committed, and must not replace the flushed ones of the next file.
+func TestARestoredFileReplacesNoLaterOne(t *testing.T) {
+	_, other := onlyReplica(t, 30, 3)
+	name, _ := other.position(29)
+	backup := other.backUp(name)
+	c, nd := onlyReplica(t, 30, 0)
+	c.restartWith(func(disk vfs.FS) error { return disk.Remove(name) })
+	c.write("committed", nil)
+	nd.flush()
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(vfs.WriteFileAtomic(disk, name, backup), disk.Remove(path.Join(path.Dir(name), "recovery-point")),
+			disk.Remove(path.Join(path.Dir(name), "leader-epoch-checkpoint")))
+	})
+	c.advance(2 * time.Minute)
+	if got := nd.values(); len(got) != 31 || got[30] != "committed=" {
+		t.Errorf("%d records, the last is %.12q", len(got), got[30])
+	}
+}
+
+// The operator adds a file that the log never had. The damaged file in front of it has the only
+// copy of some batches, and must keep them.
+func TestAStrayFileCutsNoOther(t *testing.T) {
+	c, nd := onlyReplica(t, 80, 0)
+	name, at := nd.position(1)
+	size := len(nd.backUp(name))
+	c.restartWith(func(vfs.FS) error { return nd.fs.FlipBit(name, at+70, 3) })
+	nd.scrub()
+	c.advance(10 * time.Second)
+	nd.p.health.Report(integrity.Damage{From: 2, To: 5})
+	c.advance(time.Second)
+	c.restartWith(func(disk vfs.FS) error {
+		return vfs.WriteFileAtomic(disk, path.Join(path.Dir(name), fmt.Sprintf("%020d.log", 5)), nil)
+	})
+	nd.flush()
+	c.advance(2 * time.Minute)
+	c.restartWith(func(vfs.FS) error { return nil })
+	if now := len(nd.backUp(name)); now != size {
+		t.Errorf("%d of %d bytes are left", now, size)
 	}
 }

@@ -24,7 +24,7 @@ var (
 //
 // Damage in the part that stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
-	drift, err := mendBeforeCut(l, offset)
+	drift, countable, err := mendBeforeCut(l, offset)
 	if err != nil {
 		return err
 	}
@@ -73,6 +73,9 @@ func (l *Log) CutTail(offset int64) error {
 	}
 	l.mu.Lock()
 	s.indexer.sum += drift
+	if !countable {
+		s.indexer.bytes = -1
+	}
 	l.mu.Unlock()
 	if stale {
 		probeStale.Reached()
@@ -115,17 +118,31 @@ func (l *Log) CutTail(offset int64) error {
 // replaces the segment's sum by one that is read from the disk, and that would count the offset as
 // right. If more has changed, drift is the difference between the two sums. The new sum must keep
 // this difference, which is the only proof of the damage.
-func mendBeforeCut(l *Log, offset int64) (drift uint64, err error) {
+//
+// Other damage shows without a sum. Then the segment is not countable, because a sum of its damaged
+// or remaining batches would refute a restored file. The scrubber counts it once it is sound.
+func mendBeforeCut(l *Log, offset int64) (drift uint64, countable bool, err error) {
 	segs, _, end, holes := l.view()
 	if offset >= end || len(segs) == 0 {
-		return 0, nil
+		return 0, true, nil
 	}
 	s := segs[segmentAt(segs, offset)]
-	if s.base >= min(offset, holes) {
-		return 0, nil
+	if s.base >= offset {
+		return 0, true, nil
 	}
-	_, drift, err = mendOrDrift(l, s)
-	return drift, err
+	lost := slices.ContainsFunc(l.Lost(), func(x Lost) bool { return x.From < offset && s.base < x.To })
+	if s.base < holes {
+		_, drift, err = mendOrDrift(l, s)
+		return drift, drift != 0 || !lost, err
+	}
+	l.mu.RLock()
+	want, size := s.knownLocked(), s.size
+	l.mu.RUnlock()
+	read, err := countHeaders(s, size)
+	if damageOf(err) != nil {
+		err = nil
+	}
+	return 0, !lost && (want.batches < 0 || read == want), err
 }
 
 // mendOrDrift is mend. If more than one field has changed, drift is the expected sum less the sum

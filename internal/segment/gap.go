@@ -25,12 +25,12 @@ const missingAtEnd = "batches are missing at the segment's end"
 //
 // Compaction rewrites only flushed segments. So a gap that begins at or above flushed is taken for
 // the work of a power cut, even below holes: a follower sets holes before it fetches batches from a
-// compacted log.
+// compacted log. A restored file may reach beyond next, and replaces no flushed segment.
 func gapAfter(end, next, flushed, holes int64) gap {
 	switch {
 	case end == next:
 		return gapNone
-	case end >= flushed:
+	case min(end, next) >= flushed:
 		return gapTorn
 	case next <= max(end, holes):
 		return gapCompacted

@@ -2,25 +2,35 @@ package segment
 
 import (
 	"errors"
+	"math"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// CutOverlaps shortens the sealed files that end in (from, to] and go on behind their segment's
-// end. It is for a log that was just opened, and a range that an earlier start found damaged.
+// AdoptRestored prepares the sealed files that the operator may have restored: those that are
+// longer than their summary says, and those without an exact one in a range that an earlier start
+// found damaged. It is for a log that was just opened.
 //
-// If the active file is lost or cut, the log continues in a new segment at the checkpoint's end.
-// The file that the operator restores may also hold batches behind the checkpoint. The new segment
-// has the committed ones, from the Raft log.
-func CutOverlaps(l *Log, from, to int64) error {
+// If the active file is lost or damaged, the log continues in a new segment at the checkpoint's
+// end. The restored file may also hold batches behind the checkpoint, which are cut off here. The
+// new segment has the committed ones, from the Raft log.
+func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
-	for i, s := range segs {
-		if i+1 == len(segs) || s.end <= from || s.end > to || s.summed && s.summary.bytes == s.size {
+	for i, s := range segs[:max(len(segs)-1, 0)] {
+		longer := s.summed && s.size > s.summary.bytes
+		exact := s.summed && s.summary.batches >= 0
+		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
 		}
 		size, err := ownBytes(s, l.CleanPoint().Holes)
+		if err == nil && (longer || !s.summed) {
+			err = forgetAborts(l, s)
+		}
 		if err == nil && size < s.size {
-			err = cutOverlap(l, s, size)
+			s.indexer.bytes = -1 // a summary must not count the batches behind size
+			if err = heldElsewhere(l, s, size); err == nil {
+				err = cutOverlap(l, s, size)
+			}
 		}
 		if err != nil && damageOf(err) == nil { // the inspection finds damage
 			return err
@@ -29,19 +39,58 @@ func CutOverlaps(l *Log, from, to int64) error {
 	return nil
 }
 
-// ownBytes returns the position behind the batch with a sealed segment's last offset. It returns
-// the segment's size if there is no such batch, or if its offset may have changed unnoticed.
+// ownBytes returns the position behind the batch with a sealed segment's last offset, or the
+// segment's size if there is none. Among gaps that offset may have changed unnoticed, so there the
+// next batch must confirm it.
 func ownBytes(s *segment, holes int64) (size int64, err error) {
 	size = s.size
 	err = walk(&s.log, 0, s.size, s.base, holes, func(h record.Header, pos int64) (bool, error) {
-		if h.LastOffset()+1 != s.end || s.base < h.BaseOffset && h.BaseOffset <= holes {
+		behind := pos + int64(h.Size())
+		if h.LastOffset()+1 != s.end || behind == s.size {
 			return false, nil
 		}
-		size = pos + int64(h.Size())
+		if s.base < h.BaseOffset && h.BaseOffset <= holes {
+			if next, err := headerAt(&s.log, behind); err != nil || next.BaseOffset < s.end {
+				return true, err
+			}
+		}
+		size = behind
 		_, err := s.batchAt(h, pos)
 		return true, err
 	})
 	return size, err
+}
+
+// heldElsewhere returns a *DamageError unless the later segments have the offsets that s has from
+// the byte pos on. If the next file is damaged or a stray one, s may have their only copy.
+func heldElsewhere(l *Log, s *segment, pos int64) error {
+	return walk(&s.log, pos, s.size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
+		if h.BaseOffset >= l.EndOffset() {
+			return true, nil // behind the checkpoint
+		}
+		b, err := l.ReadRetained(h.BaseOffset, l.EndOffset(), 1, nil)
+		if held, bad := record.ParseHeader(b); err == nil && (bad != nil || held.BaseOffset > h.BaseOffset) {
+			err = &DamageError{File: s.log.path(), Offset: pos, Reason: "the next file lacks this batch"}
+		}
+		return false, err
+	})
+}
+
+// forgetAborts removes a segment's transaction index, durably. It may have been made from a file
+// that had lost its end.
+func forgetAborts(l *Log, s *segment) error {
+	l.mu.Lock()
+	file := s.txns.file
+	s.txns = txnIndex{since: s.end, unread: s.size}
+	l.mu.Unlock()
+	if file == nil {
+		return nil
+	}
+	file.forget()
+	if err := l.removeFile(file.name()); err != nil {
+		return err
+	}
+	return syncDir(l.files.fs, l.dir)
 }
 
 // cutOverlap cuts a sealed segment's file to size bytes, durably.

@@ -176,7 +176,7 @@ func (r *recovery) nextBase(s *segment) int64 {
 // noteShort notes that flushed batches are missing behind those of s. Its summary must not describe
 // the remaining ones as the whole segment: that would refute a restored file.
 func (r *recovery) noteShort(s *segment) {
-	if _, sealed := r.summaries.of(s.base); !sealed {
+	if !s.summed {
 		s.indexer.bytes = -1
 	}
 	if r.hasPoint() && r.point.base == s.base {

@@ -54,10 +54,11 @@ func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 		return err
 	}
 	hadMark := len(known) > 0
-	for _, d := range known {
-		if err := segment.CutOverlaps(l, d.From, d.To); err != nil {
-			return err
-		}
+	damaged := func(from, to int64) bool {
+		return slices.ContainsFunc(known, func(d Damage) bool { return d.From < to && from < d.To })
+	}
+	if err := segment.AdoptRestored(l, damaged); err != nil {
+		return err
 	}
 	for _, x := range l.Lost() {
 		known = append(known, damageOf(x))
