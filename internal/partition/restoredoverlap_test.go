@@ -229,3 +229,29 @@ func TestAStrayFileCutsNoOther(t *testing.T) {
 		t.Errorf("%d of %d bytes are left", now, size)
 	}
 }
+
+// Two lost files are restored in turn, and the second is lost again before anything is written. The
+// start must notice that, or readers would miss its abort markers.
+func TestARestoredFileThatIsLostAgainIsMissed(t *testing.T) {
+	c, nd := onlyReplica(t, 100, 0)
+	bases := nd.p.current().Bases(0, 100)
+	first, _ := nd.position(bases[1])
+	second, _ := nd.position(bases[2])
+	backups := map[string][]byte{first: nd.backUp(first), second: nd.backUp(second)}
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(disk.Remove(first), disk.Remove(second), disk.Remove(path.Join(path.Dir(first), "segment-summaries")))
+	})
+	nd.scrub()
+	c.settle()
+	nd.restore(first, backups[first])
+	c.write("k", nil)
+	nd.flush()
+	c.restartWith(func(disk vfs.FS) error { return vfs.WriteFileAtomic(disk, second, backups[second]) })
+	if c.settle(); nd.unfit {
+		t.Fatalf("damage: %+v", nd.p.Damage())
+	}
+	c.restartWith(func(disk vfs.FS) error { return disk.Remove(second) })
+	if !nd.unfit {
+		t.Error("the loss was not noticed")
+	}
+}
