@@ -149,7 +149,9 @@ func (c *caching) vote(r *Replica, m raftpb.Message) {
 	if m.Type == raftpb.MsgPreVoteResp {
 		t = &c.preVotes
 	}
-	if m.Term < t.term {
+	// A grant beyond the next term was asked for before a power cut took a term from this replica.
+	// It must not displace the ballots of the present election.
+	if m.Term < t.term || m.Term > r.rn.BasicStatus().Term+1 {
 		return
 	}
 	if m.Term > t.term {

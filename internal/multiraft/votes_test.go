@@ -132,3 +132,38 @@ func TestSnapshotIsInstalledOnceItsMarkIsDurable(t *testing.T) {
 	c.mustPropose(l, "last")
 	c.expect(append(want, "last")...)
 }
+
+// A candidate whose new term is not on disk yet asks for pre-votes for the term after it, and loses
+// its power. A grant arrives after the restart. The replica has the longest log, so the Raft group
+// has no leader unless it counts the grants for its present, earlier term.
+func TestALatePreVoteForALostTermStopsNoElection(t *testing.T) {
+	c := newCluster(t, 2)
+	l := c.leader()
+	c.mustPropose(l, "a")
+	term := c.replica(l).Term()
+	c.cut = func(_, _ int32, _ *transport.Envelope) bool { return true }
+	c.propose(l, "b")
+	c.tick(40)
+	var late []inFlight
+	c.cut = func(from, to int32, env *transport.Envelope) bool {
+		if to != l || env.Raft.Type != raftpb.MsgPreVoteResp || env.Raft.Reject {
+			return false
+		}
+		c.noLog[l] = true
+		if env.Raft.Term == term+2 {
+			late = append(late, inFlight{from, to, *env})
+		}
+		return len(late) > 0
+	}
+	for i := 0; len(late) == 0; i++ {
+		if c.tick(1); i == 100 {
+			t.Fatalf("no pre-vote for term %d was granted", term+2)
+		}
+	}
+	c.kill(l)
+	c.cut, c.noLog[l] = nil, false
+	c.restart(l)
+	c.queue = append(c.queue, late...)
+	c.mustPropose(c.leader(), "c")
+	c.expect("a", "b", "c")
+}
