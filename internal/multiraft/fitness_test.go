@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -296,4 +297,20 @@ func TestADamagedLeaderStepsDownUnderLoad(t *testing.T) {
 		}
 	}
 	t.Fatal("the damaged replica is elected again and again")
+}
+
+// Two replicas on unfit nodes that campaign at the same tick split the votes. They must not do so
+// again each time, whatever the time between the nodes' disks filling up.
+func TestUnfitReplicasDoNotSplitTheVotesForEver(t *testing.T) {
+	for first := int32(1); first <= 2; first++ {
+		for apart := range 10 {
+			t.Run(fmt.Sprintf("node %d is %d ticks ahead", first, apart), func(t *testing.T) {
+				c := newCluster(t, 2)
+				c.nodes[first].svc.SetUnfit(true)
+				c.tick(apart)
+				c.nodes[3-first].svc.SetUnfit(true)
+				c.mustPropose(c.leader(), "a")
+			})
+		}
+	}
 }

@@ -105,13 +105,16 @@ func (s *State) forgetSilentLeader(o *Observation) Action {
 }
 
 // lastResort has an unfit replica campaign once in each election timeout, after a long time
-// without a leader.
+// without a leader. The tick differs from one timeout to the next. Otherwise two replicas that have
+// split the votes would do so again each time.
 func (s *State) lastResort(o *Observation) Action {
 	patience := uint64(DamagedPatience)
 	if o.Health == NodeUnfit {
 		patience = NodeUnfitPatience
 	}
-	if s.silent >= patience*s.election && (s.silent+s.spread%s.election)%s.election == 0 {
+	round := s.silent / s.election
+	shift := bits.RotateLeft64(s.spread, int(round%64)) % s.election
+	if round >= patience && (s.silent+shift)%s.election == 0 {
 		return Campaign
 	}
 	return Nothing
