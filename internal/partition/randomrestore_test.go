@@ -205,6 +205,10 @@ func (h *restoreRun) restore() {
 			if now, _ := vfs.ReadFile(nd.fs, b.name, 1<<20); len(now) > len(b.content) { // written since
 				b.content = append(b.content, now[len(b.content):]...)
 			}
+			last, _ := record.ParseHeader(b.content[batchStart(b.content, len(b.content)-1):])
+			if h.rng.IntN(3) == 0 && last.LastOffset()+1 >= b.end { // no torn tail follows a gap
+				b.content = append(b.content, make([]byte, 1+h.rng.IntN(100))...)
+			}
 			if err := vfs.WriteFileAtomic(nd.fs, b.name, b.content); err != nil || len(h.backups) > 0 {
 				return err
 			}

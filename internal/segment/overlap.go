@@ -2,7 +2,6 @@ package segment
 
 import (
 	"errors"
-	"math"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -12,8 +11,8 @@ import (
 // found damaged. It is for a log that was just opened.
 //
 // If the active file is lost or damaged, the log continues in a new segment at the checkpoint's
-// end. The restored file may also hold batches behind the checkpoint, which are cut off here. The
-// new segment has the committed ones, from the Raft log.
+// end. The restored file may also hold batches behind the checkpoint, and a torn tail. Both are cut
+// off here. The new segment has the committed batches, from the Raft log.
 func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
 	for i, s := range segs[:max(len(segs)-1, 0)] {
@@ -22,7 +21,7 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
 		}
-		size, err := ownBytes(s, l.CleanPoint().Holes)
+		size, err := ownBytes(l, s)
 		if err == nil && (longer || !s.summed) {
 			err = forgetAborts(l, s)
 		}
@@ -41,16 +40,21 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 
 // ownBytes returns the position behind the batch with a sealed segment's last offset, or the
 // segment's size if there is none. Among gaps that offset may have changed unnoticed, so there the
-// next batch must confirm it.
-func ownBytes(s *segment, holes int64) (size int64, err error) {
-	size = s.size
+// next batch must not contradict it.
+func ownBytes(l *Log, s *segment) (size int64, err error) {
+	size, holes := s.size, l.CleanPoint().Holes
 	err = walk(&s.log, 0, s.size, s.base, holes, func(h record.Header, pos int64) (bool, error) {
 		behind := pos + int64(h.Size())
 		if h.LastOffset()+1 != s.end || behind == s.size {
 			return false, nil
 		}
 		if s.base < h.BaseOffset && h.BaseOffset <= holes {
-			if next, err := headerAt(&s.log, behind); err != nil || next.BaseOffset < s.end {
+			next, err := headerAt(&s.log, behind)
+			follows := err == nil
+			if damageOf(err) != nil {
+				next, _, follows, err = soundFrom(l, s, behind)
+			}
+			if err != nil || follows && next.BaseOffset < s.end {
 				return true, err
 			}
 		}
@@ -64,16 +68,34 @@ func ownBytes(s *segment, holes int64) (size int64, err error) {
 // heldElsewhere returns a *DamageError unless the later segments have the offsets that s has from
 // the byte pos on. If the next file is damaged or a stray one, s may have their only copy.
 func heldElsewhere(l *Log, s *segment, pos int64) error {
-	return walk(&s.log, pos, s.size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
-		if h.BaseOffset >= l.EndOffset() {
-			return true, nil // behind the checkpoint
+	for {
+		h, at, ok, err := soundFrom(l, s, pos)
+		if err != nil || !ok || h.BaseOffset >= l.EndOffset() { // the last: behind the checkpoint
+			return err
 		}
 		b, err := l.ReadRetained(h.BaseOffset, l.EndOffset(), 1, nil)
-		if held, bad := record.ParseHeader(b); err == nil && (bad != nil || held.BaseOffset > h.BaseOffset) {
-			err = &DamageError{File: s.log.path(), Offset: pos, Reason: "the next file lacks this batch"}
+		if err != nil {
+			return err
 		}
-		return false, err
-	})
+		if held, bad := record.ParseHeader(b); bad != nil || held.BaseOffset > h.BaseOffset {
+			return &DamageError{File: s.log.path(), Offset: at, Reason: "the next file lacks this batch"}
+		}
+		pos = at + int64(h.Size())
+	}
+}
+
+// soundFrom returns the first sound batch of a segment's file from the byte pos on, and its
+// position. The old records of a reused file do not count.
+func soundFrom(l *Log, s *segment, pos int64) (h record.Header, at int64, ok bool, err error) {
+	if endsExtent(slotReader{&s.log}, pos) {
+		return h, 0, false, nil
+	}
+	f := l.batchFile(s, s.size, -1).lenient()
+	if h, _, _, err = f.batch(pos, -1, nil); damageOf(err) == nil {
+		return h, pos, err == nil, err
+	}
+	h, at, _, ok, err = f.resync(pos, s.base, nil)
+	return h, at, ok, err
 }
 
 // forgetAborts removes a segment's transaction index, durably. It may have been made from a file

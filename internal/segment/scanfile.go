@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"math"
 	"path/filepath"
 
@@ -196,7 +197,7 @@ func offsetRaised(f *batchFile, h record.Header, pos, least int64) bool {
 
 // endsExtent reports whether the file has the zeros at pos that separate an unfinished extent from
 // the old records of a reused file.
-func endsExtent(file vfs.File, pos int64) bool {
+func endsExtent(file io.ReaderAt, pos int64) bool {
 	var b, zeros [record.BatchOverhead]byte
 	n, _ := file.ReadAt(b[:], pos)
 	return n == len(b) && b == zeros

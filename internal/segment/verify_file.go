@@ -25,7 +25,7 @@ func (c *dirCheck) file(r *FileReport) error {
 	f := &fileCheck{dirCheck: c, report: r, next: r.Base, atPoint: untallied, index: &offlineIndex{fs: c.fs, dir: c.dir, base: r.Base, none: r.Swap}}
 	err := ScanFile(c.fs, r.File, r.End, c.holes, c.flushed, c.epoch, func(h record.Header, b []byte, pos int64, bad *DamageError) error {
 		if bad != nil && f.overlaps() {
-			f.note("%s reaches into the next file: the next start cuts it at byte %d", r.File, pos)
+			f.note("%s goes on behind its last offset: the next start cuts it at byte %d", r.File, pos)
 			return errTorn
 		}
 		if bad != nil {
@@ -49,7 +49,7 @@ func (c *dirCheck) file(r *FileReport) error {
 }
 
 // overlaps reports whether the sound batches have reached the segment's end, and the file goes on
-// with later ones, as a restored file may (see AdoptRestored).
+// with later ones or with a torn tail, as a restored file may (see AdoptRestored).
 func (f *fileCheck) overlaps() bool {
 	r := f.report
 	if x, ok := f.summaries.of(r.Base); f.next != r.End || len(r.Lost) > 0 || r.End > f.flushed || ok && x.batches >= 0 && x.end > r.End {
@@ -63,7 +63,10 @@ func (f *fileCheck) overlaps() bool {
 	var b [record.BatchOverhead]byte
 	n, _ := file.ReadAt(b[:], r.Bytes)
 	h, err := record.CheckHeader(b[:n])
-	return err == nil && h.BaseOffset >= r.End
+	if err != nil {
+		return r.End < f.flushed // otherwise the log ends here
+	}
+	return h.BaseOffset >= r.End
 }
 
 // damage notes a damaged place. If nothing there is known to have been on disk, a power cut has
