@@ -314,3 +314,20 @@ func TestUnfitReplicasDoNotSplitTheVotesForEver(t *testing.T) {
 		}
 	}
 }
+
+// The same holds if one replica is a whole election timeout ahead, and for any length of the
+// timeout. The hashes of the ids 10 and 20 are related, and the ticks drawn from them must not be.
+func TestUnfitReplicasGetOutOfStepWithAnyElectionTimeout(t *testing.T) {
+	for _, election := range []int{10, 15, 16, 17} {
+		t.Run(fmt.Sprintf("%d ticks", election), func(t *testing.T) {
+			c := newCluster(t, 2, func(c *cluster) { c.tune = func(cfg *Config) { cfg.ElectionTicks = election } })
+			c.cut = func(_, _ int32, _ *transport.Envelope) bool { return true }
+			c.nodes[1].svc.SetUnfit(true)
+			c.tick(election)
+			c.nodes[2].svc.SetUnfit(true)
+			c.tick(3 * election)
+			c.cut = nil
+			c.mustPropose(c.leader(), "a")
+		})
+	}
+}

@@ -1,6 +1,9 @@
 package leadership
 
-import "math/bits"
+import (
+	"math/bits"
+	"math/rand/v2"
+)
 
 // Start decides about a replica that has just been opened.
 func (s *State) Start(o *Observation) Decision {
@@ -105,16 +108,15 @@ func (s *State) forgetSilentLeader(o *Observation) Action {
 }
 
 // lastResort has an unfit replica campaign once in each election timeout, after a long time
-// without a leader. The tick differs from one timeout to the next. Otherwise two replicas that have
-// split the votes would do so again each time.
+// without a leader. The tick is drawn anew for each timeout. Otherwise two replicas that have split
+// the votes would do so again each time.
 func (s *State) lastResort(o *Observation) Action {
 	patience := uint64(DamagedPatience)
 	if o.Health == NodeUnfit {
 		patience = NodeUnfitPatience
 	}
 	round := s.silent / s.election
-	shift := bits.RotateLeft64(s.spread, int(round%64)) % s.election
-	if round >= patience && (s.silent+shift)%s.election == 0 {
+	if round >= patience && s.silent%s.election == rand.NewPCG(s.spread, round).Uint64()%s.election {
 		return Campaign
 	}
 	return Nothing
