@@ -36,7 +36,7 @@ func (f *batchFile) batch(pos, next int64, buf []byte) (h record.Header, b, grow
 		return h, nil, buf, f.bad(pos, fmt.Sprintf("%d bytes are no batch", f.size-pos), nil)
 	}
 	if len(buf) < record.BatchOverhead {
-		buf = make([]byte, walkChunk)
+		buf = make([]byte, min(walkChunk, f.size)) // a scrub may meet thousands of small files
 	}
 	want := min(int64(len(buf)), f.size-pos)
 	if f.ahead {
