@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -329,5 +330,53 @@ func TestUnfitReplicasGetOutOfStepWithAnyElectionTimeout(t *testing.T) {
 			c.cut = nil
 			c.mustPropose(c.leader(), "a")
 		})
+	}
+}
+
+// hangLog stops a node's log at a write of its replica, and lets time pass until it counts as
+// hanging.
+func (c *cluster) hangLog(id int32) {
+	c.noLog[id] = true
+	c.propose(id, "during")
+	c.settle()
+	c.clock.Advance(2 * leadership.Leniency * time.Second)
+}
+
+// Two nodes are drained at once, and the disk of the leader on the third one hangs. It applies
+// nothing, and no transfer reaches the others, although they could do without it.
+func TestALeaderWhoseLogHangsStepsDownForReplicasOnUnfitNodes(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	c.mustPropose(l, "a")
+	for _, id := range c.others(l) {
+		c.nodes[id].svc.SetUnfit(true)
+	}
+	c.tick(2 * leadership.ReportTicks)
+	c.hangLog(l)
+	c.tick(300)
+	if !c.nodes[l].svc.LogHangs() {
+		t.Fatal("the log does not hang")
+	}
+	if c.leader() == l {
+		t.Fatal("the replica whose log hangs still leads")
+	}
+	c.mustPropose(c.leader(), "b")
+	c.noLog[l] = false
+	c.tick(100)
+	c.mustPropose(c.leader(), "c")
+	c.expect("a", "during", "b", "c")
+}
+
+// No other replica could be elected without its vote. So it goes on serving reads.
+func TestALeaderWhoseLogHangsStaysIfTheOthersNeedIt(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	c.nodes[c.others(l)[0]].svc.SetUnfit(true)
+	c.kill(c.others(l)[1])
+	c.tick(30)
+	c.hangLog(l)
+	c.tick(300)
+	if !c.replica(l).IsLeader() {
+		t.Fatal("the leader has stepped down, and has no successor")
 	}
 }

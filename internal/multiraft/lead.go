@@ -35,19 +35,34 @@ func (r *Replica) TransferTo(replica uint64) {
 // A successor may need this replica's vote, and gets it only with the whole log. So the leader
 // first holds proposals back until the successor has it, for two election timeouts at most.
 func (r *Replica) StepDown() {
-	r.shard.post(event{r: r, kind: evFunc, fn: func() {
-		st := r.rn.BasicStatus()
-		if st.RaftState != raft.StateLeader || r.resigning != nil {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { resign(r) }})
+}
+
+// resign is StepDown on the shard.
+func resign(r *Replica) {
+	st := r.rn.BasicStatus()
+	if st.RaftState != raft.StateLeader || r.resigning != nil {
+		return
+	}
+	for _, p := range r.progress() {
+		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+			r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
+			r.resigning.advance(r)
 			return
 		}
-		for _, p := range r.progress() {
-			if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
-				r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
-				r.resigning.advance(r)
-				return
-			}
-		}
-	}})
+	}
+}
+
+// resignIfLogHangs has a leader step down whose log hangs, once the others have committed an entry
+// without it. It can't apply that entry, and no transfer reaches voters on unfit nodes (rule 11).
+func resignIfLogHangs(r *Replica) {
+	if !r.shard.logHangs || !r.view.Load().isLeader {
+		return
+	}
+	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
+	if slices.ContainsFunc(r.progress(), lacksCommitted) {
+		resign(r)
+	}
 }
 
 // resignation is a StepDown under way.
@@ -62,7 +77,7 @@ func (g *resignation) advance(r *Replica) {
 		return
 	}
 	st := r.rn.BasicStatus()
-	if !r.unfit || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+	if !r.unfit && !r.shard.logHangs || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
 		r.resigning = nil
 		return
 	}
