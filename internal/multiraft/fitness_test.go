@@ -380,3 +380,24 @@ func TestALeaderWhoseLogHangsStaysIfTheOthersNeedIt(t *testing.T) {
 		t.Fatal("the leader has stepped down, and has no successor")
 	}
 }
+
+// A disk at the edge of its reserve counts as full every now and then. That must not restart the
+// wait of a damaged replica, which may be the only one that can be elected.
+func TestADamagedReplicaCampaignsWhileItsDiskIsFullNowAndThen(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	bad, behind := c.others(l)[0], c.others(l)[1]
+	c.replica(bad).SetUnfit(true)
+	c.cut = func(_, to int32, _ *transport.Envelope) bool { return to == behind }
+	c.mustPropose(l, "a")
+	c.kill(l)
+	c.cut = nil
+	for i := range leadership.DamagedPatience {
+		c.nodes[bad].svc.SetUnfit(i%2 == 0)
+		c.tick(50)
+	}
+	if !c.replica(bad).Status().Ready && !c.replica(behind).Status().Ready {
+		t.Fatal("no leader")
+	}
+	c.expect("a")
+}

@@ -111,7 +111,11 @@ func (s *Service) SetUnfit(unfit bool) {
 		return
 	}
 	for _, r := range s.Replicas() {
-		r.shard.post(event{r: r, kind: evFunc, fn: r.healthChanged})
+		r.shard.post(event{r: r, kind: evFunc, fn: func() {
+			if !r.unfit { // a damaged replica stays so, and its wait for a leader must not start over
+				r.healthChanged()
+			}
+		}})
 	}
 }
 
