@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"testing"
@@ -89,4 +90,88 @@ func wantCompaction(c *cluster) {
 	if done := c.nodes[0].clean(); done.Records == 0 {
 		c.t.Errorf("compaction: %+v", done)
 	}
+}
+
+// A start without a recovery point reads the restored file. The torn tail behind its uncommitted
+// batches is not the end of the log: the next file has flushed batches.
+func TestARestoredTornTailCutsNoLaterFile(t *testing.T) {
+	_, other := onlyReplica(t, 30, 3)
+	name, _ := other.position(29)
+	backup := slices.Concat(other.backUp(name), make([]byte, 100))
+	c, nd := onlyReplica(t, 30, 0)
+	size := len(nd.backUp(name))
+	c.restartWith(func(disk vfs.FS) error { return disk.Remove(name) })
+	c.write("committed", nil)
+	nd.flush()
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(vfs.WriteFileAtomic(disk, name, backup), disk.Remove(path.Join(path.Dir(name), "recovery-point")),
+			disk.Remove(path.Join(path.Dir(name), "leader-epoch-checkpoint")))
+	})
+	c.advance(2 * time.Minute)
+	if got := nd.values(); len(got) != 31 || got[30] != "committed=" {
+		t.Errorf("%d records, the last is %.12q", len(got), got[30])
+	}
+	if nd.scrub(); nd.unfit || len(nd.backUp(name)) != size {
+		t.Errorf("%d bytes, want %d; damage: %+v", len(nd.backUp(name)), size, nd.p.Damage())
+	}
+}
+
+// A stray file begins within a damaged one, which has the only copy of the batches behind the
+// damage. A start without a recovery point must keep them.
+func TestAStrayFileCutsNothingBehindDamage(t *testing.T) {
+	c, nd := onlyReplica(t, 80, 0)
+	name, at := nd.position(5)
+	size := len(nd.backUp(name))
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(nd.fs.FlipBit(name, at+70, 3), disk.Remove(path.Join(path.Dir(name), "recovery-point")),
+			vfs.WriteFileAtomic(disk, path.Join(path.Dir(name), fmt.Sprintf("%020d.log", 3)), nil))
+	})
+	if now := len(nd.backUp(name)); now != size {
+		t.Errorf("%d of %d bytes are left", now, size)
+	}
+}
+
+// Among gaps a raised offset may reach the file's end, or lie beyond it. A start without a recovery
+// point must not take the batches behind it for a torn tail.
+func TestARaisedOffsetCutsNoBatches(t *testing.T) {
+	for offset := range int64(8) {
+		t.Run(fmt.Sprint(offset), func(t *testing.T) {
+			c, nd := compactedReplica(t, 130, 0)
+			nd.clean()
+			c.advance(10 * time.Second)
+			want := nd.values()
+			name, at := nd.position(offset + 2)
+			c.restartWith(func(disk vfs.FS) error {
+				return errors.Join(nd.fs.FlipBit(name, at+7, 4), disk.Remove(path.Join(path.Dir(name), "recovery-point")))
+			})
+			nd.scrub()
+			if c.advance(2 * time.Minute); nd.unfit {
+				t.Fatalf("damage: %+v", nd.p.Damage())
+			}
+			if got := nd.values(); !maps.Equal(got, want) {
+				t.Errorf("%d of %d records", len(got), len(want))
+			}
+		})
+	}
+}
+
+// Without a summary such an offset can't be mended. The damage must stay known until a restore.
+func TestARaisedOffsetWithoutASummaryIsDamage(t *testing.T) {
+	c, nd := compactedReplica(t, 130, 0)
+	nd.clean()
+	c.advance(10 * time.Second)
+	name, at := nd.position(6)
+	backup := nd.backUp(name)
+	c.restartWith(func(disk vfs.FS) error {
+		return errors.Join(nd.fs.FlipBit(name, at+7, 4), disk.Remove(path.Join(path.Dir(name), "recovery-point")),
+			disk.Remove(path.Join(path.Dir(name), "segment-summaries")))
+	})
+	for i := range 2 {
+		nd.scrub()
+		if c.advance(2 * time.Minute); !nd.unfit || len(nd.backUp(name)) != len(backup) {
+			t.Fatalf("start %d: %d of %d bytes, damage: %+v", i, len(nd.backUp(name)), len(backup), nd.p.Damage())
+		}
+		c.restartWith(func(vfs.FS) error { return nil })
+	}
+	wantRestored(c, name, backup)
 }

@@ -98,6 +98,16 @@ func soundFrom(l *Log, s *segment, pos int64) (h record.Header, at int64, ok boo
 	return h, at, ok, err
 }
 
+// ownBatchAt reports whether a sound batch below the offset end begins at pos. Behind a batch that
+// reaches end, it shows that an offset has changed.
+func ownBatchAt(l *Log, s *segment, pos, size, end int64) (bool, error) {
+	_, _, _, err := l.batchFile(s, size, end).lenient().batch(pos, -1, nil)
+	if damageOf(err) != nil {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // forgetAborts removes a segment's transaction index, durably. It may have been made from a file
 // that had lost its end.
 func forgetAborts(l *Log, s *segment) error {

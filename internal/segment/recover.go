@@ -177,7 +177,8 @@ const scanChunk = 1 << 20
 
 // check reads the bytes [pos, size) of a segment and takes every sound batch. next is the offset at
 // pos. At or above the offset durable it stops at the first batch that is not sound, and returns
-// why as bad. Below it continues behind the damage.
+// why as bad. Below it continues behind the damage. A restored file may reach beyond durable
+// although the next segment begins below it: then the log does not end here either.
 func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 	for pos < size && bad == nil {
 		if want := min(r.l.files.limits.ScanChunk, size-pos); int64(len(r.buf)) < want {
@@ -197,7 +198,14 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 			return nil, err
 		}
 		pos += int64(taken)
-		if bad != nil && max(next, s.base) < r.durable {
+		if bad != nil {
+			if keep, err := r.raisedToEnd(s, pos, next); err != nil {
+				return nil, err
+			} else if keep {
+				pos, next, bad = size, r.nextBase(s), nil
+			}
+		}
+		if bad != nil && (max(next, s.base) < r.durable || r.flushedBehind(s)) {
 			at := pos
 			if pos, next, err = r.stepOver(s, pos, size, max(next, s.base), bad); err != nil {
 				return nil, err

@@ -101,7 +101,7 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if x.To = r.nextBase(s); x.To < 0 {
 		x.To, r.seal = r.durable, true // nothing may be appended behind these bytes
 	}
-	if x.To <= x.From && !r.seal {
+	if x.To == x.From && !r.seal { // a file that reaches into the next one is left to AdoptRestored
 		return pos, next, nil
 	}
 	if x.To > x.From {
@@ -171,6 +171,27 @@ func (r *recovery) nextBase(s *segment) int64 {
 		}
 	}
 	return -1
+}
+
+// raisedToEnd reports whether the offsets of a flushed, sealed segment with gaps have reached its
+// end, although an earlier batch follows at pos. An offset has changed then, and the rest of the
+// file is no torn tail. The scrubber mends that with the summary; without one it is damage.
+func (r *recovery) raisedToEnd(s *segment, pos, next int64) (bool, error) {
+	end := r.nextBase(s)
+	if s.base >= r.l.cleaned.Holes || end < 0 || end > min(next, r.durable) {
+		return false, nil
+	}
+	raised, err := ownBatchAt(r.l, s, pos, s.size, end)
+	if raised && (!s.summed || s.summary.batches < 0) {
+		r.noteLost(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
+	}
+	return raised, err
+}
+
+// flushedBehind reports whether the segment after s begins below the offset durable.
+func (r *recovery) flushedBehind(s *segment) bool {
+	base := r.nextBase(s)
+	return 0 <= base && base < r.durable
 }
 
 // noteShort notes that flushed batches are missing behind those of s. Its summary must not describe
