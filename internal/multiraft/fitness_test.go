@@ -367,6 +367,46 @@ func TestALeaderWhoseLogHangsStepsDownForReplicasOnUnfitNodes(t *testing.T) {
 	c.expect("a", "during", "b", "c")
 }
 
+// As above, but the disk has stopped the applier first. The leader proposes nothing, because it
+// does not serve yet or has too much to apply. So its log lacks no committed entry.
+func TestALeaderThatCannotProposeStepsDownWhenItsLogHangs(t *testing.T) {
+	for _, serves := range []bool{false, true} {
+		t.Run(fmt.Sprintf("serves: %v", serves), func(t *testing.T) {
+			c := newCluster(t, 3, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxUnappliedBytes = 1 } })
+			first := c.leader()
+			l := c.others(first)[0]
+			c.mustPropose(first, "a")
+			c.noApply[l] = !serves
+			c.replica(first).TransferLeadership(l)
+			c.settle()
+			for _, id := range c.others(l) {
+				c.nodes[id].svc.SetUnfit(true)
+			}
+			c.tick(2 * leadership.ReportTicks)
+			c.noApply[l] = true
+			c.propose(l, "b")
+			c.settle()
+			c.register(l, testGroup+1, false) // the log hangs at a write of another group
+			c.hangLog(l)
+			c.tick(300)
+			if !c.nodes[l].svc.LogHangs() {
+				t.Fatal("the log does not hang")
+			}
+			if c.replica(l).IsLeader() {
+				t.Fatal("the replica whose log hangs still leads")
+			}
+			c.mustPropose(c.leader(), "c")
+			c.noLog[l], c.noApply[l] = false, false
+			c.tick(100)
+			if serves {
+				c.expect("a", "b", "c")
+			} else {
+				c.expect("a", "c")
+			}
+		})
+	}
+}
+
 // No other replica could be elected without its vote. So it goes on serving reads.
 func TestALeaderWhoseLogHangsStaysIfTheOthersNeedIt(t *testing.T) {
 	c := newCluster(t, 3)

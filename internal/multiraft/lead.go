@@ -62,6 +62,12 @@ func resignIfLogHangs(r *Replica) {
 	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
 	if slices.ContainsFunc(r.progress(), lacksCommitted) {
 		resign(r)
+		return
+	}
+	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the
+	// others can commit. There is only one: it stays uncommitted, or the log lacks it.
+	if last, settled := r.settled(); !settled && last == r.commit.Load() {
+		r.step(raftpb.Message{Type: raftpb.MsgProp, From: r.id, Entries: []raftpb.Entry{{}}})
 	}
 }
 
