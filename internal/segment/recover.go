@@ -199,10 +199,10 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 		}
 		pos += int64(taken)
 		if bad != nil {
-			if keep, err := r.raisedToEnd(s, pos, next); err != nil {
+			if end, raised, err := r.raisedToEnd(s, pos, next); err != nil {
 				return nil, err
-			} else if keep {
-				pos, next, bad = size, r.nextBase(s), nil
+			} else if raised {
+				pos, next, bad = size, end, nil
 			}
 		}
 		if bad != nil && (max(next, s.base) < r.durable || r.flushedBehind(s)) {

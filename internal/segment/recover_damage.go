@@ -173,19 +173,25 @@ func (r *recovery) nextBase(s *segment) int64 {
 	return -1
 }
 
-// raisedToEnd reports whether the offsets of a flushed, sealed segment with gaps have reached its
-// end, although an earlier batch follows at pos. An offset has changed then, and the rest of the
-// file is no torn tail. The scrubber mends that with the summary; without one it is damage.
-func (r *recovery) raisedToEnd(s *segment, pos, next int64) (bool, error) {
-	end := r.nextBase(s)
-	if s.base >= r.l.cleaned.Holes || end < 0 || end > min(next, r.durable) {
-		return false, nil
+// raisedToEnd reports whether the offsets of a segment with gaps have reached end, where its
+// flushed batches end, although an earlier batch follows at pos. An offset has changed then, and
+// the rest of the file is no torn tail. The scrubber mends that with the summary; without one it is
+// damage. The segment that the recovery point names is left to mendFlushed unless it is sealed.
+func (r *recovery) raisedToEnd(s *segment, pos, next int64) (end int64, raised bool, err error) {
+	end = r.nextBase(s)
+	last := end < 0 && !(r.hasPoint() && r.point.base == s.base)
+	if last {
+		end = r.durable
 	}
-	raised, err := ownBatchAt(r.l, s, pos, s.size, end)
+	if s.base >= min(r.l.cleaned.Holes, end) || end > min(next, r.durable) {
+		return 0, false, nil
+	}
+	raised, err = ownBatchAt(r.l, s, pos, s.size, end)
 	if raised && (!s.summed || s.summary.batches < 0) {
 		r.noteLost(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
+		r.seal = r.seal || last
 	}
-	return raised, err
+	return end, raised, err
 }
 
 // flushedBehind reports whether the segment after s begins below the offset durable.
