@@ -13,6 +13,11 @@ import (
 // A replica that has caught up may have gaps in its active file. Without a recovery point, an
 // offset that was raised to the checkpoint must not pass for the end of a sound log.
 func TestARaisedOffsetInAnActiveFileWithoutARecoveryPoint(t *testing.T) {
+	t.Run("last", func(t *testing.T) { raiseToTheCheckpoint(t, false) })
+	t.Run("unflushed file behind", func(t *testing.T) { raiseToTheCheckpoint(t, true) })
+}
+
+func raiseToTheCheckpoint(t *testing.T, followed bool) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentAge: math.MaxInt64}}
 	l := &txnLog{Log: o.open(), t: t}
@@ -23,6 +28,9 @@ func TestARaisedOffsetInAnActiveFileWithoutARecoveryPoint(t *testing.T) {
 	end, name := l.EndOffset(), l.file(fileName(0, logExt))
 	err := l.setCleanPoint(CleanPoint{Holes: end, DeleteAt: -1})
 	closeLog(t, l.Log)
+	if followed {
+		err = errors.Join(err, vfs.WriteFileAtomic(mem, l.file(fileName(end+5, logExt)), nil))
+	}
 	b, _ := vfs.ReadFile(mem, name, 1<<20)
 	first, _ := record.ParseHeader(b)
 	binary.BigEndian.PutUint64(b[first.Size():], uint64(end-1))

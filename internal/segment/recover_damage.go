@@ -179,7 +179,7 @@ func (r *recovery) nextBase(s *segment) int64 {
 // damage. The segment that the recovery point names is left to mendFlushed unless it is sealed.
 func (r *recovery) raisedToEnd(s *segment, pos, next int64) (end int64, raised bool, err error) {
 	end = r.nextBase(s)
-	last := end < 0 && !(r.hasPoint() && r.point.base == s.base)
+	last := (end < 0 || end > r.durable) && !(r.hasPoint() && r.point.base == s.base)
 	if last {
 		end = r.durable
 	}
