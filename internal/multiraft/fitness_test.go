@@ -407,6 +407,40 @@ func TestALeaderThatCannotProposeStepsDownWhenItsLogHangs(t *testing.T) {
 	}
 }
 
+// The disk stops the applier while the log has nothing to write, and no other group writes either.
+func TestALeaderThatCannotProposeFindsOutThatItsDiskHangs(t *testing.T) {
+	for _, serves := range []bool{false, true} {
+		t.Run(fmt.Sprintf("serves: %v", serves), func(t *testing.T) {
+			c := newCluster(t, 3, func(c *cluster) { c.tune = func(cfg *Config) { cfg.MaxUnappliedBytes = 1 } })
+			first := c.leader()
+			l := c.others(first)[0]
+			c.mustPropose(first, "a")
+			c.noApply[l] = !serves
+			c.replica(first).TransferLeadership(l)
+			c.settle()
+			c.noApply[l] = true
+			c.propose(l, "b")
+			c.settle()
+			c.noLog[l] = true
+			for range 300 {
+				c.clock.Advance(100 * time.Millisecond)
+				c.tick(1)
+			}
+			if c.replica(l).IsLeader() {
+				t.Fatal("the replica whose disk hangs still leads")
+			}
+			c.mustPropose(c.leader(), "c")
+			c.noLog[l], c.noApply[l] = false, false
+			c.tick(100)
+			if serves {
+				c.expect("a", "b", "c")
+			} else {
+				c.expect("a", "c")
+			}
+		})
+	}
+}
+
 // No other replica could be elected without its vote. So it goes on serving reads.
 func TestALeaderWhoseLogHangsStaysIfTheOthersNeedIt(t *testing.T) {
 	c := newCluster(t, 3)

@@ -19,7 +19,7 @@ type lag struct {
 	nodes  []int32 // as reported last, ascending
 }
 
-// lagTick looks once every election timeout which voters lag.
+// lagTick looks once every election timeout which voters lag, and whether the applier does.
 func (r *Replica) lagTick() {
 	v := r.view.Load()
 	if !v.isLeader {
@@ -32,6 +32,7 @@ func (r *Replica) lagTick() {
 	}
 	if r.tickCount >= r.lag.at {
 		r.lookForLag(r.lag.commit)
+		probeLog(r, r.lag.commit)
 		r.lag.commit, r.lag.at = r.commit.Load(), r.tickCount+election
 	}
 }

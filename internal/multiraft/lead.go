@@ -71,6 +71,14 @@ func resignIfLogHangs(r *Replica) {
 	}
 }
 
+// probeLog gives an idle log a write if the leader has not applied the entry at due. A disk that
+// has stopped the applier may hold all proposals back, and only a write shows that it hangs.
+func probeLog(r *Replica, due uint64) {
+	if r.applied.Load() < due && r.svc.cfg.Log.Stalled() == 0 {
+		syncHardState(r)
+	}
+}
+
 // resignation is a StepDown under way.
 type resignation struct {
 	term, successor uint64
