@@ -82,9 +82,7 @@ func joinLost(all []Lost) (out []Lost) {
 // up to the next segment is missing, or up to the offset durable. The damaged bytes stay in the
 // file. at is pos if nothing is missing.
 func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, end int64, err error) {
-	if r.hasPoint() && r.point.base == s.base && r.point.offset >= r.durable {
-		size = max(pos, min(size, r.point.pos)) // behind it a reused file may have another log's records (flushWork.syncPoint)
-	}
+	size = max(pos, r.flushedBytes(s, size))
 	f := r.l.batchFile(s, size, r.nextBase(s)).lenient()
 	if f.end < 0 {
 		f.resyncLimit = r.durable // everything below was on disk, and the rest comes from the Raft log
@@ -108,6 +106,16 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 		r.noteLost(x)
 	}
 	return size, x.To, nil
+}
+
+// flushedBytes returns how many of a segment's size bytes may hold batches below the offset
+// durable. Behind the recovery point a torn batch may have lost only its offset, and a reused file
+// may have another log's records (flushWork.syncPoint).
+func (r *recovery) flushedBytes(s *segment, size int64) int64 {
+	if r.hasPoint() && r.point.base == s.base && r.point.offset >= r.durable {
+		return min(size, r.point.pos)
+	}
+	return size
 }
 
 // mendFlushed mends a changed offset in the segment that the recovery point p names, if that may
@@ -175,19 +183,21 @@ func (r *recovery) nextBase(s *segment) int64 {
 
 // raisedToEnd reports whether the offsets of a segment with gaps have reached end, where its
 // flushed batches end, although an earlier batch follows at pos. An offset has changed then, and
-// the rest of the file is no torn tail. The scrubber mends that with the summary; without one it is
-// damage. The segment that the recovery point names is left to mendFlushed unless it is sealed.
+// the rest of the file is no torn tail. The scrubber mends that with the summary. It is damage if
+// there is none, or if the log ends in this segment. The segment that holds the recovery point is
+// left to mendFlushed unless it is sealed.
 func (r *recovery) raisedToEnd(s *segment, pos, next int64) (end int64, raised bool, err error) {
 	end = r.nextBase(s)
-	last := (end < 0 || end > r.durable) && !(r.hasPoint() && r.point.base == s.base)
+	holdsPoint := r.hasPoint() && r.point.base == s.base && r.point.pos <= s.size
+	last := (end < 0 || end > r.durable) && !holdsPoint
 	if last {
 		end = r.durable
 	}
 	if s.base >= min(r.l.cleaned.Holes, end) || end > min(next, r.durable) {
 		return 0, false, nil
 	}
-	raised, err = ownBatchAt(r.l, s, pos, s.size, end)
-	if raised && (!s.summed || s.summary.batches < 0) {
+	raised, err = ownBatchAt(r.l, s, pos, r.flushedBytes(s, s.size), end)
+	if raised && (last || !s.summed || s.summary.batches < 0) {
 		r.noteLost(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
 		r.seal = r.seal || last
 	}

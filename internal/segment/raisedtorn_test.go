@@ -1,0 +1,112 @@
+package segment
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// gapped is a log whose first file may have gaps, and has three flushed batches below the offset 6.
+type gapped struct {
+	*Log
+	t    *testing.T
+	disk *vfs.Mem
+}
+
+func newGapped(t *testing.T) *gapped {
+	g := &gapped{t: t, disk: vfs.NewMem(1)}
+	g.open(0)
+	g.must(g.AllowHoles(6, 0))
+	g.add(0)
+	g.add(2)
+	g.add(4)
+	flush(t, g.Log)
+	return g
+}
+
+func (g *gapped) must(err error) {
+	g.t.Helper()
+	if err != nil {
+		g.t.Fatal(err)
+	}
+}
+
+func (g *gapped) open(durable int64) {
+	var err error
+	g.Log, err = Open(NewFiles(g.disk, 64), clock.System{}, "/log", small, 0, durable, quiet)
+	g.must(err)
+}
+
+func (g *gapped) add(offset int64) { g.must(g.Append(batchAt(g.t, offset, 1, 2, 100, record.None))) }
+
+func (g *gapped) rollNow() {
+	g.appendMu.Lock()
+	defer g.appendMu.Unlock()
+	_, err := g.roll()
+	g.must(err)
+}
+
+// raise returns the first file, with the offset of its second batch raised to the checkpoint.
+func (g *gapped) raise() (name string, b []byte) {
+	name = g.file(fileName(0, logExt))
+	b, err := vfs.ReadFile(g.disk, name, 1<<20)
+	g.must(err)
+	first, _ := record.ParseHeader(b)
+	binary.BigEndian.PutUint64(b[first.Size():], 4)
+	return name, b
+}
+
+// A power cut may take only the offset of an unflushed batch, if a sector ends behind that field.
+// The CRC still matches. The start cuts the batch, a new file begins, and a second power cut undoes
+// the cut. That is no raised offset.
+func TestATornOffsetBehindTheRecoveryPointIsNoDamage(t *testing.T) {
+	g := newGapped(t)
+	name, want := g.file(fileName(0, logExt)), readAll(t, g.Log, 0, 6, 1<<20)
+	torn := batchAt(t, 6, 1, 2, 100, record.None)
+	clear(torn[:8])
+	g.disk.CrashWith(vfs.LoseUnsynced())
+	g.must(vfs.WriteFileAtomic(g.disk, name, slices.Concat(want, torn)))
+	g.open(6)
+	g.rollNow()
+	g.must(g.disk.SyncDir(g.dir))
+	g.disk.CrashWith(vfs.LoseUnsynced())
+	g.open(6)
+	defer closeLog(t, g.Log)
+	if now, _ := vfs.ReadFile(g.disk, name, 1<<20); len(g.Lost()) > 0 || !bytes.Equal(now, want) {
+		t.Errorf("%d bytes, want %d; lost: %+v", len(now), len(want), g.Lost())
+	}
+}
+
+// A start does not use a recovery point whose file is too short or missing. It must notice a raised
+// offset as it does without a point.
+func TestARaisedOffsetWithAnUnusedRecoveryPoint(t *testing.T) {
+	for _, short := range []bool{true, false} {
+		g := newGapped(t)
+		if g.add(6); !short {
+			g.rollNow()
+			g.add(8)
+			g.rollNow()
+		}
+		closeLog(t, g.Log)
+		name, b := g.raise()
+		var err error
+		if short {
+			b = b[:len(b)-1]
+		} else {
+			err = g.disk.Remove(g.file(fileName(10, logExt)))
+		}
+		g.must(errors.Join(err, vfs.WriteFileAtomic(g.disk, name, b)))
+		g.open(6)
+		g.must(g.CutTail(6))
+		if now, _ := vfs.ReadFile(g.disk, name, 1<<20); len(now) != len(b) || len(g.Lost()) == 0 || g.activeLocked().base != 6 {
+			t.Errorf("short %v: %d of %d bytes, appends go to file %d, lost: %+v", short, len(now), len(b), g.activeLocked().base, g.Lost())
+		}
+		closeLog(t, g.Log)
+	}
+}
