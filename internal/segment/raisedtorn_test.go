@@ -110,3 +110,21 @@ func TestARaisedOffsetWithAnUnusedRecoveryPoint(t *testing.T) {
 		closeLog(t, g.Log)
 	}
 }
+
+// A torn offset may point into the gap in front of the last flushed batch. The recovery point's sum
+// shows that the offset of that batch was not raised.
+func TestVerifyTakesATornOffsetForATornTail(t *testing.T) {
+	g := newGapped(t)
+	g.must(g.AllowHoles(300, 0))
+	g.add(300)
+	closeLog(t, g.Log)
+	name := g.file(fileName(0, logExt))
+	b, err := vfs.ReadFile(g.disk, name, 1<<20)
+	torn := batchAt(t, 302, 1, 2, 100, record.None)
+	clear(torn[:7])
+	g.must(errors.Join(err, vfs.WriteFileAtomic(g.disk, name, slices.Concat(b, torn))))
+	report, err := VerifyDir(g.disk, g.dir, 0, 302)
+	if g.must(err); !report.Sound() {
+		t.Errorf("%+v", report)
+	}
+}

@@ -70,6 +70,7 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 	// that are damage.
 	f := &batchFile{name: name, r: w, ahead: true, base: base, size: size, end: end, holes: math.MaxInt64, check: check}
 	var buf []byte
+	var read tally
 	next, least := base, base // least is next, but keeps its value behind damage
 	for pos := int64(0); pos < size; {
 		h, b, grown, err := f.batch(pos, next, buf)
@@ -101,7 +102,10 @@ func ScanFile(fsys vfs.FS, name string, end, holes, flushed int64, check func(re
 		if err != nil {
 			return err
 		}
-		if offsetRaised(f, h, pos, least) {
+		// Behind the recovery point a torn batch may have lost only its offset.
+		read.add(h)
+		confirmed := at.hasPoint() && at.point.base == base && at.point.tally == read
+		if !confirmed && offsetRaised(f, h, pos, least) {
 			reason := fmt.Sprintf("batch begins at offset %d, above the next batch", h.BaseOffset)
 			if err := fn(h, b, pos, &DamageError{File: name, Offset: pos, Reason: reason}); err != nil {
 				return err
