@@ -268,16 +268,23 @@ func (b *balanced) replaceOn(node int32) error {
 
 // A replacement can't be cancelled. If it waits on a node that is drained, another node gets it.
 func TestADrainTakesAWaitingReplacementAway(t *testing.T) {
+	drainBesideAChange(t, func(b *balanced) { wantErr(t, "replacing", b.replaceOn(3), nil) })
+}
+
+// drainBesideAChange drains node 3 after begin has started a change. Node 4 must get the replica
+// once node 3's disk is full or the change stands still, and no earlier.
+func drainBesideAChange(t *testing.T, begin func(*balanced)) {
+	t.Helper()
 	for name, use := range map[string]Usage{
 		"full disk":  {Disks: map[int32]Disk{3: {Size: 100, Free: 5}}},
 		"standstill": {},
 	} {
 		b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
-		wantErr(t, "replacing", b.replaceOn(3), nil)
+		begin(b)
 		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
 		b.step(Usage{})
 		if b.held()[4] != 0 {
-			t.Errorf("%s: a replacement that may still end was given up", name)
+			t.Errorf("%s: a change that may still end was given up", name)
 		}
 		if name == "standstill" {
 			use.At = b.clk.Now().Add(standstillLimit)
@@ -323,26 +330,11 @@ func TestABadDiskDoesNotUseUpTheReplacementsOfOtherNodes(t *testing.T) {
 // A move off node 3 is cancelled after the Raft group has removed the replica there, which must
 // catch up again. If it can't, a drain of its node gives the change another target.
 func TestADrainTakesAReturningReplicaAway(t *testing.T) {
-	for name, use := range map[string]Usage{
-		"full disk":  {Disks: map[int32]Disk{3: {Size: 100, Free: 5}}},
-		"standstill": {},
-	} {
-		b := newBalanced(t, 4, placed("t", 1, 1, 2, 3))
+	drainBesideAChange(t, func(b *balanced) {
 		for _, move := range []Reassignment{{Topic: "t", Nodes: []int32{1, 2, 4}}, {Topic: "t", Cancel: true}} {
 			wantErr(t, "moving", b.c.Reassign(testContext(t), []Reassignment{move}, true)[0].Err, nil)
 		}
-		wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
-		b.step(Usage{})
-		if b.held()[4] != 0 {
-			t.Errorf("%s: a change that may still end was given up", name)
-		}
-		if name == "standstill" {
-			use.At = b.clk.Now().Add(standstillLimit)
-		}
-		if b.step(use); b.held()[4] != 1 {
-			t.Errorf("%s: replicas by node: %v", name, b.held())
-		}
-	}
+	})
 }
 
 // The disk that a drain has chosen fills up. Another node gets the replica, also if the drained

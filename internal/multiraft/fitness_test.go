@@ -392,18 +392,25 @@ func TestALeaderThatCannotProposeStepsDownWhenItsLogHangs(t *testing.T) {
 			if !c.nodes[l].svc.LogHangs() {
 				t.Fatal("the log does not hang")
 			}
-			if c.replica(l).IsLeader() {
-				t.Fatal("the replica whose log hangs still leads")
-			}
-			c.mustPropose(c.leader(), "c")
-			c.noLog[l], c.noApply[l] = false, false
-			c.tick(100)
-			if serves {
-				c.expect("a", "b", "c")
-			} else {
-				c.expect("a", "c")
-			}
+			expectAnotherLeader(t, c, l, serves)
 		})
+	}
+}
+
+// expectAnotherLeader checks that node l has given up the lead and that the group takes writes. It
+// then frees l's disk and checks the records; l has proposed "b" only if it served.
+func expectAnotherLeader(t *testing.T, c *cluster, l int32, serves bool) {
+	t.Helper()
+	if c.replica(l).IsLeader() {
+		t.Fatal("the replica whose disk hangs still leads")
+	}
+	c.mustPropose(c.leader(), "c")
+	c.noLog[l], c.noApply[l] = false, false
+	c.tick(100)
+	if serves {
+		c.expect("a", "b", "c")
+	} else {
+		c.expect("a", "c")
 	}
 }
 
@@ -426,17 +433,7 @@ func TestALeaderThatCannotProposeFindsOutThatItsDiskHangs(t *testing.T) {
 				c.clock.Advance(100 * time.Millisecond)
 				c.tick(1)
 			}
-			if c.replica(l).IsLeader() {
-				t.Fatal("the replica whose disk hangs still leads")
-			}
-			c.mustPropose(c.leader(), "c")
-			c.noLog[l], c.noApply[l] = false, false
-			c.tick(100)
-			if serves {
-				c.expect("a", "b", "c")
-			} else {
-				c.expect("a", "c")
-			}
+			expectAnotherLeader(t, c, l, serves)
 		})
 	}
 }
