@@ -117,8 +117,8 @@ func (s *State) hangs(part *Partition) bool {
 // has space. An unsound replica counts as one that can't be reached.
 //
 // An earlier target may have removed a previous replica from the Raft group, which must then catch
-// up like a new one. The metadata do not show that. So it is assumed if no node loses its replica,
-// as after a cancellation, and if the target has a node that is gone and can be replaced.
+// up like a new one. The metadata do not show the removal. Waits assumes it in two cases: no node
+// loses its replica, as after a cancellation, or a spare node can replace a node that is gone.
 func (s *State) Waits(part *Partition) bool {
 	if part.Stands {
 		return true

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// standstillLimit is how long no move may advance until those under way stop counting for
-// movesAtOnce.
+// standstillLimit is the time without progress of any move after which the running moves stop
+// counting for movesAtOnce.
 const standstillLimit = time.Minute
 
 // standstill finds moves that wait for a reason that the controller can't see, such as a broken

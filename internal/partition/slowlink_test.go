@@ -47,8 +47,8 @@ func (l *slowLink) carry() {
 	}
 }
 
-// A follower asks again while its chunks are still on their way. The second answers must not crowd
-// out the new ones, because a full copy begins anew after each failure.
+// A follower repeats its request while the chunks are still on the link. Duplicate chunks must not
+// crowd out new chunks, because the follower restarts a full copy after each timeout.
 func TestAFullCopyPassesASlowLink(t *testing.T) {
 	for _, tc := range []struct {
 		interval time.Duration

@@ -25,7 +25,7 @@ type leftovers struct {
 	// dirs are the directories found at the start that must still be examined, by the id of the
 	// replica's log. Nil: not listed yet.
 	dirs map[uint64]string
-	// logless are those of dirs that an image has given to this node, and that had no log.
+	// logless marks the entries of dirs that belong to this node's replicas but have no log.
 	logless map[uint64]bool
 	// saved is the index of an image that is known to be durable.
 	saved uint64
@@ -147,7 +147,7 @@ func isFoundersLog(img *metadata.Image, log uint64, node int32, dir uuid.UUID) b
 // deleteDirectories deletes directories of replicas whose log is gone: the node stopped after it
 // had removed the log and before it had removed the files. Directories are listed once, at the
 // start. Those that the image does not know yet, or that still have a log, are examined again with
-// the next image. So are those of replicas that have lost their log, and therefore do not open.
+// the next image. So is the directory of a replica that has lost its log and does not open.
 func (l *leftovers) deleteDirectories(ctx context.Context, img *metadata.Image) {
 	cfg := l.cfg
 	if l.dirs == nil {
@@ -168,8 +168,8 @@ func (l *leftovers) deleteDirectories(ctx context.Context, img *metadata.Image) 
 		case held[log]:
 			l.logless[log] = true
 		case log < img.NextGroup && !hasLog:
-			// Without its files, an older image would have the replica created again. Other
-			// directories do not wait: saving may need their space.
+			// The image is saved first: a restart with an older image would create the replica
+			// again. Other directories go at once, because the save may need their space.
 			if l.logless[log] && l.saveImage(ctx, img) != nil {
 				return
 			}

@@ -19,7 +19,7 @@ type Cleanable struct {
 	// enough. More may be cleaned once CheckTimes has read its records.
 	Unsure int64
 
-	passed, unread int64 // those of the CleanPoint if it is held; otherwise 0
+	passed, unread int64 // copied from the CleanPoint while an unreadable batch holds it back; else 0
 }
 
 // Ratio returns the dirty part of the whole, Kafka's cleanable ratio.

@@ -108,8 +108,8 @@ func (s *State) forgetSilentLeader(o *Observation) Action {
 }
 
 // lastResort has an unfit replica campaign once in each election timeout, after a long time
-// without a leader. The tick is drawn anew for each timeout. Otherwise two replicas that have split
-// the votes would do so again each time.
+// without a leader. The replica picks a random tick in each timeout. With fixed ticks, two replicas
+// could split the votes in every election.
 func (s *State) lastResort(o *Observation) Action {
 	patience := uint64(DamagedPatience)
 	if o.Health == NodeUnfit {
