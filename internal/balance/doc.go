@@ -34,6 +34,8 @@ type Node struct {
 	Up bool
 	// Leaving says that the node is to hold nothing.
 	Leaving bool
+	// Absent says that it leaves only because it has been away for long. It may return.
+	Absent bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
 	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
@@ -65,7 +67,7 @@ type Partition struct {
 	Unsound []int32
 	// Stands says that the change was seen not to advance.
 	Stands bool
-	// Shrinks says that the partition may lose a replica if there are too few nodes for all.
+	// Shrinks says that the partition may lose a replica to a drain if there are too few nodes.
 	Shrinks bool
 	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0
 	// if not known.

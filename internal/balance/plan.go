@@ -271,12 +271,18 @@ func (p *planner) empty() {
 			return
 		case to != nil:
 			p.change(part, p.leadByRest(part, with(part.Nodes, i, to.ID), i), Empty, "node %d is to hold nothing", leaving)
-		case part.Shrinks && len(part.Nodes) > 1:
+		case part.mayDrop(p.node(leaving)):
 			p.change(part, slices.Delete(slices.Clone(part.Nodes), i, i+1), Empty, "node %d is to hold nothing, and there is no other node for this replica", leaving)
 		default:
 			p.plan.Stuck = append(p.plan.Stuck, fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
 		}
 	}
+}
+
+// mayDrop says whether a partition may give up its replica on a leaving node without a new one. An
+// absent node keeps a filled replica: it may return, and be needed for a majority.
+func (p *Partition) mayDrop(n *load) bool {
+	return p.Shrinks && len(p.Nodes) > 1 && (!n.Absent || slices.Contains(p.Gaining, n.ID))
 }
 
 // refuge is place for a partition that must move: it takes a well filled disk if there is no other.

@@ -69,8 +69,11 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	use.standing = b.still.observe(img, &use, now)
 	state := BalanceState(img, live, use)
 	for i := range state.Nodes {
-		state.Nodes[i].Leaving = slices.Contains(leaving, state.Nodes[i].ID)
-		state.Nodes[i].MostReplicas = c.cfg.MostReplicas
+		n := &state.Nodes[i]
+		if !n.Leaving && slices.Contains(leaving, n.ID) {
+			n.Leaving, n.Absent = true, true
+		}
+		n.MostReplicas = c.cfg.MostReplicas
 	}
 	changing := 0
 	for i := range state.Partitions {

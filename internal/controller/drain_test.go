@@ -404,3 +404,29 @@ func TestADrainAvoidsADiskThatIsTooSmallForTheCopy(t *testing.T) {
 		}
 	}
 }
+
+// With two replicas of three left, the loss of one disk would lose the groups' offsets, even after
+// the absent node has returned. Only a drain gives the node's replicas up.
+func TestInternalTopicsKeepTheReplicasOfAnAbsentNodeWithoutASpare(t *testing.T) {
+	b := newBalanced(t, 3, placed(metadata.OffsetsTopic, 4, 1, 2, 3))
+	b.live = []int32{1, 2}
+	if b.run(); b.held()[3] != 4 {
+		t.Fatalf("replicas by node: %v", b.held())
+	}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+	if b.run(); b.held()[3] != 0 {
+		t.Errorf("replicas by node after the drain: %v", b.held())
+	}
+}
+
+// A replica that was never filled is no loss, and the others must not wait for it.
+func TestInternalTopicsGrowWithoutANewNodeThatStaysAway(t *testing.T) {
+	b := newBalanced(t, 5, placed(metadata.OffsetsTopic, 4, 1))
+	for range 2 { // the votes come first
+		wantErr(t, "growing", b.c.Grow(testContext(t), map[string]int{metadata.OffsetsTopic: 5}), nil)
+	}
+	b.live = []int32{1, 2, 3, 4}
+	if b.run(); b.held()[4] != 4 || b.held()[5] != 0 {
+		t.Errorf("replicas by node: %v", b.held())
+	}
+}

@@ -1,0 +1,28 @@
+package sim
+
+import (
+	"testing"
+	"time"
+)
+
+// One node of three is away for so long that its replicas would be rebuilt if there were a spare.
+// Another one dies for good, and the first returns. A majority of the disks lives.
+func TestOffsetsSurviveALostNodeAfterAnotherWasAwayForLong(t *testing.T) {
+	s := newScript(3, 1, func(s *settings) { s.balanced, s.replication, s.retention = true, 3, time.Hour })
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	m := mover{trial{s, t}}
+	m.must(m.Topic("t", 1, 3, "", 1, 2, 3))
+	m.put(1, "x")
+	_, err := m.Keep("g", "t", 1)
+	m.must(err)
+	before, err := m.Offsets("g")
+	m.must(err)
+	m.Kill(3)
+	m.must(m.Run(20 * time.Second))
+	m.Kill(1)
+	m.must(m.Start(3))
+	if after, err := m.Offsets("g"); err != nil || after != before {
+		t.Fatalf("the offsets are %q, and were %q: %v", after, before, err)
+	}
+}
