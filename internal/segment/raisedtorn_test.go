@@ -128,3 +128,31 @@ func TestVerifyTakesATornOffsetForATornTail(t *testing.T) {
 		t.Errorf("%+v", report)
 	}
 }
+
+// If the recovery point or the file that it names is lost, the log may end in a file that was
+// sealed. Only its summary shows a changed offset that still fits among the gaps.
+func TestAChangedOffsetInASealedFileThatBecomesTheLast(t *testing.T) {
+	for _, lost := range []string{pointFile, fileName(14, logExt)} {
+		for _, offset := range []uint64{8, 12} {
+			g := newGapped(t)
+			g.must(g.AllowHoles(12, 0))
+			g.add(10)
+			g.add(12)
+			g.rollNow()
+			closeLog(t, g.Log)
+			name := g.file(fileName(0, logExt))
+			b, err := vfs.ReadFile(g.disk, name, 1<<20)
+			g.must(err)
+			end := len(b) - len(batchAt(t, 12, 1, 2, 100, record.None))
+			want := slices.Clone(b[:end])
+			binary.BigEndian.PutUint64(b[end-len(batchAt(t, 10, 1, 2, 100, record.None)):], offset)
+			g.must(errors.Join(g.disk.Remove(g.file(lost)), vfs.WriteFileAtomic(g.disk, name, b)))
+			g.open(12)
+			g.must(g.CutTail(12))
+			if now, _ := vfs.ReadFile(g.disk, name, 1<<20); !bytes.Equal(now, want) || len(g.Lost()) > 0 {
+				t.Errorf("without %s, offset %d: %d of %d bytes, not as written; lost: %+v", lost, offset, len(now), len(want), g.Lost())
+			}
+			closeLog(t, g.Log)
+		}
+	}
+}

@@ -144,6 +144,29 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 	return refuted, err
 }
 
+// mendBySummary mends a changed offset in the segment with the last flushed batches, if it has gaps
+// and was sealed, and the recovery point or the file that the point names is lost. The segment's
+// summary does not count then (checkSummaries), and this is the last use of its sum. A sum that no
+// single field explains proves nothing: the summary may be stale.
+func (r *recovery) mendBySummary() error {
+	l := r.l
+	if len(l.segs) == 0 {
+		return nil
+	}
+	i := segmentAt(l.segs, r.durable-1)
+	s := l.segs[i]
+	x, ok := r.summaries.of(s.base)
+	pointServes := r.hasPoint() && (r.point.base <= s.base || i+1 < len(l.segs))
+	if !ok || pointServes || x.bytes != s.size || s.base >= min(l.cleaned.Holes, r.durable) {
+		return nil
+	}
+	end := s.end
+	s.summary, s.summed, s.end = x, true, x.end
+	_, _, err := mendOrDrift(l, s)
+	s.summary, s.summed, s.end = summary{}, false, end
+	return err
+}
+
 // overlaps reports whether the batch at last has offsets of the one at pos, which lies below the
 // offset end. The first batch must be sound: otherwise its length or its number of offsets may be
 // the changed field, and the error is a *DamageError.
