@@ -1,0 +1,171 @@
+package partition
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// writeKeys commits one batch with a record for each key. Only the leader applies it.
+func (c *cluster) writeKeys(keys ...string) {
+	c.t.Helper()
+	b := record.NewBuilder()
+	for _, key := range keys {
+		b.Add(1_700_000_000_000, []byte(key), make([]byte, 20))
+	}
+	batch, err := b.Build()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.leader.p.Produce(batch, nil)
+	c.propose(false)
+	c.commit()
+	c.leader.apply()
+}
+
+// writeLasting commits n batches of three records that no later record replaces.
+func (c *cluster) writeLasting(n int) {
+	c.t.Helper()
+	for range n {
+		at := c.leader.p.EndOffset()
+		c.writeKeys(fmt.Sprint(at), fmt.Sprint(at+1), fmt.Sprint(at+2))
+	}
+}
+
+// applyAndCompact lets all replicas apply everything, and compacts those given.
+func (c *cluster) applyAndCompact(nodes ...*node) {
+	c.t.Helper()
+	c.flow()
+	c.advance(10 * time.Second)
+	for _, nd := range nodes {
+		nd.clean()
+	}
+}
+
+// wantRepaired checks that the replica gets sound, and has all the records of before.
+func (nd *node) wantRepaired(before map[int64]string) {
+	t := nd.c.t
+	t.Helper()
+	nd.c.advance(5 * time.Minute)
+	if d := nd.p.Damage(); len(d) > 0 {
+		t.Fatalf("still damaged after five minutes, with sound replicas beside it: %+v", d)
+	}
+	for range 2 {
+		after := nd.values()
+		maps.DeleteFunc(after, func(offset int64, _ string) bool { return before[offset] == "" })
+		if nd.scrub(); !maps.Equal(after, before) || len(nd.p.Damage()) > 0 {
+			t.Fatalf("%d of %d records are left; damage: %+v", len(after), len(before), nd.p.Damage())
+		}
+		nd.crash(1, false)
+		nd.apply()
+	}
+}
+
+func threeCompacted(t *testing.T) *cluster {
+	c := newCluster(t, 3, func(c *cluster) {
+		c.cfg.Compaction = Compaction{Enabled: true}
+		c.limits.DeltaChunkBytes = 64 << 10
+	})
+	c.elect(0, false)
+	return c
+}
+
+// While a repair waits, a consumer that resumes within a sound batch meets more damage behind that
+// batch. The damage is reported at the consumer's offset.
+func TestARepairPassesDamageThatWasReportedWithinABatch(t *testing.T) {
+	c := threeCompacted(t)
+	c.writeKeys("k")
+	c.writeLasting(10)
+	c.writeKeys("k")
+	c.writeLasting(40)
+	c.applyAndCompact(c.nodes...)
+	nd := c.nodes[0]
+	before := nd.values()
+	name, at := nd.position(19)
+	c.drop = noChunks
+	nd.damageAt(4)
+	c.settle()
+	if err := nd.fs.FlipBit(name, at+7, 1); err != nil { // offset 19 becomes 17
+		t.Fatal(err)
+	}
+	req := ask(17)
+	req.MaxBytes = 1
+	if _, err := nd.p.Fetch(req); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("the fetch met no damage: %v", err)
+	}
+	c.drop = nil
+	nd.wantRepaired(before)
+}
+
+// While a repair waits, the batch behind a wide gap gets damaged, and only the repair meets it. It
+// must not ask for each offset of the gap: there may be millions.
+func TestARepairFetchesDamageThatItMeetsAsOneRange(t *testing.T) {
+	for _, sourceCompacted := range []bool{true, false} {
+		c := threeCompacted(t)
+		c.cfg.Segment.SegmentBytes = 32 << 10
+		c.writeLasting(3)
+		for range 200 {
+			c.writeKeys("k")
+		}
+		c.writeLasting(150)
+		nd := c.nodes[2]
+		if c.applyAndCompact(nd); sourceCompacted {
+			c.applyAndCompact(c.nodes...)
+		}
+		before := nd.values()
+		name, at := nd.position(208)
+		c.drop = noChunks
+		nd.damageAt(3)
+		c.settle()
+		if err := nd.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
+			t.Fatal(err)
+		}
+		requests := 0
+		c.drop = func(env transport.Envelope) int {
+			if env.Kind == transport.KindDeltaRequest {
+				requests++
+			}
+			return 1
+		}
+		if nd.wantRepaired(before); requests > 10 {
+			t.Errorf("source compacted: %v: %d requests for two damaged batches", sourceCompacted, requests)
+		}
+	}
+}
+
+// The log starts within a batch that the leader has compacted away, so a full copy begins at that
+// offset. Its first batch is then repaired from a replica that still has the earlier one.
+func TestACopyThatBeginsWithinABatchIsRepaired(t *testing.T) {
+	c := threeCompacted(t)
+	c.writeLasting(1)
+	c.writeKeys("a", "b", "c")
+	c.writeKeys("a", "b", "c")
+	c.writeLasting(40)
+	c.leader.p.DeleteRecords(4, func(int64, error) {})
+	c.propose(false)
+	c.commit()
+	c.leader.apply()
+	c.nodes[1].apply()
+	c.advance(10 * time.Second)
+	c.leader.clean()
+	nd := c.nodes[2]
+	snap, r := c.stage(2, 0)
+	c.fetched(r)
+	if err := nd.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	c.advance(10 * time.Second)
+	if bases := nd.p.current().Bases(0, 10); bases[0] != 4 {
+		t.Fatalf("the copy's segments begin at %v", bases)
+	}
+	before := nd.values()
+	c.elect(1, false)
+	c.nodes[0].down(1, false) // for good
+	nd.damageAt(6)
+	nd.wantRepaired(before)
+}
