@@ -28,8 +28,11 @@ type OffsetMap struct {
 	buf        []byte
 }
 
+// KeyHash stands for a key in the OffsetMap that made it.
+type KeyHash [16]byte
+
 type offsetEntry struct {
-	key [16]byte
+	key KeyHash
 	at  int64 // offset + 1; 0 if the entry is free
 }
 
@@ -62,9 +65,16 @@ func (m *OffsetMap) Bytes() int64 { return int64(cap(m.entries)) * EntryBytes }
 // Len returns how many keys are in the map.
 func (m *OffsetMap) Len() int { return m.n }
 
+// Hash returns what stands for a key in this map.
+func (m *OffsetMap) Hash(key []byte) KeyHash {
+	m.buf = append(append(m.buf[:0], m.secret[:]...), key...)
+	sum := sha256.Sum256(m.buf)
+	return KeyHash(sum[:16])
+}
+
 // Put sets a key's latest offset, which must be above all offsets put before. If the key is new and
 // the map is full, it does nothing and returns false.
-func (m *OffsetMap) Put(key []byte, offset int64) bool {
+func (m *OffsetMap) Put(key KeyHash, offset int64) bool {
 	i, ok := m.find(key)
 	if !ok {
 		if m.n >= m.capacity {
@@ -81,16 +91,13 @@ func (m *OffsetMap) Get(key []byte) (offset int64, ok bool) {
 	if m.n == 0 {
 		return 0, false
 	}
-	i, ok := m.find(key)
+	i, ok := m.find(m.Hash(key))
 	return m.entries[i].at - 1, ok
 }
 
 // find returns the index of a key's entry, or of the free entry that it would take. There is always
 // a free one, because the table is at most three quarters full.
-func (m *OffsetMap) find(key []byte) (i int, ok bool) {
-	m.buf = append(append(m.buf[:0], m.secret[:]...), key...)
-	sum := sha256.Sum256(m.buf)
-	hash := [16]byte(sum[:16])
+func (m *OffsetMap) find(hash KeyHash) (i int, ok bool) {
 	// Multiplying and shifting replaces a division, because the table's size is no power of two.
 	i = int((binary.LittleEndian.Uint64(hash[:]) >> 32) * uint64(len(m.entries)) >> 32)
 	for {

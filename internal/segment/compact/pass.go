@@ -3,6 +3,7 @@ package compact
 import (
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -56,8 +57,9 @@ type Pass struct {
 	log     Log
 	options Options
 
-	from, end int64 // keys of the records in [from, end) are in the map
-	full      bool  // the map is full
+	from, end int64        // keys of the records in [from, end) are in the map
+	full      bool         // the map is full
+	waiting   []waitingKey // of the batch that is being read, not yet in the map
 
 	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
 	holes   int64     // where the last of them ends: below, batches may be missing afterwards
@@ -75,6 +77,14 @@ type Pass struct {
 	state    func() error // does the next piece of work
 	done     Progress
 	deleteAt int64 // for Log.Cleaned
+}
+
+// maxWaiting is how many keys may wait for the end of their batch: 96 KiB.
+const maxWaiting = 4 << 10
+
+type waitingKey struct {
+	hash   KeyHash
+	offset int64
 }
 
 // errDone is returned by the last piece of work of a pass.
@@ -186,19 +196,41 @@ func (c *Pass) mapKeys() error {
 	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
 		return nil
 	}
-	// A batch with an unreadable record stays as it is, and none of its keys may replace others. So
-	// the records are read twice: to check all of them, and then to add the keys. Removing the keys
-	// of half a batch again would take memory for each record.
-	if record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
-		return nil
+	c.mapBatch(h, b)
+	return nil
+}
+
+// mapBatch puts the keys of a batch into the map. A batch with an unreadable record stays as it is,
+// and none of its keys may replace others. So the keys wait until all records have been read. A
+// batch with more records than may wait is read twice.
+func (c *Pass) mapBatch(h record.Header, b []byte) {
+	if h.Count > maxWaiting && record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
+		return
 	}
-	return record.Records(b, c.options.MaxInflated, func(r record.Record) error {
-		off := h.BaseOffset + int64(r.OffsetDelta)
-		if r.Key != nil && off >= c.from && !c.full && !c.options.Map.Put(r.Key, off) {
-			c.end, c.full = off, true // the rest waits for the next pass
+	c.waiting = slices.Grow(c.waiting[:0], min(max(int(h.Count), 0), maxWaiting))
+	err := record.Records(b, c.options.MaxInflated, func(r record.Record) error {
+		if len(c.waiting) == maxWaiting {
+			c.putWaiting()
+		}
+		if off := h.BaseOffset + int64(r.OffsetDelta); r.Key != nil && off >= c.from {
+			c.waiting = append(c.waiting, waitingKey{c.options.Map.Hash(r.Key), off})
 		}
 		return nil
 	})
+	if err == nil {
+		c.putWaiting()
+	}
+}
+
+// putWaiting moves the waiting keys into the map. In a loop this short, the processor waits for
+// several of the table's cache misses at once.
+func (c *Pass) putWaiting() {
+	for _, k := range c.waiting {
+		if !c.full && !c.options.Map.Put(k.hash, k.offset) {
+			c.end, c.full = k.offset, true // the rest waits for the next pass
+		}
+	}
+	c.waiting = c.waiting[:0]
 }
 
 // beginCopy ends the first phase and begins the second one.
