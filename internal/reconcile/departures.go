@@ -193,8 +193,8 @@ func (d *departures) run(ctx context.Context) {
 // step asks once about each leftover, and reports whether it must ask about some of them again.
 func (d *departures) step(ctx context.Context) (again bool) {
 	var open []leftover
-	img := d.cfg.Metadata.Image()
 	d.mu.Lock()
+	img := d.cfg.Metadata.Image() // under the lock, so that no question comes from a later image
 	for x, may := range d.asked {
 		if _, exists := img.Groups.Get(x.raftGroup); !exists {
 			delete(d.asked, x) // deleted with its topic

@@ -116,3 +116,34 @@ func TestATopicIsDeletedDuringTheQuestion(t *testing.T) {
 		t.Error("the log of a member may be deleted")
 	}
 }
+
+// lateMetadata calls loaded after it has chosen the image that it returns.
+type lateMetadata struct {
+	fakeMetadata
+	loaded func()
+}
+
+func (m lateMetadata) Image() *metadata.Image {
+	m.loaded()
+	return m.img
+}
+
+// A question comes from a later image than the one that step has just loaded. Its Raft group is
+// new, not deleted, so the question must stay.
+func TestAQuestionFromALaterImageIsNotForgotten(t *testing.T) {
+	var d *departures
+	x, asked := leftover{raftGroup: 7, log: 70}, false
+	ask := func() {
+		if !asked && d.mu.TryLock() { // otherwise mayGo would wait for step
+			d.mu.Unlock()
+			d.mayGo(x)
+			asked = true
+		}
+	}
+	d = New(Config{Clock: clock.System{}, Metadata: lateMetadata{fakeMetadata{metadata.Empty()}, ask}}).departures
+	d.step(t.Context())
+	ask()
+	if _, open := d.asked[x]; !open {
+		t.Error("the log stays until the metadata change again")
+	}
+}
