@@ -266,24 +266,48 @@ func (p *planner) empty() {
 			continue
 		}
 		leaving := part.Nodes[i]
-		switch to := p.refuge(part, i); {
+		switch to, j := p.refuge(part, i), p.toDrop(part, i); {
 		case p.full():
 			return
 		case to != nil:
 			p.change(part, p.leadByRest(part, with(part.Nodes, i, to.ID), i), Empty, "node %d is to hold nothing", leaving)
-		case part.mayDrop(p.node(leaving)):
-			p.change(part, slices.Delete(slices.Clone(part.Nodes), i, i+1), Empty, "node %d is to hold nothing, and there is no other node for this replica", leaving)
+		case j >= 0:
+			p.change(part, slices.Delete(slices.Clone(part.Nodes), j, j+1), Empty, "node %d is to hold nothing, and there is no other node for this replica", part.Nodes[j])
 		default:
 			p.plan.Stuck = append(p.plan.Stuck, fmt.Sprintf("%s has %d replicas, and there is no other node for the one on node %d", part, len(part.Nodes), leaving))
 		}
 	}
 }
 
-// mayDrop says whether a partition may give up its replica on a leaving node without a new one. An
-// absent node keeps a filled replica: it may return, and be needed for a majority.
-func (p *Partition) mayDrop(n *load) bool {
-	return p.Shrinks && len(p.Nodes) > 1 && (!n.Absent || slices.Contains(p.Gaining, n.ID))
+// toDrop returns the place of a replica that a partition may give up without a new one, or -1. The
+// i-th comes first.
+func (p *planner) toDrop(part *Partition, i int) int {
+	mayDrop := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving && p.mayDrop(part, n) }
+	switch {
+	case !part.Shrinks || len(part.Nodes) < 2:
+		return -1
+	case mayDrop(part.Nodes[i]):
+		return i
+	}
+	return slices.IndexFunc(part.Nodes, mayDrop)
 }
+
+// mayDrop says whether a partition can do without its replica on a leaving node.
+//
+// A replica that was never filled is no loss, nor is one on a drained node that is down, unless it
+// was to take the place of another. Any other may be needed for a majority. It goes only if the
+// cluster has too few nodes: all that are not drained run, and hold the partition already.
+func (p *planner) mayDrop(part *Partition, n *load) bool {
+	if len(part.Losing) == 0 && (slices.Contains(part.Gaining, n.ID) || n.drained() && !n.Up) {
+		return true
+	}
+	return !slices.ContainsFunc(p.nodes, func(other *load) bool {
+		return !other.drained() && (!other.Up || !slices.Contains(part.Nodes, other.ID))
+	})
+}
+
+// drained says whether an operator has asked for a node to hold nothing.
+func (n *Node) drained() bool { return n.Leaving && !n.Absent }
 
 // refuge is place for a partition that must move: it takes a well filled disk if there is no other.
 func (p *planner) refuge(part *Partition, i int) *load {

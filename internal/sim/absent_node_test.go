@@ -26,3 +26,28 @@ func TestOffsetsSurviveALostNodeAfterAnotherWasAwayForLong(t *testing.T) {
 		t.Fatalf("the offsets are %q, and were %q: %v", after, before, err)
 	}
 }
+
+// The only spare node stops while node 3 is being drained. Then node 1 dies for good, and the
+// spare returns. Only one disk of four is lost.
+func TestOffsetsSurviveALostNodeAfterADrainBesideAnAbsentSpare(t *testing.T) {
+	s := newScript(3, 1, func(s *settings) { s.replication, s.retention = 3, time.Hour })
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	m := mover{trial{s, t}}
+	m.must(m.Topic("t", 1, 1, "", 2))
+	m.put(2, "x")
+	_, err := m.Keep("g", "t", 1)
+	m.must(err)
+	before, err := m.Offsets("g")
+	m.must(err)
+	spare, err := m.Join()
+	m.must(err)
+	m.drain(3)
+	m.Kill(spare)
+	m.must(m.Run(20 * time.Second))
+	m.Kill(1)
+	m.must(m.Start(spare))
+	if after, err := m.Offsets("g"); err != nil || after != before {
+		t.Fatalf("the offsets are %q, and were %q: %v", after, before, err)
+	}
+}
