@@ -127,7 +127,7 @@ type Manager struct {
 	byRaftGroup map[uint64]*Partition
 
 	mu         sync.Mutex
-	leaving    map[uint64]bool // logs of deleted replicas that have not stopped yet
+	leaving    map[uint64]bool // logs of replicas that are stopping
 	order      []*Partition    // in the order opened
 	toldMemory int64           // as last passed to ProducerMemory
 	started    bool
@@ -298,6 +298,20 @@ func (m *Manager) drop(p *Partition) {
 // log is removed, and its files in the background. If the Raft group is not open here, Delete does
 // nothing: see DeleteLogs.
 func (m *Manager) Delete(raftGroup uint64) error {
+	return m.stop(raftGroup, true, func(p *Partition) {
+		m.cfg.Host.Remove(p.logID, m.removed(p.logID, trash{p.store.Dir(), p.store.Free()}))
+	})
+}
+
+// Stop closes the open replica of a Raft group, and keeps its log and files. Another replica of the
+// partition may be opened at once. done is called once DeleteLogs can remove this one, and must not
+// block.
+func (m *Manager) Stop(raftGroup uint64, done func()) error {
+	return m.stop(raftGroup, false, func(*Partition) { done() })
+}
+
+// stop stops the open replica of a Raft group, if there is one, and calls closed once it is closed.
+func (m *Manager) stop(raftGroup uint64, deleted bool, closed func(*Partition)) error {
 	m.mu.Lock()
 	p := m.byRaftGroup[raftGroup]
 	if p != nil {
@@ -308,7 +322,7 @@ func (m *Manager) Delete(raftGroup uint64) error {
 		return nil
 	}
 	m.drop(p)
-	p.deleted.Store(true)
+	p.deleted.Store(deleted)
 	p.leading.Store(0)
 	p.wakeAll()
 	left := func() {
@@ -318,7 +332,7 @@ func (m *Manager) Delete(raftGroup uint64) error {
 	}
 	err := m.cfg.Host.Unregister(p.topic, p.index, func() {
 		left()
-		m.cfg.Host.Remove(p.logID, m.removed(p.logID, trash{p.store.Dir(), p.store.Free()}))
+		closed(p)
 	})
 	if err != nil {
 		left()
@@ -330,7 +344,7 @@ func (m *Manager) Delete(raftGroup uint64) error {
 // current result of Directories. It skips the logs of open replicas: see Delete.
 func (m *Manager) DeleteLogs(logs []uint64, dirs map[uint64]string) {
 	m.mu.Lock()
-	inUse := maps.Clone(m.leaving) // a replica that is still stopping removes its log itself
+	inUse := maps.Clone(m.leaving) // a replica that is stopping still uses its log and files
 	for _, p := range m.order {
 		inUse[p.logID] = true
 	}
