@@ -255,3 +255,39 @@ func TestARestoredFileThatIsLostAgainIsMissed(t *testing.T) {
 		t.Error("the loss was not noticed")
 	}
 }
+
+// A stray file begins exactly at a damaged batch. The bytes from there on are no torn tail: they
+// hold the only copy of the later batches.
+func TestAStrayFileThatBeginsAtDamageCutsNothing(t *testing.T) {
+	faults := map[string]func(batch []byte){
+		"zeros":   func(b []byte) { clear(b[:100]) },
+		"offset":  func(b []byte) { b[4] ^= 1 },
+		"records": func(b []byte) { b[70] ^= 1 },
+	}
+	for fault, damage := range faults {
+		for _, point := range []bool{true, false} {
+			t.Run(fmt.Sprint(fault, ", recovery point ", point), func(t *testing.T) {
+				c, nd := onlyReplica(t, 80, 0)
+				name, at := nd.position(5)
+				file := nd.backUp(name)
+				damage(file[at:])
+				c.restartWith(func(disk vfs.FS) error {
+					return errors.Join(vfs.WriteFileAtomic(disk, name, file), disk.Remove(path.Join(path.Dir(name), "segment-summaries")))
+				})
+				nd.scrub()
+				c.advance(10 * time.Second)
+				c.restartWith(func(disk vfs.FS) (err error) {
+					if !point {
+						err = disk.Remove(path.Join(path.Dir(name), "recovery-point"))
+					}
+					return errors.Join(err, vfs.WriteFileAtomic(disk, path.Join(path.Dir(name), fmt.Sprintf("%020d.log", 5)), nil))
+				})
+				c.advance(2 * time.Minute)
+				c.restartWith(func(vfs.FS) error { return nil })
+				if now := len(nd.backUp(name)); now != len(file) {
+					t.Errorf("%d of %d bytes are left", now, len(file))
+				}
+			})
+		}
+	}
+}

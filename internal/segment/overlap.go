@@ -21,21 +21,30 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
 		}
-		size, err := ownBytes(l, s)
-		if err == nil && (longer || !s.summed) {
-			err = forgetAborts(l, s)
-		}
-		if err == nil && size < s.size {
-			s.indexer.bytes = -1 // a summary must not count the batches behind size
-			if err = heldElsewhere(l, s, size); err == nil {
-				err = cutOverlap(l, s, size)
-			}
-		}
-		if err != nil && damageOf(err) == nil { // the inspection finds damage
+		if err := adopt(l, s); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// adopt cuts a sealed segment's file behind its last offset, unless the rest may hold the only copy
+// of a batch. A start cuts sealed files nowhere else.
+func adopt(l *Log, s *segment) error {
+	size, err := ownBytes(l, s)
+	if err == nil && (!s.summed || s.size > s.summary.bytes) {
+		err = forgetAborts(l, s)
+	}
+	if err == nil && size < s.size {
+		s.indexer.bytes = -1 // a summary must not count the batches behind size
+		if err = heldElsewhere(l, s, size); err == nil {
+			err = cutOverlap(l, s, size)
+		}
+	}
+	if damageOf(err) != nil {
+		return nil // the inspection finds it
+	}
+	return err
 }
 
 // ownBytes returns the position behind the batch with a sealed segment's last offset, or the
@@ -48,7 +57,7 @@ func ownBytes(l *Log, s *segment) (size int64, err error) {
 		if h.LastOffset()+1 != s.end || behind == s.size {
 			return false, nil
 		}
-		if s.base < h.BaseOffset && h.BaseOffset <= holes {
+		if s.base < h.BaseOffset && h.BaseOffset <= holes && !endsExtent(slotReader{&s.log}, behind) {
 			next, err := headerAt(&s.log, behind)
 			follows := err == nil
 			if damageOf(err) != nil {
@@ -65,13 +74,20 @@ func ownBytes(l *Log, s *segment) (size int64, err error) {
 	return size, err
 }
 
-// heldElsewhere returns a *DamageError unless the later segments have the offsets that s has from
-// the byte pos on. If the next file is damaged or a stray one, s may have their only copy.
+// heldElsewhere returns a *DamageError unless the log has the offsets of all sound batches that s
+// has from the byte pos on. If the next file is damaged or a stray one, s may have their only copy.
+// That can't be if the segment was sealed and counted with pos bytes.
 func heldElsewhere(l *Log, s *segment, pos int64) error {
+	if s.summed && s.summary.batches >= 0 && s.summary.bytes == pos {
+		return nil
+	}
 	for {
 		h, at, ok, err := soundFrom(l, s, pos)
-		if err != nil || !ok || h.BaseOffset >= l.EndOffset() { // the last: behind the checkpoint
+		if err != nil || !ok {
 			return err
+		}
+		if pos = at + int64(h.Size()); h.BaseOffset >= l.EndOffset() {
+			continue // behind the checkpoint
 		}
 		b, err := l.ReadRetained(h.BaseOffset, l.EndOffset(), 1, nil)
 		if err != nil {
@@ -80,16 +96,12 @@ func heldElsewhere(l *Log, s *segment, pos int64) error {
 		if held, bad := record.ParseHeader(b); bad != nil || held.BaseOffset > h.BaseOffset {
 			return &DamageError{File: s.log.path(), Offset: at, Reason: "the next file lacks this batch"}
 		}
-		pos = at + int64(h.Size())
 	}
 }
 
 // soundFrom returns the first sound batch of a segment's file from the byte pos on, and its
-// position. The old records of a reused file do not count.
+// position.
 func soundFrom(l *Log, s *segment, pos int64) (h record.Header, at int64, ok bool, err error) {
-	if endsExtent(slotReader{&s.log}, pos) {
-		return h, 0, false, nil
-	}
 	f := l.batchFile(s, s.size, -1).lenient()
 	if h, _, _, err = f.batch(pos, -1, nil); damageOf(err) == nil {
 		return h, pos, err == nil, err

@@ -132,7 +132,7 @@ func TestVerifyTakesATornOffsetForATornTail(t *testing.T) {
 // If the recovery point or the file that it names is lost, the log may end in a file that was
 // sealed. Only its summary shows a changed offset that still fits among the gaps.
 func TestAChangedOffsetInASealedFileThatBecomesTheLast(t *testing.T) {
-	for _, lost := range []string{pointFile, fileName(14, logExt)} {
+	for i, lost := range []string{pointFile, fileName(14, logExt), fileName(14, logExt)} {
 		for _, offset := range []uint64{8, 12} {
 			g := newGapped(t)
 			g.must(g.AllowHoles(12, 0))
@@ -140,6 +140,9 @@ func TestAChangedOffsetInASealedFileThatBecomesTheLast(t *testing.T) {
 			g.add(12)
 			g.rollNow()
 			closeLog(t, g.Log)
+			if i == 2 { // an unflushed file follows the lost one
+				g.must(vfs.WriteFileAtomic(g.disk, g.file(fileName(16, logExt)), nil))
+			}
 			name := g.file(fileName(0, logExt))
 			b, err := vfs.ReadFile(g.disk, name, 1<<20)
 			g.must(err)
@@ -154,5 +157,56 @@ func TestAChangedOffsetInASealedFileThatBecomesTheLast(t *testing.T) {
 			}
 			closeLog(t, g.Log)
 		}
+	}
+}
+
+// scrubbed returns the damage that a pass of the scrubber finds.
+func (g *gapped) scrubbed() (lost []Lost) {
+	for s := g.Scrub(); ; {
+		out, err := s.Step(1 << 20)
+		g.must(err)
+		if lost = append(lost, out.Lost...); out.Done {
+			return lost
+		}
+	}
+}
+
+// The last batch of a file follows the log's last gap. With a lower offset it still fits there, and
+// the file seems to lack its end. The scrubber must not leave the batch at that offset.
+func TestALoweredOffsetBehindTheLastGapIsMended(t *testing.T) {
+	g := newGapped(t)
+	g.must(g.AllowHoles(10, 0))
+	g.add(10)
+	g.rollNow()
+	closeLog(t, g.Log)
+	name := g.file(fileName(0, logExt))
+	want, err := vfs.ReadFile(g.disk, name, 1<<20)
+	g.must(err)
+	g.must(g.disk.FlipBit(name, int64(len(want)-len(batchAt(t, 10, 1, 2, 100, record.None))+7), 1))
+	g.open(12)
+	defer closeLog(t, g.Log)
+	lost := g.scrubbed()
+	if now, _ := vfs.ReadFile(g.disk, name, 1<<20); !bytes.Equal(now, want) || len(lost) > 0 {
+		t.Errorf("as written: %v, lost: %+v", bytes.Equal(now, want), lost)
+	}
+}
+
+// The recovery point's file is lost, and a start cuts a sealed file at damage behind the
+// checkpoint. The old summary must not refute the batches that are appended there.
+func TestASealedFileThatAStartCutsLosesItsSummary(t *testing.T) {
+	g := newGapped(t)
+	name, at := g.file(fileName(0, logExt)), g.Size()
+	g.add(6)
+	g.rollNow()
+	g.add(8)
+	g.rollNow()
+	closeLog(t, g.Log)
+	g.must(errors.Join(g.disk.FlipBit(name, at+70, 3), g.disk.Remove(g.file(fileName(10, logExt)))))
+	g.open(6)
+	defer closeLog(t, g.Log)
+	g.must(g.Append(batchAt(t, 6, 2, 2, 100, record.None)))
+	flush(t, g.Log)
+	if lost := g.scrubbed(); len(lost) > 0 {
+		t.Errorf("lost: %+v", lost)
 	}
 }

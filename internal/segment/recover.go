@@ -12,6 +12,11 @@ import (
 func (r *recovery) recoverSegments() error {
 	l := r.l
 	from, pos := r.flushedPart()
+	for _, s := range l.segs[from:] {
+		if err := r.mendBySummary(s); err != nil {
+			return err
+		}
+	}
 	if !r.hasEpochs() && (from > 0 || pos > 0) {
 		if err := r.rebuildEpochs(from, pos); err != nil {
 			return err
@@ -206,17 +211,10 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 			}
 		}
 		if bad != nil && (max(next, s.base) < r.durable || r.flushedBehind(s)) {
-			at := pos
 			if pos, next, err = r.stepOver(s, pos, size, max(next, s.base), bad); err != nil {
 				return nil, err
 			}
-			if bad = nil; pos == at { // nothing is missing: these bytes are no part of the log
-				size = at
-				if err := s.log.truncateAtStart(size); err != nil {
-					return nil, err
-				}
-				s.dirty = true
-			}
+			bad = nil
 		}
 	}
 	s.size, s.end = pos, max(next, s.base)

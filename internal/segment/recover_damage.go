@@ -52,7 +52,7 @@ func (r *recovery) cut(i int, size int64, why error) error {
 	if err := s.log.truncateAtStart(size); err != nil {
 		return err
 	}
-	s.dirty = true
+	s.dirty, s.summed = true, s.summed && s.summary.bytes <= size
 	r.finish()
 	return nil
 }
@@ -80,7 +80,7 @@ func joinLost(all []Lost) (out []Lost) {
 // stepOver notes damage at pos, where the batch at the offset next should be, and returns where the
 // log continues: at the next sound batch or, if the segment has none, at its end. Then everything
 // up to the next segment is missing, or up to the offset durable. The damaged bytes stay in the
-// file. at is pos if nothing is missing.
+// file.
 func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, end int64, err error) {
 	size = max(pos, r.flushedBytes(s, size))
 	f := r.l.batchFile(s, size, r.nextBase(s)).lenient()
@@ -99,11 +99,10 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if x.To = r.nextBase(s); x.To < 0 {
 		x.To, r.seal = r.durable, true // nothing may be appended behind these bytes
 	}
-	if x.To == x.From && !r.seal { // a file that reaches into the next one is left to AdoptRestored
-		return pos, next, nil
-	}
 	if x.To > x.From {
 		r.noteLost(x)
+	} else if !r.seal {
+		r.overlong = append(r.overlong, s)
 	}
 	return size, x.To, nil
 }
@@ -144,25 +143,17 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 	return refuted, err
 }
 
-// mendBySummary mends a changed offset in the segment with the last flushed batches, if it has gaps
-// and was sealed, and the recovery point or the file that the point names is lost. The segment's
-// summary does not count then (checkSummaries), and this is the last use of its sum. A sum that no
-// single field explains proves nothing: the summary may be stale.
-func (r *recovery) mendBySummary() error {
-	l := r.l
-	if len(l.segs) == 0 {
-		return nil
-	}
-	i := segmentAt(l.segs, r.durable-1)
-	s := l.segs[i]
+// mendBySummary mends a changed offset in a segment with gaps whose summary does not count
+// (checkSummaries), because the recovery point or a later file is lost. This is the last use of its
+// sum. A sum that no single field explains proves nothing: the summary may be stale.
+func (r *recovery) mendBySummary(s *segment) error {
 	x, ok := r.summaries.of(s.base)
-	pointServes := r.hasPoint() && (r.point.base <= s.base || i+1 < len(l.segs))
-	if !ok || pointServes || x.bytes != s.size || s.base >= min(l.cleaned.Holes, r.durable) {
+	if !ok || s.summed || x.bytes != s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
 		return nil
 	}
 	end := s.end
 	s.summary, s.summed, s.end = x, true, x.end
-	_, _, err := mendOrDrift(l, s)
+	_, _, err := mendOrDrift(r.l, s)
 	s.summary, s.summed, s.end = summary{}, false, end
 	return err
 }
