@@ -32,7 +32,7 @@ func TestAChangedTopicCostsNothingForOthers(t *testing.T) {
 	for i := range 500 {
 		c.add(fmt.Sprint("t", i), 1)
 	}
-	logs, cfg, asked := &askedLogs{}, c.l.cfg, 0
+	logs, cfg, asked := &askedLogs{Logs: c.l.cfg.Logs}, c.l.cfg, 0
 	open := cfg.OpenReplica
 	cfg.MostReplicas, cfg.Logs, cfg.Partitions, cfg.Peers = 1000, logs, tidyPartitions{c.parts}, knownPeers{addrs: map[int32]string{}}
 	cfg.OpenReplica = func(raftGroup uint64) (uint64, bool) {

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"context"
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -27,6 +28,22 @@ func (l *localReplicas) openSoon(o opening) {
 	if len(l.due) >= min(l.cfg.OpenAtOnce, l.cfg.MostReplicas-l.open) {
 		l.openDue()
 	}
+}
+
+// openRest opens new replicas and those of internal topics, and returns false if the node is
+// stopping. They come last, so that they do not take the memory of others that have run. A node may
+// get them in place of replicas that are moving away, and these may have to be open to leave.
+func (l *localReplicas) openRest(ctx context.Context) bool {
+	rest := l.rest
+	l.rest = nil
+	for _, o := range rest {
+		if ctx.Err() != nil {
+			return false
+		}
+		l.openSoon(o)
+	}
+	l.openDue()
+	return true
 }
 
 // openDue opens the replicas that openSoon has collected, and waits for all of them.

@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/wal"
 )
 
 // fakePartitions records which partitions are open.
@@ -61,7 +62,7 @@ type crowded struct {
 func newCrowded(t *testing.T) *crowded {
 	c := &crowded{t: t, dir: uuid.UUID{1}, parts: fakePartitions{open: map[uint64]string{}}, img: metadata.Empty(), group: 1}
 	c.l = New(Config{Node: 1, Dir: c.dir, Clock: clock.System{}, Logger: slog.New(slog.NewTextHandler(&c.log, nil)), Metadata: fakeMetadata{}, Partitions: c.parts,
-		MostReplicas: 5, DropTopics: func(map[uuid.UUID]string) {},
+		Logs: &logless{}, MostReplicas: 5, DropTopics: func(map[uuid.UUID]string) {},
 		OpenReplica: func(group uint64) (uint64, bool) { return group, c.parts.open[group] != "" },
 		RaftGroup:   func(uint64) (RaftReplica, bool) { return nil, false }}).replicas
 	return c
@@ -133,6 +134,30 @@ func TestANodeOpensWhatItHasMemoryFor(t *testing.T) {
 	if !strings.Contains(c.log.String(), "are open again") || len(c.l.failed) > 0 {
 		t.Errorf("logged: %s; failed: %v", c.log.String(), c.l.failed)
 	}
+}
+
+// logsFrom has all logs from an id on.
+type logsFrom struct {
+	Logs
+	first uint64
+}
+
+func (l logsFrom) Group(log uint64) *wal.Group {
+	if log < l.first {
+		return nil
+	}
+	return &wal.Group{}
+}
+
+// A node without memory for more has got an internal topic, which was opened all the same, and
+// another, which was not. A restart closes none of the replicas that ran.
+func TestARestartClosesNoReplicaThatRan(t *testing.T) {
+	c := newCrowded(t)
+	c.add("a", 2)
+	c.l.cfg.Logs = logsFrom{first: c.group + 1}
+	c.add("b", 5)
+	c.add("__consumer_offsets", 3)
+	c.reconcile(map[string]int{"__consumer_offsets": 3, "b": 5})
 }
 
 // A node with many thousands of partitions does not open the rest of them once it is told to stop.
