@@ -22,6 +22,8 @@ type Damage struct {
 	File   string `json:"file"`
 	Byte   int64  `json:"byte"`
 	Reason string `json:"reason"`
+
+	standIn int64 // To, if it only stands for damage below the log start (repair.belowStart)
 }
 
 // DamageError says that records can't be read because they are damaged here. It matches

@@ -119,12 +119,20 @@ func (h *Health) changed() {
 // at returns the damage at offset, nil if there is none, and up to where records are sound from
 // there on: limit at most.
 func (h *Health) at(offset, limit int64) (damage *Damage, sound int64) {
+	return h.atLeast(roughly, offset, limit)
+}
+
+// atLeast is at without the verdicts that are less serious than least.
+func (h *Health) atLeast(least severity, offset, limit int64) (damage *Damage, sound int64) {
 	if !h.unfit.Load() {
 		return nil, limit
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, d := range h.damage {
+		if d.severity() < least {
+			continue
+		}
 		if d.From <= offset && offset < d.To {
 			return &d, offset
 		}
