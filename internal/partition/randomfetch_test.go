@@ -118,8 +118,9 @@ func (h *compactedRun) applyWhileCopying() {
 
 // readAndCheckOne is checkOne after a first read. The scrubber ignores damage below the log start,
 // so a reader may be the first to find that it hides the batches behind it.
-func (h *compactedRun) readAndCheckOne() {
-	nd := h.c.nodes[h.rng.IntN(3)]
+func (h *compactedRun) readAndCheckOne() { h.readAndCheck(h.c.nodes[h.rng.IntN(3)]) }
+
+func (h *compactedRun) readAndCheck(nd *node) {
 	_, _ = nd.p.Fetch(FetchRequest{Offset: nd.p.LogStart(), MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true, Committed: true})
 	if len(nd.p.Damage()) == 0 {
 		h.check(nd, "meanwhile")

@@ -224,7 +224,9 @@ func (h *restoreRun) restore() {
 // checkSound lets repairs end, also those of damage below the log start, which only readers find.
 func (h *restoreRun) checkSound() {
 	nd := h.nd
-	_ = nd.fetchCommitted(nd.p.LogStart())
+	for at := nd.p.LogStart(); at < nd.p.LogStart()+20; at += 1 + h.rng.Int64N(5) {
+		_ = nd.fetchCommitted(at)
+	}
 	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
 	for i := 0; len(nd.p.Damage()) > 0; i++ {
 		if i == 20 {
