@@ -294,15 +294,18 @@ func (p *planner) toDrop(part *Partition, i int) int {
 
 // mayDrop says whether a partition can do without its replica on a leaving node.
 //
-// A replica that was never filled is no loss, nor is one on a drained node that is down, unless it
-// was to take the place of another. Any other may be needed for a majority. It goes only if the
-// cluster has too few nodes: all that are not drained run, and hold the partition already.
+// A replica that was never filled is no loss, unless it was to take the place of another. Any other
+// may be needed for a majority, even if its node is down now. It goes only if the cluster has too
+// few nodes: all that are not drained hold the partition already. They must also run, unless the
+// replica's own node is drained and down, so that dead nodes can be drained in any order.
 func (p *planner) mayDrop(part *Partition, n *load) bool {
-	if len(part.Losing) == 0 && (slices.Contains(part.Gaining, n.ID) || n.drained() && !n.Up) {
+	replaces := len(part.Losing) > 0
+	if !replaces && slices.Contains(part.Gaining, n.ID) {
 		return true
 	}
+	dead := !replaces && n.drained() && !n.Up
 	return !slices.ContainsFunc(p.nodes, func(other *load) bool {
-		return !other.drained() && (!other.Up || !slices.Contains(part.Nodes, other.ID))
+		return !other.drained() && (!slices.Contains(part.Nodes, other.ID) || !other.Up && !dead)
 	})
 }
 

@@ -57,6 +57,16 @@ func TestADrainDoesNotShrinkInternalTopicsBesideAFullSpare(t *testing.T) {
 	b.wantOffsetsOn(Usage{}, 1, 2, 4)
 }
 
+// A drained node that is down may only be restarting.
+func TestInternalTopicsKeepADrainedNodeThatIsDownBesideAnAbsentSpare(t *testing.T) {
+	b := newWithOffsets(t, 4)
+	wantErr(t, "draining", b.drain("3"), nil)
+	b.live = []int32{1, 2}
+	b.wantOffsetsOn(Usage{}, 1, 2, 3)
+	wantErr(t, "draining the spare", b.drain("4"), nil)
+	b.wantOffsetsOn(Usage{}, 1, 2)
+}
+
 // A move is to relieve the disk of node 3, and its new node stays away. The replica on node 3 is
 // the third one that the offsets have.
 func TestAMoveToAnAbsentNodeDoesNotShrinkInternalTopics(t *testing.T) {

@@ -27,9 +27,14 @@ func TestOffsetsSurviveALostNodeAfterAnotherWasAwayForLong(t *testing.T) {
 	}
 }
 
-// The only spare node stops while node 3 is being drained. Then node 1 dies for good, and the
-// spare returns. Only one disk of four is lost.
+// The only spare node stops while node 3 is being drained, and node 3 may be down for a while too.
+// Then node 1 dies for good, and the spare returns. Only one disk of four is lost.
 func TestOffsetsSurviveALostNodeAfterADrainBesideAnAbsentSpare(t *testing.T) {
+	t.Run("the drained node runs", func(t *testing.T) { drainBesideAnAbsentSpare(t, false) })
+	t.Run("the drained node restarts", func(t *testing.T) { drainBesideAnAbsentSpare(t, true) })
+}
+
+func drainBesideAnAbsentSpare(t *testing.T, restart bool) {
 	s := newScript(3, 1, func(s *settings) { s.replication, s.retention = 3, time.Hour })
 	t.Cleanup(s.Close)
 	s.w.Config.Current = true
@@ -44,6 +49,11 @@ func TestOffsetsSurviveALostNodeAfterADrainBesideAnAbsentSpare(t *testing.T) {
 	m.must(err)
 	m.drain(3)
 	m.Kill(spare)
+	if restart {
+		m.Kill(3)
+		m.must(m.Run(10 * time.Second))
+		m.must(m.Start(3))
+	}
 	m.must(m.Run(20 * time.Second))
 	m.Kill(1)
 	m.must(m.Start(spare))
