@@ -112,6 +112,11 @@ type Plan struct {
 	Stuck []string
 }
 
+// StuckAdvice tells an operator how to free the partitions in Plan.Stuck. Fewer replicas do not
+// help with internal topics, because the controller adds replicas to these.
+const StuckAdvice = "Start the nodes that are down, drain those that are lost, or add a node. " +
+	"Your own topics can also get fewer replicas (chronik reassign plan TOPIC -r N)."
+
 // Full returns how full a node's disk is, in percent, or -1 if that is not known.
 func (n *Node) Full() int {
 	if n.DiskSize <= 0 {

@@ -118,7 +118,7 @@ func (c *Controller) tellStuck(stuck []string) {
 		text = fmt.Sprintf("%d partitions, such as: %s", len(stuck), stuck[0])
 	}
 	if text != "" && text != c.balancing.stuck {
-		c.log.Warn("a node can't be emptied: add a node, or give topics fewer replicas", "stuck", text)
+		c.log.Warn("a node can't be emptied", "stuck", text, "advice", balance.StuckAdvice)
 	}
 	c.balancing.stuck = text
 }
@@ -263,7 +263,7 @@ func (r *round) checkDrain(node int32, others []int32) *Error {
 		state.Partitions[i].Changing = false // the drain goes on from the target of a change
 	}
 	if stuck := balance.Stuck(state); len(stuck) > 0 {
-		return refuse(ErrPolicy, "node %d can't be emptied: %s%s. Add a node first, or give the topics fewer replicas (chronik reassign plan TOPIC -r N)", node, stuck[0], andMore(len(stuck)-1))
+		return refuse(ErrPolicy, "node %d can't be emptied: %s%s. %s", node, stuck[0], andMore(len(stuck)-1), balance.StuckAdvice)
 	}
 	return nil
 }

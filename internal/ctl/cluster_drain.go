@@ -87,13 +87,13 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		if err := s.ListNodes(ctx, o); err != nil {
 			return err
 		}
-		left, lost := 0, []kadm.PartitionDetail{}
+		left, lost, internal := 0, []kadm.PartitionDetail{}, false
 		for _, t := range topics.Sorted() {
 			for _, p := range t.Partitions.Sorted() {
 				if slices.Contains(p.Replicas, id) {
 					left++
 					if o.Stuck(p.Replicas) {
-						lost = append(lost, p)
+						lost, internal = append(lost, p), internal || t.IsInternal
 					}
 				}
 			}
@@ -102,7 +102,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 			return s.awaitVote(ctx, id)
 		}
 		if left == len(lost) {
-			return withoutMajority(id, lost)
+			return withoutMajority(id, lost, internal)
 		}
 		if say := fmt.Sprintf("%d replicas left on node %d", left, id); say != said {
 			said = say
@@ -148,8 +148,9 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 	}
 }
 
-// withoutMajority is the error about partitions that can't leave a node.
-func withoutMajority(id int32, lost []kadm.PartitionDetail) error {
+// withoutMajority is the error about partitions that can't leave a node. internal says that some
+// belong to an internal topic. Then deleting the other topics would not empty the node.
+func withoutMajority(id int32, lost []kadm.PartitionDetail, internal bool) error {
 	var partitions, topics ops.Named
 	for _, p := range lost {
 		partitions = append(partitions, ops.PartitionName(p.Topic, p.Partition))
@@ -157,8 +158,12 @@ func withoutMajority(id int32, lost []kadm.PartitionDetail) error {
 			topics = append(topics, p.Topic)
 		}
 	}
+	advice := "delete the topics with chronik topic delete " + strings.Join(topics, " ")
+	if internal {
+		advice = "internal topics are among them and can't be deleted, so restore a backup, or copy your records to a new cluster"
+	}
 	return fmt.Errorf("node %d can't be emptied, because no majority of the replicas of %s can be reached. Start their nodes with their disks. If the disks are lost, "+
-		"these partitions are lost too: delete the topics with chronik topic delete %s", id, partitions, strings.Join(topics, " "))
+		"these partitions are lost too: %s", id, partitions, advice)
 }
 
 func clusterRestartReady(o *options) *cobra.Command {

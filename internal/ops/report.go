@@ -213,7 +213,7 @@ func (o *Overview) Report() *Report {
 	}
 	if slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Draining }) {
 		if stuck := balance.Stuck(o.BalanceState()); len(stuck) > 0 {
-			j.bad(remedy{advice: "Add a node, or give the topics fewer replicas.", step: ShowMoves}, "a node can't be emptied: %s", stuck[0])
+			j.bad(remedy{advice: balance.StuckAdvice, step: ShowMoves}, "a node can't be emptied: %s", stuck[0])
 		}
 	}
 	r.Findings = j.found
