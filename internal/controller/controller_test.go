@@ -502,3 +502,15 @@ func TestHandleCallRefusesNonsense(t *testing.T) {
 		wantErr(t, fmt.Sprintf("%q", body), err, ErrCorrupt)
 	}
 }
+
+// The nodes that a new node was told of may be down or removed. One that answers is enough,
+// whichever it is.
+func TestJoiningNodeAsksEachOfItsPeers(t *testing.T) {
+	for _, peers := range [][]int32{{0, 2, 9}, {2, 8, 9}, {0, 2}, {0, 2, 8, 9}, {0, 2, 8, 9, 10}} {
+		fc := newFakeCluster(t, testImage(3), 3)
+		fc.setLeader(3)
+		if _, err := fc.outsider(nil, peers...).Register(testContext(t), node7); err != nil {
+			t.Fatalf("with the peers %v: %v", peers, err)
+		}
+	}
+}
