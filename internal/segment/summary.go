@@ -354,9 +354,11 @@ func (r *recovery) checkSummaries() error {
 
 // dropStaleSummaries has the next flush rewrite summaryFile if an entry describes the active or a
 // later segment. A power cut has undone that segment's end, and it may now grow beyond the entry.
+// The same holds if a crash came between the two writes of setCleanPoint.
 func (r *recovery) dropStaleSummaries() {
 	active, list := r.l.activeLocked(), r.summaries.list
-	if active != nil && len(list) > 0 && list[len(list)-1].end > active.base {
+	undone := active != nil && len(list) > 0 && list[len(list)-1].end > active.base
+	if undone || r.cleanState == fileUsable && r.summaries.holes != r.cleaned.Holes {
 		r.l.summaries = staleSummaries
 	}
 }
