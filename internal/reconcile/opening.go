@@ -13,26 +13,35 @@ type opening struct {
 	topic   *metadata.Topic
 	part    *metadata.Partition
 	replica metadata.Replica
+	hasRun  bool // it has a log
 	err     error
 }
+
+// hasRoom reports whether the node has memory for another replica. Replicas of internal topics do
+// not count: they open beyond the limit, and would take the place of one that is closed for a
+// moment, because it is replaced or lacks disk space.
+func (l *localReplicas) hasRoom() bool { return len(l.places) < l.cfg.MostReplicas }
 
 // openSoon has a replica opened together with others, at the latest by the next openDue. After a
 // crash each replica that has got records syncs several files while it opens, and file systems make
 // concurrent syncs durable with one write of their journal.
 func (l *localReplicas) openSoon(o opening) {
-	if l.open >= l.cfg.MostReplicas && !o.topic.Internal {
-		l.recordOpen(o.replica.ID, errMemory)
-		return
+	if !o.topic.Internal && !l.places[o.part.Group] {
+		if !l.hasRoom() {
+			l.recordOpen(o.replica.ID, errMemory)
+			return
+		}
+		l.places[o.part.Group] = true
 	}
 	l.due = append(l.due, o)
-	if len(l.due) >= min(l.cfg.OpenAtOnce, l.cfg.MostReplicas-l.open) {
+	if len(l.due) >= l.cfg.OpenAtOnce || !l.hasRoom() {
 		l.openDue()
 	}
 }
 
-// openRest opens new replicas and those of internal topics, and returns false if the node is
-// stopping. They come last, so that they do not take the memory of others that have run. A node may
-// get them in place of replicas that are moving away, and these may have to be open to leave.
+// openRest opens new replicas, and returns false if the node is stopping. They come last, so that
+// they do not take the memory of others that have run. A node may get them in place of replicas
+// that are moving away, and these may have to be open to leave.
 func (l *localReplicas) openRest(ctx context.Context) bool {
 	rest := l.rest
 	l.rest = nil
@@ -65,10 +74,11 @@ func (l *localReplicas) openDue() {
 	}
 }
 
-// opened counts a replica that was opened, or remembers why it was not.
+// opened remembers why a replica was not opened. One that has run keeps its place for the next
+// attempt, because its partition may have no leader without it.
 func (l *localReplicas) opened(o opening) {
-	if o.err == nil {
-		l.open++
+	if o.err != nil && !o.hasRun {
+		delete(l.places, o.part.Group)
 	}
 	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
 	before := l.recordOpen(o.replica.ID, o.err)

@@ -120,15 +120,15 @@ func TestANodeOpensWhatItHasMemoryFor(t *testing.T) {
 	c.add("b", 4)
 	c.add("z", 2)
 	c.add("__consumer_offsets", 3)
-	c.reconcile(map[string]int{"__consumer_offsets": 3, "a": 2})
-	if n := strings.Count(c.log.String(), "\n"); n != 1 || !strings.Contains(c.log.String(), "closed=8") || !strings.Contains(c.log.String(), "--memory-limit") {
+	c.reconcile(map[string]int{"__consumer_offsets": 3, "a": 4, "b": 1})
+	if n := strings.Count(c.log.String(), "\n"); n != 1 || !strings.Contains(c.log.String(), "closed=5") || !strings.Contains(c.log.String(), "--memory-limit") {
 		t.Errorf("logged: %s", c.log.String())
 	}
-	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 8 {
+	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 5 {
 		t.Errorf("the replicas %v are reported as not opened", closed)
 	}
-	metadatatest.Delete(c.img, "b") // it is closed
-	c.reconcile(map[string]int{"__consumer_offsets": 3, "a": 2})
+	metadatatest.Delete(c.img, "b") // most of it is closed
+	c.reconcile(map[string]int{"__consumer_offsets": 3, "a": 4, "z": 1})
 	metadatatest.Delete(c.img, "a")
 	c.reconcile(map[string]int{"__consumer_offsets": 3, "z": 2})
 	if !strings.Contains(c.log.String(), "are open again") || len(c.l.failed) > 0 {
@@ -158,6 +158,22 @@ func TestARestartClosesNoReplicaThatRan(t *testing.T) {
 	c.add("b", 5)
 	c.add("__consumer_offsets", 3)
 	c.reconcile(map[string]int{"__consumer_offsets": 3, "b": 5})
+}
+
+// Replicas that have run and do not open keep their memory only while they are on the node.
+func TestAReplicaThatDoesNotOpenKeepsItsMemoryUntilItLeaves(t *testing.T) {
+	c := newCrowded(t)
+	c.parts.refuses = func(topic string) bool { return topic != "a" }
+	c.l.cfg.Partitions = c.parts
+	c.add("a", 5)
+	c.l.cfg.Logs = logsFrom{first: c.group + 1}
+	c.add("deleted", 2)
+	c.add("moved", 2)
+	c.reconcile(map[string]int{"a": 1})
+	c.move("moved")
+	c.reconcile(map[string]int{"a": 3})
+	metadatatest.Delete(c.img, "deleted")
+	c.reconcile(map[string]int{"a": 5})
 }
 
 // A node with many thousands of partitions does not open the rest of them once it is told to stop.
@@ -289,8 +305,8 @@ func TestReplicasAreOpenedTogether(t *testing.T) {
 	c.add("bad", 1) // 4
 	c.add("c", 6)   // 5 to 10
 	c.l.openTopics(t.Context(), c.img)
-	if got := slices.Sorted(maps.Keys(m.open)); !slices.Equal(got, []uint64{2, 3, 5, 6, 7}) || c.l.open != 5 {
-		t.Errorf("open are %v, counted as %d; logged: %s", got, c.l.open, c.log.String())
+	if got := slices.Sorted(maps.Keys(m.open)); !slices.Equal(got, []uint64{2, 3, 5, 6, 7}) || len(c.l.places) != 5 {
+		t.Errorf("open are %v, counted as %d; logged: %s", got, len(c.l.places), c.log.String())
 	}
 	if closed := (&Reconciler{replicas: c.l}).Unopened(); len(closed) != 4 {
 		t.Errorf("the replicas %v are reported as not opened", closed)
