@@ -210,3 +210,39 @@ func TestASealedFileThatAStartCutsLosesItsSummary(t *testing.T) {
 		t.Errorf("lost: %+v", lost)
 	}
 }
+
+// The active file is lost, the log goes on in a new one, and a power cut brings the old recovery
+// point back. The restored file has a torn tail behind that point.
+func TestATornTailBehindAnOldRecoveryPointIsCut(t *testing.T) {
+	g := &gapped{t: t, disk: vfs.NewMem(1)} // without gaps, a flush does not sync the point
+	g.open(0)
+	g.add(0)
+	g.add(2)
+	g.add(4)
+	g.rollNow()
+	g.add(6)
+	g.add(8)
+	want := readAll(t, g.Log, 6, 10, 1<<20)
+	g.add(10)
+	g.add(12)
+	flush(t, g.Log) // no checkpoint follows
+	g.must(g.syncPoint())
+	name := g.file(fileName(6, logExt))
+	backup, err := vfs.ReadFile(g.disk, name, 1<<20)
+	g.must(err)
+	g.disk.Kill()
+	g.must(g.disk.Remove(name))
+	g.open(10)
+	g.add(10)
+	flush(t, g.Log)
+	g.disk.CrashWith(vfs.LoseUnsynced())
+	g.must(vfs.WriteFileAtomic(g.disk, name, slices.Concat(backup, make([]byte, 30))))
+	g.open(12)
+	defer closeLog(t, g.Log)
+	if now, _ := vfs.ReadFile(g.disk, name, 1<<20); !bytes.Equal(now, want) || g.EndOffset() != 12 {
+		t.Errorf("%d bytes, want %d; the log ends at %d", len(now), len(want), g.EndOffset())
+	}
+	if lost := g.scrubbed(); len(lost) > 0 {
+		t.Errorf("lost: %+v", lost)
+	}
+}

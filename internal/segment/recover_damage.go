@@ -82,8 +82,8 @@ func joinLost(all []Lost) (out []Lost) {
 // up to the next segment is missing, or up to the offset durable. The damaged bytes stay in the
 // file.
 func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, end int64, err error) {
-	size = max(pos, r.flushedBytes(s, size))
-	f := r.l.batchFile(s, size, r.nextBase(s)).lenient()
+	flushed := max(pos, r.flushedBytes(s, size))
+	f := r.l.batchFile(s, flushed, r.nextBase(s)).lenient()
 	if f.end < 0 {
 		f.resyncLimit = r.durable // everything below was on disk, and the rest comes from the Raft log
 	}
@@ -104,7 +104,10 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	} else if !r.seal {
 		r.overlong = append(r.overlong, s)
 	}
-	return size, x.To, nil
+	if x.To < r.durable { // the log can't end in the rest of this file
+		return size, x.To, nil
+	}
+	return flushed, x.To, nil
 }
 
 // flushedBytes returns how many of a segment's size bytes may hold batches below the offset
