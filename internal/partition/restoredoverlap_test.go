@@ -291,3 +291,26 @@ func TestAStrayFileThatBeginsAtDamageCutsNothing(t *testing.T) {
 		}
 	}
 }
+
+// The first file is lost, and the node stops before any repair has run. Only the mark tells the
+// next start that the restored file may reach beyond the checkpoint.
+func TestAFirstFileThatIsRestoredBeforeAnyRepair(t *testing.T) {
+	c, nd := onlyReplica(t, 5, 30)
+	name, _ := nd.position(0)
+	backup := nd.backUp(name)
+	if _, err := nd.p.current().Flush(); err != nil {
+		t.Fatal(err)
+	}
+	c.restartWith(func(disk vfs.FS) error { return disk.Remove(name) })
+	if _, err := nd.p.current().Flush(); err != nil {
+		t.Fatal(err)
+	}
+	c.restartWith(func(disk vfs.FS) error { return vfs.WriteFileAtomic(disk, name, backup) })
+	c.advance(5 * time.Minute)
+	if got := nd.values(); len(got) != 35 || len(nd.p.Damage()) > 0 {
+		t.Errorf("%d of 35 records; damage: %+v", len(got), nd.p.Damage())
+	}
+	if _, _, _, err := nd.p.ListOffset(context.Background(), 0, -1, false); err != nil {
+		t.Errorf("a lookup by time: %v", err)
+	}
+}

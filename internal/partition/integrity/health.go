@@ -72,8 +72,12 @@ func (h *Health) Open(l *segment.Log, start, end, logStart int64) error {
 			h.Report(d)
 		}
 	}
-	if hadMark && !h.Unfit() { // the records that it lists have been deleted
-		return writeMark(h.cfg.Node.FS, l.Dir(), mark{})
+	// The mark tells the next start which files the operator may have restored. It is removed if
+	// the records that it lists have been deleted.
+	if hadMark || h.Unfit() {
+		if err := h.saveMark(l.Dir()); err != nil {
+			h.cfg.Logger.Error("the mark of damaged records can't be written; trying again", "error", err) // the repair does
+		}
 	}
 	return nil
 }
