@@ -91,10 +91,21 @@ func (h *restoreRun) keepOneReplica() {
 	}
 }
 
+// compactSome drops the backups of the files that it compacts. Their damage has been mended.
 func (h *restoreRun) compactSome() {
-	if _, ok := h.nd.p.CleanState(h.c.clk.Now()); ok {
-		h.pass(h.nd, 1+h.rng.IntN(60))
+	if _, ok := h.nd.p.CleanState(h.c.clk.Now()); !ok {
+		return
 	}
+	read := func(b fileBackup) string {
+		content, _ := vfs.ReadFile(h.nd.fs, b.name, 1<<20) // it may be lost
+		return string(content)
+	}
+	before := map[string]string{}
+	for _, b := range h.backups {
+		before[b.name] = read(b)
+	}
+	h.pass(h.nd, 1+h.rng.IntN(60))
+	h.backups = slices.DeleteFunc(h.backups, func(b fileBackup) bool { return read(b) != before[b.name] })
 }
 
 // stopped changes files while the node is stopped.
@@ -205,8 +216,8 @@ func (h *restoreRun) restore() {
 			if now, _ := vfs.ReadFile(nd.fs, b.name, 1<<20); len(now) > len(b.content) { // written since
 				b.content = append(b.content, now[len(b.content):]...)
 			}
-			last, _ := record.ParseHeader(b.content[batchStart(b.content, len(b.content)-1):])
-			if h.rng.IntN(3) == 0 && last.LastOffset()+1 >= b.end { // no torn tail follows a gap
+			last, bad := record.Check(b.content[batchStart(b.content, len(b.content)-1):])
+			if h.rng.IntN(3) == 0 && bad == nil && last.LastOffset()+1 >= b.end { // no torn tail follows a gap
 				b.content = append(b.content, make([]byte, 1+h.rng.IntN(100))...)
 			}
 			if err := vfs.WriteFileAtomic(nd.fs, b.name, b.content); err != nil || len(h.backups) > 0 {
@@ -228,13 +239,7 @@ func (h *restoreRun) checkSound() {
 		_ = nd.fetchCommitted(at)
 	}
 	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
-	for i := 0; len(nd.p.Damage()) > 0; i++ {
-		if i == 20 {
-			h.fail("still damaged")
-		}
-		h.c.clk.Advance(time.Minute)
-		h.c.settle()
-	}
+	h.awaitRepairs()
 	h.check(nd, "restored")
 	if _, _, _, err := nd.p.ListOffset(context.Background(), 0, -1, false); err != nil {
 		h.fail("a lookup by time: %v", err)
@@ -245,8 +250,21 @@ func (h *restoreRun) checkSound() {
 		h.c.settle()
 		h.reboot()
 	}
-	if nd.scrub(); len(nd.p.Damage()) > 0 {
+	// Until a checkpoint holds a trim, each start reports the damage that the trim has deleted.
+	nd.scrub()
+	if slices.ContainsFunc(nd.p.Damage(), func(d integrity.Damage) bool { return d.To > nd.p.LogStart() }) {
 		h.fail("damaged again")
+	}
+	h.awaitRepairs()
+}
+
+func (h *restoreRun) awaitRepairs() {
+	for i := 0; len(h.nd.p.Damage()) > 0; i++ {
+		if i == 20 {
+			h.fail("still damaged")
+		}
+		h.c.clk.Advance(time.Minute)
+		h.c.settle()
 	}
 }
 
