@@ -246,3 +246,29 @@ func TestATornTailBehindAnOldRecoveryPointIsCut(t *testing.T) {
 		t.Errorf("lost: %+v", lost)
 	}
 }
+
+// A restored file has filled the place of the lost next one, and was counted so. Then that one is
+// restored too. Only a file that lacks the batches is a stray one.
+func TestAFileIsRestoredWithinACountedOne(t *testing.T) {
+	for _, stray := range []bool{false, true} {
+		g := newGapped(t)
+		g.rollNow()
+		name, whole, next := g.file(fileName(0, logExt)), readAll(t, g.Log, 0, 6, 1<<20), readAll(t, g.Log, 4, 6, 1<<20)
+		closeLog(t, g.Log)
+		if stray {
+			next = nil
+		}
+		g.must(vfs.WriteFileAtomic(g.disk, g.file(fileName(4, logExt)), next))
+		if report, err := VerifyDir(g.disk, g.dir, 0, 6); err != nil || report.Sound() == stray {
+			t.Errorf("stray: %v, verify: %+v, %v", stray, report, err)
+		}
+		g.open(6)
+		if now, _ := vfs.ReadFile(g.disk, name, 1<<20); !bytes.Equal(slices.Concat(now, next), whole) {
+			t.Errorf("stray: %v, %d of %d bytes are left", stray, len(now), len(whole))
+		}
+		if lost := g.scrubbed(); !stray && len(lost) > 0 {
+			t.Errorf("lost: %+v", lost)
+		}
+		closeLog(t, g.Log)
+	}
+}

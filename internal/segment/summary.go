@@ -321,7 +321,10 @@ func (r *recovery) checkSummaries() error {
 			r.noteLost(Lost{From: x.end, To: flushed, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"})
 		}
 		// An entry that ends behind the segment belongs to a replacement of several segments that
-		// was interrupted.
+		// was interrupted. If it has a sum, the next file was restored since.
+		if ok && i+1 < len(l.segs) && s.end <= flushed && x.end > s.end && x.batches >= 0 {
+			r.overlong = append(r.overlong, s)
+		}
 		if !ok || i+1 == len(l.segs) || s.end > flushed || x.end > s.end {
 			continue
 		}

@@ -52,21 +52,31 @@ func (c *dirCheck) file(r *FileReport) error {
 // with later ones or with a torn tail, as a restored file may (see AdoptRestored).
 func (f *fileCheck) overlaps() bool {
 	r := f.report
-	if x, ok := f.summaries.of(r.Base); f.next != r.End || len(r.Lost) > 0 || r.End > f.flushed || ok && x.batches >= 0 && x.end > r.End {
+	if f.next != r.End || len(r.Lost) > 0 || r.End > f.flushed {
 		return false
 	}
-	file, err := f.fs.Open(r.File)
-	if err != nil {
-		return false
+	h, ok := f.header(r.File, r.Bytes)
+	if x, summed := f.summaries.of(r.Base); summed && x.batches >= 0 && x.end > r.End { // the next file may be a stray one
+		first, _ := f.header(filepath.Join(f.dir, fileName(r.End, logExt)), 0)
+		return ok && first == h
 	}
-	defer func() { _ = file.Close() }() // read only
-	var b [record.BatchOverhead]byte
-	n, _ := file.ReadAt(b[:], r.Bytes)
-	h, err := record.CheckHeader(b[:n])
-	if err != nil {
+	if !ok {
 		return r.End < f.flushed // otherwise the log ends here
 	}
 	return h.BaseOffset >= r.End
+}
+
+// header returns the batch header at a file's byte pos, if there is a valid one.
+func (f *fileCheck) header(name string, pos int64) (h record.Header, ok bool) {
+	file, err := f.fs.Open(name)
+	if err != nil {
+		return h, false
+	}
+	defer func() { _ = file.Close() }() // read only
+	var b [record.BatchOverhead]byte
+	n, _ := file.ReadAt(b[:], pos)
+	h, err = record.CheckHeader(b[:n])
+	return h, err == nil
 }
 
 // damage notes a damaged place. If nothing there is known to have been on disk, a power cut has
