@@ -159,6 +159,18 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 	return found.first, found.at, found.at - pos, true, nil
 }
 
+// firstLost returns where damage at pos begins, when the batches before it end at the offset next.
+// Among gaps, a sound batch below next may follow one whose offset was raised. Then next may lie in
+// a gap, and the damage begins with that sound batch.
+func (f *batchFile) firstLost(pos, next int64) int64 {
+	if f.base < f.holes {
+		if h, _, _, err := f.batch(pos, -1, nil); err == nil {
+			return min(next, h.BaseOffset)
+		}
+	}
+	return next
+}
+
 // continuation is the place where a search believes that the log continues behind damage. The
 // records of the damaged batch may hold batches of another log, with valid CRCs. Other bytes follow
 // such batches, and then the log's own batches. So a later batch that claims the same offsets, or

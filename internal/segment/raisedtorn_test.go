@@ -272,3 +272,34 @@ func TestAFileIsRestoredWithinACountedOne(t *testing.T) {
 		closeLog(t, g.Log)
 	}
 }
+
+// A raised offset covers the next batch, a gap follows, and other damage hides the file's sum. The
+// report must name that batch: only a batch in the range shows that a restore has ended the damage.
+func TestDamageAtARaisedOffsetNamesABatch(t *testing.T) {
+	for _, point := range []bool{true, false} {
+		g := newGapped(t)
+		g.must(g.AllowHoles(20, 0))
+		g.add(10)
+		at := g.Size()
+		g.add(12)
+		g.rollNow()
+		closeLog(t, g.Log)
+		name := g.file(fileName(0, logExt))
+		b, err := vfs.ReadFile(g.disk, name, 1<<20)
+		g.must(err)
+		first, _ := record.ParseHeader(b)
+		binary.BigEndian.PutUint64(b[first.Size():], 6) // the batch at 4 follows
+		b[at+9] ^= 1                                    // a length
+		g.must(vfs.WriteFileAtomic(g.disk, name, b))
+		if !point {
+			g.must(g.disk.Remove(g.file(pointFile)))
+		}
+		g.open(14)
+		for _, x := range slices.Concat(g.Lost(), g.scrubbed()) {
+			if x.From >= 6 && x.To <= 10 {
+				t.Errorf("recovery point: %v, only a gap is lost: %+v", point, x)
+			}
+		}
+		closeLog(t, g.Log)
+	}
+}

@@ -93,13 +93,17 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	}
 	x := Lost{From: next, To: h.BaseOffset, File: f.name, Offset: pos, Reason: why.Error()}
 	if ok {
+		if x.To > next { // otherwise no offset is missing, and the scrubber mends the raised one
+			x.From = f.firstLost(pos, next)
+		}
 		r.noteLost(x)
 		return at, h.BaseOffset, nil
 	}
 	if x.To = r.nextBase(s); x.To < 0 {
 		x.To, r.seal = r.durable, true // nothing may be appended behind these bytes
 	}
-	if x.To > x.From {
+	if x.To > next {
+		x.From = f.firstLost(pos, next)
 		r.noteLost(x)
 	} else if !r.seal {
 		r.overlong = append(r.overlong, s)
