@@ -131,18 +131,21 @@ func mendBeforeCut(l *Log, offset int64) (drift uint64, countable bool, err erro
 		return 0, true, nil
 	}
 	lost := slices.ContainsFunc(l.Lost(), func(x Lost) bool { return x.From < offset && s.base < x.To })
+	l.mu.RLock()
+	want, size := s.knownLocked(), s.size
+	l.mu.RUnlock()
+	if want.batches < 0 { // nothing tells whether a header has changed
+		return 0, false, nil
+	}
 	if s.base < holes {
 		_, drift, err = mendOrDrift(l, s)
 		return drift, drift != 0 || !lost, err
 	}
-	l.mu.RLock()
-	want, size := s.knownLocked(), s.size
-	l.mu.RUnlock()
 	read, err := countHeaders(s, size)
 	if damageOf(err) != nil {
 		err = nil
 	}
-	return 0, !lost && (want.batches < 0 || read == want), err
+	return 0, !lost && read == want, err
 }
 
 // mendOrDrift is mend. If more than one field has changed, drift is the expected sum less the sum

@@ -303,3 +303,26 @@ func TestDamageAtARaisedOffsetNamesABatch(t *testing.T) {
 		closeLog(t, g.Log)
 	}
 }
+
+// A cut has found a changed CRC, and has given up the file's sum. A second cut must not count the
+// changed header: that sum would refute the restored file.
+func TestASecondCutDoesNotCountAChangedHeader(t *testing.T) {
+	g := &gapped{t: t, disk: vfs.NewMem(1)}
+	g.open(0)
+	g.add(0)
+	name := g.file(fileName(0, logExt))
+	for i := range 2 {
+		g.add(2)
+		closeLog(t, g.Log)
+		if i == 0 {
+			g.must(g.disk.FlipBit(name, 18, 2))
+		}
+		g.open(2)
+		g.must(g.CutTail(2))
+	}
+	closeLog(t, g.Log)
+	g.must(g.disk.FlipBit(name, 18, 2))
+	if report, err := VerifyDir(g.disk, g.dir, 0, 2); err != nil || !report.Sound() {
+		t.Errorf("verify: %+v, %v", report, err)
+	}
+}
