@@ -314,3 +314,32 @@ func TestAFirstFileThatIsRestoredBeforeAnyRepair(t *testing.T) {
 		t.Errorf("a lookup by time: %v", err)
 	}
 }
+
+// The log starts in a gap at the end of its first file, so no batch lies in the range that is lost
+// with that file.
+func TestARestoredFirstFileWhoseRecordsAreTrimmed(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	for i := range 120 {
+		key := fmt.Sprint(i)
+		if i >= 20 && i < 30 || i == 40 {
+			key = "often"
+		}
+		c.write(key, make([]byte, 100))
+	}
+	name, _ := nd.position(0)
+	c.advance(10 * time.Second)
+	nd.clean()
+	nd.p.DeleteRecords(21, func(int64, error) {})
+	c.flow()
+	c.advance(10 * time.Second)
+	backup := nd.backUp(name)
+	c.restartWith(func(disk vfs.FS) error { return disk.Remove(name) })
+	if d := nd.p.Damage(); len(d) != 1 || d[0].From != 21 || d[0].To > 30 {
+		t.Fatalf("damage: %+v", d)
+	}
+	if nd.restore(name, backup); len(nd.p.Damage()) > 0 {
+		t.Errorf("still damaged: %+v", nd.p.Damage())
+	}
+}
