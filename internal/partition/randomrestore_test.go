@@ -226,6 +226,9 @@ func (h *restoreRun) restore() {
 			return h.verify(path.Dir(b.name), start)
 		})
 		h.note("restored [%d, %d), files %v: %+v", b.base, b.end, nd.p.current().Bases(0, 1<<40), nd.p.Damage())
+	} else if len(h.backups) == 0 && strings.Contains(fmt.Sprint(nd.p.Damage()), "leader epoch") {
+		start := nd.p.LogStart()
+		h.stopped(true, func() error { return h.verify(path.Dir(b.name), start) })
 	}
 	if h.consume(); len(h.backups) == 0 {
 		h.checkSound()
@@ -240,6 +243,9 @@ func (h *restoreRun) checkSound() {
 	}
 	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
 	h.awaitRepairs()
+	_ = nd.fetchCommitted(nd.p.LogStart()) // readers do not report damage while it is still listed
+	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
+	h.awaitRepairs()
 	h.check(nd, "restored")
 	if _, _, _, err := nd.p.ListOffset(context.Background(), 0, -1, false); err != nil {
 		h.fail("a lookup by time: %v", err)
@@ -251,8 +257,9 @@ func (h *restoreRun) checkSound() {
 		h.reboot()
 	}
 	// Until a checkpoint holds a trim, each start reports the damage that the trim has deleted.
+	// Compaction reports that damage too, as rough.
 	nd.scrub()
-	if slices.ContainsFunc(nd.p.Damage(), func(d integrity.Damage) bool { return d.To > nd.p.LogStart() }) {
+	if slices.ContainsFunc(nd.p.Damage(), func(d integrity.Damage) bool { return !d.Rough && d.To > nd.p.LogStart() }) {
 		h.fail("damaged again")
 	}
 	h.awaitRepairs()
