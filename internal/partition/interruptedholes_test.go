@@ -3,9 +3,12 @@ package partition
 import (
 	"maps"
 	"path"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -48,5 +51,35 @@ func TestSummariesRepeatTheHolesAfterAnInterruptedPass(t *testing.T) {
 				t.Errorf("cut %d: other records", i)
 			}
 		}
+	}
+}
+
+// A full disk takes cleaner-checkpoint, and no byte of the summaries' entry. The next pass finds
+// the holes unchanged, and must still add the entry.
+func TestSummariesRepeatTheHolesAfterAFullDisk(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	c.deleteKey("a")
+	nd.clean()
+	c.deleteKey("b")
+	// The fault is in the open, because a failing write would leave a part of the entry.
+	nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: "segment-summaries", Err: syscall.ENOSPC})
+	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+	for done := false; err == nil && !done; {
+		done, err = pass.Step(1 << 10)
+	}
+	if !segment.DiskFull(err) {
+		t.Fatalf("the pass ended with %v", err)
+	}
+	nd.clean()
+	before, was := nd.values(), nd.p.current().CleanPoint()
+	nd.restoreCopy(nd.copyStopped())
+	nd.scrub()
+	if got := nd.p.current().CleanPoint(); got.Holes != was.Holes || len(nd.p.Damage()) > 0 {
+		t.Fatalf("holes %d were %d, damage %+v", got.Holes, was.Holes, nd.p.Damage())
+	}
+	if !maps.Equal(before, nd.values()) {
+		t.Error("the records have changed")
 	}
 }

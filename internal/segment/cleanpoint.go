@@ -103,7 +103,11 @@ func (l *Log) setCleanPoint(c CleanPoint) error {
 	if c.Holes == was.Holes {
 		return nil
 	}
-	return l.addSummaries(holesSummary(c.Holes))
+	err := l.addSummaries(holesSummary(c.Holes))
+	if err != nil { // after a full disk the next call finds the holes unchanged
+		l.summaries = staleSummaries
+	}
+	return err
 }
 
 // CleanPoint returns the effects of compaction on the log, and on the logs that it was filled from.
