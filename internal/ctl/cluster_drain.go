@@ -76,8 +76,12 @@ func clusterDrain(o *options) *cobra.Command {
 	return cmd
 }
 
+// stuckLooks is at how many looks in a row partitions must be stuck before awaitEmpty says that
+// they may be lost. A partition has no leader during an election either.
+const stuckLooks = 5
+
 func (s *session) awaitEmpty(ctx context.Context, id int32) error {
-	said := ""
+	said, stuck := "", 0
 	for {
 		topics, err := s.Admin.ListTopicsWithInternal(ctx)
 		if err != nil {
@@ -87,12 +91,15 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		if err := s.ListNodes(ctx, o); err != nil {
 			return err
 		}
+		if o.Moving, err = s.Moving(ctx, nil); err != nil {
+			return err
+		}
 		left, lost, internal := 0, []kadm.PartitionDetail{}, false
 		for _, t := range topics.Sorted() {
 			for _, p := range t.Partitions.Sorted() {
 				if slices.Contains(p.Replicas, id) {
 					left++
-					if o.Stuck(p.Replicas) {
+					if o.Stuck(p) {
 						lost, internal = append(lost, p), internal || t.IsInternal
 					}
 				}
@@ -101,7 +108,9 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		if left == 0 {
 			return s.awaitVote(ctx, id)
 		}
-		if left == len(lost) {
+		if left > len(lost) {
+			stuck = 0
+		} else if stuck++; stuck == stuckLooks {
 			return withoutMajority(id, lost, internal)
 		}
 		if say := fmt.Sprintf("%d replicas left on node %d", left, id); say != said {
