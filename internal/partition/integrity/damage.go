@@ -26,6 +26,9 @@ type Damage struct {
 	standIn int64 // To, if it only stands for damage below the log start (repair.belowStart)
 }
 
+// standsIn says whether d only stands for damage below the log start.
+func (d *Damage) standsIn() bool { return d.standIn == d.To }
+
 // DamageError says that records can't be read because they are damaged here. It matches
 // store.ErrStorage and store.ErrDamaged.
 type DamageError struct {

@@ -41,7 +41,7 @@ func (h *Health) saveMark(dir string) error {
 	h.mu.Unlock()
 	m := mark{Version: 1, Damage: slices.Clone(known)}
 	for i, d := range known {
-		if d.standIn == d.To { // its records are sound, and a restart may find the file repaired
+		if d.standsIn() { // its records are sound, and a restart may find the file repaired
 			m.Damage[i].Rough = true
 		}
 	}
