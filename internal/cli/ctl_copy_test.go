@@ -96,3 +96,16 @@ func TestLostOutputIsAnError(t *testing.T) {
 		t.Errorf("code %d", code)
 	}
 }
+
+// The client refuses a record without a topic, or one larger than its buffer, in another goroutine.
+// Its Flush does not wait for that.
+func TestProduceFailsIfTheClientRefusesTheLastRecord(t *testing.T) {
+	beside(t)
+	single(t)
+	for range 10 {
+		code, _, errs := chronik(t, `{"value":"x"}`, "produce", "", "--input", "json")
+		if code != 1 || !strings.Contains(errs, "record 1 was not acknowledged") {
+			t.Fatalf("code %d, %s", code, errs)
+		}
+	}
+}

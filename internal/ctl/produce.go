@@ -184,11 +184,9 @@ func (p *producing) run(cmd *cobra.Command) error {
 	go func() { ended <- w.inputs(ctx, cmd.InOrStdin()) }()
 	select {
 	case err = <-ended:
+		err = cmp.Or(err, w.flush(ctx))
 	case <-ctx.Done(): // reading may go on waiting for input
 		err = ctx.Err()
-	}
-	if flushErr := s.Client.Flush(ctx); err == nil {
-		err = flushErr
 	}
 	fmt.Fprintf(s.errs, "%d records, %d bytes acknowledged in %v\n", w.acked.Load(), w.bytes.Load(), time.Since(began).Round(time.Millisecond))
 	if err != nil || ctx.Err() != nil || w.failure() != nil {
@@ -269,6 +267,7 @@ type writer struct {
 	takes   accepted
 	sent    int // records read from the input, including those that --skip leaves out
 	waiting *stall
+	answers sync.WaitGroup // counts the records whose outcome the client has not reported yet
 	progress
 	acked atomic.Int64
 	bytes atomic.Int64
@@ -314,7 +313,9 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	number := w.sent - 1
 	w.waiting.sent()
 	w.sending()
+	w.answers.Add(1)
 	w.s.Client.Produce(ctx, r, func(r *kgo.Record, err error) {
+		defer w.answers.Done()
 		w.waiting.answered()
 		if err == nil {
 			w.written(number)
@@ -329,6 +330,16 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		}
 	})
 	return ctx.Err()
+}
+
+// flush waits for the outcome of every record, after the last send. The client's Flush does not
+// wait for records that the client has refused before buffering them.
+func (w *writer) flush(ctx context.Context) error {
+	if err := w.s.Client.Flush(ctx); err != nil {
+		return err
+	}
+	w.answers.Wait()
+	return nil
 }
 
 // errPreviewed ends the reading of the input after a preview.
