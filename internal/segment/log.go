@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -46,7 +47,7 @@ type Log struct {
 	summaries int          // entries in summaryFile, 0 or less if it must be rewritten; flushMu guards it
 	damage    *DamageError // see Damage
 	lost      []Lost       // see Lost
-	front     summary      // of the last segment that is missing at the front: see FrontLost
+	kept      keptSummaries
 	failed    error
 	closed    bool
 
@@ -60,6 +61,8 @@ type Log struct {
 type logStart struct {
 	start   int64
 	trimmed int64 // the highest offset given to SetStartOffset; start is above it if files are lost
+
+	frontLost bool // see FrontLost
 }
 
 // Dir returns the directory of the log.
@@ -99,7 +102,7 @@ func (l *Log) Lost() []Lost { l.mu.RLock(); defer l.mu.RUnlock(); return l.lost 
 
 // FrontLost reports whether Open has found that the first segments of the log are missing, although
 // they reached above the log start.
-func (l *Log) FrontLost() bool { return l.front.end > 0 }
+func (l *Log) FrontLost() bool { return l.frontLost }
 
 // Replaced returns how often segments were mended, or replaced by batches that the caller provided.
 func (l *Log) Replaced() int { l.mu.RLock(); defer l.mu.RUnlock(); return l.replaced }
@@ -192,6 +195,8 @@ func (l *Log) Reset(start int64) error {
 	l.segs, l.epochs, l.damage, l.lost = nil, nil, nil, nil
 	l.start, l.end, l.flushed, l.bytes = start, start, start, 0
 	l.trimmed = 0
+	l.kept.drop(start, math.MaxInt64)
+	kept := summaries{list: l.kept, holes: c.Holes}
 	if l.abortsFrom >= start { // a lost file below start may be restored, with its markers
 		l.abortsFrom = -1
 	}
@@ -203,7 +208,7 @@ func (l *Log) Reset(start int64) error {
 	l.times.uncheckedBelow.Store(0)
 	l.mu.Unlock()
 	l.cursors.clear()
-	if err := l.removeFile(summaryFile); err != nil {
+	if err := kept.writeOrRemove(l); err != nil {
 		return l.fail(err)
 	}
 	if pointExists || l.summaries > 0 {

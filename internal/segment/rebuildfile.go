@@ -360,6 +360,7 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 		s.gone = true
 	}
 	l.segs = slices.Concat(l.segs[:at], segs, l.segs[at+len(r.old):])
+	l.kept.drop(r.base, r.end)
 	if r.front {
 		l.start = min(l.start, max(r.base, r.from, l.trimmed))
 	}

@@ -235,10 +235,10 @@ func (r *recovery) flushedBehind(s *segment) bool {
 // the remaining ones as the whole segment: that would refute a restored file.
 func (r *recovery) noteShort(s *segment) {
 	if !s.summed {
-		s.indexer.bytes = -1
+		s.indexer.bytes, s.wholeSize = -1, s.size+1
 	}
 	if r.hasPoint() && r.point.base == s.base {
-		s.wholeSize = r.point.pos
+		s.wholeSize = max(s.wholeSize, r.point.pos)
 	}
 }
 

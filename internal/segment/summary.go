@@ -124,7 +124,7 @@ func (s *summaries) put(x summary) {
 		s.holes = x.bytes
 		return
 	}
-	i, _ := slices.BinarySearchFunc(s.list, x.base, func(y summary, base int64) int { return cmp.Compare(y.base, base) })
+	i := s.search(x.base)
 	if i > 0 && s.list[i-1].end > x.base {
 		i--
 	}
@@ -135,13 +135,36 @@ func (s *summaries) put(x summary) {
 	s.list = slices.Replace(s.list, i, j, x)
 }
 
+// search returns the index of the first summary that begins at or above an offset.
+func (s *summaries) search(offset int64) int {
+	i, _ := slices.BinarySearchFunc(s.list, offset, func(y summary, base int64) int { return cmp.Compare(y.base, base) })
+	return i
+}
+
 // of returns the summary of the segment that begins at base.
-func (s *summaries) of(base int64) (x summary, ok bool) {
-	i, ok := slices.BinarySearchFunc(s.list, base, func(y summary, base int64) int { return cmp.Compare(y.base, base) })
-	if ok {
-		x = s.list[i]
+func (s *summaries) of(base int64) (summary, bool) {
+	if x, ok := s.firstFrom(base); ok && x.base == base {
+		return x, true
 	}
-	return x, ok
+	return summary{}, false
+}
+
+// around returns the summary that begins below an offset and ends above it.
+func (s *summaries) around(offset int64) (x summary, ok bool) {
+	i := s.search(offset)
+	if i == 0 || s.list[i-1].end <= offset {
+		return x, false
+	}
+	return s.list[i-1], true
+}
+
+// firstFrom returns the first summary that begins at or above an offset.
+func (s *summaries) firstFrom(offset int64) (x summary, ok bool) {
+	i := s.search(offset)
+	if i == len(s.list) {
+		return x, false
+	}
+	return s.list[i], true
 }
 
 // unsummedLocked returns the sealed segments that have no summary on disk.
@@ -170,7 +193,7 @@ func (l *Log) writeSummaries() error {
 	segs := l.unsummedLocked()
 	list := make([]summary, len(segs))
 	for i, s := range segs {
-		list[i] = s.summaryLocked()
+		list[i] = l.kept.fit(s)
 	}
 	l.mu.RUnlock()
 	if len(list) == 0 && l.summaries != staleSummaries {
@@ -196,6 +219,7 @@ func (l *Log) forgetSummaries(base, end int64) error {
 	for _, s := range l.segs {
 		s.summed = s.summed && (s.base < base || s.base >= end)
 	}
+	l.kept.drop(base, end)
 	l.mu.Unlock()
 	x := summary{base: base, end: end, tally: untallied}
 	all, err := readSummaries(l.files.fs, l.file(summaryFile))
@@ -222,6 +246,11 @@ func (l *Log) cutSummaries(base, offset int64) error {
 	if err != nil || !slices.ContainsFunc(found.list, func(x summary) bool { return x.end > offset }) {
 		return err
 	}
+	for _, x := range l.kept {
+		if x.end <= offset {
+			base = max(base, x.end)
+		}
+	}
 	return l.forgetSummaries(base, math.MaxInt64)
 }
 
@@ -229,7 +258,7 @@ func (l *Log) cutSummaries(base, offset int64) error {
 // most of its entries no longer count. The caller holds flushMu.
 func (l *Log) addSummaries(list ...summary) error {
 	l.mu.RLock()
-	most := 2*len(l.segs) + 64
+	most := 2*(len(l.segs)+len(l.kept)) + 64
 	l.mu.RUnlock()
 	name := l.file(summaryFile)
 	if l.summaries > 0 && l.summaries+len(list) <= most {
@@ -245,12 +274,8 @@ func (l *Log) addSummaries(list ...summary) error {
 			return err
 		}
 	}
-	var all summaries
 	l.mu.RLock()
-	all.holes = l.cleaned.Holes
-	if l.FrontLost() && len(l.segs) > 0 && l.front.end <= l.segs[0].base {
-		all.put(l.front) // the next start needs this proof too
-	}
+	all := summaries{list: slices.Clone(l.kept), holes: l.cleaned.Holes}
 	for _, s := range l.segs {
 		if s.summed {
 			all.put(s.summary)
@@ -279,6 +304,14 @@ func (s *summaries) write(l *Log) error {
 	return syncDir(l.files.fs, l.dir)
 }
 
+// writeOrRemove is write, but removes the file if no segment has an entry.
+func (s *summaries) writeOrRemove(l *Log) error {
+	if len(s.list) == 0 {
+		return l.removeFile(summaryFile)
+	}
+	return s.write(l)
+}
+
 // appendSynced writes b at the end of a file, which has size bytes.
 func appendSynced(fsys vfs.FS, name string, b []byte, size int64) error {
 	f, err := fsys.OpenReadWrite(name)
@@ -302,7 +335,7 @@ func (r *recovery) checkSummaries() error {
 	l := r.l
 	for _, x := range r.summaries.list {
 		if len(l.segs) > 0 && r.logStart >= 0 && x.end > r.logStart && x.end <= l.segs[0].base {
-			l.front = x
+			l.frontLost = true
 		}
 	}
 	if len(l.segs) < 2 {
@@ -314,45 +347,73 @@ func (r *recovery) checkSummaries() error {
 	if r.hasPoint() {
 		flushed = max(flushed, r.point.base) // a power cut may leave an older point
 	}
-	for i, s := range l.segs {
+	for _, s := range l.segs[:len(l.segs)-1] {
 		x, ok := found.of(s.base)
-		if ok && i+1 < len(l.segs) && x.end < flushed && flushed < s.end && s.size <= x.bytes && flushed > r.logStart {
-			// The flushed part ends in the next file, and that file is missing.
-			r.noteLost(Lost{From: x.end, To: flushed, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"})
-		}
-		// An entry that ends behind the segment belongs to a replacement of several segments that
-		// was interrupted. If it has a sum, the next file was restored since.
-		if ok && i+1 < len(l.segs) && s.end <= flushed && x.end > s.end && x.batches >= 0 {
-			r.overlong = append(r.overlong, s)
-		}
-		if !ok || i+1 == len(l.segs) || s.end > flushed || x.end > s.end {
-			continue
-		}
-		s.summary, s.summed = x, true
-		missing := Lost{From: x.end, To: s.end, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
-		if s.size < x.bytes {
-			missing.File, missing.Reason = s.log.path(), missingAtEnd
-			at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
-			if err != nil {
-				return err
+		var err error
+		switch {
+		case !ok:
+			if outer, within := found.around(s.base); within && outer.bytes > 0 && s.end <= flushed {
+				r.overlong = append(r.overlong, s) // it was restored, and the mark may be gone
 			}
-			missing.Offset, missing.From = at.pos, at.next
-			s.summed = at.next < s.end // else x describes a file that this one has replaced
-		}
-		if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
-			from, err := summedEnd(s, x)
-			if err != nil {
-				return err
+			err = r.checkNextSummary(s, min(s.end, flushed))
+		case x.end > s.end:
+			// The entry belongs to a replacement of several segments that was interrupted. If it
+			// has a sum, the next file was restored since.
+			if s.end <= flushed && x.batches >= 0 {
+				r.overlong = append(r.overlong, s)
 			}
-			if from < x.end {
-				missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
-			}
+		case s.end <= flushed:
+			s.summary = x
+			s.summed, err = r.checkSummary(s, x, s.end)
+		case x.end <= flushed && s.size <= x.bytes: // the next file is missing
+			_, err = r.checkSummary(s, x, flushed)
 		}
-		if missing.From < missing.To && missing.To > r.logStart {
-			r.noteLost(missing)
+		if err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// checkSummary notes the batches below the offset to that are lost according to the segment's
+// summary x. counts is false if x describes a file that this one has replaced.
+func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, err error) {
+	l := r.l
+	missing := Lost{From: x.end, To: to, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
+	if s.size < x.bytes {
+		at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
+		if err != nil || at.next >= to {
+			return false, err
+		}
+		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
+	}
+	if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
+		from, err := summedEnd(s, x)
+		if err != nil {
+			return false, err
+		}
+		if from < x.end {
+			missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
+		}
+	}
+	if missing.From < missing.To && missing.To > r.logStart {
+		r.noteLost(missing)
+	}
+	return true, nil
+}
+
+// checkNextSummary is checkSummary for a segment without a summary. A file is lost if its summary
+// begins behind the segment's last batch.
+func (r *recovery) checkNextSummary(s *segment, to int64) error {
+	x, ok := r.summaries.firstFrom(s.base)
+	if !ok || x.end > to || to <= r.logStart {
+		return nil
+	}
+	at, err := r.l.batchFile(s, s.size, -1).lenient().splitAt(x.base)
+	if err == nil && at.from == s.size {
+		r.noteLost(Lost{From: x.base, To: to, File: r.l.file(fileName(x.base, logExt)), Reason: "file is missing"})
+	}
+	return err
 }
 
 // dropStaleSummaries has the next flush rewrite summaryFile if an entry describes the active or a

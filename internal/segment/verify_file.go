@@ -169,9 +169,16 @@ func (f *fileCheck) compareSummary() {
 	r := f.report
 	x, ok := f.summaries.of(r.Base)
 	switch {
-	case !ok || x.end > r.End:
-	case r.End > f.summedBelow:
-		if x.end < f.summedBelow && r.Bytes <= x.bytes { // the flushed part ends in the next file
+	case !ok:
+		to := min(r.End, f.summedBelow)
+		if next, ok := f.summaries.firstFrom(r.Base); ok && next.end <= to && f.next <= next.base {
+			f.fileMissing(next.base, to)
+		}
+	case x.end > min(r.End, f.summedBelow):
+	case r.End > f.summedBelow: // the next file is missing
+		if r.Bytes < x.bytes && f.next < f.summedBelow {
+			f.lost(f.summedBelow, missingAtEnd)
+		} else if r.Bytes == x.bytes && x.end < f.summedBelow {
 			f.fileMissing(x.end, f.summedBelow)
 		}
 	case r.Bytes < x.bytes && f.next == r.End:

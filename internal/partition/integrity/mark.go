@@ -56,7 +56,7 @@ func (h *Health) saveMark(dir string) error {
 
 // MarkLost adds to the mark the ranges that a log was found to lack when it was opened, as far as
 // they lie between start and end. It must precede a cut or a flush of the log. Both replace the
-// summary that has shown a lost file, and the next start would take its records for compacted.
+// recovery point, which may be the only proof of a loss.
 func MarkLost(disk vfs.FS, l *segment.Log, start, end int64) error {
 	var lost []Damage
 	for _, x := range l.Lost() {
