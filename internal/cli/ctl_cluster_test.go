@@ -110,3 +110,23 @@ func TestADrainWaitsForTheVote(t *testing.T) {
 		return nil
 	})
 }
+
+// Behind one address every partition seems to have one replica, on node 1. So node 2 would seem
+// empty, and a plan would take all other replicas away.
+func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.OneAddress = true })
+	reach(t, nodes[0].KafkaAddr())
+	must(t, "", "topic", "create", "wide", "-r", "2")
+	if code, out, errs := chronik(t, "", "reassign", "plan", "wide", "--to", "1,2"); code == 0 || !strings.Contains(errs, "one-address") {
+		t.Errorf("planned with code %d: %s%s", code, out, errs)
+	}
+	must(t, "", "reassign", "plan", "wide", "--to", "1,2", "-r", "2")
+	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "one-address") {
+		t.Errorf("status hides that it sees one node only:\n%s", out)
+	}
+	must(t, "", "topic", "delete", "wide", "--execute")
+	if code, _, errs := chronik(t, "", "cluster", "drain", "2", "--wait"); code == 0 || !strings.Contains(errs, "one-address") {
+		t.Errorf("drained with code %d: %s", code, errs)
+	}
+}

@@ -116,3 +116,28 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 		}
 	}
 }
+
+// A move gets another target. Clients no longer see its first target as a replica, but that node
+// still has one, which may even be the only voter.
+func TestAMoveWithAnotherTarget(t *testing.T) {
+	beside(t)
+	three(t)
+	must(t, "", "cluster", "balance", "--pause")
+	must(t, "", "topic", "create", "m", "-r", "1", "-p", "1")
+	must(t, "", "reassign", "start", "--topic", "m", "--replicas", "1", "--wait")
+	must(t, strings.Repeat(strings.Repeat("0123456789abcdef", 4096)+"\n", 64), "produce", "m", "-p", "0")
+	must(t, "", "reassign", "start", "--topic", "m", "--replicas", "3", "--throttle", "1KiB")
+	must(t, "", "reassign", "start", "--topic", "m", "--replicas", "2", "--throttle", "1KiB")
+	must(t, "", "cluster", "drain", "3")
+	eventually(t, func() error {
+		var plan struct{ Partitions []struct{ Replicas []int32 } }
+		err := json.Unmarshal([]byte(must(t, "", "reassign", "plan", "m")), &plan)
+		if err != nil || len(plan.Partitions[0].Replicas) != 1 {
+			return fmt.Errorf("a plan changes the number of replicas: %v, %v", plan, err)
+		}
+		if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "draining") {
+			return fmt.Errorf("node 3 is not shown as draining:\n%s", out)
+		}
+		return nil
+	})
+}

@@ -20,6 +20,19 @@ func clusterCommand() *cobra.Command {
 	return cmd
 }
 
+// refuseOneAddress returns ops.ErrOneAddress if the cluster shows several nodes as one.
+func refuseOneAddress(ctx context.Context, c *ops.Cluster) error {
+	nodes, err := c.Nodes(ctx)
+	if err != nil || len(nodes) > 1 {
+		return err
+	}
+	o, err := c.Overview(ctx)
+	if err == nil && o.OneAddress() {
+		return ops.ErrOneAddress
+	}
+	return err
+}
+
 func clusterRemove(o *options) *cobra.Command {
 	var do consent
 	cmd := &cobra.Command{Use: "remove NODE", Short: "Remove a stopped node from the cluster for good", Args: cobra.ExactArgs(1),

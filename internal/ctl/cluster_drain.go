@@ -81,6 +81,9 @@ func clusterDrain(o *options) *cobra.Command {
 const stuckLooks = 5
 
 func (s *session) awaitEmpty(ctx context.Context, id int32) error {
+	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
+		return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
+	}
 	said, stuck := "", 0
 	for {
 		topics, err := s.Admin.ListTopicsWithInternal(ctx)
@@ -105,26 +108,33 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 				}
 			}
 		}
+		say := fmt.Sprintf("%d replicas left on node %d", left, id)
 		if left == 0 {
-			return s.awaitVote(ctx, id)
+			if err := s.awaitVote(ctx, id); !errors.Is(err, errHolds) {
+				return err
+			}
+			say = fmt.Sprintf("node %d keeps replicas until moves that were cancelled or got another target have ended: see chronik cluster status", id)
 		}
-		if left > len(lost) {
+		if left == 0 || left > len(lost) {
 			stuck = 0
 		} else if stuck++; stuck == stuckLooks {
 			return withoutMajority(id, lost, internal)
 		}
-		if say := fmt.Sprintf("%d replicas left on node %d", left, id); say != said {
+		if say != said {
 			said = say
 			fmt.Fprintln(s.errs, say)
 		}
 		if err := pause(ctx); err != nil {
-			return fmt.Errorf("%d replicas are left on node %d, and go on moving without this command: %w", left, id, err)
+			return fmt.Errorf("replicas are left on node %d, and go on moving without this command: %w", id, err)
 		}
 	}
 }
 
 // voteLooks is how often awaitVote looks. A vote moves within seconds if a node can take it.
 const voteLooks = 30
+
+// errHolds says that a node has replicas, although no partition lists it.
+var errHolds = errors.New("its disk has some")
 
 // awaitVote confirms that a node is empty, and waits until the metadata can do without its vote.
 // It needs two good looks in a row, because the list of voters does not show a change under way.
@@ -135,6 +145,8 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 			err = ops.ErrPartial
 		} else if err == nil && o.Silent(id) {
 			err = errors.New("it does not describe its disk: run the command again")
+		} else if err == nil && o.Holds(id) {
+			err = errHolds
 		}
 		if err != nil {
 			return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
@@ -167,7 +179,7 @@ func withoutMajority(id int32, lost []kadm.PartitionDetail, internal bool) error
 			topics = append(topics, p.Topic)
 		}
 	}
-	advice := "delete the topics with chronik topic delete " + strings.Join(topics, " ")
+	advice := "copy what you need from their other partitions, and delete the topics with chronik topic delete " + strings.Join(topics, " ")
 	if internal {
 		advice = "internal topics are among them and can't be deleted, so restore a backup, or copy your records to a new cluster"
 	}

@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
@@ -60,6 +62,11 @@ func reassignPlan(o *options) *cobra.Command {
 				}
 				parts = append(parts, t.Partitions.Sorted()...)
 			}
+			if replication <= 0 {
+				if err := s.keepTargets(ctx, parts); err != nil {
+					return err
+				}
+			}
 			p, err := spread(parts, brokers, replication)
 			if err != nil {
 				return err
@@ -71,6 +78,27 @@ func reassignPlan(o *options) *cobra.Command {
 	cmd.Flags().Int32SliceVar(&brokers, "to", nil, "the nodes to use; default: all")
 	cmd.Flags().IntVarP(&replication, "replication-factor", "r", 0, "the number of replicas that each partition should have; default: no change")
 	return cmd
+}
+
+// keepTargets takes the replicas that moves remove out of parts, so that each partition has its
+// number of replicas. It fails behind one address, where all seem to have one.
+func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail) error {
+	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
+		return fmt.Errorf("give --to and --replication-factor, because %w", err)
+	}
+	moves, err := s.Moving(ctx, nil)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	removing := map[string][]int32{}
+	for _, m := range moves {
+		removing[ops.PartitionName(m.Topic, m.Partition)] = m.Removing
+	}
+	for i, p := range parts {
+		leave := removing[ops.PartitionName(p.Topic, p.Partition)]
+		parts[i].Replicas = slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(leave, id) })
+	}
+	return nil
 }
 
 // spread chooses the replicas of each partition, in three steps:

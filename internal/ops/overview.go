@@ -36,6 +36,7 @@ type Overview struct {
 	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of
 	// them that lack records.
 	quorum, lagging []int32
+	unlisted        bool                            // a node that follows the metadata is not in nodes
 	headless        bool                            // the metadata has no leader
 	undecided       map[int32]string                // metadata changes that may still take place, by node (listUndecided)
 	bytes           map[record.TopicPartition]int64 // the size of a partition's largest replica
@@ -152,6 +153,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 		return nil, err
 	}
 	s.listDisks(ctx, o)
+	o.countAbandoned()
 	s.listNodeConfigs(ctx, o)
 	if err := o.findHidden(ctx, s.Client); err != nil {
 		return nil, err
@@ -173,6 +175,40 @@ func (o *Overview) topic(name string) *kmsg.MetadataResponseTopic {
 	}
 	return &o.topics[i]
 }
+
+// countAbandoned counts the replicas that only an earlier target of a move has named. Only the
+// disks show them, and their partitions may need them until the move ends. A cancelled move is not
+// listed, but it waits only for a replica that is not in sync.
+func (o *Overview) countAbandoned() {
+	for _, n := range o.nodes {
+		for _, held := range o.held[n.ID] {
+			t := o.topic(held.Topic)
+			for _, h := range held.Partitions {
+				if t == nil || h.Partition < 0 || int(h.Partition) >= len(t.Partitions) {
+					continue
+				}
+				p := &t.Partitions[h.Partition]
+				_, moves := o.changing[record.TopicPartition{Topic: held.Topic, Partition: h.Partition}]
+				if !slices.Contains(p.Replicas, n.ID) && (moves || len(o.missing(t, p)) > 0) {
+					n.Replicas++
+				}
+			}
+		}
+	}
+}
+
+// Holds says whether a node has replicas.
+func (o *Overview) Holds(node int32) bool {
+	n := o.node(node)
+	return n != nil && n.Replicas > 0
+}
+
+// ErrOneAddress refuses a verdict that depends on where the replicas are.
+var ErrOneAddress = errors.New("this address shows the cluster as one node (one-address mode), " +
+	"so the other nodes and their replicas are not judged: use the console, or a listener without that mode")
+
+// OneAddress says whether several nodes are shown as one. A single node always leads its metadata.
+func (o *Overview) OneAddress() bool { return len(o.nodes) == 1 && (o.unlisted || o.headless) }
 
 // findHidden finds out whether the disks hold topics that the user may not describe, and counts
 // their replicas. A topic that the list lacks may also have been created or deleted meanwhile.
@@ -258,6 +294,9 @@ func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 		for _, p := range t.Partitions {
 			if err := Answer(p.ErrorCode, p.ErrorMessage); err != nil {
 				return fmt.Errorf("the cluster's metadata has no leader: %w", err)
+			}
+			for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
+				o.unlisted = o.unlisted || o.node(v.ReplicaID) == nil
 			}
 			for _, v := range p.CurrentVoters {
 				o.quorum = append(o.quorum, v.ReplicaID)

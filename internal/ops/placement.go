@@ -200,6 +200,9 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	case len(o.silent) > 0 && !slices.Equal(o.silent, []int32{node}):
 		return fmt.Sprintf("nodes %s do not describe their disks", List(o.silent)), nil, nil
 	}
+	if o.OneAddress() { // no refusal, because start probes and upgrade scripts would wait for ever
+		return "", []string{ErrOneAddress.Error()}, nil
+	}
 	if len(few) > 0 {
 		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))
 	}

@@ -208,6 +208,9 @@ func (o *Overview) Report() *Report {
 	if o.Partial {
 		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
 	}
+	if o.OneAddress() {
+		j.note(remedy{}, "%v", ErrOneAddress)
+	}
 	if o.Paused {
 		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
 	}
