@@ -80,8 +80,8 @@ func reassignPlan(o *options) *cobra.Command {
 	return cmd
 }
 
-// keepTargets takes the replicas that moves remove out of parts, so that each partition has its
-// number of replicas. It fails behind one address, where all seem to have one.
+// keepTargets gives the moving partitions in parts the replicas of their targets, so that each has
+// its number of replicas. It fails behind one address, where all seem to have one.
 func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail) error {
 	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
 		return fmt.Errorf("give --to and --replication-factor, because %w", err)
@@ -90,13 +90,15 @@ func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail)
 	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return err
 	}
-	removing := map[string][]int32{}
+	// Both lists come from the move, because parts may be older than it.
+	targets := map[string][]int32{}
 	for _, m := range moves {
-		removing[ops.PartitionName(m.Topic, m.Partition)] = m.Removing
+		targets[ops.PartitionName(m.Topic, m.Partition)] = slices.DeleteFunc(m.Replicas, func(id int32) bool { return slices.Contains(m.Removing, id) })
 	}
 	for i, p := range parts {
-		leave := removing[ops.PartitionName(p.Topic, p.Partition)]
-		parts[i].Replicas = slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return slices.Contains(leave, id) })
+		if target, ok := targets[ops.PartitionName(p.Topic, p.Partition)]; ok {
+			parts[i].Replicas = target
+		}
 	}
 	return nil
 }

@@ -1,10 +1,16 @@
 package ctl
 
 import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"io"
+	"net"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
@@ -45,5 +51,107 @@ func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
 	}
 	if p, err = spread(parts, []int32{1, 2}, 1); err != nil || len(p.Partitions[0].Replicas) != 1 {
 		t.Errorf("%+v %v", p, err)
+	}
+}
+
+// A move begins after plan has listed the topic, and before it lists the moves. The replica that
+// leaves must not be taken out of a list that lacks the new one.
+func TestAPlanKeepsTheNumberOfReplicasWhenAMoveBegins(t *testing.T) {
+	c := stillCluster{nodes: []int32{1, 2, 3}, replicas: []int32{1, 2}, moves: []kmsg.ListPartitionReassignmentsResponseTopic{
+		{Topic: "m", Partitions: []kmsg.ListPartitionReassignmentsResponseTopicPartition{
+			{Replicas: []int32{1, 3, 2}, AddingReplicas: []int32{3}, RemovingReplicas: []int32{2}}}}}}
+	if got := c.plan(t); len(got) != 2 {
+		t.Errorf("a partition with two replicas is planned on %v", got)
+	}
+}
+
+// A removed node follows the metadata for another moment, without a directory. The only node that
+// is left does not stand for several.
+func TestAPlanRightAfterTheRemovalOfTheSecondNode(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
+	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 1, ReplicaDirectoryID: [16]byte{1}}}
+	c.quorum.Observers = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2}}
+	if got := c.plan(t); !slices.Equal(got, c.replicas) {
+		t.Errorf("planned on %v", got)
+	}
+}
+
+// stillCluster is a cluster with the partition m-0 whose answers never change.
+type stillCluster struct {
+	nodes, replicas []int32
+	moves           []kmsg.ListPartitionReassignmentsResponseTopic
+	quorum          kmsg.DescribeQuorumResponseTopicPartition
+}
+
+// plan returns the replicas that reassign plan gives the partition.
+func (c stillCluster) plan(t *testing.T) []int32 {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go c.serve(conn)
+		}
+	}()
+	var out bytes.Buffer
+	cmd := reassignCommand()
+	cmd.SetArgs([]string{"plan", "m", "--brokers", l.Addr().String()})
+	cmd.SetOut(&out)
+	if err := cmd.ExecuteContext(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	var p plan
+	if err := json.Unmarshal(out.Bytes(), &p); err != nil || len(p.Partitions) != 1 {
+		t.Fatalf("%+v %v", p, err)
+	}
+	return p.Partitions[0].Replicas
+}
+
+func (c stillCluster) serve(conn net.Conn) {
+	defer conn.Close()
+	port := int32(conn.LocalAddr().(*net.TCPAddr).Port)
+	metadata := &kmsg.MetadataResponse{ControllerID: 1, Topics: []kmsg.MetadataResponseTopic{
+		{Topic: kmsg.StringPtr("m"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1, Replicas: c.replicas}}}}}
+	cluster := &kmsg.DescribeClusterResponse{}
+	for _, id := range c.nodes {
+		metadata.Brokers = append(metadata.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
+		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
+	}
+	quorum := &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
+	versions := &kmsg.ApiVersionsResponse{}
+	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.ListPartitionReassignmentsResponse{Topics: c.moves}}
+	for _, a := range answers {
+		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
+	}
+	for {
+		var head struct {
+			Size         int32
+			Key, Version int16
+			Correlation  uint32
+		}
+		if binary.Read(conn, binary.BigEndian, &head) != nil {
+			return
+		}
+		i := slices.IndexFunc(answers, func(a kmsg.Response) bool { return a.Key() == head.Key })
+		if _, err := io.CopyN(io.Discard, conn, int64(head.Size)-8); err != nil || i < 0 {
+			return
+		}
+		answers[i].SetVersion(head.Version)
+		b := binary.BigEndian.AppendUint32(make([]byte, 4), head.Correlation)
+		if answers[i].IsFlexible() && answers[i] != versions {
+			b = append(b, 0)
+		}
+		b = answers[i].AppendTo(b)
+		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
+		if _, err := conn.Write(b); err != nil {
+			return
+		}
 	}
 }

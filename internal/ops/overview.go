@@ -296,7 +296,9 @@ func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 				return fmt.Errorf("the cluster's metadata has no leader: %w", err)
 			}
 			for _, v := range slices.Concat(p.CurrentVoters, p.Observers) {
-				o.unlisted = o.unlisted || o.node(v.ReplicaID) == nil
+				// A removed node stays a member for a moment, without a directory.
+				registered := v.ReplicaDirectoryID != [16]byte{}
+				o.unlisted = o.unlisted || registered && o.node(v.ReplicaID) == nil
 			}
 			for _, v := range p.CurrentVoters {
 				o.quorum = append(o.quorum, v.ReplicaID)
