@@ -72,9 +72,6 @@ func (c *consuming) committed() bool { return c.isolation == "committed" }
 
 func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 	if c.group == "" {
-		if c.untilEnd {
-			return []kgo.Opt{kgo.FetchMaxWait(quietFor)}, nil // the requests of skipTails wait behind the client's own fetch on the same connection
-		}
 		return nil, nil
 	}
 	switch {
@@ -126,7 +123,13 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer done()
-	r := &reader{c: c, s: s, out: bufio.NewWriterSize(s.out, 64<<10)}
+	r := &reader{c: c, s: s, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
+	if c.untilEnd {
+		if r.prober, err = kgo.NewClient(s.Client.Opts()...); err != nil {
+			return err
+		}
+		defer r.prober.Close()
+	}
 	if c.group == "" {
 		if err := r.assign(ctx); err != nil {
 			return err
@@ -155,6 +158,8 @@ type reader struct {
 	ends    map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
+	checked map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
+	prober  *kgo.Client                     // with --until-end, sends the probes, which would wait behind the other client's fetch
 }
 
 // commit commits the records printed since the last time for the group.
@@ -240,6 +245,9 @@ func (r *reader) loop(ctx context.Context) error {
 		}
 		for it := fetches.RecordIter(); !it.Done() && !r.finished(); {
 			rec := it.Next()
+			if err := r.checkGap(ctx, rec); err != nil {
+				return errors.Join(err, r.flush())
+			}
 			if err := r.print(rec); err != nil {
 				return errors.Join(err, r.flush())
 			}

@@ -48,6 +48,8 @@ func (r *reader) approachEnds(ctx context.Context, fetches kgo.Fetches) error {
 	switch limit := max(r.c.timeout, time.Second); {
 	case err == nil:
 		r.failing = time.Time{}
+	case errors.As(err, new(*unreadableError)):
+		return err
 	case r.failing.IsZero():
 		r.failing = time.Now()
 	case time.Since(r.failing) >= limit:
@@ -72,7 +74,10 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 		for again {
 			again, err = r.skipTail(ctx, p, t.ID, tp)
 		}
-		// A request that runs out of time may have waited behind the client's fetch on a slow line.
+		if errors.As(err, new(*unreadableError)) {
+			return err
+		}
+		// A request that runs out of time may have shared a slow line with the client's fetch.
 		if err != nil && ctx.Err() == nil {
 			failed = fmt.Errorf("%s-%d at offset %d: %w", tp.Topic, tp.Partition, r.next[tp], err)
 		}
@@ -86,35 +91,20 @@ var errNoLeader = errors.New("the partition has no leader, or was deleted")
 // whether to ask for the next one.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool, err error) {
 	at, end := r.next[tp], r.ends[tp]
-	req := kmsg.NewPtrFetchRequest()
-	req.SessionEpoch, req.MaxBytes = -1, probeBytes
-	isolation := kgo.ReadUncommitted()
-	if r.c.committed() {
-		req.IsolationLevel, isolation = 1, kgo.ReadCommitted()
-	}
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = tp.Partition, at, probeBytes
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = tp.Topic, id, []kmsg.FetchRequestTopicPartition{part}
-	req.Topics = []kmsg.FetchRequestTopic{topic}
-	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
-	if err != nil {
+	part, err := r.probe(ctx, p, id, at)
+	if part == nil {
 		return false, err
 	}
-	fetched := resp.(*kmsg.FetchResponse)
-	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return false, kerr.ErrorForCode(fetched.ErrorCode)
+	isolation := kgo.ReadUncommitted()
+	if r.c.committed() {
+		isolation = kgo.ReadCommitted()
 	}
 	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: tp.Topic, Partition: tp.Partition, IsolationLevel: isolation},
-		&fetched.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+		part, kgo.DefaultDecompressor(), nil)
 	switch {
 	case errors.Is(got.Err, kerr.OffsetOutOfRange): // records were deleted in the meantime
-		starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
-		if err != nil {
+		if next, err = r.behindDeleted(ctx, tp, at); err != nil {
 			return false, err
-		}
-		if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil {
-			next = max(at, start.Offset)
 		}
 	case got.Err != nil:
 		return false, got.Err
@@ -123,10 +113,46 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.T
 	case len(got.Records) > 0:
 		next = end
 	}
+	if _, bad := readable(tp, part.RecordBatches, at); bad != nil && bad.first < end {
+		return false, bad
+	}
 	if next >= end {
 		delete(r.ends, tp)
 		return false, nil
 	}
 	r.next[tp] = next
 	return next > at, nil
+}
+
+// probe fetches a partition's batches from an offset on. It returns nil if the response lacks the
+// partition.
+func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, at int64) (*kmsg.FetchResponseTopicPartition, error) {
+	req := kmsg.NewPtrFetchRequest()
+	req.SessionEpoch, req.MaxBytes = -1, probeBytes
+	if r.c.committed() {
+		req.IsolationLevel = 1
+	}
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, at, probeBytes
+	topic := kmsg.NewFetchRequestTopic()
+	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, id, []kmsg.FetchRequestTopicPartition{part}
+	req.Topics = []kmsg.FetchRequestTopic{topic}
+	resp, err := r.prober.Broker(int(p.Leader)).RetriableRequest(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	fetched := resp.(*kmsg.FetchResponse)
+	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
+		return nil, kerr.ErrorForCode(fetched.ErrorCode)
+	}
+	return &fetched.Topics[0].Partitions[0], nil
+}
+
+// behindDeleted returns the partition's first offset if that is behind at, and otherwise at.
+func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
+	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
+	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil {
+		at = max(at, start.Offset)
+	}
+	return at, err
 }
