@@ -109,3 +109,31 @@ func TestProduceFailsIfTheClientRefusesTheLastRecord(t *testing.T) {
 		}
 	}
 }
+
+// resetInput is a connection that was reset: it reports that once, and then the end of the input.
+type resetInput struct{ reported bool }
+
+func (r *resetInput) Read([]byte) (int, error) {
+	if r.reported {
+		return 0, io.EOF
+	}
+	r.reported = true
+	return 0, syscall.ECONNRESET
+}
+
+// Looking ahead for a byte-order mark or a table's form must not use up an error of the input.
+func TestProduceFailsIfItsInputBreaks(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	for _, c := range []struct{ input, text string }{{"lines", ""}, {"json", ""}, {"csv", "id,sum\n1,100\n2,1"}} {
+		var errs strings.Builder
+		args := []string{"produce", "t", "--input", c.input, "--timeout", bound.String()}
+		code := execute(args, io.MultiReader(strings.NewReader(c.text), &resetInput{}), io.Discard, &errs)
+		if code != 1 || !strings.Contains(errs.String(), syscall.ECONNRESET.Error()) {
+			t.Errorf("%s: code %d, %s", c.input, code, &errs)
+		}
+	}
+	if out := must(t, "", "consume", "t", "--until-end"); out != `{"id":"1","sum":"100"}`+"\n" {
+		t.Errorf("written: %q", out)
+	}
+}

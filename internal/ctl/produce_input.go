@@ -55,8 +55,24 @@ func (w *writer) file(ctx context.Context, name string) error {
 	return w.send(ctx, &kgo.Record{Key: w.key(), Value: w.orNull(value)})
 }
 
+// stickyReader repeats its first error. Looking ahead in a bufio.Reader uses an error up, and a
+// connection that was reset reports the end of the input afterwards.
+type stickyReader struct {
+	in  io.Reader
+	err error
+}
+
+// Read implements io.Reader.
+func (s *stickyReader) Read(p []byte) (n int, err error) {
+	if s.err == nil {
+		n, s.err = s.in.Read(p)
+	}
+	return n, s.err
+}
+
 // read sends the records of a text.
 func (w *writer) read(ctx context.Context, r io.Reader) error {
+	r = &stickyReader{in: r}
 	if !w.p.raw {
 		r = config.Unmark(r)
 	}
