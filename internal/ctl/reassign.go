@@ -83,7 +83,10 @@ func reassignPlan(o *options) *cobra.Command {
 // keepTargets gives the moving partitions in parts the replicas of their targets, so that each has
 // its number of replicas. It fails behind one address, where all seem to have one.
 func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail) error {
-	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
+	if err := refuseOneAddress(ctx, s.Cluster); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (one-address mode), "+
+			"this plan leaves each partition one replica; give --to and --replication-factor then")
+	} else if err != nil {
 		return fmt.Errorf("give --to and --replication-factor, because %w", err)
 	}
 	moves, err := s.Moving(ctx, nil)

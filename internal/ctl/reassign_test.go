@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -76,11 +77,21 @@ func TestAPlanRightAfterTheRemovalOfTheSecondNode(t *testing.T) {
 	}
 }
 
+// A user who may not describe the cluster can't find out whether one node stands for several, and
+// can't start the plan either. Such a user gets it, as from earlier releases.
+func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
+	if got := c.plan(t); !slices.Equal(got, c.replicas) {
+		t.Errorf("planned on %v", got)
+	}
+}
+
 // stillCluster is a cluster with the partition m-0 whose answers never change.
 type stillCluster struct {
 	nodes, replicas []int32
 	moves           []kmsg.ListPartitionReassignmentsResponseTopic
 	quorum          kmsg.DescribeQuorumResponseTopicPartition
+	denial          int16 // the error code of requests that need permission on the cluster
 }
 
 // plan returns the replicas that reassign plan gives the partition.
@@ -124,9 +135,9 @@ func (c stillCluster) serve(conn net.Conn) {
 		metadata.Brokers = append(metadata.Brokers, kmsg.MetadataResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
 		cluster.Brokers = append(cluster.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: id, Host: "127.0.0.1", Port: port})
 	}
-	quorum := &kmsg.DescribeQuorumResponse{Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
+	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial, Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
 	versions := &kmsg.ApiVersionsResponse{}
-	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.ListPartitionReassignmentsResponse{Topics: c.moves}}
+	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}}
 	for _, a := range answers {
 		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
 	}
