@@ -118,7 +118,7 @@ func (c *Controller) tellStuck(stuck []string) {
 		text = fmt.Sprintf("%d partitions, such as: %s", len(stuck), stuck[0])
 	}
 	if text != "" && text != c.balancing.stuck {
-		c.log.Warn("a node can't be emptied", "stuck", text, "advice", balance.StuckAdvice)
+		c.log.Warn("a node can't be emptied: add a node, or give topics fewer replicas", "stuck", text, "advice", balance.StuckAdvice)
 	}
 	c.balancing.stuck = text
 }
