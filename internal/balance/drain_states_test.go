@@ -90,7 +90,7 @@ func (c *smallCluster) grow() {
 	}
 }
 
-// plan carries a plan out, and returns what is wrong with it.
+// plan applies the planner's moves. It returns an error if a move leaves too few replicas.
 func (c *smallCluster) plan(stands bool) error {
 	for _, m := range Make(c.state(stands), 1).Moves {
 		target := setOf(m.Nodes...)
@@ -127,7 +127,7 @@ func (c *smallCluster) drain(id int32) {
 	}
 }
 
-// followAdvice does what StuckAdvice says until the drained nodes are empty. The nodes that are
+// followAdvice takes the steps of StuckAdvice until the drained nodes are empty. The nodes that are
 // down are lost, unless the partition needs them for a majority.
 func (c *smallCluster) followAdvice() error {
 	for range 12 {

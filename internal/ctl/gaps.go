@@ -91,9 +91,8 @@ func (r *reader) checkBatches(ctx context.Context, tp record.TopicPartition, at 
 	return next, nil
 }
 
-// readable returns the offset up to which the client returns every record of the batches that were
-// fetched from at, and the first batch of which it does not. It takes Kafka's older formats for
-// readable.
+// readable checks the batches fetched from the offset at. It returns the end of the readable ones,
+// and an error for the first unreadable batch. Batches in Kafka's older formats count as readable.
 func readable(tp record.TopicPartition, batches []byte, at int64) (int64, *unreadableError) {
 	decompressor := kgo.DefaultDecompressor()
 	for len(batches) >= record.LogOverhead {

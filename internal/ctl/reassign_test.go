@@ -77,8 +77,8 @@ func TestAPlanRightAfterTheRemovalOfTheSecondNode(t *testing.T) {
 	}
 }
 
-// A user who may not describe the cluster can't find out whether one node stands for several, and
-// can't start the plan either. Such a user gets it, as from earlier releases.
+// Without the Describe permission on the cluster, reassign plan can't detect one-address mode. The
+// command still prints the plan, as earlier releases did. Starting the plan needs Alter.
 func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
 	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
 	if got := c.plan(t); !slices.Equal(got, c.replicas) {

@@ -53,7 +53,8 @@ func newCompactedFiles(t *testing.T, behind int) *compactedFiles {
 	return f
 }
 
-// goOn has the summaries written anew: a start cuts off a file that was sealed and flushed.
+// goOn makes the node rewrite segment-summaries. It writes and flushes more records, deletes the
+// last segment file, and restarts the node.
 func (f *compactedFiles) goOn() {
 	for range 30 {
 		f.write("more", make([]byte, 100))

@@ -42,7 +42,8 @@ func (r *recovery) provesLoss(x summary) bool {
 	})
 }
 
-// fit returns the summary to write for a sealed segment. It replaces no kept one. Log.mu is held.
+// fit returns the summary to write for a sealed segment: the segment's kept summary, or a new one
+// that ends before the next kept summary. The caller holds Log.mu.
 func (k keptSummaries) fit(s *segment) summary {
 	x := s.summaryLocked()
 	next, ok := (&summaries{list: k}).firstFrom(s.base)

@@ -90,8 +90,8 @@ func TestANewReplicaDoesNotTakeTheMemoryOfOneThatHasRun(t *testing.T) {
 	}
 }
 
-// A replica that lacks disk space at a start opens once there is space, whatever else the node has
-// opened meanwhile.
+// A replica that lacks disk space at a start opens once there is space, even if the node has
+// opened other replicas meanwhile.
 func TestAReplicaKeepsItsMemoryWhileTheDiskIsFull(t *testing.T) {
 	for _, other := range []string{"internal topic", "new replica"} {
 		t.Run(other, func(t *testing.T) {
