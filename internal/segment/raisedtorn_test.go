@@ -98,8 +98,8 @@ func TestARaisedOffsetWithAnUnusedRecoveryPoint(t *testing.T) {
 		var err error
 		if short {
 			b = b[:len(b)-1]
-		} else {
-			err = g.disk.Remove(g.file(fileName(10, logExt)))
+		} else { // with a summary the start would mend the offset
+			err = errors.Join(g.disk.Remove(g.file(fileName(10, logExt))), g.disk.Remove(g.file(summaryFile)))
 		}
 		g.must(errors.Join(err, vfs.WriteFileAtomic(g.disk, name, b)))
 		g.open(6)

@@ -150,18 +150,18 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 	return refuted, err
 }
 
-// mendBySummary mends a changed offset in a segment with gaps whose summary does not count
-// (checkSummaries), because the recovery point or a later file is lost. This is the last use of its
-// sum. A sum that no single field explains proves nothing: the summary may be stale.
+// mendBySummary mends a changed offset in a segment with gaps before it is read. If its summary
+// does not count (checkSummaries), because the recovery point or a later file is lost, this is the
+// last use of its sum. A sum that no single field explains proves nothing: it may be stale.
 func (r *recovery) mendBySummary(s *segment) error {
 	x, ok := r.summaries.of(s.base)
-	if !ok || s.summed || x.bytes != s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
+	if !ok || x.bytes != s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
 		return nil
 	}
-	end := s.end
+	was, summed, end := s.summary, s.summed, s.end
 	s.summary, s.summed, s.end = x, true, x.end
 	_, _, err := mendOrDrift(r.l, s)
-	s.summary, s.summed, s.end = summary{}, false, end
+	s.summary, s.summed, s.end = was, summed, end
 	return err
 }
 

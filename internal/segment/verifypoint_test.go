@@ -40,6 +40,7 @@ func TestVerifyFindsLostBatchesWithAnyRecoveryPoint(t *testing.T) {
 	segs := l.segments()
 	closeLog(t, l)
 
+	var changed int64 // the base of the damaged segment
 	check := func(point []byte, durable int64, what string, damage func(*vfs.Mem) error) {
 		disk := mem.CrashClone(1)
 		if err := vfs.WriteFileAtomic(disk, l.file(pointFile), point); err != nil {
@@ -57,10 +58,13 @@ func TestVerifyFindsLostBatchesWithAnyRecoveryPoint(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer closeLog(t, again)
+		// The start also mends with the summary of a file that ends behind the checkpoint, which
+		// VerifyDir does not use.
+		mended := again.Replaced() > 0 && again.segs[segmentAt(again.segs, changed)].end <= durable
 		found := scrub(t, again)
 		lost := append(slices.Clone(again.Lost()), found.Lost...)
 		p, _ := decodePoint(point)
-		if rep.Sound() != (len(lost) == 0 && again.Damage() == nil && !found.Mended) {
+		if rep.Sound() != (len(lost) == 0 && again.Damage() == nil && !mended && !found.Mended) {
 			t.Errorf("point at %d in %d, checkpoint at %d, %s: verify says sound=%v, the server finds %v, %v",
 				p.offset, p.base, durable, what, rep.Sound(), lost, again.Damage())
 		}
@@ -69,6 +73,7 @@ func TestVerifyFindsLostBatchesWithAnyRecoveryPoint(t *testing.T) {
 		for _, durable := range ends {
 			check(point, durable, "no damage", func(*vfs.Mem) error { return nil })
 			for _, s := range segs[1:] {
+				changed = s.base
 				name := l.file(fileName(s.base, logExt))
 				check(point, durable, fmt.Sprintf("segment %d is lost", s.base), func(m *vfs.Mem) error { return m.Remove(name) })
 				check(point, durable, fmt.Sprintf("an offset in segment %d has changed", s.base), func(m *vfs.Mem) error { return m.FlipBit(name, size+7, 0) })
