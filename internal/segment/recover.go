@@ -35,8 +35,7 @@ func (r *recovery) recoverSegments() error {
 			case gapTorn:
 				return r.cut(i-1, prev.size, fmt.Errorf("the next segment begins at %d, not at %d", s.base, offset))
 			case gapLost:
-				r.noteShort(prev)
-				r.noteLost(Lost{From: offset, To: s.base, File: prev.log.path(), Offset: prev.size, Reason: "batches are missing"})
+				r.noteShort(prev, Lost{From: offset, To: s.base, File: prev.log.path(), Offset: prev.size, Reason: "batches are missing"})
 			}
 			prev.end = s.base
 		}

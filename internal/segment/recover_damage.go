@@ -231,9 +231,17 @@ func (r *recovery) flushedBehind(s *segment) bool {
 	return 0 <= base && base < r.durable
 }
 
-// noteShort notes that flushed batches are missing behind those of s. Its summary must not describe
-// the remaining ones as the whole segment: that would refute a restored file.
-func (r *recovery) noteShort(s *segment) {
+// noteShort notes that the offsets of lost are missing behind the batches of s. If s is whole, a
+// gap at its end is no part of the loss. Its next summary must not describe the remaining batches
+// as the whole segment: that would refute a restored file.
+func (r *recovery) noteShort(s *segment, lost Lost) {
+	x, ok := r.summaries.of(s.base)
+	if ok && x.bytes == s.size && x.tally == s.indexer.tally && mayFollow(x.end, lost.From, r.l.cleaned.Holes) {
+		if lost.From = x.end; lost.From >= lost.To {
+			return
+		}
+	}
+	r.noteLost(lost)
 	if !s.summed {
 		s.indexer.bytes, s.wholeSize = -1, s.size+1
 	}
@@ -253,9 +261,10 @@ func (r *recovery) reachDurable() error {
 		if active := l.activeLocked(); active != nil {
 			x.File, x.Offset = active.log.path(), active.size
 			active.end = r.durable
-			r.noteShort(active)
+			r.noteShort(active, x)
+		} else {
+			r.noteLost(x)
 		}
-		r.noteLost(x)
 	}
 	l.end, l.pointCurrent = max(l.end, r.durable), false
 	l.appendMu.Lock()
