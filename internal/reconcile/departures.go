@@ -138,7 +138,7 @@ type leftover struct {
 	raftGroup uint64
 	// replica is its id. 0: it is not open, and the node only knows its log.
 	replica, log uint64
-	// damaged says that the replica is fenced, and that others take its place: it may still be a
+	// damaged says that the replica was fenced, and that others take its place: it may still be a
 	// member.
 	damaged bool
 }
@@ -240,8 +240,8 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
 		return false
 	}
-	if !known || x.damaged {
-		return true // the leader has a quorum without the damaged replica
+	if !known || x.damaged && !d.isNeeded(x) {
+		return true // the Raft group has a majority without the damaged replica
 	}
 	ref := d.cfg.Metadata.Image().Groups.At(x.raftGroup)
 	stays := slices.ContainsFunc(members, func(m multiraft.Member) bool {
@@ -254,6 +254,14 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member", "group", x.raftGroup, "replica", x.replica)
 	}
 	return !stays
+}
+
+// isNeeded says whether a damaged replica runs again after a restart, and has become a voter
+// without which there is no majority. It has then confirmed its leader itself, and it may have the
+// only copy of the latest records.
+func (d *departures) isNeeded(x leftover) bool {
+	r, ok := d.cfg.RaftGroup(x.raftGroup)
+	return ok && !r.Fenced() && r.NeedsVote(x.replica)
 }
 
 func (d *departures) warnOnce(x leftover, reason error) {
