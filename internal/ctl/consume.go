@@ -123,12 +123,14 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		return err
 	}
 	defer done()
-	r := &reader{c: c, s: s, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
+	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
 	if c.untilEnd {
-		if r.prober, err = kgo.NewClient(s.Client.Opts()...); err != nil {
+		// Probes would wait behind the fetches of the same client. They use the session's, whose
+		// lookups keep the brokers' addresses current.
+		if r.source, err = c.connect(ctx, s.dialer, s.errs, s.Client.Opts()); err != nil {
 			return err
 		}
-		defer r.prober.Close()
+		defer r.source.Close()
 	}
 	if c.group == "" {
 		if err := r.assign(ctx); err != nil {
@@ -152,6 +154,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 type reader struct {
 	c       *consuming
 	s       *session
+	source  *kgo.Client // fetches the records: the session's client, or with --until-end another
 	out     *bufio.Writer
 	line    []byte // is used again for each record
 	printed int
@@ -159,7 +162,6 @@ type reader struct {
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
 	checked map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
-	prober  *kgo.Client                     // with --until-end, sends the probes, which would wait behind the other client's fetch
 }
 
 // commit commits the records printed since the last time for the group.
@@ -220,7 +222,7 @@ func (r *reader) assign(ctx context.Context) error {
 			}
 		}
 	}
-	s.Client.AddConsumePartitions(assigned)
+	r.source.AddConsumePartitions(assigned)
 	return nil
 }
 
@@ -300,7 +302,7 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 		ctx, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
-	fetches := r.s.Client.PollRecords(ctx, maxPoll)
+	fetches := r.source.PollRecords(ctx, maxPoll)
 	for _, e := range fetches.Errors() {
 		if !joinsAgain(e.Err) && (ctx.Err() == nil || !errors.Is(e.Err, ctx.Err())) {
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)

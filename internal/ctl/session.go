@@ -150,18 +150,8 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 		cancel()
 		return nil, nil, nil, err
 	}
-	opts = append(opts, login...)
-	cl, err := kgo.NewClient(opts...)
+	cl, err := o.connect(ctx, dialled, cmd.ErrOrStderr(), append(opts, login...))
 	if err != nil {
-		cancel()
-		return nil, nil, nil, fmt.Errorf("--brokers %q: %w", o.brokers, err)
-	}
-	reach, done := context.WithTimeout(ctx, o.timeout)
-	err = o.reach(reach, cl, dialled, cmd.ErrOrStderr())
-	done()
-	if err != nil {
-		err = o.explain(err, dialled) // before Close, which breaks further connections
-		cl.Close()
 		cancel()
 		return nil, nil, nil, err
 	}
@@ -170,6 +160,22 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 	s.Note = s.note
 	s.Admin.SetTimeoutMillis(int32(o.timeout / time.Millisecond))
 	return s, ctx, func() { cl.Close(); cancel() }, nil
+}
+
+// connect returns a client that knows the cluster's brokers. d is the dialer in opts.
+func (o *options) connect(ctx context.Context, d *dialer, errs io.Writer, opts []kgo.Opt) (*kgo.Client, error) {
+	cl, err := kgo.NewClient(opts...)
+	if err != nil {
+		return nil, fmt.Errorf("--brokers %q: %w", o.brokers, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	defer cancel()
+	if err := o.reach(ctx, cl, d, errs); err != nil {
+		err = o.explain(err, d) // before Close, which breaks further connections
+		cl.Close()
+		return nil, err
+	}
+	return cl, nil
 }
 
 // login returns the option to log in, none without --user.

@@ -39,7 +39,7 @@ func (r *reader) approachEnds(ctx context.Context, fetches kgo.Fetches) error {
 			}
 		})
 		if len(finished) > 0 {
-			r.s.Client.PauseFetchPartitions(finished)
+			r.source.PauseFetchPartitions(finished)
 		}
 		r.failing = time.Time{}
 		return nil
@@ -137,7 +137,7 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, id kadm.Topi
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, id, []kmsg.FetchRequestTopicPartition{part}
 	req.Topics = []kmsg.FetchRequestTopic{topic}
-	resp, err := r.prober.Broker(int(p.Leader)).RetriableRequest(ctx, req)
+	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
 	if err != nil {
 		return nil, err
 	}
