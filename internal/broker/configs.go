@@ -88,7 +88,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 	count := make(map[resource]int, len(changes))
 	for i := range changes {
 		a := &changes[i]
-		if a.kind == kmsg.ConfigResourceTypeBroker {
+		// A drain is for a node, whose id may have been removed, and not for the one broker.
+		drains := !a.replace && slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == config.Drain })
+		if a.kind == kmsg.ConfigResourceTypeBroker && !drains {
 			a.name = b.nodeNamed(rc, img, a.name)
 		}
 		count[resource{a.kind, a.name}]++

@@ -4,8 +4,10 @@ import (
 	"context"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -31,6 +33,23 @@ func TestAnyNodeDescribesTheConfigsOfTheOneBroker(t *testing.T) {
 		req.Resources = append(req.Resources, describeResource(kmsg.ConfigResourceTypeBroker, "1"))
 		if got := ask[*kmsg.DescribeConfigsResponse](f.nodes[2].dial(t, "one"), 4, req).Resources[0]; got.ErrorCode != 0 {
 			t.Errorf("an earlier release %t: error %d", older, got.ErrorCode)
+		}
+	}
+}
+
+// After node 1 was removed, the one broker stands for node 2. A drain of node 1 that is repeated
+// must not empty that node.
+func TestADrainOfTheRemovedFirstNodeIsRefused(t *testing.T) {
+	f := newFleet(t, 3)
+	f.edit(func() { delete(f.img.Nodes, 1) })
+	for name, refused := range map[string]bool{config.Drain: true, config.PartitionBalance: false} {
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.ValidateOnly = true
+		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "1",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: kmsg.StringPtr("true")}}}}
+		got := ask[*kmsg.IncrementalAlterConfigsResponse](f.nodes[3].dial(t, "one"), 1, req).Resources[0]
+		if (got.ErrorCode == kerr.InvalidRequest.Code) != refused {
+			t.Errorf("%s: error %d", name, got.ErrorCode)
 		}
 	}
 }
