@@ -16,6 +16,9 @@ import (
 //
 // Every node answers, from its image of the metadata. A replica that is replaced by another on the
 // same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
+//
+// In one-address mode no other answer has the real replicas of a partition. So chronik reassign
+// plan asks for those that are not moving too (metadata.AllPartitionsTag).
 
 func init() {
 	serve(api{
@@ -34,12 +37,14 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 		return resp, nil
 	}
 	img := b.cfg.Cluster.Image()
+	all := false
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { all = all || tag == metadata.AllPartitionsTag && req.Topics != nil })
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name
 		for p := range partitions {
 			adding, removing := p.Moves()
-			if len(adding)+len(removing) == 0 {
+			if len(adding)+len(removing) == 0 && !all {
 				continue
 			}
 			o := kmsg.NewListPartitionReassignmentsResponseTopicPartition()

@@ -118,10 +118,26 @@ func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
 	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.OneAddress = true })
 	reach(t, nodes[0].KafkaAddr())
 	must(t, "", "topic", "create", "wide", "-r", "2")
-	if code, out, errs := chronik(t, "", "reassign", "plan", "wide", "--to", "1,2"); code == 0 || !strings.Contains(errs, "one-address") {
+	must(t, "", "topic", "create", "narrow", "-r", "1")
+	if code, out, errs := chronik(t, "", "reassign", "plan", "narrow"); code == 0 || !strings.Contains(errs, "one-address") {
 		t.Errorf("planned with code %d: %s%s", code, out, errs)
 	}
+	var plan struct {
+		Partitions []struct {
+			Topic    string
+			Replicas []int32
+		}
+	}
+	if err := json.Unmarshal([]byte(must(t, "", "reassign", "plan", "narrow", "wide", "--to", "1,2")), &plan); err != nil || len(plan.Partitions) < 2 {
+		t.Fatal(err, plan)
+	}
+	for _, p := range plan.Partitions {
+		if len(p.Replicas) != map[string]int{"narrow": 1, "wide": 2}[p.Topic] {
+			t.Errorf("the plan changes the number of replicas: %+v", p)
+		}
+	}
 	must(t, "", "reassign", "plan", "wide", "--to", "1,2", "-r", "2")
+	must(t, "", "cluster", "restart-ready", "2", "--wait") // each node of the first release named itself
 	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, "one-address") {
 		t.Errorf("status hides that it sees one node only:\n%s", out)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 func reassignCommand() *cobra.Command {
@@ -48,7 +49,8 @@ func reassignPlan(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(brokers) == 0 {
+			named := len(brokers) > 0
+			if !named {
 				known, err := s.Admin.ListBrokers(ctx)
 				if err != nil {
 					return err
@@ -63,7 +65,7 @@ func reassignPlan(o *options) *cobra.Command {
 				parts = append(parts, t.Partitions.Sorted()...)
 			}
 			if replication <= 0 {
-				if err := s.keepTargets(ctx, parts); err != nil {
+				if err := s.keepTargets(ctx, parts, named); err != nil {
 					return err
 				}
 			}
@@ -80,28 +82,34 @@ func reassignPlan(o *options) *cobra.Command {
 	return cmd
 }
 
-// keepTargets gives the moving partitions in parts the replicas of their targets, so that each has
-// its number of replicas. It fails behind one address, where all seem to have one.
-func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail) error {
+// keepTargets gives the partitions in parts the replicas that they have once their moves have
+// ended. Behind one address all seem to have one replica, on the only node. It fails there unless
+// the cluster has listed all their replicas, and the nodes to use were named.
+func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail, named bool) error {
+	var set kadm.TopicsSet
+	for _, p := range parts {
+		set.Add(p.Topic, p.Partition)
+	}
+	targets, err := ops.Targets(ctx, s.Cluster, set)
+	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+		return err
+	}
+	missing := "--to"
+	for i, p := range parts {
+		if target, ok := targets[record.TopicPartition{Topic: p.Topic, Partition: p.Partition}]; ok {
+			parts[i].Replicas = target
+		} else {
+			missing, named = "--to and --replication-factor", false
+		}
+	}
+	if named {
+		return nil
+	}
 	if err := refuseOneAddress(ctx, s.Cluster); errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (one-address mode), "+
 			"this plan leaves each partition one replica; give --to and --replication-factor then")
 	} else if err != nil {
-		return fmt.Errorf("give --to and --replication-factor, because %w", err)
-	}
-	moves, err := s.Moving(ctx, nil)
-	if err != nil && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return err
-	}
-	// Both lists come from the move, because parts may be older than it.
-	targets := map[string][]int32{}
-	for _, m := range moves {
-		targets[ops.PartitionName(m.Topic, m.Partition)] = slices.DeleteFunc(m.Replicas, func(id int32) bool { return slices.Contains(m.Removing, id) })
-	}
-	for i, p := range parts {
-		if target, ok := targets[ops.PartitionName(p.Topic, p.Partition)]; ok {
-			parts[i].Replicas = target
-		}
+		return fmt.Errorf("give %s, because %w", missing, err)
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"io"
 	"net"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/ops"
 )
 
 func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
@@ -86,6 +89,15 @@ func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
 	}
 }
 
+// Behind one address, a node of an earlier release does not tell where the replicas are.
+func TestNoPlanFromTheReplicasThatOneAddressShows(t *testing.T) {
+	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
+	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2, ReplicaDirectoryID: [16]byte{2}}}
+	if out, err := c.run(t, "plan", "m", "--to", "1,2"); !errors.Is(err, ops.ErrOneAddress) {
+		t.Errorf("%v: %s", err, out)
+	}
+}
+
 // stillCluster is a cluster with the partition m-0 whose answers never change.
 type stillCluster struct {
 	nodes, replicas []int32
@@ -96,6 +108,20 @@ type stillCluster struct {
 
 // plan returns the replicas that reassign plan gives the partition.
 func (c stillCluster) plan(t *testing.T) []int32 {
+	t.Helper()
+	out, err := c.run(t, "plan", "m")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var p plan
+	if err := json.Unmarshal(out, &p); err != nil || len(p.Partitions) != 1 {
+		t.Fatalf("%+v %v", p, err)
+	}
+	return p.Partitions[0].Replicas
+}
+
+// run returns the output of chronik reassign.
+func (c stillCluster) run(t *testing.T, args ...string) ([]byte, error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -113,16 +139,10 @@ func (c stillCluster) plan(t *testing.T) []int32 {
 	}()
 	var out bytes.Buffer
 	cmd := reassignCommand()
-	cmd.SetArgs([]string{"plan", "m", "--brokers", l.Addr().String()})
+	cmd.SetArgs(append(args, "--brokers", l.Addr().String()))
 	cmd.SetOut(&out)
-	if err := cmd.ExecuteContext(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	var p plan
-	if err := json.Unmarshal(out.Bytes(), &p); err != nil || len(p.Partitions) != 1 {
-		t.Fatalf("%+v %v", p, err)
-	}
-	return p.Partitions[0].Replicas
+	err = cmd.ExecuteContext(t.Context())
+	return out.Bytes(), err
 }
 
 func (c stillCluster) serve(conn net.Conn) {

@@ -112,6 +112,11 @@ func (p *Partition) Nodes() []int32 {
 	return append(nodesIn(p.Target()), removing...)
 }
 
+// AllPartitionsTag is the number of a tagged field of ListPartitionReassignments. With it, the
+// answer has every partition that the request names, also those that are not moving. Kafka and
+// nodes of an earlier release ignore the field.
+const AllPartitionsTag = 0x63_6861
+
 func nodesIn(rs []Replica) []int32 {
 	out := make([]int32, len(rs))
 	for i, r := range rs {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/balance"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -57,7 +58,24 @@ type Move struct {
 
 // Moving returns the partitions in set that are moving, or all that are if set is nil.
 func (s *Cluster) Moving(ctx context.Context, set kadm.TopicsSet) ([]Move, error) {
+	return listMoves(ctx, s, kmsg.NewPtrListPartitionReassignmentsRequest(), set)
+}
+
+// Targets returns the replicas that the partitions in set have once their moves have ended, also
+// behind one address. Kafka and nodes of an earlier release answer for moving partitions only.
+func Targets(ctx context.Context, s *Cluster, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.UnknownTags.Set(metadata.AllPartitionsTag, nil)
+	moves, err := listMoves(ctx, s, req, set)
+	targets := map[record.TopicPartition][]int32{}
+	for _, m := range moves {
+		leaves := func(id int32) bool { return slices.Contains(m.Removing, id) }
+		targets[record.TopicPartition{Topic: m.Topic, Partition: m.Partition}] = slices.DeleteFunc(m.Replicas, leaves)
+	}
+	return targets, err
+}
+
+func listMoves(ctx context.Context, s *Cluster, req *kmsg.ListPartitionReassignmentsRequest, set kadm.TopicsSet) ([]Move, error) {
 	req.TimeoutMillis = int32(s.Timeout / time.Millisecond)
 	for _, t := range set.Sorted() { // a request without topics asks for all
 		r := kmsg.NewListPartitionReassignmentsRequestTopic()
@@ -158,7 +176,7 @@ func (o *Overview) reachesMajority(nodes, except []int32) bool {
 // now. remarks are about problems that do not end by waiting. The error is ErrPartial in place
 // of a yes that hidden topics could make wrong.
 func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err error) {
-	if node >= 0 && o.node(node) == nil {
+	if node >= 0 && o.node(node) == nil && !o.OneAddress() {
 		return "", nil, fmt.Errorf("the cluster has no node %d", node)
 	}
 	var leaderless, lacking, few Named
