@@ -22,12 +22,7 @@ type Damage struct {
 	File   string `json:"file"`
 	Byte   int64  `json:"byte"`
 	Reason string `json:"reason"`
-
-	standIn int64 // To, if it only stands for damage below the log start (repair.belowStart)
 }
-
-// standsIn says whether d only stands for damage below the log start.
-func (d *Damage) standsIn() bool { return d.standIn == d.To }
 
 // DamageError says that records can't be read because they are damaged here. It matches
 // store.ErrStorage and store.ErrDamaged.

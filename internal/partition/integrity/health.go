@@ -24,6 +24,15 @@ type Health struct {
 	mu     sync.Mutex
 	damage damageList
 	marked bool // the mark on disk says the same
+	// explained has the places at which reads have failed, in files where an inspection has then
+	// found damage. A wrong length, or a second damaged batch, lets a read fail behind its byte.
+	explained []place
+}
+
+// place is a byte of a file.
+type place struct {
+	file string
+	at   int64
 }
 
 // NewHealth returns the health of a partition without damage.
@@ -116,6 +125,9 @@ func (h *Health) Report(found ...Damage) {
 // mu is held.
 func (h *Health) changed() {
 	h.marked = false
+	h.explained = slices.DeleteFunc(h.explained, func(p place) bool {
+		return !slices.ContainsFunc(h.damage, func(d Damage) bool { return d.severity() == damaged && d.File == p.file })
+	})
 	h.diverged.Store(slices.ContainsFunc(h.damage, func(d Damage) bool { return d.Diverged }))
 	h.unfit.Store(len(h.damage) > 0)
 }
@@ -228,10 +240,8 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	}
 	// The records at offset may be sound, and need a marker that is known to be damaged. A report
 	// would keep them from other readers too, again at each retry.
-	for _, known := range h.Damage() {
-		if known.severity() == damaged && known.File == d.File && known.Byte == d.Offset {
-			return h.error(known)
-		}
+	if known, ok := h.causeOf(place{d.File, d.Offset}); ok {
+		return h.error(known)
 	}
 	if offset < 0 {
 		offset = h.cfg.Partition.LogStart()
@@ -248,6 +258,19 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	return h.error(found)
 }
 
+// causeOf returns the exactly known damage that lets reads fail at p, if there is any.
+func (h *Health) causeOf(p place) (cause Damage, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	explained := slices.Contains(h.explained, p)
+	for _, d := range h.damage {
+		if d.severity() == damaged && d.File == p.file && (d.Byte == p.at || explained && (!ok || d.Byte < p.at)) {
+			cause, ok = d, true
+		}
+	}
+	return cause, ok
+}
+
 // forget takes a range off the list: it was repaired, or deleted. Damage within the ranges in
 // except stays.
 func (h *Health) forget(from, to int64, except ...Damage) {
@@ -259,22 +282,6 @@ func (h *Health) forget(from, to int64, except ...Damage) {
 	defer h.mu.Unlock()
 	for _, x := range gone {
 		h.damage = h.damage.remove(x.From, x.To)
-	}
-	h.changed()
-}
-
-// forgetUnlessDiverged takes a range off the list whose records were copied with right checksums.
-// That does not refute a verdict that they diverged, which may arrive at any time.
-func (h *Health) forgetUnlessDiverged(from, to int64) {
-	if from >= to {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, x := range h.damage {
-		if !x.Diverged && x.From < to && from < x.To {
-			h.damage = h.damage.remove(max(x.From, from), min(x.To, to))
-		}
 	}
 	h.changed()
 }
@@ -296,6 +303,9 @@ func (h *Health) settle(d Damage, exact []Damage) {
 	for _, x := range exact {
 		h.cfg.Logger.Error("damaged records", "from", x.From, "to", x.To, "file", x.File, "byte", x.Byte, "reason", x.Reason)
 		h.damage = h.damage.add(x)
+	}
+	if p := (place{d.File, d.Byte}); d.Rough && !slices.Contains(h.explained, p) {
+		h.explained = append(h.explained, p)
 	}
 	h.changed()
 }

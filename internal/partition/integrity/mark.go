@@ -37,19 +37,13 @@ func (h *Health) saveMark(dir string) error {
 		h.mu.Unlock()
 		return nil
 	}
-	known := slices.Clone(h.damage)
+	m := mark{Version: 1, Damage: slices.Clone(h.damage)}
 	h.mu.Unlock()
-	m := mark{Version: 1, Damage: slices.Clone(known)}
-	for i, d := range known {
-		if d.standsIn() { // its records are sound, and a restart may find the file repaired
-			m.Damage[i].Rough = true
-		}
-	}
 	if err := writeMark(h.cfg.Node.FS, dir, m); err != nil {
 		return err
 	}
 	h.mu.Lock()
-	h.marked = slices.Equal(h.damage, known)
+	h.marked = slices.Equal(h.damage, m.Damage)
 	h.mu.Unlock()
 	return nil
 }
