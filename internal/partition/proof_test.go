@@ -481,8 +481,8 @@ func TestForgedRecordsBehindManySmallFilesAreFound(t *testing.T) {
 	c.repairAll(bad)
 }
 
-// The leader's file is damaged below the log start, which needs no repair. The records behind the
-// log start are compared all the same.
+// The leader's file is damaged below the log start, and is repaired. The records behind the log
+// start are compared all the same.
 func TestForgedRecordsBehindTrimmedDamageAreFound(t *testing.T) {
 	const start = 9
 	c := newCluster(t, 3, nil)
@@ -496,12 +496,14 @@ func TestForgedRecordsBehindTrimmedDamageAreFound(t *testing.T) {
 	if err := c.leader.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
 		t.Fatal(err)
 	}
-	c.leader.scrub()
-	c.advance(time.Minute)
+	for range 2 {
+		c.leader.scrub()
+		c.advance(time.Minute)
+	}
 	if bad.m.Health().Found == 0 || bad.unfit || !bytes.Equal(bad.from(start), c.leader.from(start)) {
 		t.Errorf("not repaired: %+v", bad.m.Health())
 	}
-	if c.nodes[0].m.Health().Found+c.nodes[1].m.Health().Found > 0 {
+	if c.nodes[0].m.Health().Found > 1 || c.nodes[1].m.Health().Found > 0 {
 		t.Error("a sound replica was condemned")
 	}
 }

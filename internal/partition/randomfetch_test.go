@@ -116,8 +116,8 @@ func (h *compactedRun) applyWhileCopying() {
 	}
 }
 
-// readAndCheckOne is checkOne after a first read. The scrubber ignores damage below the log start,
-// so a reader may be the first to find that it hides the batches behind it.
+// readAndCheckOne is checkOne after a first read. A reader may be the first to find that damage
+// below the log start hides the batches behind it.
 func (h *compactedRun) readAndCheckOne() { h.readAndCheck(h.c.nodes[h.rng.IntN(3)]) }
 
 func (h *compactedRun) readAndCheck(nd *node) {

@@ -235,7 +235,7 @@ func (h *restoreRun) restore() {
 	}
 }
 
-// checkSound lets repairs end, also those of damage below the log start, which only readers find.
+// checkSound lets repairs end, also those of damage below the log start.
 func (h *restoreRun) checkSound() {
 	nd := h.nd
 	for at := nd.p.LogStart(); at < nd.p.LogStart()+20; at += 1 + h.rng.Int64N(5) {

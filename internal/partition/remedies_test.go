@@ -188,15 +188,16 @@ func TestAVerdictOnTheBatchAtTheLogStartIsNotLost(t *testing.T) {
 			bad := c.nodes[0] // it takes the first steps, so that no other replica is repaired before
 			want := bad.values()[start]
 			bad.forge(start)
+			name, at := bad.position(start - 1)
+			c.leader.startsAt(start)
+			c.advance(10 * time.Second)
 			for _, nd := range c.nodes {
-				name, at := nd.position(start - 1)
 				if err := nd.fs.FlipBit(name, at+10, 3); err != nil { // the length
 					t.Fatal(err)
 				}
 				nd.crash(1, true)
 			}
 			c.elect(1, false)
-			c.leader.startsAt(start)
 			told := false
 			bad.fs.SetHook(func(got vfs.Op, name string, _ time.Duration) {
 				if !told && got == op && strings.Contains(name, ".log.") {

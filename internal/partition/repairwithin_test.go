@@ -169,3 +169,24 @@ func TestACopyThatBeginsWithinABatchIsRepaired(t *testing.T) {
 	nd.damageAt(6)
 	nd.wantRepaired(before)
 }
+
+// While a repair waits, the offset of the next batch falls into a range that the sources have
+// compacted away. The repair copies that batch, and no batch of a source fits behind it.
+func TestARepairBeginsAgainIfNoFetchedBatchFits(t *testing.T) {
+	c := threeCompacted(t)
+	c.writeKeys("a", "b")
+	c.writeLasting(3)
+	c.writeKeys("a", "b")
+	c.writeLasting(40)
+	c.applyAndCompact(c.nodes[:2]...)
+	nd := c.nodes[2]
+	name, at := nd.position(2)
+	c.drop = noChunks
+	nd.damageAt(0)
+	c.settle()
+	if err := nd.fs.FlipBit(name, at+7, 1); err != nil { // offset 2 becomes 0
+		t.Fatal(err)
+	}
+	c.drop = nil
+	nd.wantRepaired(c.leader.values())
+}

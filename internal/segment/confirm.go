@@ -93,7 +93,7 @@ func (c *cleaning) ConfirmAborts() (done bool, err error) {
 	c.in.read += all.unread
 	aborted, _, err := l.readAborted(s, all, 0, -1)
 	if err == nil {
-		err = l.checkTxnIndex(s, file, aborted, 0)
+		err = l.checkTxnIndex(s, file, aborted)
 	}
 	if errors.Is(err, errNotExist) && damageOf(err) == nil {
 		return false, ErrReplaced

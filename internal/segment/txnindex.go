@@ -164,14 +164,13 @@ func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) e
 }
 
 // checkTxnIndex compares the file of a sealed segment with the transactions that its batches abort,
-// and replaces it if it has others. Below the offset from, aborted may lack damaged markers. Their
-// entries stay, because a crash may undo the trim that has made them needless.
-func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn, from int64) error {
+// and replaces it if it has others.
+func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error {
 	var list []AbortedTxn
 	f, err := openTxnFile(file, math.MaxInt64)
 	if err == nil {
 		defer file.release()
-		if list, err = f.entries(0, f.n); err == nil && !slices.Equal(markedFrom(list, from), markedFrom(aborted, from)) {
+		if list, err = f.entries(0, f.n); err == nil && !slices.Equal(list, aborted) {
 			err = &DamageError{File: f.Name(), Reason: "transaction index does not match the log"}
 		}
 	}
@@ -186,13 +185,7 @@ func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn, from i
 	if damageOf(err) == nil && !errors.Is(err, errNotExist) {
 		return err
 	}
-	by := txnIndex{list: aborted}
-	if from > 0 { // a reader that needs the markers reads them, or meets the damage
-		l.mu.RLock()
-		by = txnIndex{since: s.end, unread: s.size}
-		l.mu.RUnlock()
-	}
-	if l.replaceTxnIndex(s, file, by, err) && l.flushMu.TryLock() {
+	if l.replaceTxnIndex(s, file, txnIndex{list: aborted}, err) && l.flushMu.TryLock() {
 		defer l.flushMu.Unlock()
 		l.saveTxnIndexes()
 	}

@@ -221,22 +221,3 @@ func TestOffsetsThatCannotBeConfirmedAreSuspect(t *testing.T) {
 		t.Errorf("done %v, %v, suspect %+v", done, err, suspects)
 	}
 }
-
-// Damage below the log start is not repaired. The scrubber must check the transaction index of that
-// segment all the same, or aborted records would pass for committed ones as long as it is kept.
-func TestDamageBelowTheStartHidesNoChangedTransactionIndex(t *testing.T) {
-	x := newOneSegment(t, 0, append(batchesAt(t, 0, 1, 2), markerAt(t, 3, 7, 2, false))...)
-	x.flip(0, record.BatchOverhead+3, 3)
-	closeLog(t, x.l)
-	if err := x.mem.FlipBit(x.l.file(fileName(0, txnExt)), 9, 3); err != nil { // in the producer id
-		t.Fatal(err)
-	}
-	x.l = x.open()
-	x.l.SetStartOffset(2)
-	if lost := scrub(t, x.l).Lost; len(lost) != 1 || lost[0].To != 1 {
-		t.Fatalf("lost %+v", lost)
-	}
-	if got, err := x.l.Aborted(2, 4); len(got) != 1 || got[0].ProducerID != 7 {
-		t.Errorf("aborted %+v, %v", got, err)
-	}
-}

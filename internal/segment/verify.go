@@ -185,8 +185,8 @@ func (c *dirCheck) dropAll(format string, start int64) {
 	}
 }
 
-// noteDamageBelowStart turns damage below the log start into notes. It does no harm, because those
-// offsets are never read.
+// noteDamageBelowStart turns damage below the log start into notes. No record is lost there, and a
+// node repairs such a file by itself.
 func (c *dirCheck) noteDamageBelowStart() {
 	for i := range c.out.Files {
 		f := &c.out.Files[i]

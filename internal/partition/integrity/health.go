@@ -271,6 +271,15 @@ func (h *Health) causeOf(p place) (cause Damage, ok bool) {
 	return cause, ok
 }
 
+// deleted says whether d lies in a file of l that is wholly below the log start. In the file that
+// holds the start, damage to deleted records counts like any other: it may hide the later batches
+// from readers, and keeps the scrubber from comparing the file's sum and indexes. The repair writes
+// that file again from the start on. Diverged records have sound bytes, and hide nothing.
+func (h *Health) deleted(l *segment.Log, d Damage) bool {
+	start := h.cfg.Partition.LogStart()
+	return d.To <= start && (h.Diverged() || len(l.Bases(d.To, start+1)) > 0)
+}
+
 // forget takes a range off the list: it was repaired, or deleted. Damage within the ranges in
 // except stays.
 func (h *Health) forget(from, to int64, except ...Damage) {

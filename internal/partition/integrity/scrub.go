@@ -54,18 +54,18 @@ func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 		}
 	}
 	out, err = s.segments.Step(most)
-	s.health.scrubbed(&out)
+	s.health.scrubbed(g.Log, &out)
 	if errors.Is(err, segment.ErrClosed) || errors.Is(err, multiraft.ErrStopped) {
 		return segment.Scrubbed{Done: true}, nil
 	}
 	return out, err
 }
 
-// scrubbed takes the damage that a reading of segments has found above the log start, and has the
-// timestamps that it has learned written down.
-func (h *Health) scrubbed(out *segment.Scrubbed) {
+// scrubbed takes the damage that a reading of l has found, and has the timestamps that it has
+// learned written down.
+func (h *Health) scrubbed(l *segment.Log, out *segment.Scrubbed) {
 	for _, x := range out.Lost {
-		if d := damageOf(x); d.To > h.cfg.Partition.LogStart() {
+		if d := damageOf(x); !h.deleted(l, d) {
 			h.Report(d)
 		}
 	}

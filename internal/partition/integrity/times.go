@@ -135,7 +135,7 @@ func (t *TimeChecks) read(c *timeCheck) (out segment.Scrubbed, err error) {
 		c.gen = g
 	}
 	out, err = c.job.Step(timesBytes)
-	t.health.scrubbed(&out)
+	t.health.scrubbed(g.Log, &out)
 	return out, err
 }
 
