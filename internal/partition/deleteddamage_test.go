@@ -5,6 +5,8 @@ import (
 	"maps"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // No reader meets the damaged header below the log start. It keeps the scrubber from comparing the
@@ -26,4 +28,27 @@ func TestTheScrubberHasDeletedDamageRepaired(t *testing.T) {
 			})
 		}
 	}
+}
+
+// An only replica's first file is lost. The backup's first batch is damaged, but has been deleted.
+func TestABackupWithDeletedDamageIsRestored(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	c.writeLasting(60)
+	nd := c.leader
+	nd.startsAt(6)
+	c.advance(10 * time.Second)
+	records := nd.values()
+	name, backup := nd.firstFile()
+	backup[record.BatchOverhead+3] ^= 8
+	if err := nd.fs.Remove(name); err != nil {
+		t.Fatal(err)
+	}
+	nd.crash(1, true)
+	c.elect(0, false)
+	if c.advance(time.Minute); !nd.unfit {
+		t.Fatal("the loss was not noticed")
+	}
+	nd.restore(name, backup)
+	nd.wantReadable(records)
 }
