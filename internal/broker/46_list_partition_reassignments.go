@@ -18,7 +18,8 @@ import (
 // same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
 //
 // In one-address mode no other answer has the real replicas of a partition. So chronik reassign
-// plan asks for those that are not moving too (metadata.AllPartitionsTag).
+// plan asks for those that are not moving too (metadata.AllPartitionsTag). They are listed
+// only if the client may describe their topic.
 
 func init() {
 	serve(api{
@@ -42,9 +43,10 @@ func handleListPartitionReassignments(b *Broker, ctx context.Context, rc *Reques
 	list := func(t *metadata.Topic, partitions iter.Seq[*metadata.Partition]) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name
+		whole := all && b.sees(rc, auth.Describe, auth.Topic, t.Name)
 		for p := range partitions {
 			adding, removing := p.Moves()
-			if len(adding)+len(removing) == 0 && !all {
+			if len(adding)+len(removing) == 0 && !whole {
 				continue
 			}
 			o := kmsg.NewListPartitionReassignmentsResponseTopicPartition()

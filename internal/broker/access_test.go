@@ -292,3 +292,25 @@ func TestAPermissionForOneLinkDoesNotApplyOnAnother(t *testing.T) {
 		}
 	}
 }
+
+// As in Kafka, Describe on the cluster shows all moves. The other partitions belong to their topic.
+func TestReplicasOfAHiddenTopicAreNotListed(t *testing.T) {
+	f := newFleet(t, 2)
+	f.addUser("alice", "x")
+	f.set(config.SASLMechanisms, "PLAIN")
+	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+	f.allow("alice", auth.Describe, auth.Cluster, auth.ClusterName)
+	f.allow("alice", auth.Describe, auth.Topic, "open")
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.UnknownTags.Set(metadata.AllPartitionsTag, nil)
+	for _, name := range []string{"open", "secret"} {
+		f.topic(name, 1)
+		req.Topics = append(req.Topics, kmsg.ListPartitionReassignmentsRequestTopic{Topic: name, Partitions: []int32{0}})
+	}
+	c := f.nodes[1].dial(t, "sasl")
+	c.loginPlain("alice", "x")
+	got := ask[*kmsg.ListPartitionReassignmentsResponse](c, 0, req)
+	if len(got.Topics) != 1 || got.Topics[0].Topic != "open" {
+		t.Errorf("listed: %+v", got)
+	}
+}
