@@ -214,7 +214,7 @@ func (o *Overview) Report() *Report {
 	if o.Paused {
 		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
 	}
-	if slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Draining }) {
+	if !o.OneAddress() && slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Draining }) {
 		if stuck := balance.Stuck(o.BalanceState()); len(stuck) > 0 {
 			j.bad(remedy{advice: balance.StuckAdvice, step: ShowMoves}, "a node can't be emptied: %s", stuck[0])
 		}

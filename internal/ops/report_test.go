@@ -47,3 +47,15 @@ func TestMoreReplicasGoToOtherRacksAndEmptierNodes(t *testing.T) {
 		t.Errorf("a topic with three replicas gets %+v", rows)
 	}
 }
+
+// Behind one address, the drained node seems to hold everything and to be the only one.
+func TestADrainBehindOneAddressIsNoFault(t *testing.T) {
+	o := troubled()
+	o.nodes, o.topics = []*Node{{ID: 1, Up: true, Draining: true}}, o.topics[2:]
+	for _, oneAddress := range []bool{false, true} {
+		o.unlisted = oneAddress
+		if r := o.Report(); r.Healthy != oneAddress {
+			t.Errorf("one address %v: %+v", oneAddress, r.Findings)
+		}
+	}
+}
