@@ -237,8 +237,8 @@ func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
 	defer l.mu.Unlock()
 	if it.g = l.groups[group]; it.g == nil {
 		it.err = fmt.Errorf("%w: %d", ErrUnknownGroup, group)
-	} else if !it.g.stageDamage(it, d) {
-		it.g = nil
+	} else {
+		it.g.stageDamage(it, d)
 	}
 	l.enqueue(it, 0)
 }
