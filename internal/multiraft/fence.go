@@ -27,7 +27,7 @@ import (
 // replaced.
 type DamagedError struct {
 	Group  uint64
-	File   string // empty: the log is sound, but a leader has shown it to be wrong
+	File   string // empty: its bytes are sound, but the log was marked (wal.Log.MarkDamaged)
 	Offset int64
 	Reason string
 }
@@ -35,7 +35,7 @@ type DamagedError struct {
 // Error implements error.
 func (e *DamagedError) Error() string {
 	if e.File == "" {
-		return fmt.Sprintf("the log of group %d contradicts its leader (%s): this replica takes no part until it is replaced under a new replica id", e.Group, e.Reason)
+		return fmt.Sprintf("the log of group %d can't be trusted (%s): this replica takes no part until it is replaced under a new replica id", e.Group, e.Reason)
 	}
 	return fmt.Sprintf("the log of group %d is damaged at %s offset %d (%s): this replica takes no part until it is replaced under a new replica id",
 		e.Group, e.File, e.Offset, e.Reason)

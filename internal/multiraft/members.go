@@ -1,15 +1,18 @@
 package multiraft
 
 import (
+	"errors"
 	"slices"
 
 	"go.etcd.io/raft/v3/confchange"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 )
 
 // isMember says whether a replica votes in the Raft group, or is a learner there.
-func (r *Replica) isMember(replica uint64) bool {
+func isMember(r *Replica, replica uint64) bool {
 	cs := r.confs.last()
 	return slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext), replica)
 }
@@ -28,21 +31,51 @@ func (r *Replica) votes() bool {
 // after each restart. The current configuration is the one on which a proposed change will be
 // applied, because raft takes no second change before the first is applied.
 func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
+	_, err := configAfter(r.confs.last(), cc)
+	return err
+}
+
+// configAfter returns the configuration that a membership change leads to.
+func configAfter(cs raftpb.ConfState, cc raftpb.ConfChangeV2) (after tracker.Config, err error) {
 	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: 1}
-	var err error
-	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, r.confs.last()); err != nil {
-		return err
+	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, cs); err != nil {
+		return after, err
 	}
 	autoLeave, joint := cc.EnterJoint()
 	switch {
 	case cc.LeaveJoint():
-		_, _, err = c.LeaveJoint()
+		after, _, err = c.LeaveJoint()
 	case joint:
-		_, _, err = c.EnterJoint(autoLeave, cc.Changes...)
+		after, _, err = c.EnterJoint(autoLeave, cc.Changes...)
 	default:
-		_, _, err = c.Simple(cc.Changes...)
+		after, _, err = c.Simple(cc.Changes...)
 	}
-	return err
+	return after, err
+}
+
+// ConfirmWithout is Confirm for a leader that is told that another replica is fenced. Raft counts
+// that replica as active for a while yet. So for some election timeouts the leader refuses to
+// propose a configuration that has no majority without it. Earlier proposals precede the entry.
+func (r *Replica) ConfirmWithout(fenced uint64, done func(error)) {
+	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {
+		r.fencedPeers = slices.DeleteFunc(r.fencedPeers, func(f fencedPeer) bool { return f.until <= r.tickCount })
+		r.fencedPeers = append(r.fencedPeers, fencedPeer{fenced, r.tickCount + uint64(leadership.Leniency*r.svc.cfg.ElectionTicks)})
+		r.confirms = append(r.confirms, done)
+	}})
+}
+
+// fencedPeer is a replica that counts as fenced until a tick.
+type fencedPeer struct{ replica, until uint64 }
+
+var errNeedsFenced = errors.New("the membership change needs the vote of a fenced replica")
+
+// needsFenced says whether a change leads to one or two voters, among them one of fencedPeers.
+func needsFenced(r *Replica, cc raftpb.ConfChangeV2) bool {
+	after, _ := configAfter(r.confs.last(), cc)
+	return len(after.Voters[0]) < 3 && slices.ContainsFunc(r.fencedPeers, func(f fencedPeer) bool {
+		_, votes := after.Voters[0][f.replica]
+		return votes && r.tickCount < f.until
+	})
 }
 
 // A replica can be the only one that knows that it has left the Raft group: the others may lose the

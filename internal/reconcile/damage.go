@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ type replacer struct {
 
 type damagedReplica struct {
 	raftGroup, replica uint64
+	marked             bool   // by keepFenced
 	refusal            string // the error that was logged last
 }
 
@@ -116,7 +118,7 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 	all := slices.Clone(r.damaged)
 	r.mu.Unlock()
 	for _, d := range all {
-		err := r.replace(ctx, d)
+		err := r.replace(ctx, &d)
 		if ctx.Err() != nil {
 			return false
 		}
@@ -130,17 +132,43 @@ func (r *replacer) step(ctx context.Context) (again bool) {
 // replace asks the controller to replace a damaged replica. First a quorum must confirm the Raft
 // group's leader without this replica, which is fenced, and that leader must know of no damage of
 // its own. Otherwise this replica may have the only sound copy of some records.
-func (r *replacer) replace(ctx context.Context, d damagedReplica) error {
-	if _, exists := r.cfg.Metadata.Image().Groups.Get(d.raftGroup); !exists {
+func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
+	ref, exists := r.cfg.Metadata.Image().Groups.Get(d.raftGroup)
+	if !exists {
 		return nil // deleted with its topic
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, replaceTimeout)
 	defer cancel()
-	_, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup)
+	_, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, 0)
 	if err != nil {
 		return fmt.Errorf("%w: the replica's records may be needed: %w", controller.ErrNoQuorum, err)
 	}
+	if self, ok := ref.Partition.Replica(d.replica); ok && confirmed && !d.marked {
+		if err := r.keepFenced(ctx, d, ref.Partition.LogOf(self)); err != nil {
+			return err
+		}
+		d.marked = true
+	}
 	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, confirmed)
+}
+
+// keepFenced durably marks a replica's log as damaged, so that the replica never runs again. The
+// controller relies on the confirmation, however late the request arrives. Without the mark, a
+// restart might not find the damage, and the replica could become a needed voter until then.
+//
+// A restart may be the only way for a partition to get a majority again. So the leader must first
+// confirm that no change of members under way needs the replica. That costs it an entry.
+func (r *replacer) keepFenced(ctx context.Context, d *damagedReplica, log uint64) error {
+	if _, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, d.replica); err != nil || !confirmed {
+		return fmt.Errorf("%w: the replica's vote may be needed: %w", controller.ErrNoQuorum, cmp.Or(err, errNoAnswer))
+	}
+	marked := make(chan error, 1)
+	r.cfg.Logs.MarkDamaged(log, wal.Damage{Reason: "the replica was found damaged, and is to be replaced"}, func(err error) { marked <- err })
+	err, late := clock.Recv(r.cfg.Clock, ctx, marked)
+	if errors.Is(err, wal.ErrUnknownGroup) {
+		return nil // the replica has lost its log
+	}
+	return errors.Join(err, late)
 }
 
 // logOutcome logs how a request ended. The same refusal is logged once.

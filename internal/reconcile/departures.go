@@ -22,7 +22,8 @@ import (
 // leadership, and then returns the members (MembersMethod).
 
 // MembersMethod is the number of the call with which a node asks the leader of a Raft group for its
-// members. The request is the id of the Raft group as a uvarint.
+// members. The request is the id of the Raft group as a uvarint. The id of a fenced replica may
+// follow: the leader then does not make it a needed voter (multiraft.Replica.ConfirmWithout).
 //
 // The answer is 0 if the node does not lead, or if no quorum confirms it, and 2 if its damage keeps
 // it from answering. Otherwise it begins with 1, and has the replica id of each member and its node
@@ -51,7 +52,8 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, membersTimeout)
 	defer cancel()
-	members, err := r.cfg.confirmedMembers(ctx, id)
+	fenced, _ := binary.Uvarint(body[n:])
+	members, err := r.cfg.confirmedMembers(ctx, id, fenced)
 	if errors.Is(err, errLeaderDamaged) {
 		return []byte{2}, nil
 	}
@@ -69,12 +71,18 @@ func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, er
 // confirmedMembers returns the members of a Raft group that this node leads, once a quorum has
 // confirmed that it does. It refuses while the replica here is damaged: the replica that is to be
 // deleted may have the only sound copy of some records.
-func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]multiraft.Member, error) {
+func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64) ([]multiraft.Member, error) {
 	r, ok := c.RaftGroup(raftGroup)
 	if !ok {
 		return nil, errNoAnswer
 	}
 	confirmed := make(chan error, 1)
+	if fenced != 0 {
+		r.ConfirmWithout(fenced, func(err error) { confirmed <- err })
+		if err, late := clock.Recv(c.Clock, ctx, confirmed); late != nil || err != nil {
+			return nil, errors.Join(errNoAnswer, err, late)
+		}
+	}
 	r.ReadIndex(func(err error) { confirmed <- err })
 	if err, late := clock.Recv(c.Clock, ctx, confirmed); late != nil || err != nil {
 		return nil, errors.Join(errNoAnswer, err, late)
@@ -99,21 +107,22 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup uint64) ([]mult
 }
 
 // askMembers asks the leader of a Raft group for its members. known is false if the leader's
-// release can't tell them. A leader with damaged records refuses.
-func (c *Config) askMembers(ctx context.Context, raftGroup uint64) (members []multiraft.Member, known bool, err error) {
+// release can't tell them. A leader with damaged records refuses. fenced is 0, or a replica that
+// the leader must do without from now on.
+func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, membersTimeout)
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {
 	case leader == c.Node:
-		members, err = c.confirmedMembers(ctx, raftGroup)
+		members, err = c.confirmedMembers(ctx, raftGroup, fenced)
 		return members, true, err
 	case leader < 0 || c.Peers.PeerVersion(leader) == 0:
 		return nil, true, errNoAnswer
 	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
 		return nil, false, nil
 	}
-	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(nil, raftGroup))
+	b, err := c.Peers.Call(ctx, leader, MembersMethod, binary.AppendUvarint(binary.AppendUvarint(nil, raftGroup), fenced))
 	switch {
 	case err != nil:
 		return nil, true, err
@@ -138,7 +147,7 @@ type leftover struct {
 	raftGroup uint64
 	// replica is its id. 0: it is not open, and the node only knows its log.
 	replica, log uint64
-	// damaged says that the replica was fenced, and that others take its place: it may still be a
+	// damaged says that the replica is fenced, and that others take its place: it may still be a
 	// member.
 	damaged bool
 }
@@ -231,7 +240,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 }
 
 func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
-	members, known, err := d.cfg.askMembers(ctx, x.raftGroup)
+	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, 0)
 	if errors.Is(err, errLeaderDamaged) {
 		d.warnOnce(x, err)
 		return false
@@ -240,8 +249,8 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
 		return false
 	}
-	if !known || x.damaged && !d.isNeeded(x) {
-		return true // the Raft group has a majority without the damaged replica
+	if !known || x.damaged {
+		return true // the leader has a quorum without the damaged replica
 	}
 	ref := d.cfg.Metadata.Image().Groups.At(x.raftGroup)
 	stays := slices.ContainsFunc(members, func(m multiraft.Member) bool {
@@ -254,14 +263,6 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Warn("a replica is kept that the metadata do not name: its partition's Raft group still counts it as a member", "group", x.raftGroup, "replica", x.replica)
 	}
 	return !stays
-}
-
-// isNeeded says whether a damaged replica runs again after a restart, and has become a voter
-// without which there is no majority. It has then confirmed its leader itself, and it may have the
-// only copy of the latest records.
-func (d *departures) isNeeded(x leftover) bool {
-	r, ok := d.cfg.RaftGroup(x.raftGroup)
-	return ok && !r.Fenced() && r.NeedsVote(x.replica)
 }
 
 func (d *departures) warnOnce(x leftover, reason error) {

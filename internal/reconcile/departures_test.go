@@ -21,8 +21,6 @@ type fakeRaftGroup struct {
 	members []multiraft.Member
 }
 
-func (fakeRaftGroup) Fenced() bool { return true }
-
 func (r fakeRaftGroup) ReadIndex(done func(error)) { done(r.confirm) }
 
 func (r fakeRaftGroup) Configuration(done func(multiraft.Configuration, error)) {

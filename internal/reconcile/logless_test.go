@@ -26,6 +26,8 @@ func (*logless) Groups() []uint64        { return nil }
 func (*logless) Group(uint64) *wal.Group { return nil }
 func (l *logless) Discard(dir string)    { l.did = append(l.did, dir) }
 
+func (*logless) MarkDamaged(_ uint64, _ wal.Damage, done func(error)) { done(wal.ErrUnknownGroup) }
+
 func (*logless) Directories() (map[uint64]string, error) {
 	return map[uint64]string{7: "topics/t/0.7"}, nil
 }

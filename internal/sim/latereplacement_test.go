@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,18 +11,27 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/store"
 )
 
-// A new replica is fenced while it is being filled, and its node asks for a replacement. After a
-// restart the replica runs again, and becomes a voter without which there is no majority. Only then
-// does the request arrive. The replica must stay until the partition has moved elsewhere.
+// A new replica is fenced while it is being filled, and its node asks for a replacement. The node
+// restarts, the cause is gone, and the request arrives late. If the replica became a voter
+// meanwhile, the partition would need a replica that the metadata call lost. The leader
+// still counts the fenced replica as active, and must not promote it before the restart either.
 func TestALateReplacementDeletesNoReplicaThatIsNeeded(t *testing.T) {
-	for name, to := range map[string][]int32{"the only voter": {2}, "one of two voters": {1, 2}} {
+	for name, c := range map[string]struct {
+		to      []int32
+		restart bool // once more, after the request has arrived
+	}{
+		"the only voter":               {[]int32{2}, false},
+		"the only voter, restarted":    {[]int32{2}, true},
+		"one of two voters":            {[]int32{1, 2}, false},
+		"one of two voters, restarted": {[]int32{1, 2}, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMover(t, 3, 1)
 			m.w.Config.Current = true
 			m.lead(3, metadata.MetadataTopic)
 			m.put(1, strings.Repeat("x", 60_000))
 			m.must(m.Throttle("t", "", 1000))
-			m.move(3, to...)
+			m.move(3, c.to...)
 			m.await("a learner", m.members(1, 2))
 			m.await("its replica", func() bool { return m.raft(2, "t") != nil })
 			group, replica := m.raft(2, "t").GroupID(), m.raft(2, "t").ID()
@@ -37,32 +47,37 @@ func TestALateReplacementDeletesNoReplicaThatIsNeeded(t *testing.T) {
 			m.serves(2)
 
 			m.must(m.Throttle("t", "", -1))
-			if len(to) == 1 {
-				m.await("node 2 to be the only member", m.members(2))
-			} else {
-				m.await("two voters", m.voters(2))
+			needed := m.members(2)
+			if len(c.to) == 2 {
+				needed = m.voters(2)
 			}
-			m.Cut(to[0], 3, true) // so that the end of the change is not reported
-			m.put(to[0], "last")
+			replaced := func() bool {
+				return !slices.ContainsFunc(m.image(3).Target(), func(r metadata.Replica) bool { return r.ID == replica })
+			}
+			m.await("the replica to be replaced or needed", func() bool { return replaced() || needed() })
+			m.Cut(c.to[0], 3, true) // so that the end of the change is not reported
+			leader := int32(1)
+			if r := m.raft(2, "t"); r != nil && r.Status().Ready {
+				leader = 2
+			}
+			m.put(leader, "last")
 			controller := m.w.Nodes[2].Process
 			m.w.Spawn(controller, func() {
 				if err := controller.Core.Controller().ReplaceReplica(context.Background(), group, replica, true); err != nil {
 					t.Error(err)
 				}
 			})
-			m.await("the replacement", func() bool { return m.image(3).Lost(replica) })
-			m.Cut(to[0], 3, false)
-			m.must(m.Run(5 * time.Second))
-			if r := m.raft(2, "t"); r == nil || r.ID() != replica {
-				t.Fatalf("node 2 has deleted a replica that is needed: %q", m.Status("t"))
+			m.await("the replacement", replaced)
+			m.Cut(c.to[0], 3, false)
+			m.must(m.Run(time.Second))
+			if c.restart {
+				m.Kill(2)
+				m.must(m.Start(2))
 			}
-
-			m.move(3, 3)
-			m.must(m.Moved("t", 3))
-			if got, err := m.Read(3, "t", ""); err != nil || !strings.HasSuffix(got, "2:last") {
+			m.must(m.Moved("t", c.to...))
+			if got, err := m.Read(c.to[0], "t", ""); err != nil || !strings.HasSuffix(got, "2:last") {
 				t.Errorf("read %q, %v", got, err)
 			}
-			m.await("the replica to go", func() bool { return m.raft(2, "t") == nil })
 		})
 	}
 }
