@@ -222,6 +222,9 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 	defer crc.done()
 	var last record.Header
 	err = walk(&s.log, pos, x.unread, first, holes, func(h record.Header, at int64) (bool, error) {
+		if at > pos && h.BaseOffset == x.since && x.since > holes { // see AdoptRestored
+			return true, nil
+		}
 		if at > pos && h.BaseOffset > next {
 			if err := checkLength(crc, last, at-int64(last.Size())); err != nil {
 				return true, err

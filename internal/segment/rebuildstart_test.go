@@ -119,3 +119,30 @@ func TestARebuildBelievesNoEpochThatCannotBeMended(t *testing.T) {
 		t.Errorf("%d bytes of a sound segment: %v", len(b), err)
 	}
 }
+
+// A crash has undone a trim, but the log has already forgotten the leader epochs below it. The
+// epochs of a rebuilt segment must not seem to cover the later batches whose epochs are unknown.
+func TestARebuildInFrontOfForgottenEpochsLeavesThemUnknown(t *testing.T) {
+	batch := func(i int) []byte { return batchAt(t, int64(3*i), int32(i+1), 3, 150, record.None) }
+	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}
+	l := o.open()
+	var err error
+	for i := range 8 {
+		err = errors.Join(err, l.Append(batch(i)))
+	}
+	l.SetStartOffset(21)
+	flush(t, l)
+	closeLog(t, l)
+	l = o.open()
+	defer closeLog(t, l)
+	r, refused := l.Rebuild(0, 1)
+	if refused != nil {
+		t.Fatal(refused)
+	}
+	if err := errors.Join(err, r.Append(batch(0)), r.Append(batch(1)), r.Append(batch(2)), r.Commit()); err != nil {
+		t.Fatal(err)
+	}
+	if lost := scrub(t, l).Lost; len(lost) > 0 {
+		t.Errorf("sound batches are refused: %+v", lost)
+	}
+}

@@ -221,3 +221,18 @@ func TestOffsetsThatCannotBeConfirmedAreSuspect(t *testing.T) {
 		t.Errorf("done %v, %v, suspect %+v", done, err, suspects)
 	}
 }
+
+// A restored file reaches into the next one, and is not cut while that one is damaged. Its own
+// markers must be found all the same.
+func TestAFileThatReachesIntoTheNextHasItsMarkers(t *testing.T) {
+	x := newOneSegment(t, 0, append(batchesAt(t, 0, 1, 2), markerAt(t, 3, 7, 2, false))...)
+	closeLog(t, x.l)
+	overwrite(t, x.fs, x.name, x.at[4], batchesAt(t, 4)[0])
+	if err := x.mem.Remove(x.l.file(fileName(0, txnExt))); err != nil {
+		t.Fatal(err)
+	}
+	x.l = x.open()
+	if got, err := x.l.Aborted(0, 4); len(got) != 1 || err != nil {
+		t.Errorf("aborted %+v, %v", got, err)
+	}
+}
