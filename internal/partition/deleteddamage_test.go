@@ -3,6 +3,7 @@ package partition
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -50,5 +51,35 @@ func TestABackupWithDeletedDamageIsRestored(t *testing.T) {
 		t.Fatal("the loss was not noticed")
 	}
 	nd.restore(name, backup)
+	nd.wantReadable(records)
+}
+
+// An only replica's log starts in a gap, and its first batch is damaged. The disk returns wrong
+// bytes once, to the copy of the batch behind the gap, which lists an offset of the gap as damaged.
+func TestARepairOfDeletedDamageSurvivesOneBadRead(t *testing.T) {
+	x := trimCase{nodes: 1, compacted: true, start: 5}
+	c, batches := x.write(t)
+	nd := c.leader
+	nd.startsAt(x.start)
+	c.leap(10 * time.Second)
+	records := nd.values()
+	flip := func(b placedBatch) {
+		if err := nd.fs.FlipBit(b.file, b.at+int64(b.Size())-1, 3); err != nil {
+			t.Fatal(err)
+		}
+	}
+	behind := batches[slices.IndexFunc(batches, func(b placedBatch) bool { return b.LastOffset() >= x.start })]
+	if behind.BaseOffset <= x.start {
+		t.Fatal("the log starts in no gap")
+	}
+	flip(batches[0])
+	nd.scrub()
+	flip(behind)
+	for steps := 0; len(nd.p.Damage()) < 2; steps++ {
+		if c.step(); steps > 50 {
+			t.Fatalf("the copy lists nothing: %+v", nd.p.Damage())
+		}
+	}
+	flip(behind)
 	nd.wantReadable(records)
 }
