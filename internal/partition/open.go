@@ -110,7 +110,7 @@ func (p *Partition) openGeneration(st *state, numbers []uint64, isNew, logKnown 
 			p.logger.Error("the mark of damaged records can't be written; trying again", "error", err) // the repair does
 		}
 	}
-	if err == nil && logKnown && g.EndOffset() > st.end {
+	if err == nil && logKnown && g.EndOffset() >= st.end { // also without a tail: see segment.Log.CutTail
 		if err = p.cutTail(g, st.end); err != nil {
 			err = errJoin(err, g.Close())
 		}

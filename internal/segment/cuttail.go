@@ -20,7 +20,7 @@ var (
 //
 // Usually the cut is not synced. If a power cut undoes a removal, the next start repeats it: no
 // checkpoint goes beyond offset before a flush has made the new content durable. Only a recovery
-// point beyond offset must be replaced first.
+// point beyond offset must be replaced first, also if no batch is to be removed.
 //
 // Damage in the part that stays is no obstacle: it is found when it is read, like any other.
 func (l *Log) CutTail(offset int64) error {
@@ -29,14 +29,23 @@ func (l *Log) CutTail(offset int64) error {
 		return err
 	}
 	s, pos, ok, err := l.cutAt(offset)
-	if err != nil || !ok {
+	if err != nil {
 		return err
 	}
-	probeTail.Reached()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
+	stale := pointAhead(l)
+	if !ok {
+		if stale {
+			if err = l.flush(true); err == nil {
+				err = l.syncBeforeCut()
+			}
+		}
+		return l.fail(err)
+	}
+	probeTail.Reached()
 	if err := l.cutSummaries(s.base, offset); err != nil {
 		return l.fail(err)
 	}
@@ -50,7 +59,7 @@ func (l *Log) CutTail(offset int64) error {
 	l.segs = l.segs[: i+1 : i+1]
 	s.size, s.end, s.dirty = pos, offset, true
 	s.indexer.bytes = -1 // the tally includes the removed batches
-	stale := l.flushed > offset
+	stale = stale || l.flushed > offset
 	l.end, l.flushed = offset, min(l.flushed, offset)
 	txns := s.txns.file
 	if s.txns = (txnIndex{since: offset, unread: pos}); l.abortsFrom >= offset {
@@ -112,6 +121,17 @@ func (l *Log) CutTail(offset int64) error {
 	}
 	l.logger.Info("removed the data behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
 	return nil
+}
+
+// pointAhead reports whether the recovery point lies behind the log's end, because Open has cut off
+// damage behind the checkpoint. Once other batches have taken that place, a start would believe the
+// point again. The caller holds flushMu.
+func pointAhead(l *Log) bool {
+	p, ok := decodePoint(l.pointData)
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	s := l.activeLocked()
+	return ok && (p.offset > l.end || s != nil && p.base == s.base && p.pos > s.size)
 }
 
 // mendBeforeCut mends a changed offset in a segment with gaps that is about to be cut. The cut

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -59,5 +60,42 @@ func TestCutTailTakesNoChangedTime(t *testing.T) {
 	overwrite(t, o.fs, filepath.Join(o.dir, fileName(0, logExt)), pos+27, make([]byte, 16)) // both times
 	if err := l.CutTail(99); err != nil || s.indexer.maxTs < h.MaxTimestamp {
 		t.Errorf("the largest time is %d, the batch had %d, %v", s.indexer.maxTs, h.MaxTimestamp, err)
+	}
+}
+
+// A file loses its end within the first batch behind the checkpoint. The first start keeps these
+// bytes below its recovery point, and the second cuts them off. The third must not believe that
+// point, which names a byte within a batch by then.
+func TestARecoveryPointBehindTheEndIsReplaced(t *testing.T) {
+	const checkpoint = 5
+	mem := vfs.NewMem(1)
+	run := func(end int64) *Log {
+		mem.Kill()
+		l, err := Open(NewFiles(mem, 64), clock.System{}, "/data/t-0", Config{SegmentBytes: 1200, IndexIntervalBytes: 1}, 0, end, quiet)
+		if err == nil {
+			err = l.CutTail(end)
+		}
+		for i := end; i < 10 && err == nil; i++ {
+			err = l.Append(batchAt(t, i, 1, 1, 100, record.None))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return l
+	}
+	l := run(0)
+	name, size := l.file(fileName(0, logExt)), len(batchAt(t, 0, 1, 1, 100, record.None))
+	closeLog(t, l)
+	whole, _ := vfs.ReadFile(mem, name, 1<<20)
+	if err := vfs.WriteFileAtomic(mem, name, whole[:checkpoint*size+size/2]); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		l = run(checkpoint)
+	}
+	defer closeLog(t, l)
+	flush(t, l)
+	if lost := scrub(t, l).Lost; len(lost) > 0 {
+		t.Errorf("lost %+v", lost)
 	}
 }
