@@ -69,13 +69,22 @@ type fencedPeer struct{ replica, until uint64 }
 
 var errNeedsFenced = errors.New("the membership change needs the vote of a fenced replica")
 
-// needsFenced says whether a change leads to one or two voters, among them one of fencedPeers.
+// needsFenced says whether a change leads to voters among which is one of fencedPeers, while the
+// active others are no majority.
 func needsFenced(r *Replica, cc raftpb.ConfChangeV2) bool {
 	after, _ := configAfter(r.confs.last(), cc)
-	return len(after.Voters[0]) < 3 && slices.ContainsFunc(r.fencedPeers, func(f fencedPeer) bool {
-		_, votes := after.Voters[0][f.replica]
-		return votes && r.tickCount < f.until
-	})
+	fenced, active := false, 0
+	for _, p := range r.progress() {
+		if _, votes := after.Voters[0][p.Replica]; !votes {
+			continue
+		}
+		if slices.ContainsFunc(r.fencedPeers, func(f fencedPeer) bool { return f.replica == p.Replica && r.tickCount < f.until }) {
+			fenced = true
+		} else if p.Active {
+			active++
+		}
+	}
+	return fenced && active <= len(after.Voters[0])/2
 }
 
 // A replica can be the only one that knows that it has left the Raft group: the others may lose the

@@ -81,3 +81,35 @@ func TestALateReplacementDeletesNoReplicaThatIsNeeded(t *testing.T) {
 		})
 	}
 }
+
+// Two of five replicas are fenced and marked, and their requests do not reach the controller. The
+// leader still counts one or both as active. It must not make them two of three voters, because no
+// restart brings them back.
+func TestTwoFencedReplicasDoNotBecomeAMajority(t *testing.T) {
+	for name, gap := range map[string]time.Duration{"together": 0, "one after the other": 7 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			m := newMover(t, 5, 1, 2, 3, 4, 5)
+			m.w.Config.Current = true
+			m.lead(5, metadata.MetadataTopic)
+			m.lead(1, "t")
+			fence := func(node int32) {
+				m.Cut(node, 5, true)
+				m.w.Nodes[node-1].FlippedBits = 1
+				m.raft(node, "t").Fence(&store.UnusableError{Reason: "a read has failed once"})
+				m.w.Recheck(m.w.Nodes[node-1].Process)
+			}
+			fence(2)
+			m.must(m.Run(gap))
+			fence(3)
+			m.move(5, 1, 2, 3)
+			m.must(m.Run(time.Second))
+			for _, node := range []int32{2, 3} {
+				m.Kill(node)
+				m.Cut(node, 5, false)
+				m.must(m.Start(node))
+			}
+			m.must(m.Moved("t", 1, 2, 3))
+			m.put(1, "last")
+		})
+	}
+}
