@@ -113,18 +113,25 @@ func (r *replacer) run(ctx context.Context) {
 }
 
 // step makes one request for each damaged replica, and says whether some must be repeated.
+// Requests run together, so that the waits for Raft groups that commit nothing do not add up.
 func (r *replacer) step(ctx context.Context) (again bool) {
 	r.mu.Lock()
 	all := slices.Clone(r.damaged)
 	r.mu.Unlock()
-	for _, d := range all {
-		err := r.replace(ctx, &d)
-		if ctx.Err() != nil {
+	for some := range slices.Chunk(all, maxQuestions) {
+		errs := make([]error, len(some))
+		tasks := clock.Group{Clock: r.cfg.Clock}
+		for i := range some {
+			tasks.Go(func() { errs[i] = r.replace(ctx, &some[i]) })
+		}
+		if tasks.Wait(); ctx.Err() != nil {
 			return false
 		}
-		r.logOutcome(&d, err)
-		again = again || err != nil
-		r.settle(d, err == nil)
+		for i, err := range errs {
+			r.logOutcome(&some[i], err)
+			again = again || err != nil
+			r.settle(some[i], err == nil)
+		}
 	}
 	return again
 }

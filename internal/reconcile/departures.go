@@ -44,15 +44,24 @@ var (
 	errLeaderDamaged = errors.New("the partition's leader has damaged records")
 )
 
+// questionTimeout bounds a question for the members. One that names a fenced replica waits for an
+// entry, which may queue behind many records or a slow disk.
+func questionTimeout(fenced uint64) time.Duration {
+	if fenced != 0 {
+		return replaceTimeout
+	}
+	return membersTimeout
+}
+
 // HandleMembers answers a call of MembersMethod.
 func (r *Reconciler) HandleMembers(ctx context.Context, body []byte) ([]byte, error) {
 	id, n := binary.Uvarint(body)
 	if n <= 0 {
 		return nil, errors.New("a question for a Raft group's members that does not decode")
 	}
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, membersTimeout)
-	defer cancel()
 	fenced, _ := binary.Uvarint(body[n:])
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, questionTimeout(fenced))
+	defer cancel()
 	members, err := r.cfg.confirmedMembers(ctx, id, fenced)
 	if errors.Is(err, errLeaderDamaged) {
 		return []byte{2}, nil
@@ -110,7 +119,7 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64)
 // release can't tell them. A leader with damaged records refuses. fenced is 0, or a replica that
 // the leader must do without from now on.
 func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
-	ctx, cancel := clock.WithTimeout(ctx, c.Clock, membersTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, c.Clock, questionTimeout(fenced))
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
 
@@ -85,5 +86,39 @@ func TestAFencedReplicaIsMarkedOnlyIfItIsNotNeeded(t *testing.T) {
 				t.Errorf("marked are %v, and the request ends with %v", logs.marked, err)
 			}
 		})
+	}
+}
+
+// slowRaftGroup is a leader that calls commit with each answer to ConfirmWithout that is due.
+type slowRaftGroup struct {
+	fakeRaftGroup
+	commit func(done func(error))
+}
+
+func (r slowRaftGroup) ConfirmWithout(_ uint64, done func(error)) { r.commit(done) }
+
+// Neither of two Raft groups commits before both were asked. So one that commits nothing does not
+// keep the damaged replicas of others waiting.
+func TestReplacementsDoNotWaitForEachOther(t *testing.T) {
+	img, waiting := metadata.Empty(), make(chan func(error))
+	metadatatest.Put(img, &metadata.Topic{Name: "t", Partitions: []*metadata.Partition{
+		{Group: 7, Replicas: []metadata.Replica{{ID: 10, Node: 1}, {ID: 11, Node: 2}}},
+		{Group: 8, Index: 1, Replicas: []metadata.Replica{{ID: 20, Node: 1}, {ID: 21, Node: 2}}},
+	}})
+	leader := slowRaftGroup{commit: func(done func(error)) { waiting <- done }}
+	go func() {
+		first, second := <-waiting, <-waiting
+		first(nil)
+		second(nil)
+	}()
+	cfg := Config{Node: 2, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Metadata: fakeMetadata{img}, Logs: &logless{},
+		Controller: replacing{}, RaftGroup: func(uint64) (RaftReplica, bool) { return leader, true }, Leader: func(uint64) int32 { return 2 }}
+	other := New(cfg)
+	cfg.Node, cfg.Peers = 1, fakePeers{version: transport.MembersVersion, other: other}
+	r := New(cfg).replacer
+	r.add(7, 10)
+	r.add(8, 20)
+	if r.step(t.Context()) {
+		t.Errorf("not replaced: %+v", r.damaged)
 	}
 }

@@ -113,3 +113,20 @@ func TestTwoFencedReplicasDoNotBecomeAMajority(t *testing.T) {
 		})
 	}
 }
+
+// One of three replicas is damaged, and each entry takes 2.5 seconds until the leader has applied
+// it. The partition works, so the replica must be replaced.
+func TestADamagedReplicaOfASlowPartitionIsReplaced(t *testing.T) {
+	m := newMover(t, 3, 1, 2, 3)
+	m.w.Config.Current = true
+	m.lead(2, metadata.MetadataTopic)
+	m.lead(1, "t")
+	m.must(m.Run(3 * time.Second))
+	p := m.image(3)
+	m.damage(m.w.Nodes[2], p.LogOf(p.Replicas[2]))
+	m.await("the replacement", func() bool {
+		m.w.Nodes[0].Process.StallAppliers(2500 * ms)
+		return !slices.Contains(m.image(2).Target(), p.Replicas[2])
+	})
+	m.must(m.Moved("t", 1, 2, 3))
+}
