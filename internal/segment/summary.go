@@ -388,18 +388,21 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
 	}
 	if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
+		if s.untrimmed, err = untrimmed(l.batchFile(s, s.size, x.end).lenient(), x, r.logStart); err != nil {
+			return false, err
+		}
 		from, err := summedEnd(s, x)
 		if err != nil {
 			return false, err
 		}
-		if from < x.end {
+		if from < x.end && !s.untrimmed {
 			missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
 		}
 	}
 	if missing.From < missing.To && missing.To > r.logStart {
 		r.noteLost(missing)
 	}
-	return true, nil
+	return !s.untrimmed || x.end < to, nil
 }
 
 // checkNextSummary is checkSummary for a segment without a summary. A file is lost if its summary
@@ -445,6 +448,32 @@ func summedEnd(s *segment, x summary) (int64, error) {
 		err = nil
 	}
 	return end, err
+}
+
+// untrimmed reports whether a file has the batches that the summary x describes, and in front of
+// them only batches below the log start. A repair leaves those out, and an earlier backup has them.
+func untrimmed(f *batchFile, x summary, start int64) (bool, error) {
+	own, err := f.splitAt(x.end)
+	pos := own.pos - x.bytes
+	if err != nil || pos <= 0 {
+		return false, err
+	}
+	if kept, err := f.splitAt(start); err != nil || kept.from < pos {
+		return false, err
+	}
+	var read tally
+	var buf []byte
+	for pos < own.pos {
+		var h record.Header
+		if h, _, buf, err = f.batch(pos, -1, buf); damageOf(err) != nil {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		read.add(h)
+		pos += int64(h.Size())
+	}
+	return read == x.tally, nil
 }
 
 // knownLocked returns the expected tally of a segment, untallied if it is not known.

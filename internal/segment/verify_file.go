@@ -15,6 +15,8 @@ type fileCheck struct {
 	index   *offlineIndex
 	read    tally
 	atPoint tally // read as it was at the recovery point's position; untallied before that
+
+	untrimmed bool // as in segment
 }
 
 // errTorn ends the scan of a file.
@@ -38,7 +40,7 @@ func (c *dirCheck) file(r *FileReport) error {
 		return err
 	}
 	f.end()
-	if len(r.Lost) == 0 && r.Torn < 0 && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
+	if len(r.Lost) == 0 && r.Torn < 0 && !f.untrimmed && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
 		if r.Index = f.index.finishTxns(); r.Index != nil {
 			r.WrongTxnIndex = filepath.Join(c.dir, fileName(r.Base, txnExt))
 		} else {
@@ -185,11 +187,27 @@ func (f *fileCheck) compareSummary() {
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
+	case r.Bytes > x.bytes && x.end == r.End && f.isUntrimmed(x):
+		f.note("%s has deleted batches that a repair had left out: the next start makes its summary and indexes again", r.File)
+		f.untrimmed = true
 	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x.tally, r.Bytes)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:
 		f.fileMissing(x.end, r.End)
 	}
+}
+
+// isUntrimmed applies untrimmed to the file.
+func (f *fileCheck) isUntrimmed(x summary) bool {
+	r := f.report
+	file, err := f.fs.Open(r.File)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = file.Close() }() // read only
+	b := &batchFile{name: r.File, r: file, base: r.Base, size: r.Bytes, end: x.end, holes: f.holes}
+	ok, _ := untrimmed(b.lenient(), x, f.out.Start) // false after an error
+	return ok
 }
 
 // headersRefute reports whether the headers below byte end of a file with damaged batches have
