@@ -16,7 +16,7 @@ import (
 func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
 	for i, s := range segs[:max(len(segs)-1, 0)] {
-		longer := s.untrimmed || s.summed && s.size > s.summary.bytes
+		longer := s.outgrown || s.summed && s.size > s.summary.bytes
 		exact := s.summed && s.summary.batches >= 0
 		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
@@ -40,8 +40,8 @@ func adopt(l *Log, s *segment) error {
 		if err = heldElsewhere(l, s, size); err == nil {
 			err = cutOverlap(l, s, size)
 		}
-	} else if err == nil && s.untrimmed {
-		err = l.reindex(s, errors.New("the file was restored with its deleted batches"))
+	} else if err == nil && s.outgrown {
+		err = l.reindex(s, errors.New("the file was restored"))
 	}
 	if damageOf(err) != nil {
 		return nil // the inspection finds it

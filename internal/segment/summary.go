@@ -387,22 +387,25 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 		}
 		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
 	}
-	if s.size > x.bytes && x.batches >= 0 && s.base < l.cleaned.Holes {
-		if s.untrimmed, err = untrimmed(l.batchFile(s, s.size, x.end).lenient(), x, r.logStart); err != nil {
-			return false, err
-		}
+	if s.size > x.bytes && x.batches >= 0 {
 		from, err := summedEnd(s, x)
+		switch {
+		case err != nil || from >= x.end:
+		case s.base >= l.cleaned.Holes: // the file had lost its end before it got its first summary
+			s.outgrown = from > s.base || x.bytes == 0
+		default:
+			if s.outgrown, err = untrimmed(l.batchFile(s, s.size, x.end).lenient(), x, r.logStart); !s.outgrown {
+				missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
+			}
+		}
 		if err != nil {
 			return false, err
-		}
-		if from < x.end && !s.untrimmed {
-			missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
 		}
 	}
 	if missing.From < missing.To && missing.To > r.logStart {
 		r.noteLost(missing)
 	}
-	return !s.untrimmed || x.end < to, nil
+	return !s.outgrown || x.end < to, nil
 }
 
 // checkNextSummary is checkSummary for a segment without a summary. A file is lost if its summary

@@ -16,7 +16,7 @@ type fileCheck struct {
 	read    tally
 	atPoint tally // read as it was at the recovery point's position; untallied before that
 
-	untrimmed bool // as in segment
+	outgrown bool // as in segment
 }
 
 // errTorn ends the scan of a file.
@@ -40,7 +40,7 @@ func (c *dirCheck) file(r *FileReport) error {
 		return err
 	}
 	f.end()
-	if len(r.Lost) == 0 && r.Torn < 0 && !f.untrimmed && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
+	if len(r.Lost) == 0 && r.Torn < 0 && !f.outgrown && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
 		if r.Index = f.index.finishTxns(); r.Index != nil {
 			r.WrongTxnIndex = filepath.Join(c.dir, fileName(r.Base, txnExt))
 		} else {
@@ -95,9 +95,7 @@ func (f *fileCheck) damage(pos int64, bad *DamageError) error {
 // batch takes a sound batch. It ends the range that is lost, if it comes behind damage.
 func (f *fileCheck) batch(h record.Header, b []byte, pos int64) {
 	r := f.report
-	if n := len(r.Lost); n > 0 && r.Lost[n-1].To < 0 {
-		r.Lost[n-1].To = h.BaseOffset
-	}
+	f.endLost(h.BaseOffset)
 	if r.Batches == 0 {
 		r.From = h.BaseOffset
 	}
@@ -114,14 +112,24 @@ func (f *fileCheck) batch(h record.Header, b []byte, pos int64) {
 	f.index.batch(h, b, pos)
 }
 
+// endLost ends the ranges of all damaged places since the last sound batch at an offset.
+func (f *fileCheck) endLost(to int64) {
+	lost := f.report.Lost
+	for i := len(lost) - 1; i >= 0 && lost[i].To < 0; i-- {
+		lost[i].To = to
+	}
+}
+
 // end finds out whether batches are missing at the file's end.
 func (f *fileCheck) end() {
 	r, last := f.report, f.report.End < 0
 	if n := len(r.Lost); n > 0 && r.Lost[n-1].To < 0 { // no sound batch follows the damage
-		if r.Lost[n-1].To = r.End; last {
-			r.To = max(f.flushed, f.next+1)
-			r.Lost[n-1].To = r.To
+		to := r.End
+		if last {
+			to = max(f.flushed, f.next+1)
+			r.To = to
 		}
+		f.endLost(to)
 		return
 	}
 	if r.Torn >= 0 {
@@ -187,9 +195,9 @@ func (f *fileCheck) compareSummary() {
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
-	case r.Bytes > x.bytes && x.end == r.End && f.isUntrimmed(x):
-		f.note("%s has deleted batches that a repair had left out: the next start makes its summary and indexes again", r.File)
-		f.untrimmed = true
+	case r.Bytes > x.bytes && x.end == r.End && (r.Base >= f.holes || f.isUntrimmed(x)):
+		f.note("%s was restored: the next start makes its summary and indexes again", r.File)
+		f.outgrown = true
 	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x.tally, r.Bytes)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:

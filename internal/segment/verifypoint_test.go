@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -141,4 +142,75 @@ func TestVerifyBlamesOnlyTheDamagedBatchOfTheActiveFile(t *testing.T) {
 	const crc = 17 // its place in a header
 	flip(crc)
 	expect(0, 2)
+}
+
+// Each of two damaged batches in a row is damage, not a note about records below the log start.
+func TestVerifyReportsTwoDamagedBatchesInARow(t *testing.T) {
+	o, mem, pos := plainFiles(t)
+	name := o.dir + "/" + fileName(0, logExt)
+	if err := errors.Join(mem.FlipBit(name, pos[2]+7, 0), mem.FlipBit(name, pos[3]+15, 4)); err != nil {
+		t.Fatal(err)
+	}
+	rep, err := VerifyDir(mem, o.dir, 0, -1)
+	if err != nil || rep.Sound() || len(rep.Notes) > 0 {
+		t.Errorf("%v, %+v", err, rep)
+	}
+}
+
+// A file without a summary, as in release e197422, has lost its end. The summary that it gets then
+// must not refute its backup.
+func TestACutFileWithoutASummaryIsRestored(t *testing.T) {
+	for _, left := range []int{0, 2} { // batches
+		t.Run(fmt.Sprint(left), func(t *testing.T) { restoreUnsummed(t, left) })
+	}
+}
+
+func restoreUnsummed(t *testing.T, left int) {
+	o, mem, pos := plainFiles(t)
+	name := o.dir + "/" + fileName(0, logExt)
+	backup, err := vfs.ReadFile(mem, name, 1<<20)
+	if err = errors.Join(err, mem.Remove(o.dir+"/"+summaryFile), vfs.WriteFileAtomic(mem, name, backup[:pos[left]])); err != nil {
+		t.Fatal(err)
+	}
+	l := o.open()
+	if err := l.reindex(l.segs[0], errors.New("a read has failed")); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, l)
+	closeLog(t, l)
+	if err := vfs.WriteFileAtomic(mem, name, backup); err != nil {
+		t.Fatal(err)
+	}
+	if rep, err := VerifyDir(mem, o.dir, 0, -1); err != nil || !rep.Sound() {
+		t.Errorf("%v, %+v", err, rep.Files[0].Lost)
+	}
+	l = o.open()
+	defer closeLog(t, l)
+	if err := AdoptRestored(l, func(int64, int64) bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	scrub(t, l)
+	flush(t, l)
+	if x := l.segs[0].summary; x.bytes != int64(len(backup)) || x.batches != x.end {
+		t.Errorf("the summary of %d bytes: %+v", len(backup), x)
+	}
+}
+
+// plainFiles returns a closed log without gaps, and where each batch of its first file begins.
+func plainFiles(t *testing.T) (o opener, mem *vfs.Mem, pos []int64) {
+	mem = vfs.NewMem(1)
+	o = opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, SegmentAge: math.MaxInt64}}
+	l := o.open()
+	pos = []int64{0}
+	for at := range int64(20) {
+		if err := l.Append(batchAt(t, at, 1, 1, 80, record.None)); err != nil {
+			t.Fatal(err)
+		}
+		if len(l.segs) == 1 {
+			pos = append(pos, l.segs[0].size)
+		}
+	}
+	flush(t, l)
+	closeLog(t, l)
+	return o, mem, pos
 }
