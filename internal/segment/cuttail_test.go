@@ -99,3 +99,21 @@ func TestARecoveryPointBehindTheEndIsReplaced(t *testing.T) {
 		t.Errorf("lost %+v", lost)
 	}
 }
+
+// After a restart each partition is flushed once, for the checkpoint behind its election.
+func TestAnIdleLogIsNotSyncedAfterARestart(t *testing.T) {
+	x := newOneSegment(t, 0, batchesAt(t, 0, 1)...)
+	if err := x.l.Append(batchesAt(t, 2)[0]); err != nil {
+		t.Fatal(err)
+	}
+	closeLog(t, x.l)
+	before := x.mem.Stats()
+	x.l = x.open()
+	if err := x.l.CutTail(3); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, x.l)
+	if now := x.mem.Stats(); now.Syncs != before.Syncs || now.DirSyncs != before.DirSyncs {
+		t.Errorf("%d syncs of files, %d of directories", now.Syncs-before.Syncs, now.DirSyncs-before.DirSyncs)
+	}
+}
