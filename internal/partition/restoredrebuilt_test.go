@@ -116,3 +116,18 @@ func TestABackupFromBeforeACompactionOfTheFirstBatchIsRefused(t *testing.T) {
 		t.Error("no damage is reported")
 	}
 }
+
+// Another replica has repaired its first file, which now begins with the batch at the log start.
+// The operator restores the only replica's file from that copy.
+func TestAFileThatAnotherReplicaHasRepairedIsRestored(t *testing.T) {
+	c, nd := onlyReplica(t, 60, 0)
+	name, at := nd.position(5)
+	nd.p.DeleteRecords(5, func(int64, error) {})
+	c.flow()
+	c.advance(10 * time.Second)
+	want := nd.values()
+	wantRestored(c, name, nd.backUp(name)[at:])
+	if got := nd.values(); !maps.Equal(got, want) {
+		t.Errorf("%d of %d records", len(got), len(want))
+	}
+}

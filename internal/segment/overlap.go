@@ -15,6 +15,11 @@ import (
 // off here. The new segment has the committed batches, from the Raft log.
 func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
+	if len(segs) > 0 && segs[0].base < l.StartOffset() {
+		if err := adoptFront(l, segs[0]); err != nil {
+			return err
+		}
+	}
 	for i, s := range segs[:max(len(segs)-1, 0)] {
 		longer := s.outgrown || s.summed && s.size > s.summary.bytes
 		exact := s.summed && s.summary.batches >= 0
@@ -26,6 +31,16 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 		}
 	}
 	return nil
+}
+
+// adoptFront lets the first file lack batches below the log start. It may come from another
+// replica, whose repair has left them out.
+func adoptFront(l *Log, s *segment) error {
+	h, err := headerAt(&s.log, 0)
+	if err != nil || h.BaseOffset <= max(s.base, l.CleanPoint().Holes) || h.BaseOffset > l.StartOffset() {
+		return nil // the inspection finds an error
+	}
+	return l.AllowHoles(h.BaseOffset, 0)
 }
 
 // adopt cuts a sealed segment's file behind its last offset, unless the rest may hold the only copy
