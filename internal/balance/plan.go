@@ -201,8 +201,10 @@ func (p *planner) change(part *Partition, nodes []int32, goal Goal, format strin
 			was.leaders--
 			was.rate -= part.Rate
 		}
-		is.leaders++
-		is.rate += part.Rate
+		if is != nil {
+			is.leaders++
+			is.rate += part.Rate
+		}
 	}
 	part.Nodes, part.Changing = nodes, true
 	p.plan.Moves = append(p.plan.Moves, Move{Topic: part.Topic, Index: part.Index, Nodes: nodes, Goal: goal, Why: fmt.Sprintf(format, args...), Copies: copies})

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 // troubled returns a cluster of five nodes with many problems.
@@ -57,5 +59,17 @@ func TestADrainBehindOneAddressIsNoFault(t *testing.T) {
 		if r := o.Report(); r.Healthy != oneAddress {
 			t.Errorf("one address %v: %+v", oneAddress, r.Findings)
 		}
+	}
+}
+
+// Behind one address, a move names nodes that the list of nodes lacks.
+func TestAPreviewTakesAMoveBetweenUnlistedNodes(t *testing.T) {
+	o := troubled()
+	o.nodes, o.topics = []*Node{{ID: 1, Up: true, Draining: true}}, o.topics[2:]
+	o.unlisted, o.topics[0].IsInternal = true, true
+	o.Moving = []Move{{Topic: "single", Replicas: []int32{1, 2, 4, 3}, Adding: []int32{4}, Removing: []int32{3}}}
+	o.changing = map[record.TopicPartition][]int32{{Topic: "single"}: {4}}
+	if rows, _, _ := o.Plan(); len(rows) > 1 {
+		t.Errorf("one partition has the moves %+v", rows)
 	}
 }
