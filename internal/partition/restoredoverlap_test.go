@@ -343,3 +343,30 @@ func TestARestoredFirstFileWhoseRecordsAreTrimmed(t *testing.T) {
 		t.Errorf("still damaged: %+v", nd.p.Damage())
 	}
 }
+
+// The start that finds the restored file also finds the active one short, behind the checkpoint. It
+// reads all files and flushes. The overlap must not be counted as a part of the restored file.
+func TestARestoredFileIsCutByAStartThatFlushes(t *testing.T) {
+	for _, tail := range []int64{0, 1} { // batches that are left behind the checkpoint
+		c, nd := onlyReplica(t, 30, 3)
+		name, _ := nd.position(29)
+		backup := nd.backUp(name)
+		c.restartWith(func(disk vfs.FS) error { return disk.Remove(name) })
+		c.advance(10 * time.Second)
+		checkpoint := nd.p.HighWatermark()
+		for range 3 {
+			c.write("k", nil)
+		}
+		if _, err := nd.p.current().Flush(); err != nil {
+			t.Fatal(err)
+		}
+		active, at := nd.position(checkpoint + tail)
+		c.restartWith(func(disk vfs.FS) error {
+			return errors.Join(vfs.WriteFileAtomic(disk, name, backup), vfs.WriteFileAtomic(disk, active, nd.backUp(active)[:at]))
+		})
+		c.advance(2 * time.Minute)
+		if size := len(nd.backUp(name)); size == len(backup) || len(nd.values()) != 36 {
+			t.Errorf("tail %d: %d of %d bytes are left; damage: %+v", tail, size, len(backup), nd.p.Damage())
+		}
+	}
+}

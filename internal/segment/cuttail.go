@@ -39,9 +39,7 @@ func (l *Log) CutTail(offset int64) error {
 	stale := pointAhead(l)
 	if !ok {
 		if stale {
-			if err = l.flush(true); err == nil {
-				err = l.syncBeforeCut()
-			}
+			err = l.flush(true) // the first one syncs the point
 		}
 		return l.fail(err)
 	}
@@ -254,7 +252,8 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	x, size, err := l.indexed(s, false, lastTimeEntry(s, offset))
 	if err == nil {
 		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
-			x.addTime() // s is sealed
+			x.addTime()  // s is sealed
+			x.since = -1 // a start that finds no new segment must read where s ends
 		}
 		// A small active segment has no index files yet, and gets none here. They would cost two
 		// syncs for each of thousands of partitions.

@@ -117,3 +117,51 @@ func TestAnIdleLogIsNotSyncedAfterARestart(t *testing.T) {
 		t.Errorf("%d syncs of files, %d of directories", now.Syncs-before.Syncs, now.DirSyncs-before.DirSyncs)
 	}
 }
+
+// A sealed file loses its end, and later files lie behind the checkpoint. One of the next starts is
+// killed. The batches that are appended and flushed afterwards must survive a power cut.
+func TestAStartThatCutsBehindAShortFileMayBeKilled(t *testing.T) {
+	size := len(batchAt(t, 0, 1, 1, 100, record.None))
+	// The killed start replaces the recovery point, as in the test above.
+	t.Run("behind the checkpoint", func(t *testing.T) { killStartBehindShortFile(t, 5*size+size/2, 1, 0) })
+	// Nothing may be appended to the file, although the recovery point says that it is complete.
+	t.Run("below the checkpoint", func(t *testing.T) { killStartBehindShortFile(t, 3*size, 0, 5) })
+}
+
+// killStartBehindShortFile leaves size bytes of the first file. The killed start follows so many
+// whole ones. No batch from the offset sound on may be lost.
+func killStartBehindShortFile(t *testing.T, size, starts int, sound int64) {
+	const checkpoint, end = 5, 10
+	for ops, dead := 0, true; dead; ops++ {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, dir: "/data/t-0", cfg: Config{SegmentBytes: 1200, IndexIntervalBytes: 1}}
+		run := func(from, to int64) *Log {
+			mem.Kill()
+			l := o.reopen(mem, from)
+			err := l.CutTail(from)
+			for i := from; i < to && err == nil; i++ {
+				err = l.Append(batchAt(t, i, 1, 1, 100, record.None))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			return l
+		}
+		l := run(0, end)
+		closeLog(t, l)
+		truncate(t, mem, l.file(fileName(0, logExt)), int64(size))
+		for range starts {
+			run(checkpoint, end)
+		}
+		dead = killAfter(mem, ops, func() { run(checkpoint, checkpoint) })
+		flush(t, run(checkpoint, end))
+		mem.CrashWith(vfs.LoseUnsynced())
+		l = run(end, end)
+		for _, x := range append(scrub(t, l).Lost, l.Lost()...) {
+			if x.To > sound {
+				t.Fatalf("killed after %d operations: lost %+v", ops, x)
+			}
+		}
+		closeLog(t, l)
+	}
+}

@@ -216,6 +216,8 @@ func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	// Where gaps are allowed, only the point shows that the last flushed file has become shorter,
 	// or that one of its offsets has changed. That includes the flush that passes the last gap.
 	w.syncPoint = w.syncPoint || l.cleaned.Holes > 0 && l.flushed <= l.cleaned.Holes
+	// A killed process may have replaced a point that lay behind the log's end, without a sync.
+	w.syncPoint = w.syncPoint || l.pointExists && !l.dirSynced
 	if l.epochsDirty {
 		w.epochs = l.epochs.encode()
 		l.epochSum = int64(crc32.Checksum(w.epochs, castagnoli))

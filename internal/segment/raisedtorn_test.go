@@ -212,9 +212,9 @@ func TestASealedFileThatAStartCutsLosesItsSummary(t *testing.T) {
 }
 
 // The active file is lost, the log goes on in a new one, and a power cut brings the old recovery
-// point back. The restored file has a torn tail behind that point.
+// point back, which release e197422 did not sync. The restored file has a torn tail behind it.
 func TestATornTailBehindAnOldRecoveryPointIsCut(t *testing.T) {
-	g := &gapped{t: t, disk: vfs.NewMem(1)} // without gaps, a flush does not sync the point
+	g := &gapped{t: t, disk: vfs.NewMem(1)}
 	g.open(0)
 	g.add(0)
 	g.add(2)
@@ -226,8 +226,7 @@ func TestATornTailBehindAnOldRecoveryPointIsCut(t *testing.T) {
 	g.add(10)
 	g.add(12)
 	flush(t, g.Log) // no checkpoint follows
-	g.must(g.syncPoint())
-	name := g.file(fileName(6, logExt))
+	name, point := g.file(fileName(6, logExt)), g.pointData
 	backup, err := vfs.ReadFile(g.disk, name, 1<<20)
 	g.must(err)
 	g.disk.Kill()
@@ -236,6 +235,7 @@ func TestATornTailBehindAnOldRecoveryPointIsCut(t *testing.T) {
 	g.add(10)
 	flush(t, g.Log)
 	g.disk.CrashWith(vfs.LoseUnsynced())
+	g.must(vfs.WriteFileAtomic(g.disk, g.file(pointFile), point))
 	g.must(vfs.WriteFileAtomic(g.disk, name, slices.Concat(backup, make([]byte, 30))))
 	g.open(12)
 	defer closeLog(t, g.Log)

@@ -37,7 +37,9 @@ func (r *recovery) recoverSegments() error {
 			case gapLost:
 				r.noteShort(prev, Lost{From: offset, To: s.base, File: prev.log.path(), Offset: prev.size, Reason: "batches are missing"})
 			}
-			prev.end = s.base
+			if prev.end = s.base; offset > s.base {
+				prev.indexer.bytes = -1 // a summary must not count an overlap: see AdoptRestored
+			}
 		}
 		bad, err := r.recoverSegment(s, pos)
 		if err != nil {
@@ -116,6 +118,9 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 			pos, next = at+int64(h.Size()), h.LastOffset()+1
 			return false, nil
 		})
+		if err == nil && max(next, l.cleaned.Holes) < r.point.offset { // see resumeAt
+			err = &DamageError{File: s.log.path(), Offset: pos, Reason: missingAtEnd}
+		}
 		if damaged := damageOf(err); damaged != nil {
 			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
 			var refuted bool
