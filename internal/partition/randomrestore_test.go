@@ -241,13 +241,13 @@ func (h *restoreRun) checkSound() {
 	for at := nd.p.LogStart(); at < nd.p.LogStart()+20; at += 1 + h.rng.Int64N(5) {
 		_ = nd.fetchCommitted(at)
 	}
-	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
+	_ = h.lookUp()
 	h.awaitRepairs()
 	_ = nd.fetchCommitted(nd.p.LogStart()) // readers do not report damage while it is still listed
-	_, _, _, _ = nd.p.ListOffset(context.Background(), 0, -1, false)
+	_ = h.lookUp()
 	h.awaitRepairs()
 	h.check(nd, "restored")
-	if _, _, _, err := nd.p.ListOffset(context.Background(), 0, -1, false); err != nil {
+	if err := h.lookUp(); err != nil {
 		h.fail("a lookup by time: %v", err)
 	}
 	if h.rng.IntN(2) == 0 {
@@ -263,6 +263,19 @@ func (h *restoreRun) checkSound() {
 		h.fail("damaged again")
 	}
 	h.awaitRepairs()
+}
+
+// lookUp looks an offset up by time. Where that would wait for background work, it runs the work.
+func (h *restoreRun) lookUp() (err error) {
+	ended, cancel := context.WithCancel(context.Background())
+	cancel()
+	for range 100 {
+		if _, _, _, err = h.nd.p.ListOffset(ended, 0, -1, false); !errors.Is(err, context.Canceled) {
+			break
+		}
+		h.c.settle()
+	}
+	return err
 }
 
 func (h *restoreRun) awaitRepairs() {
