@@ -174,6 +174,7 @@ type flushWork struct {
 type segmentWork struct {
 	s          *segment
 	log, index bool // which of its files
+	mayBeLost  bool // no batch waits for the sync, and the repair of a lost file needs the flush
 	size       int64
 
 	indexFile, timesFile indexFile
@@ -235,7 +236,7 @@ func (l *Log) unsyncedLocked(all bool) (work []segmentWork) {
 	for i, s := range l.segs {
 		active := i == len(l.segs)-1
 		s.ownLocked()
-		w := segmentWork{s: s, log: s.dirty, size: s.size, indexFile: s.index, timesFile: s.times}
+		w := segmentWork{s: s, log: s.dirty, mayBeLost: s.sealedIdle && !active, size: s.size, indexFile: s.index, timesFile: s.times}
 		w.index = s.indexUnsynced() && (!active || all || s.size-s.syncedAt >= l.files.limits.IndexSyncBytes)
 		if w.log || w.index {
 			s.dirty = false
@@ -329,7 +330,7 @@ func (l *Log) writeOut(w *flushWork) error {
 func (l *Log) syncSegment(w segmentWork, f *flushWork) error {
 	s := w.s
 	if w.log {
-		if err := s.log.sync(); err != nil {
+		if err := s.log.sync(); err != nil && (!w.mayBeLost || !errors.Is(err, errNotExist)) {
 			return err
 		}
 	}
