@@ -120,14 +120,32 @@ func TestABackupFromBeforeACompactionOfTheFirstBatchIsRefused(t *testing.T) {
 // Another replica has repaired its first file, which now begins with the batch at the log start.
 // The operator restores the only replica's file from that copy.
 func TestAFileThatAnotherReplicaHasRepairedIsRestored(t *testing.T) {
-	c, nd := onlyReplica(t, 60, 0)
-	name, at := nd.position(5)
-	nd.p.DeleteRecords(5, func(int64, error) {})
-	c.flow()
-	c.advance(10 * time.Second)
-	want := nd.values()
-	wantRestored(c, name, nd.backUp(name)[at:])
-	if got := nd.values(); !maps.Equal(got, want) {
-		t.Errorf("%d of %d records", len(got), len(want))
+	for name, x := range map[string]struct{ first, behind, start int }{
+		"sealed":                     {60, 0, 5},
+		"sealed, with one batch":     {60, 0, 22},
+		"active":                     {8, 0, 2},
+		"active, with one batch":     {8, 0, 7},
+		"active, with later batches": {8, 6, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, nd := onlyReplica(t, x.first, 0)
+			name, at := nd.position(int64(x.start))
+			nd.p.DeleteRecords(int64(x.start), func(int64, error) {})
+			c.flow()
+			c.advance(10 * time.Second)
+			for i := range x.behind {
+				c.write(fmt.Sprint("later", i), make([]byte, 100))
+			}
+			want, own := nd.values(), nd.backUp(name)
+			for _, file := range [][]byte{own[at:], own[at:], own} {
+				if x.behind > 0 {
+					nd.restore(name, file) // before the next checkpoint
+				}
+				wantRestored(c, name, file)
+				if got := nd.values(); !maps.Equal(got, want) {
+					t.Fatalf("%d of %d records", len(got), len(want))
+				}
+			}
+		})
 	}
 }

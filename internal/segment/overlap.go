@@ -15,10 +15,11 @@ import (
 // off here. The new segment has the committed batches, from the Raft log.
 func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
-	if len(segs) > 0 && segs[0].base < l.StartOffset() {
-		if err := adoptFront(l, segs[0]); err != nil {
-			return err
-		}
+	if len(segs) == 1 && segs[0].trimmed { // only a sealed file can be replaced by an untrimmed one
+		l.appendMu.Lock()
+		defer l.appendMu.Unlock()
+		_, err := l.roll()
+		return err
 	}
 	for i, s := range segs[:max(len(segs)-1, 0)] {
 		longer := s.outgrown || s.summed && s.size > s.summary.bytes
@@ -34,13 +35,37 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 }
 
 // adoptFront lets the first file lack batches below the log start. It may come from another
-// replica, whose repair has left them out.
-func adoptFront(l *Log, s *segment) error {
-	h, err := headerAt(&s.log, 0)
-	if err != nil || h.BaseOffset <= max(s.base, l.CleanPoint().Holes) || h.BaseOffset > l.StartOffset() {
-		return nil // the inspection finds an error
+// replica, whose repair has left them out. A changed offset must not pass for that.
+func (r *recovery) adoptFront() error {
+	l := r.l
+	if len(l.segs) == 0 || max(l.segs[0].base, l.cleaned.Holes) >= r.logStart {
+		return nil
 	}
-	return l.AllowHoles(h.BaseOffset, 0)
+	s := l.segs[0]
+	f := l.batchFile(s, s.size, r.nextBase(s)).lenient()
+	if f.end < 0 {
+		f.end = r.durable
+	}
+	h, ok := f.header(0)
+	if !ok || mayFollow(h.BaseOffset, s.base, f.holes) || h.BaseOffset > r.logStart {
+		return nil
+	}
+	f.holes = h.BaseOffset
+	_, at, _, ok, err := f.next(0, s.base, nil)
+	if s.trimmed = ok && at == 0; s.trimmed {
+		l.cleaned.Holes = f.holes
+	}
+	return err
+}
+
+// keepFront makes the gap that adoptFront has allowed durable, after a new recovery point.
+func (r *recovery) keepFront() error {
+	if len(r.l.segs) == 0 || !r.l.segs[0].trimmed {
+		return nil
+	}
+	holes := r.l.cleaned.Holes
+	r.l.cleaned.Holes = r.cleaned.Holes
+	return r.l.AllowHoles(holes, 0)
 }
 
 // adopt cuts a sealed segment's file behind its last offset, unless the rest may hold the only copy

@@ -168,6 +168,7 @@ func (f *fileCheck) comparePoint(end int64) {
 	case p.base != r.Base:
 	case r.Bytes < p.pos && f.next < end: // compaction does not shorten this file
 		f.lost(end, missingAtEnd)
+	case max(r.Base, f.holes) < r.From && r.From <= f.out.Start: // see adoptFront
 	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint && (len(r.Lost) == 0 || f.headersRefute(p.tally, p.pos)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: end, File: r.File, Reason: headerChanged})
 	}
@@ -195,7 +196,7 @@ func (f *fileCheck) compareSummary() {
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
-	case r.Bytes > x.bytes && x.end == r.End && (r.Base >= f.holes || f.isUntrimmed(x)):
+	case r.Bytes > x.bytes && x.end == r.End && (r.Base >= f.holes && f.beginsWith(x) || f.isUntrimmed(x)):
 		f.note("%s was restored: the next start makes its summary and indexes again", r.File)
 		f.outgrown = true
 	case x.batches >= 0 && x.tally != f.read && (len(r.Lost) == 0 || f.headersRefute(x.tally, r.Bytes)):
@@ -221,24 +222,31 @@ func (f *fileCheck) isUntrimmed(x summary) bool {
 // headersRefute reports whether the headers below byte end of a file with damaged batches have
 // another sum than want. It includes the headers of these batches, as Log.mend does.
 func (f *fileCheck) headersRefute(want tally, end int64) bool {
+	read := f.headers(end)
+	return read != untallied && read != want // damage that hides the sum is reported already
+}
+
+// beginsWith reports whether the file may begin with the batches that the summary x describes.
+func (f *fileCheck) beginsWith(x summary) bool { return x.batches < 0 || f.headers(x.bytes) == x.tally }
+
+// headers counts the headers below byte end of the file. It returns untallied unless they lead
+// there.
+func (f *fileCheck) headers(end int64) (read tally) {
 	file, err := f.fs.Open(f.report.File)
 	if err != nil {
-		return true
+		return untallied
 	}
 	defer func() { _ = file.Close() }() // read only
-	var read tally
 	var b [record.BatchOverhead]byte
-	pos := int64(0)
-	for pos < end {
+	for pos := int64(0); pos < end; {
 		n, _ := file.ReadAt(b[:], pos)
 		h, err := record.ParseHeader(b[:n])
-		if err != nil || h.Size() < len(b) {
-			return false // the damage is reported already, and hides the sum
+		if pos += int64(h.Size()); err != nil || h.Size() < len(b) || pos > end {
+			return untallied
 		}
 		read.add(h)
-		pos += int64(h.Size())
 	}
-	return pos == end && read != want
+	return read
 }
 
 // fileMissing reports that the offsets [base, to) are lost with the file that began at base.

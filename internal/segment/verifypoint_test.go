@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -213,4 +214,66 @@ func plainFiles(t *testing.T) (o opener, mem *vfs.Mem, pos []int64) {
 	flush(t, l)
 	closeLog(t, l)
 	return o, mem, pos
+}
+
+// A longer file with the same offsets is no backup unless it begins with the summary's batches.
+func TestVerifyRefusesALongerFileWithOtherBatches(t *testing.T) {
+	o, mem, pos := plainFiles(t)
+	var other []byte
+	for at := range int64(len(pos) - 1) {
+		other = append(other, batchAt(t, at, 1, 1, 90, record.None)...)
+	}
+	if err := vfs.WriteFileAtomic(mem, o.dir+"/"+fileName(0, logExt), other); err != nil {
+		t.Fatal(err)
+	}
+	if rep, err := VerifyDir(mem, o.dir, 0, -1); err != nil || rep.Sound() {
+		t.Errorf("%v, notes: %v", err, rep.Notes)
+	}
+}
+
+// The first offset of a file without a sum has changed to the log start. It must not pass for the
+// beginning of a repaired file: deleted records would be served in place of the next batch.
+func TestARaisedFirstOffsetIsNoRepair(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, SegmentAge: math.MaxInt64}}
+	l := o.open()
+	for at := int64(0); at < 60; at += 3 {
+		if err := l.Append(batchAt(t, at, 1, 3, 80, record.None)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush(t, l)
+	closeLog(t, l)
+	if err := errors.Join(mem.Remove(o.dir+"/"+summaryFile), mem.FlipBit(o.dir+"/"+fileName(0, logExt), 7, 2)); err != nil {
+		t.Fatal(err)
+	}
+	l, err := Open(NewFiles(mem, 64), clock.System{}, o.dir, o.cfg, 4, 60, quiet)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer closeLog(t, l)
+	if err := AdoptRestored(l, func(int64, int64) bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	step, err := l.Scrub().Step(1 << 20)
+	if err != nil || len(step.Lost) != 1 || step.Lost[0].To != 3 {
+		t.Errorf("%v, lost: %+v", err, step.Lost)
+	}
+}
+
+// Another replica's repaired file lacks deleted batches, and goes on behind the recovery point.
+func TestVerifyAcceptsARepairedFileInPlaceOfTheActiveOne(t *testing.T) {
+	mem, dir := vfs.NewMem(1), "/data/t-0"
+	o := opener{t: t, fs: mem, dir: dir, cfg: Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}}
+	l := o.open()
+	if err := l.Append(slices.Concat(batchesAt(t, 0, 1, 2, 3)...)); err != nil {
+		t.Fatal(err)
+	}
+	closeLog(t, l)
+	if err := vfs.WriteFileAtomic(mem, dir+"/"+fileName(0, logExt), slices.Concat(batchesAt(t, 2, 3, 4, 5, 6)...)); err != nil {
+		t.Fatal(err)
+	}
+	if rep, err := VerifyDir(mem, dir, 2, 4); err != nil || !rep.Sound() {
+		t.Errorf("%v, %+v", err, rep)
+	}
 }
