@@ -226,7 +226,7 @@ func (h *restoreRun) restore() {
 			return h.verify(path.Dir(b.name), start)
 		})
 		h.note("restored [%d, %d), files %v: %+v", b.base, b.end, nd.p.current().Bases(0, 1<<40), nd.p.Damage())
-	} else if len(h.backups) == 0 && strings.Contains(fmt.Sprint(nd.p.Damage()), "leader epoch") {
+	} else if len(h.backups) == 0 && len(nd.p.Damage()) > 0 { // an earlier restore may need the epochs moved away
 		start := nd.p.LogStart()
 		h.stopped(true, func() error { return h.verify(path.Dir(b.name), start) })
 	}
