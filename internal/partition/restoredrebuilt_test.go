@@ -149,3 +149,19 @@ func TestAFileThatAnotherReplicaHasRepairedIsRestored(t *testing.T) {
 		})
 	}
 }
+
+// The other replica has also ended its file later.
+func TestARepairedFileThatReachesIntoTheNextOneIsRestored(t *testing.T) {
+	for _, more := range []int64{2, 5, 9} {
+		c, nd := onlyReplica(t, 60, 0)
+		name, at := nd.position(5)
+		next, size := nd.position(nd.p.current().Bases(0, 60)[1] + more)
+		nd.p.DeleteRecords(5, func(int64, error) {})
+		c.flow()
+		c.advance(10 * time.Second)
+		want, file := nd.values(), slices.Concat(nd.backUp(name)[at:], nd.backUp(next)[:size])
+		if wantRestored(c, name, file); !maps.Equal(nd.values(), want) {
+			t.Errorf("%d of %d records", len(nd.values()), len(want))
+		}
+	}
+}

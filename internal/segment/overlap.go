@@ -22,7 +22,7 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 		return err
 	}
 	for i, s := range segs[:max(len(segs)-1, 0)] {
-		longer := s.outgrown || s.summed && s.size > s.summary.bytes
+		longer := s.outgrown || s.trimmed || s.summed && s.size > s.summary.bytes
 		exact := s.summed && s.summary.batches >= 0
 		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
@@ -35,7 +35,7 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 }
 
 // adoptFront lets the first file lack batches below the log start. It may come from another
-// replica, whose repair has left them out. A changed offset must not pass for that.
+// replica, whose repair has left them out.
 func (r *recovery) adoptFront() error {
 	l := r.l
 	if len(l.segs) == 0 || max(l.segs[0].base, l.cleaned.Holes) >= r.logStart {
@@ -43,19 +43,25 @@ func (r *recovery) adoptFront() error {
 	}
 	s := l.segs[0]
 	f := l.batchFile(s, s.size, r.nextBase(s)).lenient()
-	if f.end < 0 {
-		f.end = r.durable
-	}
-	h, ok := f.header(0)
-	if !ok || mayFollow(h.BaseOffset, s.base, f.holes) || h.BaseOffset > r.logStart {
-		return nil
-	}
-	f.holes = h.BaseOffset
-	_, at, _, ok, err := f.next(0, s.base, nil)
-	if s.trimmed = ok && at == 0; s.trimmed {
+	var err error
+	if s.trimmed, err = trimmed(f, r.logStart, r.durable); s.trimmed {
 		l.cleaned.Holes = f.holes
 	}
 	return err
+}
+
+// trimmed reports whether a file begins with a new gap that ends at or below the log start. Then
+// f.holes allows the gap. A changed offset must not pass for one.
+func trimmed(f *batchFile, start, flushed int64) (bool, error) {
+	h, ok := f.header(0)
+	if !ok || mayFollow(h.BaseOffset, f.base, f.holes) || h.BaseOffset > start {
+		return false, nil
+	}
+	if f.holes = max(f.holes, h.BaseOffset); f.end < 0 {
+		f.end = flushed
+	}
+	_, at, _, ok, err := f.next(0, f.base, nil)
+	return ok && at == 0, err
 }
 
 // keepFront makes the gap that adoptFront has allowed durable, after a new recovery point.
