@@ -15,14 +15,8 @@ import (
 // off here. The new segment has the committed batches, from the Raft log.
 func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	segs := l.segments()
-	if len(segs) == 1 && segs[0].trimmed { // only a sealed file can be replaced by an untrimmed one
-		l.appendMu.Lock()
-		defer l.appendMu.Unlock()
-		_, err := l.roll()
-		return err
-	}
 	for i, s := range segs[:max(len(segs)-1, 0)] {
-		longer := s.outgrown || s.trimmed || s.summed && s.size > s.summary.bytes
+		longer := s.outgrown || s.summed && s.size > s.summary.bytes
 		exact := s.summed && s.summary.batches >= 0
 		if !longer && (exact || !damaged(s.base, segs[i+1].end)) { // the next file may be restored later
 			continue
@@ -32,46 +26,6 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 		}
 	}
 	return nil
-}
-
-// adoptFront lets the first file lack batches below the log start. It may come from another
-// replica, whose repair has left them out.
-func (r *recovery) adoptFront() error {
-	l := r.l
-	if len(l.segs) == 0 || max(l.segs[0].base, l.cleaned.Holes) >= r.logStart {
-		return nil
-	}
-	s := l.segs[0]
-	f := l.batchFile(s, s.size, r.nextBase(s)).lenient()
-	var err error
-	if s.trimmed, err = trimmed(f, r.logStart, r.durable); s.trimmed {
-		l.cleaned.Holes = f.holes
-	}
-	return err
-}
-
-// trimmed reports whether a file begins with a new gap that ends at or below the log start. Then
-// f.holes allows the gap. A changed offset must not pass for one.
-func trimmed(f *batchFile, start, flushed int64) (bool, error) {
-	h, ok := f.header(0)
-	if !ok || mayFollow(h.BaseOffset, f.base, f.holes) || h.BaseOffset > start {
-		return false, nil
-	}
-	if f.holes = max(f.holes, h.BaseOffset); f.end < 0 {
-		f.end = flushed
-	}
-	_, at, _, ok, err := f.next(0, f.base, nil)
-	return ok && at == 0, err
-}
-
-// keepFront makes the gap that adoptFront has allowed durable, after a new recovery point.
-func (r *recovery) keepFront() error {
-	if len(r.l.segs) == 0 || !r.l.segs[0].trimmed {
-		return nil
-	}
-	holes := r.l.cleaned.Holes
-	r.l.cleaned.Holes = r.cleaned.Holes
-	return r.l.AllowHoles(holes, 0)
 }
 
 // adopt cuts a sealed segment's file behind its last offset, unless the rest may hold the only copy

@@ -64,7 +64,7 @@ func (r *recovery) recoverSegments() error {
 // trusted.
 func (r *recovery) flushedPart() (from int, pos int64) {
 	l, p := r.l, r.point
-	if !r.hasPoint() || l.segs[0].trimmed && p.base == l.segs[0].base {
+	if !r.hasPoint() {
 		return 0, 0
 	}
 	for i, s := range l.segs {

@@ -380,7 +380,7 @@ func (r *recovery) checkSummaries() error {
 func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, err error) {
 	l := r.l
 	missing := Lost{From: x.end, To: to, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
-	if s.size < x.bytes || s.trimmed {
+	if s.size < x.bytes {
 		at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
 		if err != nil || at.next >= to {
 			return false, err

@@ -16,7 +16,7 @@ type fileCheck struct {
 	read    tally
 	atPoint tally // read as it was at the recovery point's position; untallied before that
 
-	outgrown, trimmed bool // as in segment
+	outgrown bool // as in segment
 }
 
 // errTorn ends the scan of a file.
@@ -25,7 +25,6 @@ var errTorn = errors.New("torn")
 // file reads one segment and completes its report.
 func (c *dirCheck) file(r *FileReport) error {
 	f := &fileCheck{dirCheck: c, report: r, next: r.Base, atPoint: untallied, index: &offlineIndex{fs: c.fs, dir: c.dir, base: r.Base, none: r.Swap}}
-	f.adoptFront()
 	err := ScanFile(c.fs, r.File, r.End, c.holes, c.flushed, c.epoch, func(h record.Header, b []byte, pos int64, bad *DamageError) error {
 		if bad != nil && f.overlaps() {
 			f.note("%s goes on behind its last offset: the next start cuts it at byte %d", r.File, pos)
@@ -41,7 +40,7 @@ func (c *dirCheck) file(r *FileReport) error {
 		return err
 	}
 	f.end()
-	if len(r.Lost) == 0 && r.Torn < 0 && !f.outgrown && !f.trimmed && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
+	if len(r.Lost) == 0 && r.Torn < 0 && !f.outgrown && r.End >= 0 && r.End <= c.flushed { // a start rebuilds the indexes of unflushed segments
 		if r.Index = f.index.finishTxns(); r.Index != nil {
 			r.WrongTxnIndex = filepath.Join(c.dir, fileName(r.Base, txnExt))
 		} else {
@@ -169,7 +168,6 @@ func (f *fileCheck) comparePoint(end int64) {
 	case p.base != r.Base:
 	case r.Bytes < p.pos && f.next < end: // compaction does not shorten this file
 		f.lost(end, missingAtEnd)
-	case f.trimmed:
 	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint && (len(r.Lost) == 0 || f.headersRefute(p.tally, p.pos)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: end, File: r.File, Reason: headerChanged})
 	}
@@ -193,7 +191,7 @@ func (f *fileCheck) compareSummary() {
 		} else if r.Bytes == x.bytes && x.end < f.summedBelow {
 			f.fileMissing(x.end, f.summedBelow)
 		}
-	case (r.Bytes < x.bytes || f.trimmed) && f.next == r.End:
+	case r.Bytes < x.bytes && f.next == r.End:
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
 		f.lost(r.End, missingAtEnd)
@@ -204,21 +202,6 @@ func (f *fileCheck) compareSummary() {
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: headerChanged})
 	case x.end < r.End:
 		f.fileMissing(x.end, r.End)
-	}
-}
-
-// adoptFront applies trimmed to the file, as a start does.
-func (f *fileCheck) adoptFront() {
-	r := f.report
-	file, err := f.fs.Open(r.File)
-	if err != nil {
-		return
-	}
-	defer func() { _ = file.Close() }() // read only
-	size, _ := file.Size()              // the scan returns any error
-	b := &batchFile{name: r.File, r: file, base: r.Base, size: size, end: r.End, holes: f.holes}
-	if f.trimmed, _ = trimmed(b.lenient(), f.out.Start, f.flushed); f.trimmed {
-		f.holes = b.holes
 	}
 }
 

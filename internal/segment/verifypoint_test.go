@@ -233,7 +233,7 @@ func TestVerifyRefusesALongerFileWithOtherBatches(t *testing.T) {
 
 // The first offset of a file without a sum has changed to the log start. It must not pass for the
 // beginning of a repaired file: deleted records would be served in place of the next batch.
-func TestARaisedFirstOffsetIsNoRepair(t *testing.T) {
+func TestARaisedFirstOffsetBelowTheLogStart(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 10, SegmentAge: math.MaxInt64}}
 	l := o.open()
@@ -258,22 +258,5 @@ func TestARaisedFirstOffsetIsNoRepair(t *testing.T) {
 	step, err := l.Scrub().Step(1 << 20)
 	if err != nil || len(step.Lost) != 1 || step.Lost[0].To != 3 {
 		t.Errorf("%v, lost: %+v", err, step.Lost)
-	}
-}
-
-// Another replica's repaired file lacks deleted batches, and goes on behind the recovery point.
-func TestVerifyAcceptsARepairedFileInPlaceOfTheActiveOne(t *testing.T) {
-	mem, dir := vfs.NewMem(1), "/data/t-0"
-	o := opener{t: t, fs: mem, dir: dir, cfg: Config{SegmentBytes: 1 << 20, SegmentAge: math.MaxInt64}}
-	l := o.open()
-	if err := l.Append(slices.Concat(batchesAt(t, 0, 1, 2, 3)...)); err != nil {
-		t.Fatal(err)
-	}
-	closeLog(t, l)
-	if err := vfs.WriteFileAtomic(mem, dir+"/"+fileName(0, logExt), slices.Concat(batchesAt(t, 2, 3, 4, 5, 6)...)); err != nil {
-		t.Fatal(err)
-	}
-	if rep, err := VerifyDir(mem, dir, 2, 4); err != nil || !rep.Sound() {
-		t.Errorf("%v, %+v", err, rep)
 	}
 }
