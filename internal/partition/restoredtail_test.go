@@ -175,3 +175,17 @@ func TestARaisedOffsetWithoutASummaryIsDamage(t *testing.T) {
 	}
 	wantRestored(c, name, backup)
 }
+
+// The first header behind the checkpoint is damaged, in a file that is sealed and flushed. No
+// record is lost, so no repair follows. The start must not leave these bytes in the file.
+func TestADamagedHeaderBehindTheCheckpointIsCut(t *testing.T) {
+	c, nd := compactedReplica(t, 5, 30)
+	if _, err := nd.p.current().Flush(); err != nil {
+		t.Fatal(err)
+	}
+	name, at := nd.position(5)
+	c.restartWith(func(vfs.FS) error { return nd.fs.FlipBit(name, at+16, 3) })
+	c.advance(2 * time.Minute)
+	nd.scrub()
+	wantCompaction(c)
+}

@@ -222,14 +222,17 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	if err != nil && damageOf(err) == nil {
 		return nil, 0, false, err
 	}
-	// Something is damaged before offset, or there. The bytes in front of the first sound batch
-	// from offset on stay.
+	// Something is damaged before offset, or there. Unless sound batches lead up to offset, the
+	// bytes in front of the first sound batch from offset on stay.
 	l.mu.RLock()
 	s = l.segs[segmentAt(l.segs, offset)]
 	l.mu.RUnlock()
 	f := l.batchFile(s, s.size, -1).lenient()
 	var buf []byte
-	for next := s.base; pos < s.size; {
+	for next, whole := s.base, true; pos < s.size; {
+		if whole && next == offset {
+			return s, pos, true, nil
+		}
 		h, at, grown, sound, err := f.next(pos, next, buf)
 		if err != nil {
 			return nil, 0, false, err
@@ -240,6 +243,7 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 		if h.BaseOffset >= offset {
 			return s, at, true, nil
 		}
+		whole = whole && at == pos
 		next, pos, buf = h.LastOffset()+1, at+int64(h.Size()), grown
 	}
 	return s, s.size, true, nil
@@ -273,7 +277,7 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	defer l.mu.Unlock()
 	s.index.indexExtent, s.times.indexExtent = indexExtent{}, indexExtent{}
 	s.newIndexSlots(l)
-	s.loaded, s.hasIndex = false, false
+	s.loaded, s.hasIndex, s.indexer.since = false, false, -1
 	return true, nil
 }
 

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 	"time"
@@ -63,9 +64,8 @@ func TestCutTailTakesNoChangedTime(t *testing.T) {
 	}
 }
 
-// A file loses its end within the first batch behind the checkpoint. The first start keeps these
-// bytes below its recovery point, and the second cuts them off. The third must not believe that
-// point, which names a byte within a batch by then.
+// A file loses its end within the first batch behind the checkpoint. Other batches take that
+// place. No later start may believe a recovery point that names a byte within one of them.
 func TestARecoveryPointBehindTheEndIsReplaced(t *testing.T) {
 	const checkpoint = 5
 	mem := vfs.NewMem(1)
@@ -163,5 +163,105 @@ func killStartBehindShortFile(t *testing.T, size, starts int, sound int64) {
 			}
 		}
 		closeLog(t, l)
+	}
+}
+
+// A start finds a file short, and names its end in the recovery point. The file is restored before
+// a later flush. No start may cut it at that point, and no sum of the short file may refute it.
+func TestAFileIsRestoredBehindItsRecoveryPoint(t *testing.T) {
+	const checkpoint = 5
+	size := int64(len(batchAt(t, 0, 1, 1, 100, record.None)))
+	for name, c := range map[string]struct {
+		left, holes int64
+		counted     bool // the scrubber reads the short file, and a flush follows
+	}{
+		"within a batch":      {left: 3*size + size/2},
+		"among gaps":          {left: 3 * size, holes: checkpoint},
+		"among gaps, counted": {left: 3 * size, holes: checkpoint, counted: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mem := vfs.NewMem(1)
+			g := &gapped{t: t, disk: mem}
+			o := opener{t: t, dir: "/data/t-0", cfg: Config{SegmentBytes: 1200, IndexIntervalBytes: 1}}
+			start := func(end int64) {
+				mem.Kill()
+				g.Log = o.reopen(mem, end)
+				g.must(g.CutTail(end))
+			}
+			start(0)
+			g.must(g.AllowHoles(c.holes, 0))
+			for i := range int64(10) {
+				g.must(g.Append(batchAt(t, i, 1, 1, 100, record.None)))
+			}
+			closeLog(t, g.Log)
+			name := g.file(fileName(0, logExt))
+			backup, err := vfs.ReadFile(mem, name, 1<<20)
+			g.must(err)
+			truncate(t, mem, name, c.left)
+			if start(checkpoint); c.counted {
+				scrub(t, g.Log)
+				closeLog(t, g.Log)
+			}
+			g.must(vfs.WriteFileAtomic(mem, name, backup))
+			for range 2 {
+				start(checkpoint)
+				g.must(AdoptRestored(g.Log, func(int64, int64) bool { return true }))
+			}
+			defer closeLog(t, g.Log)
+			b, err := g.ReadRetained(0, checkpoint, 1<<20, nil)
+			if err != nil || int64(len(b)) != checkpoint*size || len(g.Lost()) > 0 {
+				t.Errorf("%d of %d bytes, %v; lost %+v", len(b), checkpoint*size, err, g.Lost())
+			}
+		})
+	}
+}
+
+// A power cut in the first flush leaves the epochs and no segment. Other batches get the offsets.
+func TestTheEpochsOfALostTailAreForgotten(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, dir: "/data/t-0"}
+	for run, epochs := range [][]int32{{1, 2}, {3, 3}} {
+		l := o.reopen(mem, 0)
+		err := l.CutTail(0)
+		for i, epoch := range epochs {
+			err = errors.Join(err, l.Append(batchAt(t, int64(i), epoch, 1, 100, record.None)))
+		}
+		flush(t, l)
+		if lost := scrub(t, l).Lost; err != nil || len(lost) > 0 {
+			t.Errorf("run %d: %v, lost %+v", run, err, lost)
+		}
+		mem.Kill()
+		if err := errors.Join(mem.Remove(l.file(fileName(0, logExt))), mem.Remove(l.file(pointFile))); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// The epochs are read from the batches. A restored file goes on behind the next one's base, with
+// batches that were never committed.
+func TestTheEpochsOfAnOverlapDoNotCount(t *testing.T) {
+	for _, lost := range [][]string{{epochFile}, {epochFile, pointFile}} {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, dir: "/data/t-0"}
+		g := &gapped{t: t, disk: mem, Log: o.reopen(mem, 0)}
+		for i, epoch := range []int32{1, 1, 2} {
+			g.must(g.Append(batchAt(t, int64(i), epoch, 1, 100, record.None)))
+		}
+		closeLog(t, g.Log)
+		name := g.file(fileName(0, logExt))
+		backup, err := vfs.ReadFile(mem, name, 1<<20)
+		g.must(errors.Join(err, mem.Remove(name)))
+		g.Log = o.reopen(mem, 1)
+		g.must(g.Append(batchAt(t, 1, 3, 1, 100, record.None)))
+		closeLog(t, g.Log)
+		g.must(vfs.WriteFileAtomic(mem, name, backup))
+		for _, name := range lost {
+			g.must(mem.Remove(g.file(name)))
+		}
+		g.Log = o.reopen(mem, 2)
+		if _, err := g.ReadRetained(1, 2, 1<<20, nil); err != nil {
+			t.Errorf("without %s: %v", lost, err)
+		}
+		closeLog(t, g.Log)
 	}
 }

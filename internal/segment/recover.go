@@ -39,6 +39,7 @@ func (r *recovery) recoverSegments() error {
 			}
 			if prev.end = s.base; offset > s.base {
 				prev.indexer.bytes = -1 // a summary must not count an overlap: see AdoptRestored
+				r.dropEpochsOfOverlap(s)
 			}
 		}
 		bad, err := r.recoverSegment(s, pos)
@@ -118,14 +119,16 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 			pos, next = at+int64(h.Size()), h.LastOffset()+1
 			return false, nil
 		})
-		if err == nil && max(next, l.cleaned.Holes) < r.point.offset { // see resumeAt
-			err = &DamageError{File: s.log.path(), Offset: pos, Reason: missingAtEnd}
-		}
-		if damaged := damageOf(err); damaged != nil {
+		damaged := damageOf(err)
+		if damaged != nil {
 			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
+		} else {
+			last = -1
+		}
+		if damaged != nil || err == nil && next < r.point.offset { // see resumeAt
 			var refuted bool
 			if refuted, err = mendFlushed(s, l, r.point, last, pos); refuted {
-				r.noteLost(Lost{From: s.base, To: r.point.offset, File: damaged.File, Reason: headerChanged})
+				r.noteLost(Lost{From: s.base, To: r.point.offset, File: s.log.path(), Reason: headerChanged})
 			} else if err == nil {
 				return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which
 			}
@@ -283,6 +286,7 @@ func (r *recovery) rebuildEpochs(from int, pos int64) error {
 	l.logger.Warn("the file of leader epochs is missing or damaged; reading them from the batches", "dir", l.dir)
 	for i := 0; i <= from; i++ {
 		s := l.segs[i]
+		r.dropEpochsOfOverlap(s)
 		size := s.size
 		if i == from {
 			size = pos
@@ -298,4 +302,12 @@ func (r *recovery) rebuildEpochs(from int, pos int64) error {
 		}
 	}
 	return nil
+}
+
+// dropEpochsOfOverlap forgets the epochs that were read from a restored file behind the base of s.
+// Those batches may never have been committed.
+func (r *recovery) dropEpochsOfOverlap(s *segment) {
+	if !r.hasEpochs() && s.size > 0 {
+		r.l.epochs = r.l.epochs.below(s.base)
+	}
 }

@@ -386,6 +386,9 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 			return false, err
 		}
 		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
+		if at.next < r.durable { // CutTail may drop the summary: see noteShort
+			s.wholeSize = s.size + 1
+		}
 	}
 	if s.size > x.bytes && x.batches >= 0 {
 		from, err := summedEnd(s, x)
