@@ -181,11 +181,9 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	r.swap(at, known, changed)
-	if !refuted {
-		return nil
+	if refuted { // the old entries must leave the file: see forgetSummaries
+		l.summaries = staleSummaries
 	}
-	// The old entries must leave the file: see forgetSummaries.
-	l.summaries = staleSummaries
 	if err := l.fail(l.writeSummaries()); !DiskFull(err) { // else the next flush writes them
 		return err
 	}

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"math"
 	"testing"
 
@@ -59,5 +60,26 @@ func TestARecoveryPointFromBeforeARepair(t *testing.T) {
 			t.Errorf("seed %d: %+v", seed, lost)
 		}
 		closeLog(t, after)
+	}
+}
+
+// Among gaps only its summary shows that a rebuilt file has lost its end. That must not wait for
+// the next flush.
+func TestARebuiltFileGetsItsSummaryAtOnce(t *testing.T) {
+	g := &gapped{t: t, disk: vfs.NewMem(1)}
+	g.open(0)
+	g.must(g.AllowHoles(4, 0))
+	first, last := batchAt(t, 0, 1, 1, 100, record.None), batchAt(t, 3, 1, 1, 100, record.None)
+	g.must(errors.Join(g.Append(first), g.Append(last)))
+	flush(t, g.Log)
+	r, err := g.Rebuild(0, 4)
+	g.must(err)
+	g.must(errors.Join(r.Append(first), r.Append(last), r.Commit()))
+	g.disk.Kill()
+	truncate(t, g.disk, g.file(fileName(0, logExt)), int64(len(first)))
+	g.open(4)
+	defer closeLog(t, g.Log)
+	if len(g.Lost()) == 0 {
+		t.Error("the loss is taken for a gap")
 	}
 }
