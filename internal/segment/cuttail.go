@@ -44,7 +44,7 @@ func (l *Log) CutTail(offset int64) error {
 		return l.fail(err)
 	}
 	probeTail.Reached()
-	if err := l.cutSummaries(s.base, offset); err != nil {
+	if err := l.cutSummaries(s, offset); err != nil {
 		return l.fail(err)
 	}
 	l.mu.Lock()

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -64,39 +63,38 @@ func TestCutTailTakesNoChangedTime(t *testing.T) {
 	}
 }
 
-// A file loses its end within the first batch behind the checkpoint. Other batches take that
-// place. No later start may believe a recovery point that names a byte within one of them.
+// A file loses all batches behind the checkpoint, and other ones take their place. No later start
+// may believe the old recovery point, even if the start that replaced it was killed.
 func TestARecoveryPointBehindTheEndIsReplaced(t *testing.T) {
-	const checkpoint = 5
-	mem := vfs.NewMem(1)
-	run := func(end int64) *Log {
-		mem.Kill()
-		l, err := Open(NewFiles(mem, 64), clock.System{}, "/data/t-0", Config{SegmentBytes: 1200, IndexIntervalBytes: 1}, 0, end, quiet)
-		if err == nil {
-			err = l.CutTail(end)
+	// The point's sum would refute batches of the same size. Its position would cut larger ones.
+	for size, saved := range map[int]int64{100: 5, 250: 10} {
+		for ops, dead := 0, true; dead; ops++ {
+			mem := vfs.NewMem(1)
+			g := &gapped{t: t, disk: mem}
+			o := opener{t: t, dir: "/data/t-0", cfg: Config{IndexIntervalBytes: 1}}
+			run := func(from, to int64, epoch int32, size int) {
+				mem.Kill()
+				g.Log = o.reopen(mem, from)
+				g.must(errors.Join(g.CutTail(from), g.AllowHoles(1, 0)))
+				for i := from; i < to; i++ {
+					g.must(g.Append(batchAt(t, i, epoch, 1, size, record.None)))
+				}
+			}
+			run(0, 10, 1, 100)
+			closeLog(t, g.Log)
+			truncate(t, mem, g.file(fileName(0, logExt)), g.segs[0].size/2)
+			dead = killAfter(mem, ops, func() { run(5, 5, 1, size) })
+			if run(5, 10, 2, size); saved == 10 {
+				closeLog(t, g.Log)
+				mem.CrashWith(vfs.LoseUnsynced())
+			}
+			run(saved, 11, 2, size)
+			flush(t, g.Log)
+			if lost := append(scrub(t, g.Log).Lost, g.Lost()...); len(lost) > 0 {
+				t.Fatalf("size %d, killed after %d operations: lost %+v", size, ops, lost)
+			}
+			closeLog(t, g.Log)
 		}
-		for i := end; i < 10 && err == nil; i++ {
-			err = l.Append(batchAt(t, i, 1, 1, 100, record.None))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
-	l := run(0)
-	name, size := l.file(fileName(0, logExt)), len(batchAt(t, 0, 1, 1, 100, record.None))
-	closeLog(t, l)
-	whole, _ := vfs.ReadFile(mem, name, 1<<20)
-	if err := vfs.WriteFileAtomic(mem, name, whole[:checkpoint*size+size/2]); err != nil {
-		t.Fatal(err)
-	}
-	for range 3 {
-		l = run(checkpoint)
-	}
-	defer closeLog(t, l)
-	flush(t, l)
-	if lost := scrub(t, l).Lost; len(lost) > 0 {
-		t.Errorf("lost %+v", lost)
 	}
 }
 
@@ -122,7 +120,6 @@ func TestAnIdleLogIsNotSyncedAfterARestart(t *testing.T) {
 // killed. The batches that are appended and flushed afterwards must survive a power cut.
 func TestAStartThatCutsBehindAShortFileMayBeKilled(t *testing.T) {
 	size := len(batchAt(t, 0, 1, 1, 100, record.None))
-	// The killed start replaces the recovery point, as in the test above.
 	t.Run("behind the checkpoint", func(t *testing.T) { killStartBehindShortFile(t, 5*size+size/2, 1, 0) })
 	// Nothing may be appended to the file, although the recovery point says that it is complete.
 	t.Run("below the checkpoint", func(t *testing.T) { killStartBehindShortFile(t, 3*size, 0, 5) })
@@ -174,10 +171,12 @@ func TestAFileIsRestoredBehindItsRecoveryPoint(t *testing.T) {
 	for name, c := range map[string]struct {
 		left, holes int64
 		counted     bool // the scrubber reads the short file, and a flush follows
+		again       bool // a second start comes before that
 	}{
 		"within a batch":      {left: 3*size + size/2},
 		"among gaps":          {left: 3 * size, holes: checkpoint},
 		"among gaps, counted": {left: 3 * size, holes: checkpoint, counted: true},
+		"among gaps, again":   {left: 3 * size, holes: checkpoint, counted: true, again: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := vfs.NewMem(1)
@@ -198,6 +197,9 @@ func TestAFileIsRestoredBehindItsRecoveryPoint(t *testing.T) {
 			backup, err := vfs.ReadFile(mem, name, 1<<20)
 			g.must(err)
 			truncate(t, mem, name, c.left)
+			if c.again {
+				start(checkpoint)
+			}
 			if start(checkpoint); c.counted {
 				scrub(t, g.Log)
 				closeLog(t, g.Log)

@@ -238,10 +238,22 @@ func (l *Log) forgetSummaries(base, end int64) error {
 	return l.addSummaries(x)
 }
 
-// cutSummaries makes the summaries of the segment at base and of all later ones invalid, because
-// the log is about to be cut at offset, in that segment. They would contradict the segments that
-// are written there next. The caller holds flushMu.
-func (l *Log) cutSummaries(base, offset int64) error {
+// cutSummaries makes the summaries of s and of all later segments invalid, because the log is about
+// to be cut at offset, in s. They would contradict the segments that are written there next. If s
+// has lost its end, it gets a new summary at once: among gaps nothing else will show that loss. The
+// caller holds flushMu.
+func (l *Log) cutSummaries(s *segment, offset int64) error {
+	base := s.base
+	if s.size < s.wholeSize {
+		l.mu.Lock()
+		s.end = offset
+		x := l.kept.fit(s)
+		s.summary, s.summed, base = x, true, x.end
+		l.mu.Unlock()
+		if err := l.addSummaries(x); err != nil {
+			return err
+		}
+	}
 	found, err := readSummaries(l.files.fs, l.file(summaryFile))
 	if err != nil || !slices.ContainsFunc(found.list, func(x summary) bool { return x.end > offset }) {
 		return err
@@ -386,7 +398,7 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 			return false, err
 		}
 		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
-		if at.next < r.durable { // CutTail may drop the summary: see noteShort
+		if at.next < r.durable { // CutTail may replace the summary: see noteShort
 			s.wholeSize = s.size + 1
 		}
 	}
