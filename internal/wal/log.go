@@ -63,6 +63,7 @@ type pending struct {
 	idleDue bool      // Step is to end the extents of groups that write nothing (endIdleExtents)
 	sealDue bool      // Step is to write a block which states that the last writes are durable (armSeal)
 	stepDue bool      // the log has failed, and Step is to pass that on although the queue may be empty
+	discard uint32    // Step is to get rid of the files up to this one (noteUnreadable); 0: of none
 	marked  marked
 }
 
@@ -327,7 +328,9 @@ func (l *Log) Start() {
 }
 
 // due says whether Step has something to do. Log.mu must be held.
-func (p *pending) due() bool { return len(p.queue) > 0 || p.stepDue || p.sealDue || p.idleDue }
+func (p *pending) due() bool {
+	return len(p.queue) > 0 || p.stepDue || p.sealDue || p.idleDue || p.discard != 0
+}
 
 // Ready says whether Step has something to do.
 func (l *Log) Ready() bool {

@@ -42,7 +42,7 @@ func (l *Log) pressure() (oldest *file, pins int, most int64) {
 	switch {
 	case n > 2*l.opt.MaxBytes:
 		most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
-	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
+	case n > l.opt.MaxBytes+l.opt.MaxBytes/2, s.list[0].seq <= l.wr.unreadable:
 		most = min(carryMax, l.opt.MaxBytes/2)
 	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		most = l.opt.Limits.SmallCarry
@@ -68,12 +68,33 @@ func (l *Log) reclaim() (more bool) {
 		w.firstNeeded = s.list[0].seq
 		s.mu.Unlock()
 		l.forget(w.firstNeeded)
+		if w.firstNeeded <= w.unreadable {
+			w.scanned = 0 // this file's groups must not wait for more writes
+		}
 		more = true
 	}
 	if freed {
 		l.wakeBackground()
 	}
 	return more || l.carryDue()
+}
+
+// discardUnreadable begins the work that Scrubber.noteUnreadable has asked for. The files are then
+// freed like those of a full log.
+func (w *writer) discardUnreadable(l *Log) {
+	l.mu.Lock()
+	seq := l.discard
+	l.discard = 0
+	l.mu.Unlock()
+	if seq == 0 || l.failure() != nil {
+		return
+	}
+	w.unreadable, w.scanned, w.carryCredit = max(w.unreadable, seq), 0, l.opt.MaxBytes
+	if seq == w.end.seq() {
+		if err := l.switchFile(); err != nil {
+			l.fail(err)
+		}
+	}
 }
 
 // freeUnneeded frees the files of which a durable block states that they are not needed.

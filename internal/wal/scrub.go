@@ -62,6 +62,7 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 				next = limit
 			}
 			out.Hits = append(out.Hits, c.log.hits(c.log.Groups(), f, c.off, next, c.off, "a block is damaged that had been made durable")...)
+			c.noteUnreadable(f.seq)
 			out.Bytes += next - c.off
 			c.off = next
 			continue
@@ -77,6 +78,20 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 		c.off = headerSize
 	}
 	return out, nil
+}
+
+// noteUnreadable has the log free its files up to seq, which has an unreadable block. A start can't
+// tell whether a group needed that block: it would take the block's groups out, or fail. On a
+// nearly full disk, where a new file could stop the log, this waits for the scrubber's next pass.
+func (c *Scrubber) noteUnreadable(seq uint32) {
+	l := c.log
+	if free, err := l.opt.FS.FreeSpace(l.opt.Dir); err == nil && free < uint64(l.opt.FileBytes) {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.discard = max(l.discard, seq)
+	l.wake.Signal()
 }
 
 // file returns the file to read next, which the caller must release, and up to where it is durable.
