@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/balance"
 	"github.com/chronik-go/chronik/internal/config"
@@ -94,7 +95,9 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 		if err := s.ListNodes(ctx, o); err != nil {
 			return err
 		}
-		if o.Moving, err = s.Moving(ctx, nil); err != nil {
+		o.Moving, err = s.Moving(ctx, nil)
+		denied := errors.Is(err, kerr.ClusterAuthorizationFailed) // earlier releases needed only the topics
+		if err != nil && !denied {
 			return err
 		}
 		left, lost, internal := 0, []kadm.PartitionDetail{}, false
@@ -102,13 +105,18 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 			for _, p := range t.Partitions.Sorted() {
 				if slices.Contains(p.Replicas, id) {
 					left++
-					if o.Stuck(p) {
+					if !denied && o.Stuck(p) {
 						lost, internal = append(lost, p), internal || t.IsInternal
 					}
 				}
 			}
 		}
 		say := fmt.Sprintf("%d replicas left on node %d", left, id)
+		if left == 0 && denied {
+			fmt.Fprintf(s.errs, "node %d is empty of the topics that you may describe. Its disk and its vote on the metadata were not checked, "+
+				"because you may not describe the cluster. chronik cluster remove %[1]d refuses while it holds partitions\n", id)
+			return nil
+		}
 		if left == 0 {
 			if err := s.awaitVote(ctx, id); !errors.Is(err, errHolds) {
 				return err

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -89,6 +90,17 @@ func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
 	}
 }
 
+// A user who may only alter configs and describe topics waits for a drain, as with release e197422.
+// A single listed node may stand for several, so the command can't tell that one of them is empty.
+func TestAWaitForADrainNeedsNoDescribeOnTheCluster(t *testing.T) {
+	for _, nodes := range [][]int32{{1, 2}, {1}} {
+		c := stillCluster{nodes: nodes, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
+		if _, err := c.execute(t, clusterCommand(), "drain", "2", "--wait"); (err == nil) != (len(nodes) > 1) {
+			t.Errorf("nodes %v: %v", nodes, err)
+		}
+	}
+}
+
 // Behind one address, a node of an earlier release does not tell where the replicas are.
 func TestNoPlanFromTheReplicasThatOneAddressShows(t *testing.T) {
 	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
@@ -123,6 +135,12 @@ func (c stillCluster) plan(t *testing.T) []int32 {
 // run returns the output of chronik reassign.
 func (c stillCluster) run(t *testing.T, args ...string) ([]byte, error) {
 	t.Helper()
+	return c.execute(t, reassignCommand(), args...)
+}
+
+// execute returns the output of a command.
+func (c stillCluster) execute(t *testing.T, cmd *cobra.Command, args ...string) ([]byte, error) {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +156,6 @@ func (c stillCluster) run(t *testing.T, args ...string) ([]byte, error) {
 		}
 	}()
 	var out bytes.Buffer
-	cmd := reassignCommand()
 	cmd.SetArgs(append(args, "--brokers", l.Addr().String()))
 	cmd.SetOut(&out)
 	err = cmd.ExecuteContext(t.Context())
@@ -157,7 +174,8 @@ func (c stillCluster) serve(conn net.Conn) {
 	}
 	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial, Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
 	versions := &kmsg.ApiVersionsResponse{}
-	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}}
+	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.IncrementalAlterConfigsResponse{},
+		&kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}}
 	for _, a := range answers {
 		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
 	}
