@@ -97,7 +97,7 @@ func (p *prefetch) run(l *Log) {
 	if have || lo >= hi {
 		return
 	}
-	es, err := g.readFile(lo, hi, p.maxBytes)
+	es, err := g.readFile(lo, hi, p.maxBytes, true)
 	if errors.Is(err, syscall.EIO) {
 		l.opt.OnPinned(g.id, lo) // the entries are live; after a checkpoint the next read gives them up
 	}
@@ -139,8 +139,9 @@ type span struct {
 	locs     []loc
 }
 
-// readFile reads entries of [lo, hi) from the files. Errors are those of Entries.
-func (g *Group) readFile(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
+// readFile reads entries of [lo, hi) from the files. Errors are those of Entries. Without mark, a
+// damaged live entry does not make the group damaged.
+func (g *Group) readFile(lo, hi, maxBytes uint64, mark bool) ([]raftpb.Entry, error) {
 	g.mu.Lock()
 	if lo < g.first || lo < g.locFirst {
 		g.mu.Unlock()
@@ -185,7 +186,7 @@ func (g *Group) readFile(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
 			from := int64(c.off) - s.off
 			data := buf[from : from+c.bytes() : from+c.bytes()]
 			if c.typ() == locBad || crc32.Checksum(data, castagnoli) != c.crc {
-				return nil, g.entryDamaged(s.name, int64(c.off), lo+uint64(i))
+				return nil, g.entryDamaged(s.name, int64(c.off), lo+uint64(i), mark)
 			}
 			if len(data) == 0 {
 				data = nil
@@ -253,9 +254,9 @@ func (g *Group) giveUp(file string, first, last uint64) bool {
 }
 
 // entryDamaged records that the data of an entry is damaged, and returns the error for its reader.
-// If the entry is live, the group becomes damaged. If it is below the checkpoint, it merely can't
-// be read any more, nor can those before it.
-func (g *Group) entryDamaged(file string, off int64, index uint64) error {
+// If the entry is live and mark is set, the group becomes damaged. If it is below the checkpoint,
+// it merely can't be read any more, nor can those before it.
+func (g *Group) entryDamaged(file string, off int64, index uint64, mark bool) error {
 	reason := fmt.Sprintf("entry %d does not have the checksum it was written with", index)
 	g.log.opt.Logger.Error("a log file is damaged", slog.Uint64("group", g.id), slog.String("file", file), slog.Int64("offset", off), slog.String("reason", reason))
 	g.mu.Lock()
@@ -264,7 +265,7 @@ func (g *Group) entryDamaged(file string, off int64, index uint64) error {
 		g.mu.Unlock()
 		return raft.ErrCompacted
 	}
-	if g.damage == nil {
+	if mark && g.damage == nil {
 		g.damage = &Damage{File: file, Offset: off, Reason: reason}
 	}
 	g.mu.Unlock()

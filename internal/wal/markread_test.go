@@ -18,7 +18,7 @@ func TestAMarkOutlastsDamageThatOnlyAReadHasFound(t *testing.T) {
 	}
 	l.Append(Write{Group: 1, Entries: entries(2, 9, 5, 50), Sync: true, Done: ok(t, &n)})
 	drain(l)
-	_ = g.entryDamaged("1.wal", 4096, 5)
+	_ = g.entryDamaged("1.wal", 4096, 5, true)
 	l.MarkDamaged(1, Damage{Reason: "later"}, ok(t, &n))
 	drain(l)
 

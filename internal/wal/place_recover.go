@@ -326,7 +326,7 @@ func (l *Log) copyPlaced(g *Group) error {
 	if err != nil {
 		return err
 	}
-	live, ok := l.readLive(g)
+	live, ok := l.readLive(g, true)
 	if !ok {
 		return errors.New("they can't be read")
 	}

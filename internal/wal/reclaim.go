@@ -26,13 +26,14 @@ type carried struct {
 
 // pressure says how full the log is. If the oldest file should be freed, most is how many live
 // bytes a group may have to be carried forward for that: the fuller the log, the more. Otherwise
-// most is 0. pins is how many groups need the oldest file.
-func (l *Log) pressure() (oldest *file, pins int, most int64) {
+// most is 0. pins is how many groups need the oldest file. patient says that the file is freed for
+// an unreadable block, which is worth neither a full disk nor a group that is marked as damaged.
+func (l *Log) pressure() (oldest *file, pins int, most int64, patient bool) {
 	s := &l.files
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.list) < 2 {
-		return nil, 0, 0
+		return nil, 0, 0, false
 	}
 	var n int64
 	for _, f := range s.list {
@@ -42,12 +43,14 @@ func (l *Log) pressure() (oldest *file, pins int, most int64) {
 	switch {
 	case n > 2*l.opt.MaxBytes:
 		most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
-	case n > l.opt.MaxBytes+l.opt.MaxBytes/2, s.list[0].seq <= l.wr.unreadable:
+	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		most = min(carryMax, l.opt.MaxBytes/2)
+	case s.list[0].seq <= l.wr.unreadable:
+		most, patient = min(carryMax, l.opt.MaxBytes/2), true
 	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		most = l.opt.Limits.SmallCarry
 	}
-	return s.list[0], s.list[0].pins, most
+	return s.list[0], s.list[0].pins, most, patient
 }
 
 // reclaim removes the oldest files from the log while it is too full and no group needs them. It
@@ -57,7 +60,7 @@ func (l *Log) reclaim() (more bool) {
 	w := &l.wr
 	freed := l.freeUnneeded()
 	for {
-		oldest, pins, most := l.pressure()
+		oldest, pins, most, _ := l.pressure()
 		if most == 0 || pins > 0 {
 			break
 		}
@@ -138,7 +141,7 @@ func (l *Log) forget(seq uint32) {
 // carryDue says whether to examine the groups that need the oldest file: if the log is too full, at
 // each new file, and each time that a sixteenth of a file has been written.
 func (l *Log) carryDue() bool {
-	oldest, pins, most := l.pressure()
+	oldest, pins, most, _ := l.pressure()
 	if most == 0 || pins == 0 || oldest == nil || l.wr.carryCredit <= 0 {
 		return false
 	}
@@ -152,7 +155,7 @@ func (l *Log) planCarry() []carried {
 	if !l.carryDue() || l.failure() != nil {
 		return nil
 	}
-	oldest, _, most := l.pressure()
+	oldest, _, most, patient := l.pressure()
 	var plan []carried
 	lim := &l.opt.Limits
 	var bytes int64
@@ -164,7 +167,7 @@ func (l *Log) planCarry() []carried {
 		g.mu.Unlock()
 		if large {
 			g.hintPinned(oldest.seq)
-			if live > most {
+			if live > most || patient && !l.files.hasRoom(bytes+live) {
 				continue
 			}
 		}
@@ -172,7 +175,7 @@ func (l *Log) planCarry() []carried {
 			rest = true
 			break
 		}
-		if c, ok := l.readLive(g); ok {
+		if c, ok := l.readLive(g, !patient); ok {
 			plan = append(plan, c)
 			bytes += live
 		} else {
@@ -210,15 +213,16 @@ func (l *Log) pinning(seq uint32) []*Group {
 	return groups
 }
 
-// readLive reads a group's live entries that are not in memory.
-func (l *Log) readLive(g *Group) (carried, bool) {
+// readLive reads a group's live entries that are not in memory. With mark, a damaged entry makes
+// the group damaged.
+func (l *Log) readLive(g *Group, mark bool) (carried, bool) {
 	g.mu.Lock()
 	c := carried{g: g, from: g.cp.Index + 1}
 	to := g.tailFirst()
 	damaged := g.damage != nil
 	g.mu.Unlock()
 	for at := c.from; at < to && !damaged; {
-		es, err := g.readFile(at, to, carryMax)
+		es, err := g.readFile(at, to, carryMax, mark)
 		if err != nil || len(es) == 0 {
 			return c, g.Damage() != nil // if the read has found damage, the group is carried forward as damaged
 		}

@@ -85,7 +85,7 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 // nearly full disk, where a new file could stop the log, this waits for the scrubber's next pass.
 func (c *Scrubber) noteUnreadable(seq uint32) {
 	l := c.log
-	if free, err := l.opt.FS.FreeSpace(l.opt.Dir); err == nil && free < uint64(l.opt.FileBytes) {
+	if !l.files.hasRoom(0) {
 		return
 	}
 	l.mu.Lock()

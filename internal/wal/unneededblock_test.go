@@ -3,6 +3,7 @@ package wal
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -77,5 +78,101 @@ func TestAStartSurvivesAnUnneededBlockThatTheScrubberHasFound(t *testing.T) {
 				t.Errorf("the next pass finds %+v", hits)
 			}
 		})
+	}
+}
+
+// Freeing a file for its invalid block may meet a damaged live entry. The group has applied it, so
+// a checkpoint makes it unneeded. The group must not be marked as damaged for good before it could
+// give one, and the scrubber must still report the entry.
+func TestFreeingAnInvalidBlockLetsACheckpointCoverADamagedEntry(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o, _ := memOptions(disk)
+	o.CacheBytes = 1
+	var asked []uint64
+	o.OnPinned = func(group, _ uint64) { asked = append(asked, group) }
+	l := mustOpen(t, o)
+	defer l.Close()
+	for id := uint64(1); id <= 2; id++ {
+		if _, err := l.Create(id, firstState(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	drain(l)
+	block := l.wr.end
+	l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true})
+	drain(l)
+	l.Checkpoint(1, Checkpoint{Index: 2, Term: 1, ConfState: firstState().ConfState}, nil)
+	l.Append(Write{Group: 2, Entries: entries(2, 3, 1, 100), Sync: true})
+	drain(l)
+	g := l.Group(2)
+	g.SetApplied(3)
+	for _, at := range []pos{block, g.locs[0].place()} {
+		if err := disk.FlipBit(fileName(o.Dir, at.seq()), at.off(), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var hits []Hit
+	for s, done := l.Scrub(), false; !done; drain(l) { // the writer is faster than the scrubber
+		out, err := s.Step(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hits, done = append(hits, out.Hits...), out.Done
+	}
+	if !slices.ContainsFunc(hits, func(h Hit) bool { return h.Group == 2 }) {
+		t.Errorf("the damaged entry is not reported: %+v", hits)
+	}
+	if !slices.Equal(asked, []uint64{2}) {
+		t.Errorf("the groups %v are asked for a checkpoint, want 2", asked)
+	}
+	l.Checkpoint(2, Checkpoint{Index: 3, Term: 1, ConfState: firstState().ConfState}, nil)
+	drain(l)
+	wantSoundStart(t, disk, o.Dir, 2)
+}
+
+// The copies of large groups may not fit on the disk. A write without space stops the log.
+func TestFreeingAnInvalidBlockDoesNotFillTheDisk(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o, _ := memOptions(disk)
+	o.MaxBytes = 8 * o.FileBytes
+	l := mustOpen(t, o)
+	defer l.Close()
+	block := l.wr.end
+	if _, err := l.Create(1, firstState(), nil); err != nil {
+		t.Fatal(err)
+	}
+	drain(l)
+	l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true})
+	l.Checkpoint(1, Checkpoint{Index: 2, Term: 1, ConfState: firstState().ConfState}, nil)
+	for i := uint64(3); i <= 16; i++ {
+		l.Append(Write{Group: 1, Entries: entries(i, i, 1, 60<<10), Sync: true})
+		drain(l)
+	}
+	disk.SetCapacity(disk.Used() + o.FileBytes + 4096)
+	if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
+		t.Fatal(err)
+	}
+	scrubAll(t, l)
+	drain(l)
+	if err := l.Stats().Err; err != nil {
+		t.Fatal(err)
+	}
+	l.Checkpoint(1, Checkpoint{Index: 16, Term: 1, ConfState: firstState().ConfState}, nil)
+	drain(l)
+	wantSoundStart(t, disk, o.Dir, 1)
+}
+
+// wantSoundStart checks that a start after a power cut finds so many groups, and no damage.
+func wantSoundStart(t *testing.T, disk *vfs.Mem, dir string, groups int) {
+	t.Helper()
+	got, err := Verify(disk.CrashClone(1), dir)
+	if err != nil || got.Corrupt != nil || len(got.Groups) != groups {
+		t.Fatalf("a start finds %d groups: %v, %v", len(got.Groups), err, got.Corrupt)
+	}
+	for _, g := range got.Groups {
+		if g.Damage != nil {
+			t.Errorf("a start takes group %d out: %+v", g.Group, *g.Damage)
+		}
 	}
 }
