@@ -209,7 +209,7 @@ func (o *output) swap(holes int64) error {
 	if err := l.setCleanPoint(p); err != nil {
 		return l.fail(err)
 	}
-	if err := l.forgetSummaries(o.base, end); err != nil {
+	if err := l.forgetSummaries(o.base, end, leastBytes(old, o.size)); err != nil {
 		return l.fail(err)
 	}
 	release, err := l.hold(old)
@@ -239,6 +239,16 @@ func (o *output) swap(holes int64) error {
 	}
 	l.saveTxnIndexes()
 	return l.fail(l.writeSummaries())
+}
+
+// leastBytes returns the least size of a file that has all offsets of the sealed segments old,
+// whether or not a crash lets a new file of size bytes replace them. Among gaps nothing else shows
+// that this file has lost its end.
+func leastBytes(old []*segment, size int64) int64 {
+	if len(old) == 1 {
+		return min(size, old[0].size)
+	}
+	return size
 }
 
 // seal makes the file's bytes durable, and its indexes beside it.

@@ -43,6 +43,11 @@ func adopt(l *Log, s *segment) error {
 	} else if err == nil && s.outgrown {
 		err = l.reindex(s, errors.New("the file was restored"))
 	}
+	if x := s.summary; err == nil && x.batches < 0 && x.bytes < s.size && x.end == s.end {
+		l.mu.Lock()
+		s.summed = false // the entry has only a lower bound, and the next flush writes the size
+		l.mu.Unlock()
+	}
 	if damageOf(err) != nil {
 		return nil // the inspection finds it
 	}

@@ -254,7 +254,11 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 		return l.fail(err)
 	}
 	if !refuted {
-		if err := l.forgetSummaries(r.base, r.end); err != nil {
+		least := int64(0)
+		if len(r.files) == 1 && len(r.old) > 0 && r.old[0].base == r.base {
+			least = leastBytes(r.old, r.files[0].size)
+		}
+		if err := l.forgetSummaries(r.base, r.end, least); err != nil {
 			return l.fail(err)
 		}
 	}

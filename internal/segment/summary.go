@@ -212,16 +212,16 @@ func (l *Log) writeSummaries() error {
 
 // forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one
 // new segment is about to replace them. They stay invalid if the replacement fails. Their entries
-// leave the file, or they would count again after damage to the later entries. The caller holds
-// flushMu.
-func (l *Log) forgetSummaries(base, end int64) error {
+// leave the file, or they would count again after damage to the later entries. One entry without a
+// sum takes their place, with the size least (leastBytes). The caller holds flushMu.
+func (l *Log) forgetSummaries(base, end, least int64) error {
 	l.mu.Lock()
 	for _, s := range l.segs {
 		s.summed = s.summed && (s.base < base || s.base >= end)
 	}
 	l.kept.drop(base, end)
 	l.mu.Unlock()
-	x := summary{base: base, end: end, tally: untallied}
+	x := summary{base: base, end: end, bytes: least, tally: untallied}
 	all, err := readSummaries(l.files.fs, l.file(summaryFile))
 	if err != nil {
 		return err
@@ -263,7 +263,7 @@ func (l *Log) cutSummaries(s *segment, offset int64) error {
 			base = max(base, x.end)
 		}
 	}
-	return l.forgetSummaries(base, math.MaxInt64)
+	return l.forgetSummaries(base, math.MaxInt64, 0)
 }
 
 // addSummaries adds entries to the file, durably. It writes the whole file if there is none, or if
