@@ -24,33 +24,44 @@ type carried struct {
 	old  []raftpb.Entry // live entries from there on that were not in memory
 }
 
-// pressure says how full the log is. If the oldest file should be freed, most is how many live
-// bytes a group may have to be carried forward for that: the fuller the log, the more. Otherwise
-// most is 0. pins is how many groups need the oldest file. patient says that the file is freed for
-// an unreadable block, which is worth neither a full disk nor a group that is marked as damaged.
-func (l *Log) pressure() (oldest *file, pins int, most int64, patient bool) {
+// pressure says how full the log is.
+type pressure struct {
+	oldest *file
+	pins   int // how many groups need the oldest file
+	// most is how many live bytes a group may have to be carried forward to free the oldest file:
+	// the fuller the log, the more. It is 0 if the file may stay.
+	most int64
+	full bool // the log is near its size, or has too many files
+	// patient says that the file is freed for an unreadable block, which is worth neither a full
+	// disk nor a group that is marked as damaged.
+	patient bool
+}
+
+func (l *Log) pressure() pressure {
 	s := &l.files
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.list) < 2 {
-		return nil, 0, 0, false
+		return pressure{}
 	}
 	var n int64
 	for _, f := range s.list {
 		n += f.ready.Load()
 	}
 	maxFiles := int(8 + 2*l.opt.MaxBytes/l.opt.FileBytes) // many restarts leave many short files
+	p := pressure{oldest: s.list[0], pins: s.list[0].pins}
+	p.full = n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles
 	switch {
 	case n > 2*l.opt.MaxBytes:
-		most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
+		p.most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
-		most = min(carryMax, l.opt.MaxBytes/2)
+		p.most = min(carryMax, l.opt.MaxBytes/2)
 	case s.list[0].seq <= l.wr.unreadable:
-		most, patient = min(carryMax, l.opt.MaxBytes/2), true
-	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
-		most = l.opt.Limits.SmallCarry
+		p.most, p.patient = min(carryMax, l.opt.MaxBytes/2), true
+	case p.full:
+		p.most = l.opt.Limits.SmallCarry
 	}
-	return s.list[0], s.list[0].pins, most, patient
+	return p
 }
 
 // reclaim removes the oldest files from the log while it is too full and no group needs them. It
@@ -60,14 +71,14 @@ func (l *Log) reclaim() (more bool) {
 	w := &l.wr
 	freed := l.freeUnneeded()
 	for {
-		oldest, pins, most, _ := l.pressure()
-		if most == 0 || pins > 0 {
+		p := l.pressure()
+		if p.most == 0 || p.pins > 0 {
 			break
 		}
 		s := &l.files
 		s.mu.Lock()
 		s.list = slices.Delete(s.list, 0, 1)
-		s.unneeded = append(s.unneeded, oldest)
+		s.unneeded = append(s.unneeded, p.oldest)
 		w.firstNeeded = s.list[0].seq
 		s.mu.Unlock()
 		l.forget(w.firstNeeded)
@@ -141,8 +152,7 @@ func (l *Log) forget(seq uint32) {
 // carryDue says whether to examine the groups that need the oldest file: if the log is too full, at
 // each new file, and each time that a sixteenth of a file has been written.
 func (l *Log) carryDue() bool {
-	oldest, pins, most, _ := l.pressure()
-	if most == 0 || pins == 0 || oldest == nil || l.wr.carryCredit <= 0 {
+	if p := l.pressure(); p.most == 0 || p.pins == 0 || l.wr.carryCredit <= 0 {
 		return false
 	}
 	s := l.wr.scanned
@@ -155,31 +165,34 @@ func (l *Log) planCarry() []carried {
 	if !l.carryDue() || l.failure() != nil {
 		return nil
 	}
-	oldest, _, most, patient := l.pressure()
+	p := l.pressure()
 	var plan []carried
 	lim := &l.opt.Limits
+	smallWait := p.patient && !p.full && !l.files.hasRoom(lim.CarryBytes)
 	var bytes int64
 	rest := false // groups are left for the next Step
-	for _, g := range l.pinning(oldest.seq) {
+	for _, g := range l.pinning(p.oldest.seq) {
 		g.mu.Lock()
-		live := g.liveBytes(most)
+		live := g.liveBytes(p.most)
 		large := live > lim.SmallCarry && g.damage == nil
 		g.mu.Unlock()
 		if large {
-			g.hintPinned(oldest.seq)
-			if live > most || patient && !l.files.hasRoom(bytes+live) {
+			g.hintPinned(p.oldest.seq)
+			if live > p.most || p.patient && !l.files.hasRoom(bytes+live) {
 				continue
 			}
+		} else if smallWait {
+			continue
 		}
 		if len(plan) > 0 && (bytes+live > lim.CarryBytes || len(plan) == lim.CarryCount) {
 			rest = true
 			break
 		}
-		if c, ok := l.readLive(g, !patient); ok {
+		if c, ok := l.readLive(g, !p.patient); ok {
 			plan = append(plan, c)
 			bytes += live
 		} else {
-			g.hintPinned(oldest.seq) // a checkpoint frees the file without a read
+			g.hintPinned(p.oldest.seq) // a checkpoint frees the file without a read
 		}
 	}
 	if !rest {

@@ -163,6 +163,60 @@ func TestFreeingAnInvalidBlockDoesNotFillTheDisk(t *testing.T) {
 	wantSoundStart(t, disk, o.Dir, 1)
 }
 
+// Nor may the copies of many small groups fit. They wait for space, unless the log is near its
+// size: then it needs them to reuse its files.
+func TestFreeingAnInvalidBlockWaitsForSpaceForSmallGroups(t *testing.T) {
+	const groups = 16
+	for _, until := range []string{"there is space", "the log is near its size"} {
+		t.Run(until, func(t *testing.T) {
+			disk := vfs.NewMem(1)
+			o, _ := memOptions(disk)
+			o.MaxBytes = 8 * o.FileBytes
+			l := mustOpen(t, o)
+			defer l.Close()
+			block := l.wr.end
+			for id := uint64(1); id <= groups; id++ {
+				if _, err := l.Create(id, firstState(), nil); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for id := uint64(1); id <= groups; id++ {
+				l.Append(Write{Group: id, Entries: entries(2, 2, 1, 60<<10), Sync: true})
+				drain(l)
+			}
+			disk.SetCapacity(disk.Used() + o.FileBytes + 4096)
+			if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
+				t.Fatal(err)
+			}
+			scrubAll(t, l)
+			drain(l)
+			if err := l.Stats().Err; err != nil {
+				t.Fatal(err)
+			}
+
+			if until == "there is space" {
+				disk.SetCapacity(1 << 30)
+				scrubAll(t, l)
+				drain(l)
+			} else {
+				disk.SetCapacity(o.MaxBytes + 2*o.FileBytes)
+				for id := uint64(2); id <= groups; id++ { // group 1 stays idle, and needs the file
+					l.Checkpoint(id, Checkpoint{Index: 2, Term: 1}, nil)
+				}
+				for i := uint64(3); i < 100; i++ {
+					l.Append(Write{Group: 2, Entries: entries(i, i, 1, 60<<10), Sync: true})
+					l.Checkpoint(2, Checkpoint{Index: i, Term: 1}, nil)
+					drain(l)
+				}
+			}
+			if err := l.Stats().Err; err != nil {
+				t.Fatal(err)
+			}
+			wantSoundStart(t, disk, o.Dir, groups)
+		})
+	}
+}
+
 // wantSoundStart checks that a start after a power cut finds so many groups, and no damage.
 func wantSoundStart(t *testing.T, disk *vfs.Mem, dir string, groups int) {
 	t.Helper()
