@@ -90,7 +90,7 @@ func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
 	}
 }
 
-// A user who may only alter configs and describe topics waits for a drain, as with release e197422.
+// drain --wait needs only AlterConfigs on the cluster and Describe on topics, as in e197422.
 // A single listed node may stand for several, so the command can't tell that one of them is empty.
 func TestAWaitForADrainNeedsNoDescribeOnTheCluster(t *testing.T) {
 	for _, nodes := range [][]int32{{1, 2}, {1}} {
