@@ -147,12 +147,6 @@ func (s *fileSet) bytesLocked() int64 {
 	return n + int64(len(s.spares))*s.max
 }
 
-// hasRoom says whether the disk has space for n more bytes and one more file.
-func (s *fileSet) hasRoom(n int64) bool {
-	free, err := s.fs.FreeSpace(s.dir)
-	return err != nil || free >= uint64(n+s.max) // if it is not known, the write finds out
-}
-
 // takeNext returns the prepared file, nil if there is none.
 func (s *fileSet) takeNext() *file {
 	s.mu.Lock()

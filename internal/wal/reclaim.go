@@ -31,9 +31,8 @@ type pressure struct {
 	// most is how many live bytes a group may have to be carried forward to free the oldest file:
 	// the fuller the log, the more. It is 0 if the file may stay.
 	most int64
-	full bool // the log is near its size, or has too many files
-	// patient says that the file is freed for an unreadable block, which is worth neither a full
-	// disk nor a group that is marked as damaged.
+	// patient says that the file is freed for an unreadable block, which is not worth a group that
+	// is marked as damaged.
 	patient bool
 }
 
@@ -50,18 +49,24 @@ func (l *Log) pressure() pressure {
 	}
 	maxFiles := int(8 + 2*l.opt.MaxBytes/l.opt.FileBytes) // many restarts leave many short files
 	p := pressure{oldest: s.list[0], pins: s.list[0].pins}
-	p.full = n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles
 	switch {
 	case n > 2*l.opt.MaxBytes:
 		p.most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		p.most = min(carryMax, l.opt.MaxBytes/2)
-	case s.list[0].seq <= l.wr.unreadable:
+	case s.list[0].seq <= l.wr.unreadable && l.opt.hasAmpleSpace():
 		p.most, p.patient = min(carryMax, l.opt.MaxBytes/2), true
-	case p.full:
+	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.most = l.opt.Limits.SmallCarry
 	}
 	return p
+}
+
+// hasAmpleSpace says whether the log may copy groups although it is not near its size. The copies
+// can bring it there, and then it copies regardless of space, until it has about twice MaxBytes.
+func (o *Options) hasAmpleSpace() bool {
+	free, err := o.FS.FreeSpace(o.Dir)
+	return err != nil || free >= uint64(2*o.MaxBytes) // if it is not known, the write finds out
 }
 
 // reclaim removes the oldest files from the log while it is too full and no group needs them. It
@@ -168,7 +173,6 @@ func (l *Log) planCarry() []carried {
 	p := l.pressure()
 	var plan []carried
 	lim := &l.opt.Limits
-	smallWait := p.patient && !p.full && !l.files.hasRoom(lim.CarryBytes)
 	var bytes int64
 	rest := false // groups are left for the next Step
 	for _, g := range l.pinning(p.oldest.seq) {
@@ -178,11 +182,9 @@ func (l *Log) planCarry() []carried {
 		g.mu.Unlock()
 		if large {
 			g.hintPinned(p.oldest.seq)
-			if live > p.most || p.patient && !l.files.hasRoom(bytes+live) {
+			if live > p.most {
 				continue
 			}
-		} else if smallWait {
-			continue
 		}
 		if len(plan) > 0 && (bytes+live > lim.CarryBytes || len(plan) == lim.CarryCount) {
 			rest = true

@@ -82,10 +82,10 @@ func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
 
 // noteUnreadable has the log free its files up to seq, which has an unreadable block. A start can't
 // tell whether a group needed that block: it would take the block's groups out, or fail. On a
-// nearly full disk, where a new file could stop the log, this waits for the scrubber's next pass.
+// nearly full disk, where the copies could stop the log, this waits for the scrubber's next pass.
 func (c *Scrubber) noteUnreadable(seq uint32) {
 	l := c.log
-	if !l.files.hasRoom(0) {
+	if !l.opt.hasAmpleSpace() {
 		return
 	}
 	l.mu.Lock()

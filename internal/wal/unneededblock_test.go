@@ -131,90 +131,91 @@ func TestFreeingAnInvalidBlockLetsACheckpointCoverADamagedEntry(t *testing.T) {
 	wantSoundStart(t, disk, o.Dir, 2)
 }
 
-// The copies of large groups may not fit on the disk. A write without space stops the log.
+// A write without space stops the log. The copies may not fit on the disk, or bring the log near
+// its size, where it copies regardless of space. So the freeing waits until there is ample space.
 func TestFreeingAnInvalidBlockDoesNotFillTheDisk(t *testing.T) {
-	disk := vfs.NewMem(1)
-	o, _ := memOptions(disk)
-	o.MaxBytes = 8 * o.FileBytes
-	l := mustOpen(t, o)
-	defer l.Close()
-	block := l.wr.end
-	if _, err := l.Create(1, firstState(), nil); err != nil {
-		t.Fatal(err)
+	for _, c := range []struct{ groups, entries uint64 }{{1, 14}, {2, 12}, {16, 1}, {19, 1}} {
+		for files := range int64(20) {
+			t.Run(fmt.Sprintf("%d groups, space for %d files", c.groups, files), func(t *testing.T) {
+				l, disk := logWithInvalidBlock(t, c.groups, c.entries)
+				l.opt.Limits.CarryBytes = l.opt.FileBytes / 4
+				for _, free := range []int64{files*l.opt.FileBytes + 4096, 1 << 30} {
+					disk.SetCapacity(disk.Used() + free)
+					scrubAll(t, l)
+					drain(l)
+					if err := l.Stats().Err; err != nil {
+						t.Fatal(err)
+					}
+				}
+				wantSoundStart(t, disk, l.opt.Dir, int(c.groups))
+			})
+		}
 	}
-	drain(l)
-	l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true})
-	l.Checkpoint(1, Checkpoint{Index: 2, Term: 1, ConfState: firstState().ConfState}, nil)
-	for i := uint64(3); i <= 16; i++ {
-		l.Append(Write{Group: 1, Entries: entries(i, i, 1, 60<<10), Sync: true})
-		drain(l)
-	}
-	disk.SetCapacity(disk.Used() + o.FileBytes + 4096)
-	if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
-		t.Fatal(err)
-	}
+}
+
+// Topics or other programs may take the space while the freeing is under way.
+func TestFreeingAnInvalidBlockPausesWhenTheSpaceIsGone(t *testing.T) {
+	l, disk := logWithInvalidBlock(t, 16, 1)
 	scrubAll(t, l)
+	l.opt.Limits.CarryCount = 1
+	l.Step()
+	disk.SetCapacity(disk.Used() + l.opt.FileBytes)
 	drain(l)
 	if err := l.Stats().Err; err != nil {
 		t.Fatal(err)
 	}
-	l.Checkpoint(1, Checkpoint{Index: 16, Term: 1, ConfState: firstState().ConfState}, nil)
-	drain(l)
-	wantSoundStart(t, disk, o.Dir, 1)
 }
 
-// Nor may the copies of many small groups fit. They wait for space, unless the log is near its
-// size: then it needs them to reuse its files.
-func TestFreeingAnInvalidBlockWaitsForSpaceForSmallGroups(t *testing.T) {
+// A log that has no space to free an invalid block still reuses its files near its size.
+func TestAnInvalidBlockDoesNotHoldUpTheReuseOfFiles(t *testing.T) {
 	const groups = 16
-	for _, until := range []string{"there is space", "the log is near its size"} {
-		t.Run(until, func(t *testing.T) {
-			disk := vfs.NewMem(1)
-			o, _ := memOptions(disk)
-			o.MaxBytes = 8 * o.FileBytes
-			l := mustOpen(t, o)
-			defer l.Close()
-			block := l.wr.end
-			for id := uint64(1); id <= groups; id++ {
-				if _, err := l.Create(id, firstState(), nil); err != nil {
-					t.Fatal(err)
-				}
-			}
-			for id := uint64(1); id <= groups; id++ {
-				l.Append(Write{Group: id, Entries: entries(2, 2, 1, 60<<10), Sync: true})
-				drain(l)
-			}
-			disk.SetCapacity(disk.Used() + o.FileBytes + 4096)
-			if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
-				t.Fatal(err)
-			}
-			scrubAll(t, l)
-			drain(l)
-			if err := l.Stats().Err; err != nil {
-				t.Fatal(err)
-			}
-
-			if until == "there is space" {
-				disk.SetCapacity(1 << 30)
-				scrubAll(t, l)
-				drain(l)
-			} else {
-				disk.SetCapacity(o.MaxBytes + 2*o.FileBytes)
-				for id := uint64(2); id <= groups; id++ { // group 1 stays idle, and needs the file
-					l.Checkpoint(id, Checkpoint{Index: 2, Term: 1}, nil)
-				}
-				for i := uint64(3); i < 100; i++ {
-					l.Append(Write{Group: 2, Entries: entries(i, i, 1, 60<<10), Sync: true})
-					l.Checkpoint(2, Checkpoint{Index: i, Term: 1}, nil)
-					drain(l)
-				}
-			}
-			if err := l.Stats().Err; err != nil {
-				t.Fatal(err)
-			}
-			wantSoundStart(t, disk, o.Dir, groups)
-		})
+	l, disk := logWithInvalidBlock(t, groups, 1)
+	scrubAll(t, l)
+	disk.SetCapacity(l.opt.MaxBytes + 2*l.opt.FileBytes)
+	for id := uint64(2); id <= groups; id++ { // group 1 stays idle, and needs the file
+		l.Checkpoint(id, Checkpoint{Index: 3, Term: 1}, nil)
 	}
+	for i := uint64(4); i < 100; i++ {
+		l.Append(Write{Group: 2, Entries: entries(i, i, 1, 60<<10), Sync: true})
+		l.Checkpoint(2, Checkpoint{Index: i, Term: 1}, nil)
+		drain(l)
+	}
+	if err := l.Stats().Err; err != nil {
+		t.Fatal(err)
+	}
+	wantSoundStart(t, disk, l.opt.Dir, groups)
+}
+
+// logWithInvalidBlock returns a log with room for eight files, whose groups each have so many live
+// entries of 60 KiB. Its first block, which no group needs, is invalid.
+func logWithInvalidBlock(t *testing.T, groups, live uint64) (*Log, *vfs.Mem) {
+	t.Helper()
+	disk := vfs.NewMem(1)
+	o, _ := memOptions(disk)
+	o.MaxBytes = 8 * o.FileBytes
+	l := mustOpen(t, o)
+	t.Cleanup(func() { l.Close() })
+	block := l.wr.end
+	for id := uint64(1); id <= groups; id++ {
+		if _, err := l.Create(id, firstState(), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	drain(l)
+	for id := uint64(1); id <= groups; id++ {
+		l.Append(Write{Group: id, Entries: entries(2, 2, 1, 100), Sync: true})
+		l.Checkpoint(id, Checkpoint{Index: 2, Term: 1, ConfState: firstState().ConfState}, nil)
+	}
+	for id := uint64(1); id <= groups; id++ {
+		for i := range live {
+			l.Append(Write{Group: id, Entries: entries(3+i, 3+i, 1, 60<<10), Sync: true})
+			drain(l)
+		}
+	}
+	if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
+		t.Fatal(err)
+	}
+	return l, disk
 }
 
 // wantSoundStart checks that a start after a power cut finds so many groups, and no damage.
