@@ -46,7 +46,7 @@ func TestThePowerMayFailWhileABusyGroupIsCarriedForward(t *testing.T) {
 		}
 	}
 	for i := uint64(2); l.Stats().Carried == 0 && i < 100; i++ {
-		if l.carryDue() {
+		if l.carryDue(l.pressure()) {
 			disk.SetHook(func(op vfs.Op, _ string, _ time.Duration) {
 				if op&vfs.OpChanges != 0 {
 					check()

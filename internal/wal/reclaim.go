@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"sort"
@@ -54,7 +55,7 @@ func (l *Log) pressure() pressure {
 		p.most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		p.most = min(carryMax, l.opt.MaxBytes/2)
-	case s.list[0].seq <= l.wr.unreadable && l.opt.hasAmpleSpace():
+	case s.list[0].seq <= l.wr.unreadable && hasAmpleSpace(l):
 		p.most, p.patient = min(carryMax, l.opt.MaxBytes/2), true
 	case n > l.opt.MaxBytes-l.opt.FileBytes || len(s.list) > maxFiles:
 		p.most = l.opt.Limits.SmallCarry
@@ -64,9 +65,9 @@ func (l *Log) pressure() pressure {
 
 // hasAmpleSpace says whether the log may copy groups although it is not near its size. The copies
 // can bring it there, and then it copies regardless of space, until it has about twice MaxBytes.
-func (o *Options) hasAmpleSpace() bool {
-	free, err := o.FS.FreeSpace(o.Dir)
-	return err != nil || free >= uint64(2*o.MaxBytes) // if it is not known, the write finds out
+func hasAmpleSpace(l *Log) bool {
+	free, err := l.opt.FS.FreeSpace(l.opt.Dir) // it may be unknown, and does not show a quota
+	return (err != nil || free >= uint64(2*l.opt.MaxBytes)) && l.back.spaceErr() == nil
 }
 
 // reclaim removes the oldest files from the log while it is too full and no group needs them. It
@@ -95,11 +96,11 @@ func (l *Log) reclaim() (more bool) {
 	if freed {
 		l.wakeBackground()
 	}
-	return more || l.carryDue()
+	return more || l.carryDue(l.pressure())
 }
 
 // discardUnreadable begins the work that Scrubber.noteUnreadable has asked for. The files are then
-// freed like those of a full log.
+// freed like those of a full log. Without a next file the active one stays until the next pass.
 func (w *writer) discardUnreadable(l *Log) {
 	l.mu.Lock()
 	seq := l.discard
@@ -110,7 +111,7 @@ func (w *writer) discardUnreadable(l *Log) {
 	}
 	w.unreadable, w.scanned, w.carryCredit = max(w.unreadable, seq), 0, l.opt.MaxBytes
 	if seq == w.end.seq() {
-		if err := l.switchFile(); err != nil {
+		if err := l.switchFile(); err != nil && !errors.Is(err, errNextFile) {
 			l.fail(err)
 		}
 	}
@@ -156,8 +157,8 @@ func (l *Log) forget(seq uint32) {
 
 // carryDue says whether to examine the groups that need the oldest file: if the log is too full, at
 // each new file, and each time that a sixteenth of a file has been written.
-func (l *Log) carryDue() bool {
-	if p := l.pressure(); p.most == 0 || p.pins == 0 || l.wr.carryCredit <= 0 {
+func (l *Log) carryDue(p pressure) bool {
+	if p.most == 0 || p.pins == 0 || l.wr.carryCredit <= 0 {
 		return false
 	}
 	s := l.wr.scanned
@@ -167,10 +168,10 @@ func (l *Log) carryDue() bool {
 // planCarry chooses the groups that this Step carries forward, and asks for checkpoints of those
 // that are too large.
 func (l *Log) planCarry() []carried {
-	if !l.carryDue() || l.failure() != nil {
+	p := l.pressure()
+	if !l.carryDue(p) || l.failure() != nil {
 		return nil
 	}
-	p := l.pressure()
 	var plan []carried
 	lim := &l.opt.Limits
 	var bytes int64

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"syscall"
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -163,6 +165,70 @@ func TestFreeingAnInvalidBlockPausesWhenTheSpaceIsGone(t *testing.T) {
 	drain(l)
 	if err := l.Stats().Err; err != nil {
 		t.Fatal(err)
+	}
+}
+
+// The space may go at any moment, also while a Step plans its copies. A group that is too large
+// for them must not be copied then.
+func TestFreeingAnInvalidBlockCopiesNoHugeGroupWhenTheSpaceGoes(t *testing.T) {
+	for calls := range 4 {
+		l, disk := logWithInvalidBlock(t, 1, 20)
+		scrubAll(t, l)
+		left := calls
+		disk.SetHook(func(vfs.Op, string, time.Duration) {
+			if left--; left == -1 {
+				disk.SetCapacity(disk.Used() + l.opt.FileBytes)
+			}
+		})
+		drain(l)
+		if s := l.Stats(); s.Err != nil || s.Carried > 0 {
+			t.Errorf("the space goes after %d calls: %d bytes are copied: %v", calls, s.CarriedBytes, s.Err)
+		}
+	}
+}
+
+// quotaFS makes no new files, although it has free space.
+type quotaFS struct{ vfs.FS }
+
+func (quotaFS) Create(string) (vfs.File, error) { return nil, syscall.EDQUOT }
+
+// A quota, or a lack of inodes, does not show in the free space. A log that stopped for want of a
+// next file would not start again, because its last file has the invalid block.
+func TestFreeingAnInvalidBlockWaitsUntilTheNextFileCanBeMade(t *testing.T) {
+	disk, o, l := threeGroups(t)
+	block := l.wr.end
+	l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true})
+	l.Step()
+	if err := disk.FlipBit(fileName(o.Dir, block.seq()), block.off(), 1); err != nil {
+		t.Fatal(err)
+	}
+	scrubWithAndWithoutQuota(t, l, disk)
+	wantSoundStart(t, disk, o.Dir, 3)
+}
+
+// A node whose log can't prepare a file refuses producers, so that it keeps running. The copies
+// must not use up the rest of the active file then.
+func TestFreeingAnInvalidBlockCopiesNothingWithoutANextFile(t *testing.T) {
+	l, disk := logWithInvalidBlock(t, 16, 1)
+	l.files.fs = quotaFS{disk}
+	for i := uint64(4); l.Stats().SpaceErr == nil; i++ {
+		l.Append(Write{Group: 16, Entries: entries(i, i, 1, 60<<10), Sync: true})
+		drain(l)
+	}
+	scrubWithAndWithoutQuota(t, l, disk)
+	wantSoundStart(t, disk, l.opt.Dir, 16)
+}
+
+// scrubWithAndWithoutQuota makes one pass while the log can make no file, and one when it can.
+func scrubWithAndWithoutQuota(t *testing.T, l *Log, disk *vfs.Mem) {
+	t.Helper()
+	for _, l.files.fs = range []vfs.FS{quotaFS{disk}, disk} {
+		l.StepBackground()
+		scrubAll(t, l)
+		drain(l)
+		if err := l.Stats().Err; err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
