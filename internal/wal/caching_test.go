@@ -36,13 +36,14 @@ func newCachedLog(t *testing.T) *cachedLog {
 	return c
 }
 
-// write adds one entry, and waits until that is done. within 0 asks for a sync.
+// write adds one entry, and waits until that is done. within 0 asks for a sync. The entry has many
+// sectors, because a single one may reach the disk without a sync.
 func (c *cachedLog) write(term uint64, within time.Duration) {
 	c.t.Helper()
 	g, done := c.Group(7), 0
 	hs := g.HardState()
 	hs.Term = max(hs.Term, term)
-	c.Append(Write{Group: 7, HardState: hs, Entries: entries(g.LastIndex()+1, g.LastIndex()+1, term, 100),
+	c.Append(Write{Group: 7, HardState: hs, Entries: entries(g.LastIndex()+1, g.LastIndex()+1, term, 12<<10),
 		Sync: within == 0, SyncWithin: within, Done: ok(c.t, &done)})
 	if c.Step(); done != 1 {
 		c.t.Fatal("the write is not done")
