@@ -265,6 +265,16 @@ func TestRefusedStarts(t *testing.T) {
 		}
 		wantError(t, n.open(), "its log (wal) is missing", "never an older copy", "--node-id")
 	})
+	t.Run("only the log's lock is left", func(t *testing.T) {
+		n := onRealDisk(t)
+		n.start()
+		n.stop()
+		dir := filepath.Join(n.cfg.DataDir, walName)
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(dir, "LOCK"), nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		wantError(t, n.open(), "its log (wal) is missing")
+	})
 	t.Run("admin port in use", func(t *testing.T) {
 		wantError(t, newTestNode(t, 1, func(c *config.Node) { c.AdminAddr = taken.Addr().String() }).open(), "--admin-addr")
 	})

@@ -217,7 +217,7 @@ func (n *Node) foreignDir(dir string) error {
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	if n.id.Member() {
-		if names, err := n.fs.List(dir); err != nil || len(names) == 0 {
+		if names, err := n.fs.List(dir); err != nil || !slices.ContainsFunc(names, wal.IsFile) {
 			return fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
 				"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
 		}
