@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -9,6 +10,9 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/vfs"
+	"github.com/chronik-go/chronik/internal/wal"
 )
 
 // The log commands must see the directories of a copy as the server sees them.
@@ -307,5 +311,50 @@ func TestTheDumpDoesNotSearchAPartitionThatWasNeverFlushed(t *testing.T) {
 		if out := must(t, "", "log", "dump", path); !strings.Contains(out, `"own`) || strings.Contains(out, `"old`) {
 			t.Errorf("%s:\n%s", path, out)
 		}
+	}
+}
+
+// A replica keeps the checkpoint of its leader's snapshot until the partition gets another entry.
+// The check tells this by the name of the segments' directory, so the test only renames that.
+func TestLogVerifyFindsALostFirstFileAfterASnapshot(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1", "-c", "segment.bytes=1048576")
+	for range 3 {
+		must(t, strings.Repeat("x", 600_000)+"\n", "produce", "t")
+	}
+	closeLeft(t, n)
+	log, err := wal.Verify(vfs.OS{}, filepath.Join(dir, "wal"))
+	if err != nil || len(log.Groups) != 2 {
+		t.Fatalf("%+v, %v", log, err)
+	}
+	g := log.Groups[1]
+	const first, summaries = "00000000000000000000.log", "segment-summaries"
+	for name, x := range map[string]struct {
+		generation uint64
+		remove     []string
+		code       int
+	}{
+		"a sound full copy":                       {g.Checkpoint.Index, nil, 0},
+		"a full copy that has lost a file":        {g.Checkpoint.Index, []string{first}, 1},
+		"a full copy that never had the file":     {g.Checkpoint.Index, []string{first, summaries}, 0},
+		"a sound delta":                           {1, nil, 0},
+		"a delta in a log that has lost its file": {1, []string{first, summaries}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			copied := filepath.Join(t.TempDir(), "data")
+			part := filepath.Join(copied, "topics", "t", fmt.Sprintf("0.%d", g.Group))
+			sub := filepath.Join(part, fmt.Sprintf("%016x", x.generation))
+			err := errors.Join(os.CopyFS(copied, os.DirFS(dir)), os.Rename(filepath.Join(part, "0000000000000000"), sub))
+			for _, file := range x.remove {
+				err = errors.Join(err, os.Remove(filepath.Join(sub, file)))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if code, out, errs := chronik(t, "", "log", "verify", copied); code != x.code {
+				t.Errorf("code %d, want %d\n%s%s", code, x.code, out, errs)
+			}
+		})
 	}
 }

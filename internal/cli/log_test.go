@@ -310,7 +310,12 @@ func TestLogVerifyFindsALostIdentityAndAnEmptyLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged("without the files of the write-ahead log")
-	if err := errors.Join(os.Remove(log), os.Rename(aside, log)); err != nil {
+	topics, asideTopics := filepath.Join(dir, "topics"), filepath.Join(t.TempDir(), "aside")
+	if err := os.Rename(topics, asideTopics); err != nil {
+		t.Fatal(err)
+	}
+	damaged("without these files and without partitions")
+	if err := errors.Join(os.Remove(log), os.Rename(aside, log), os.Rename(asideTopics, topics)); err != nil {
 		t.Fatal(err)
 	}
 	must(t, "", "log", "verify", dir)

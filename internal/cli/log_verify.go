@@ -82,6 +82,10 @@ func (v *verifier) wal(dir string) error {
 		v.bad("write-ahead log: %s at byte %d: %s", c.File, c.Offset, c.Reason)
 		return nil
 	}
+	if rep.Files == 0 {
+		v.bad("write-ahead log: %s has none of its files", dir)
+		return nil
+	}
 	v.replayed = true
 	fmt.Fprintf(v.out, "ok       write-ahead log: %d files, %d groups, ends in %s\n", rep.Files, len(rep.Groups), rep.End)
 	for _, g := range rep.Groups {
@@ -188,7 +192,7 @@ func (v *verifier) partition(topic, dir string) error {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
 		return nil
 	}
-	inUse, foreign, ok := s.Directory(numbers)
+	inUse, copied, ok := s.Directory(numbers)
 	for _, gen := range numbers {
 		if ok && gen != inUse {
 			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
@@ -203,11 +207,11 @@ func (v *verifier) partition(topic, dir string) error {
 		return nil
 	case s.New:
 		return v.generation(name, sub, g, 0, -1)
-	case foreign:
-		// A crash came just after a snapshot was installed. Its log may begin later than the
-		// snapshot says, if the leader deleted records in the meantime.
-		if plan, err := segment.ReadPlan(vfs.OS{}, sub, s.Start); err == nil && len(plan.Segments) > 0 {
-			s.Start = max(s.Start, min(plan.Segments[0].Base, s.End))
+	case copied:
+		// The log may begin later than the snapshot says, if the leader deleted records while it
+		// sent them.
+		if s.Start, err = segment.CopyStart(vfs.OS{}, sub, s.Start, s.End); err != nil {
+			return err
 		}
 		fallthrough
 	default:

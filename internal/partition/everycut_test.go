@@ -320,7 +320,7 @@ func (s *solo) verified(where string) {
 		}
 		files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprintf("/topics/t/0.%d", soloLog)})
 		numbers, err := files.Numbers()
-		number, foreign, ok := at.Directory(numbers)
+		number, copied, ok := at.Directory(numbers)
 		if err != nil || !ok {
 			s.t.Fatalf("%s: none of the generations %v is that of %+v: %v", where, numbers, at, err)
 		}
@@ -329,8 +329,8 @@ func (s *solo) verified(where string) {
 			continue // there was no record yet
 		}
 		// As in `log verify`: the leader may have deleted records while it sent a full copy.
-		if plan, err := segment.ReadPlan(s.disk, dir, at.Start); foreign && err == nil && len(plan.Segments) > 0 {
-			at.Start = max(at.Start, min(plan.Segments[0].Base, at.End))
+		if start, err := segment.CopyStart(s.disk, dir, at.Start, at.End); copied && err == nil {
+			at.Start = start
 		}
 		if rep, err := segment.VerifyDir(s.disk, dir, at.Start, at.End); err != nil || !rep.Sound() {
 			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, rep)

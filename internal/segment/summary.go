@@ -158,6 +158,11 @@ func (s *summaries) around(offset int64) (x summary, ok bool) {
 	return s.list[i-1], true
 }
 
+// endsIn reports whether a summary ends above from, and not above to.
+func (s *summaries) endsIn(from, to int64) bool {
+	return slices.ContainsFunc(s.list, func(x summary) bool { return from < x.end && x.end <= to })
+}
+
 // firstFrom returns the first summary that begins at or above an offset.
 func (s *summaries) firstFrom(offset int64) (x summary, ok bool) {
 	i := s.search(offset)
@@ -345,11 +350,7 @@ func appendSynced(fsys vfs.FS, name string, b []byte, size int64) error {
 // the segment lacks are noted as lost.
 func (r *recovery) checkSummaries() error {
 	l := r.l
-	for _, x := range r.summaries.list {
-		if len(l.segs) > 0 && r.logStart >= 0 && x.end > r.logStart && x.end <= l.segs[0].base {
-			l.frontLost = true
-		}
-	}
+	l.frontLost = len(l.segs) > 0 && r.logStart >= 0 && r.summaries.endsIn(r.logStart, l.segs[0].base)
 	if len(l.segs) < 2 {
 		return nil // none is sealed
 	}

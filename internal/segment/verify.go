@@ -106,6 +106,20 @@ func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error
 	return c.out, nil
 }
 
+// CopyStart returns where the next start lets a full copy begin, whose snapshot has the offsets
+// from start to end. That is at its first file, unless files before it are lost (Log.FrontLost).
+func CopyStart(fsys vfs.FS, dir string, start, end int64) (int64, error) {
+	plan, err := ReadPlan(fsys, dir, start)
+	if err != nil || len(plan.Segments) == 0 {
+		return start, err
+	}
+	first := plan.Segments[0].Base
+	if all, err := readSummaries(fsys, filepath.Join(dir, summaryFile)); err != nil || all.endsIn(start, first) {
+		return start, err
+	}
+	return max(start, min(first, end)), nil
+}
+
 // readCheckpoints reads the small files.
 func (c *dirCheck) readCheckpoints(summed bool) error {
 	f, err := readCheckpoints(c.fs, c.dir, summed)
