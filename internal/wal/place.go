@@ -501,6 +501,10 @@ func (l *Log) freeExtents(items []*item) {
 // release gives extents back to the pool, which removes them. The records that say that they are
 // not needed are synced first. If that fails, a restart may need the extents, so they stay until
 // then.
+//
+// No block may state that sync yet, so a cut of the extent could make a cached block look
+// unfinished after a power cut. A segment cuts only an extent of which it lacks a part, and it has
+// all entries below a checkpoint. Extents released for another reason need stateDurable first.
 func (l *Log) release(free []*extent.File) {
 	if len(free) == 0 {
 		return
