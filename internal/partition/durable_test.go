@@ -222,6 +222,8 @@ func TestChooseGeneration(t *testing.T) {
 		{foreign(9), false, []uint64{60}, -1},
 		{foreign(9), false, nil, -1},
 		{foreign(0), false, nil, 0},
+		{state{replica: 2, generation: 3, index: 50, start: 9, end: 9}, false, nil, 0},
+		{state{replica: 2, generation: 50, index: 50, end: 9}, false, []uint64{50}, 50}, // a copy of a copy
 		{foreign(9), false, []uint64{7, 8}, -1},
 		{state{}, true, nil, 0},
 		{state{}, true, []uint64{0, 60}, 0},
@@ -234,7 +236,7 @@ func TestChooseGeneration(t *testing.T) {
 		// So does a tool that does not know which replica it is.
 		s := Summary{New: x.fresh, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
 		told, copied, ok := s.Directory(x.gens)
-		if ok != (x.want >= 0) || ok && int64(told) != x.want && len(x.gens) > 0 || ok && copied && x.st.replica != 2 {
+		if ok != (x.want >= 0) || ok && int64(told) != x.want && len(x.gens) > 0 || copied != (x.want == 50) {
 			t.Errorf("%+v of %v: a tool takes %d (a full copy: %v), %v; want %d", x.st, x.gens, told, copied, ok, x.want)
 		}
 	}

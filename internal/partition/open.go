@@ -177,7 +177,7 @@ func chooseGeneration(st *state, isNew bool, self uint64, numbers []uint64) (uin
 	switch {
 	case len(older) == 1:
 		return older[0], nil
-	case len(older) == 0 && st.end == 0:
+	case len(older) == 0 && st.end == st.start:
 		return 0, nil
 	}
 	return 0, fmt.Errorf("none of %d generations is the one of the snapshot at index %d", len(numbers), st.index)
