@@ -275,6 +275,24 @@ func TestRefusedStarts(t *testing.T) {
 		}
 		wantError(t, n.open(), "its log (wal) is missing")
 	})
+	t.Run("only a log file without blocks is left", func(t *testing.T) {
+		n := onRealDisk(t)
+		n.start()
+		n.stop()
+		dir := filepath.Join(n.cfg.DataDir, walName)
+		file := filepath.Join(dir, "0000000001.wal")
+		b, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const header = 4096 // the log prepares its next file with a header and zeros
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), os.WriteFile(file, b[:header], 0o644)); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // a refused start must not begin a log
+			wantError(t, n.open(), "its log (wal) is missing")
+		}
+	})
 	t.Run("admin port in use", func(t *testing.T) {
 		wantError(t, newTestNode(t, 1, func(c *config.Node) { c.AdminAddr = taken.Addr().String() }).open(), "--admin-addr")
 	})

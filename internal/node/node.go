@@ -216,14 +216,15 @@ func (n *Node) foreignDir(dir string) error {
 // and must not start again under the same id (rule 5 of docs/raft.md).
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
+	missing := fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
+		"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
 	if n.id.Member() {
 		if names, err := n.fs.List(dir); err != nil || !slices.ContainsFunc(names, wal.IsFile) {
-			return fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
-				"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
+			return missing
 		}
 	}
 	l := n.cfg.Limits
-	o := wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log,
+	o := wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log, Used: n.id.Member(),
 		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, CacheBytes: l.WALCacheBytes, Checksum: record.Checksum,
 		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {
@@ -238,6 +239,9 @@ func (n *Node) openLog() (err error) {
 	n.wal, err = wal.Open(o)
 	if errors.Is(err, syscall.ENOSPC) && diskspace.UseBallast(n.fs, n.cfg.DataDir, n.log) {
 		n.wal, err = wal.Open(o) // the copies of entries in extents may need more than MakeRoom expects
+	}
+	if errors.Is(err, wal.ErrEmpty) {
+		return missing
 	}
 	if err == nil && n.id.Member() {
 		n.openMarks() // adds a mark, and a start that is refused must not change the directory

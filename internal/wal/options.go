@@ -29,6 +29,8 @@ type Options struct {
 	Dir    string
 	Clock  clock.Clock
 	Logger *slog.Logger
+	// Used says that an earlier Open has succeeded, which always leaves a block.
+	Used bool
 	// FileBytes is the size of a log file. The default is 64 MiB. It should exceed the largest
 	// write. A larger write gets a longer file of its own.
 	FileBytes int64
@@ -119,6 +121,8 @@ var (
 	// ErrLocked means that another process, or another Log in this process, has the directory open.
 	// It also matches vfs.ErrLocked.
 	ErrLocked = errors.New("wal: the directory is in use")
+	// ErrEmpty means that no file has a block, despite Options.Used.
+	ErrEmpty = errors.New("wal: the log is empty")
 	// ErrNewerFormat means that a newer version of Chronik wrote the directory. Nothing in it was
 	// changed.
 	ErrNewerFormat = errors.New("wal: the log was written in a newer format")

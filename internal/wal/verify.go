@@ -14,6 +14,7 @@ import (
 // Report describes the log in a directory as Open would find it.
 type Report struct {
 	Files  int
+	Empty  bool   // no file has a block
 	End    string // file and offset at which the log ends
 	Groups []GroupReport
 	// Corrupt is damage for which Open would fail, because it is not known which Raft groups it
@@ -72,7 +73,7 @@ func Verify(fsys vfs.FS, dir string) (rep Report, err error) {
 	}
 	rep.End = fmt.Sprintf("%s at byte %d", fileName(dir, end.seq()), end.off())
 	first := uint32(0)
-	if len(keep) > 0 {
+	if rep.Empty = len(keep) == 0; !rep.Empty {
 		first = keep[0].seq
 	}
 	r.build(first)
