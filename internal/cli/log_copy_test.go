@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -357,4 +359,49 @@ func TestLogVerifyFindsALostFirstFileAfterASnapshot(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Entries can overtake a full copy. The replica's own checkpoint may then have the copy's index.
+func TestLogVerifyLeavesOutAFullCopyThatEntriesHaveOvertaken(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "a\n", "produce", "t")
+	closeLeft(t, n)
+	log, err := wal.Verify(vfs.OS{}, filepath.Join(dir, "wal"))
+	if err != nil || len(log.Groups) != 2 {
+		t.Fatalf("%+v, %v", log, err)
+	}
+	const first = "00000000000000000000.log"
+	part := filepath.Join(dir, "topics", "t", fmt.Sprintf("0.%d", log.Groups[1].Group))
+	unfinished := filepath.Join(part, fmt.Sprintf("%016x", log.Groups[1].Checkpoint.Index))
+	if err := errors.Join(os.Mkdir(unfinished, 0o755), os.WriteFile(filepath.Join(unfinished, first), nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, _ := chronik(t, "", "log", "verify", dir); code != 0 || !strings.Contains(out, unfinished+" is not in use") {
+		t.Errorf("code %d\n%s", code, out)
+	}
+	damaged := filepath.Join(t.TempDir(), "data")
+	if err := os.CopyFS(damaged, os.DirFS(dir)); err != nil {
+		t.Fatal(err)
+	}
+	flip(t, filepath.Join(damaged, strings.TrimPrefix(part, dir), "0000000000000000", first), 65)
+	if code, out, _ := chronik(t, "", "log", "verify", damaged); code != 1 {
+		t.Errorf("with damaged records: code %d\n%s", code, out)
+	}
+	closeLeft(t, openLeft(t, dir))
+	if _, err := os.Stat(unfinished); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the start has kept the unfinished copy: %v", err)
+	}
+}
+
+// A first start can end before the log has a file. Such a node has not voted, and starts again.
+func TestLogVerifyPassesAnInterruptedFirstStart(t *testing.T) {
+	dir := t.TempDir()
+	_, err := bootstrap.Open(bootstrap.OpenOptions{FS: vfs.OS{}, Dir: dir, Node: 1, Rand: rand.Reader})
+	if err := errors.Join(err, os.Mkdir(filepath.Join(dir, "wal"), 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "", "log", "verify", dir)
+	closeLeft(t, openLeft(t, dir))
 }

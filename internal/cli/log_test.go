@@ -315,7 +315,11 @@ func TestLogVerifyFindsALostIdentityAndAnEmptyLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	damaged("without these files and without partitions")
-	if err := errors.Join(os.Remove(log), os.Rename(aside, log), os.Rename(asideTopics, topics)); err != nil {
+	if err := os.WriteFile(filepath.Join(log, "0000000002.wal"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	damaged("with only a log file that was never written")
+	if err := errors.Join(os.RemoveAll(log), os.Rename(aside, log), os.Rename(asideTopics, topics)); err != nil {
 		t.Fatal(err)
 	}
 	must(t, "", "log", "verify", dir)

@@ -41,8 +41,9 @@ func verifyDir(dir string, out io.Writer) error {
 	if errLog != nil && errTopics != nil {
 		return fmt.Errorf("%s is not a data directory: it contains neither wal nor topics", dir)
 	}
+	id, errIdentity := bootstrap.ReadIdentity(vfs.OS{}, dir)
 	if errLog == nil {
-		if err := v.wal(logDir); err != nil {
+		if err := v.wal(logDir, errIdentity == nil && !id.Member()); err != nil {
 			return err
 		}
 	}
@@ -57,8 +58,8 @@ func verifyDir(dir string, out io.Writer) error {
 	if _, has := v.checkpoints[metadata.MetadataGroup]; v.replayed && !has && len(v.found) > 0 {
 		v.bad("write-ahead log: %s lacks the cluster's metadata, although there are partitions", logDir)
 	}
-	if err := bootstrap.CheckIdentity(vfs.OS{}, dir); err != nil {
-		v.bad("%s: %v", bootstrap.FileName, err)
+	if errIdentity != nil {
+		v.bad("%s: %v", bootstrap.FileName, errIdentity)
 	}
 	v.missingPartitions(topics)
 	if v.damaged {
@@ -73,7 +74,8 @@ func (v *verifier) bad(format string, args ...any) {
 	fmt.Fprintf(v.out, "DAMAGED  "+format+"\n", args...)
 }
 
-func (v *verifier) wal(dir string) error {
+// wal checks the write-ahead log. isNew says that the node has not joined a cluster yet.
+func (v *verifier) wal(dir string, isNew bool) error {
 	rep, err := wal.Verify(vfs.OS{}, dir)
 	if err != nil {
 		return err
@@ -82,8 +84,8 @@ func (v *verifier) wal(dir string) error {
 		v.bad("write-ahead log: %s at byte %d: %s", c.File, c.Offset, c.Reason)
 		return nil
 	}
-	if rep.Files == 0 {
-		v.bad("write-ahead log: %s has none of its files", dir)
+	if rep.Empty && !isNew {
+		v.bad("write-ahead log: %s has none of its written files", dir)
 		return nil
 	}
 	v.replayed = true
@@ -193,6 +195,9 @@ func (v *verifier) partition(topic, dir string) error {
 		return nil
 	}
 	inUse, copied, ok := s.Directory(numbers)
+	if copied && slices.Contains(numbers, s.Generation) && endsBelow(disk.Path(inUse), s.End) && !endsBelow(disk.Path(s.Generation), s.End) {
+		inUse, copied = s.Generation, false // entries have overtaken an unfinished copy
+	}
 	for _, gen := range numbers {
 		if ok && gen != inUse {
 			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
@@ -217,6 +222,12 @@ func (v *verifier) partition(topic, dir string) error {
 	default:
 		return v.generation(name, sub, g, s.Start, s.End)
 	}
+}
+
+// endsBelow says whether a directory of segments is known to end below an offset.
+func endsBelow(dir string, offset int64) bool {
+	rep, err := segment.VerifyDir(vfs.OS{}, dir, -1, -1)
+	return err == nil && rep.End < offset
 }
 
 // generation checks one directory of segments. start and flushed are the offsets at which the

@@ -65,9 +65,13 @@ func TestAnIdentityThatIsFoundIsMadeDurable(t *testing.T) {
 	t.Parallel()
 	n := newTestCluster(t, 2)[0] // The cluster does not form, so the identity is not written again.
 	disk, dir := n.fs.(*vfs.Mem), n.cfg.DataDir
-	durable := func() bool { return bootstrap.CheckIdentity(disk.CrashCloneWith(vfs.LoseUnsynced()), dir) == nil }
+	hasIdentity := func(disk vfs.FS) bool {
+		_, err := bootstrap.ReadIdentity(disk, dir)
+		return err == nil
+	}
+	durable := func() bool { return hasIdentity(disk.CrashCloneWith(vfs.LoseUnsynced())) }
 	disk.Inject(vfs.Fault{Ops: vfs.OpSyncDir, Match: dir})
-	if err := n.open(); err == nil || durable() || bootstrap.CheckIdentity(disk, dir) != nil {
+	if err := n.open(); err == nil || durable() || !hasIdentity(disk) {
 		t.Fatalf("the first start has left no unsynced identity: %v", err)
 	}
 	if err := n.open(); err != nil {

@@ -133,13 +133,13 @@ func Open(o OpenOptions) (*Identity, error) {
 	return id, nil
 }
 
-// CheckIdentity returns an error if the identity of a data directory is missing or can't be read.
-func CheckIdentity(fsys vfs.FS, dir string) error {
+// ReadIdentity returns the identity of a data directory, and changes nothing.
+func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 	b, err := vfs.ReadFile(fsys, filepath.Join(dir, FileName), maxIdentityBytes)
-	if err == nil {
-		_, err = decodeIdentity(b)
+	if err != nil {
+		return nil, err
 	}
-	return err
+	return decodeIdentity(b)
 }
 
 // strangers lists the files in the directory that do not belong into a new one.
