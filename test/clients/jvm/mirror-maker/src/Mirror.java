@@ -40,7 +40,7 @@ public final class Mirror extends Program {
     }
 
     /** The settings of docs/moving.md, with shorter intervals, for a Kafka of one broker, and without the other programs' topics. */
-    private Child mirror(Side from, Side to, String topics, String... more) throws Exception {
+    private Child mirror(Side from, Side to, String topics) throws Exception {
         List<String> p = new ArrayList<>(List.of(
             "clusters=kafka,chronik", "kafka.bootstrap.servers=" + variable("KAFKA_BROKERS"), "chronik.bootstrap.servers=" + bootstrap,
             from.name + "->" + to.name + ".enabled=true", "topics=" + topics, "groups=" + prefix.replace(".", "\\\\.") + "\\\\..*",
@@ -55,7 +55,6 @@ public final class Mirror extends Program {
         for (String of : List.of("", "offset.storage.", "status.storage.", "config.storage.", "checkpoints.topic.", "offset-syncs.topic.", "heartbeats.topic.")) {
             p.add(of + "replication.factor=" + replicas);
         }
-        p.addAll(List.of(more));
         String name = "mirror-" + running.size();
         Child c = new Child(name, work, "org.apache.kafka.connect.mirror.MirrorMaker", Files.write(work.resolve(name + ".properties"), p).toString());
         running.add(c);
@@ -133,18 +132,9 @@ public final class Mirror extends Program {
     private String back() throws Exception {
         String topic = topic("from-kafka");
         String group = topic("all-kafka");
-        mirror(chronik, kafka, topic.replace(".", "\\\\."), "chronik.consumer.auto.offset.reset=latest");
-        Child c = running.get(running.size() - 1);
-        mirrored("MirrorMaker at the end of " + topic, () -> {
-            String log = c.log();
-            for (int i = 0; i < Side.PARTITIONS; i++) {
-                if (!log.contains("Resetting offset for partition " + topic + "-" + i + " ")) {
-                    return "partition " + i + " is missing";
-                }
-            }
-            return null;
-        });
-        chronik.write(topic, lines, lines + MORE, false);
+        kafka.skipOld(chronik, topic);
+        chronik.write(topic, lines, lines + MORE, false); // producers need not wait for MirrorMaker
+        Child c = mirror(chronik, kafka, topic.replace(".", "\\\\."));
         newOnes(chronik, group, topic, lines);
         kafka.hasAll(topic, lines + MORE, false);
         long[] ends = chronik.committed(group, topic);

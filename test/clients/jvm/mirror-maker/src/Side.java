@@ -103,6 +103,19 @@ final class Side implements AutoCloseable {
         }
     }
 
+    /** Stores the last offsets of the source's topic where MirrorMaker looks for its own, as skip_old of docs/moving.md does. */
+    void skipOld(Side source, String topic) throws Exception {
+        String offsets = "mm2-offsets." + source.name + ".internal"; // an earlier case has made it
+        try (var consumer = new KafkaConsumer<>(source.properties(), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            var producer = new KafkaProducer<>(properties(), new ByteArraySerializer(), new ByteArraySerializer())) {
+            for (var end : consumer.endOffsets(partitions(topic)).entrySet()) {
+                String key = "[\"MirrorSourceConnector\",{\"cluster\":\"" + source.name + "\",\"partition\":" + end.getKey().partition()
+                    + ",\"topic\":\"" + topic + "\"}]";
+                producer.send(new ProducerRecord<>(offsets, bytes(key), bytes("{\"offset\":" + (end.getValue() - 1) + "}"))).get();
+            }
+        }
+    }
+
     /** Compares a record, and returns its place among those of its partition. */
     private static int place(ConsumerRecord<byte[], byte[]> r, boolean compacted) {
         Header number = r.headers().headers("number").iterator().next();
