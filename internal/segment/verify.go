@@ -57,7 +57,7 @@ type dirCheck struct {
 	flushed     int64         // everything below this offset was on disk
 	holes       int64         // below this offset batches may be missing
 	epochs      epochs        // from leader-epoch-checkpoint, or from the batches that were read so far
-	epochsSaved bool          // they are from leader-epoch-checkpoint
+	savedBelow  int64         // below this offset they are from leader-epoch-checkpoint
 	noPoint     bool          // the recovery point can't be read
 	point       recoveryPoint // with batches -1 if there is none
 	summaries   summaries
@@ -99,7 +99,7 @@ func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error
 		}
 		c.out.Files = append(c.out.Files, r)
 	}
-	if e, known := c.epochs.at(flushed - 1); known && !c.epochsSaved {
+	if e, known := c.epochs.at(flushed - 1); known && flushed > c.savedBelow {
 		c.out.UnsavedEpoch = e
 	}
 	c.ends(start, next)
@@ -135,11 +135,13 @@ func (c *dirCheck) readCheckpoints(summed bool) error {
 		c.noPoint = true
 		c.note("%s can't be read: the next start reads the log from its first byte", pointFile)
 	}
-	if f.epochState == fileUnreadable {
+	switch {
+	case f.epochState == fileUnreadable:
 		c.note("%s can't be read: the next start rebuilds it from the batches", epochFile)
-	}
-	if f.epochState == fileUsable {
-		c.epochs, c.epochsSaved = f.epochs, true
+	case f.epochState == fileUsable:
+		c.epochs, c.savedBelow = f.epochs, c.flushed
+	case f.epochState == fileExtended && f.point.offset >= c.out.Start: // as a start does
+		c.epochs, c.savedBelow = f.epochs, f.point.offset
 	}
 	switch c.holes = f.cleaned.Holes; f.cleanState {
 	case fileLost:
@@ -214,10 +216,10 @@ func (c *dirCheck) noteDamageBelowStart() {
 	}
 }
 
-// epoch checks a batch's leader epoch. Below the offset flushed it must be the one in
+// epoch checks a batch's leader epoch. Below the offset savedBelow it must be the one in
 // leader-epoch-checkpoint; above, it must not be lower than an earlier one.
 func (c *dirCheck) epoch(h record.Header) error {
-	if c.epochsSaved && h.BaseOffset < c.flushed {
+	if h.BaseOffset < c.savedBelow {
 		return c.epochs.check(h)
 	}
 	return c.epochs.checkOrder(h)

@@ -106,7 +106,7 @@ func (f *fileCheck) batch(h record.Header, b []byte, pos int64) {
 	}
 	f.next = h.LastOffset() + 1
 	r.To = f.next
-	if saved := f.epochsSaved && h.BaseOffset < f.flushed; !saved && f.next > f.out.Start { // see recovery.noteEpoch
+	if h.BaseOffset >= f.savedBelow && f.next > f.out.Start { // see recovery.noteEpoch
 		f.epochs, _ = f.epochs.note(h.LeaderEpoch, h.BaseOffset)
 	}
 	f.index.batch(h, b, pos)

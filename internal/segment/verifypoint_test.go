@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/clock"
@@ -258,5 +259,38 @@ func TestARaisedFirstOffsetBelowTheLogStart(t *testing.T) {
 	step, err := l.Scrub().Step(1 << 20)
 	if err != nil || len(step.Lost) != 1 || step.Lost[0].To != 3 {
 		t.Errorf("%v, lost: %+v", err, step.Lost)
+	}
+}
+
+// A power cut leaves a recovery point from before the last leader epoch. The start believes the
+// epochs that the point confirms, and so must VerifyDir: the manual's remedy needs its verdict.
+func TestVerifyBelievesTheEpochsThatAnOlderPointConfirms(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, damaged := range []bool{false, true} {
+		mem := vfs.NewMem(1)
+		l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 1 << 20}}.open()
+		first := batchAt(t, 0, 2, 3, 150, record.None)
+		must(l.Append(first))
+		must(l.Append(batchAt(t, 3, 2, 3, 150, record.None)))
+		flush(t, l)
+		point, err := vfs.ReadFile(mem, l.file(pointFile), 1<<10)
+		must(err)
+		must(l.Append(batchAt(t, 6, 5, 3, 150, record.None)))
+		flush(t, l)
+		closeLog(t, l)
+		must(vfs.WriteFileAtomic(mem, l.file(pointFile), point))
+		if damaged {
+			must(mem.FlipBit(l.file(fileName(0, logExt)), int64(len(first))+15, 0)) // epoch 2 becomes 3
+		}
+		rep, err := VerifyDir(mem, "/data/t-0", 0, 9)
+		must(err)
+		if got := fmt.Sprint(rep.Files[0].Lost); strings.Contains(got, "leader epoch 3, expected 2") != damaged || rep.Sound() == damaged {
+			t.Errorf("damaged: %v, the report has %s", damaged, got)
+		}
 	}
 }
