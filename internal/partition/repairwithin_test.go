@@ -103,9 +103,11 @@ func TestARepairPassesDamageThatWasReportedWithinABatch(t *testing.T) {
 }
 
 // While a repair waits, the batch behind a wide gap gets damaged, and only the repair meets it. It
-// must not ask for each offset of the gap: there may be millions.
+// must not ask for each offset of the gap: there may be millions. That also holds if the repair
+// first meets a changed offset there, which its inspection puts right.
 func TestARepairFetchesDamageThatItMeetsAsOneRange(t *testing.T) {
-	for _, sourceCompacted := range []bool{true, false} {
+	for i := range 4 {
+		sourceCompacted, offsetFirst := i%2 == 0, i >= 2
 		c := threeCompacted(t)
 		c.cfg.Segment.SegmentBytes = 32 << 10
 		c.writeLasting(3)
@@ -122,18 +124,28 @@ func TestARepairFetchesDamageThatItMeetsAsOneRange(t *testing.T) {
 		c.drop = noChunks
 		nd.damageAt(3)
 		c.settle()
-		if err := nd.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
-			t.Fatal(err)
+		flips := []int64{record.BatchOverhead + 3}
+		if offsetFirst {
+			flips = []int64{5, record.BatchOverhead + 3}
 		}
+		flip := func() {
+			if err := nd.fs.FlipBit(name, at+flips[0], 3); err != nil {
+				t.Fatal(err)
+			}
+			flips = flips[1:]
+		}
+		flip()
 		requests := 0
 		c.drop = func(env transport.Envelope) int {
 			if env.Kind == transport.KindDeltaRequest {
-				requests++
+				if requests++; len(flips) > 0 && len(nd.p.Damage()) > 1 {
+					flip()
+				}
 			}
 			return 1
 		}
-		if nd.wantRepaired(before); requests > 10 {
-			t.Errorf("source compacted: %v: %d requests for two damaged batches", sourceCompacted, requests)
+		if nd.wantRepaired(before); requests > 10 || len(flips) > 0 {
+			t.Errorf("source compacted: %v, offset first: %v: %d requests, flips left: %v", sourceCompacted, offsetFirst, requests, flips)
 		}
 	}
 }
