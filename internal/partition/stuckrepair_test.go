@@ -44,6 +44,32 @@ func TestARecordThatIsLostEverywhereHoldsUpNoOtherRepair(t *testing.T) {
 	}
 }
 
+// The same holds for an earlier file that gets damaged while the repair waits for the lost record.
+func TestARecordThatIsLostEverywhereHoldsUpNoRepairOfAnEarlierFile(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	for i := range 200 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.nodes[1].apply()
+	c.flushAll()
+	c.drop = nothing // until all damage is there
+	const lost = 150
+	for _, nd := range c.nodes {
+		nd.damageAt(lost)
+	}
+	c.drop = nil
+	c.advance(time.Minute)
+	c.nodes[0].damageAt(5)
+	c.nodes[1].damageAt(100)
+	c.advance(10 * time.Minute)
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) != 1 || d[0].From != lost {
+			t.Errorf("node %d should lack only offset %d: %+v", nd.id, lost, d)
+		}
+	}
+}
+
 // The only replica is damaged in two files, and the operator restores the second one from a backup,
 // as docs/damage.md says. Its records must be served again, and the other damage must stay known.
 func TestARestoredFileIsServedAgain(t *testing.T) {
