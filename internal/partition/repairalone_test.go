@@ -268,3 +268,27 @@ func TestARepairOfDeletedDamageIsNotPutOffForGood(t *testing.T) {
 		t.Fatalf("%v, damage: %+v", err, nd.p.Damage())
 	}
 }
+
+// The repair waits for a record that no replica has. Then a consumer meets damage below the log
+// start, in an earlier file. The repair must turn to that file, for which it needs no source.
+func TestARepairOfDeletedDamageDoesNotWaitForALostRecord(t *testing.T) {
+	nd, _ := withDeletedDamage(t, 2, 4, true)
+	const lost = 90
+	for _, nd := range nd.c.nodes {
+		name, at := nd.position(lost)
+		if err := nd.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := nd.p.Fetch(FetchRequest{Offset: lost, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err == nil {
+		t.Fatal("the consumer met no damage")
+	}
+	nd.c.advance(time.Minute)
+	if nd.fetchCommitted(4) == nil {
+		t.Fatal("the consumer met no deleted damage")
+	}
+	nd.c.advance(2 * time.Minute)
+	if err := nd.fetchCommitted(4); err != nil {
+		t.Fatalf("%v, damage: %+v", err, nd.p.Damage())
+	}
+}
