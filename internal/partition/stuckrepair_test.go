@@ -70,6 +70,34 @@ func TestARecordThatIsLostEverywhereHoldsUpNoRepairOfAnEarlierFile(t *testing.T)
 	}
 }
 
+// Two files each have a record that no replica has, so each attempt copies them anew. Files may
+// have a thousand chunks: the attempts must not keep the disk busy for ever.
+func TestRepeatedAttemptsAtSeveralFilesCopyAtABoundedRate(t *testing.T) {
+	const chunk = 200 // one batch
+	c := newCluster(t, 2, func(c *cluster) {
+		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 400*chunk, chunk
+	})
+	c.elect(0, false)
+	for i := range 1000 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.nodes[1].apply()
+	c.flushAll()
+	c.drop = nothing // until all damage is there
+	nd := c.nodes[0]
+	bases := nd.p.current().Bases(0, 1<<40)
+	for _, nd := range c.nodes {
+		nd.damageAt(bases[1] - 10)
+		nd.damageAt(bases[2] - 10)
+	}
+	c.drop = nil
+	before := nd.fs.Stats().BytesWritten
+	c.advance(10 * time.Minute)
+	if rate := (nd.fs.Stats().BytesWritten - before) / chunk / 600; rate == 0 || rate > 20 {
+		t.Errorf("%d chunks a second were written, want 1 to 20", rate)
+	}
+}
+
 // The only replica is damaged in two files, and the operator restores the second one from a backup,
 // as docs/damage.md says. Its records must be served again, and the other damage must stay known.
 func TestARestoredFileIsServedAgain(t *testing.T) {
