@@ -29,8 +29,14 @@ func compactedCluster(t *testing.T) *cluster {
 // write commits a batch of one record that only the leader applies; a nil value is a tombstone.
 func (c *cluster) write(key string, value []byte) {
 	c.t.Helper()
+	c.writeStamped(1_700_000_000_000, key, value)
+}
+
+// writeStamped is write with the record's timestamp.
+func (c *cluster) writeStamped(timestamp int64, key string, value []byte) {
+	c.t.Helper()
 	b := record.NewBuilder()
-	b.Add(1_700_000_000_000, []byte(key), value)
+	b.Add(timestamp, []byte(key), value)
 	out, err := b.Build()
 	if err != nil {
 		c.t.Fatal(err)
@@ -102,6 +108,28 @@ func TestNoPassIsDueWhileCompactionIsPaused(t *testing.T) {
 	}
 	if st, ok := p.CleanState(c.clk.Now()); !ok || !st.Due {
 		t.Fatalf("after the pauses: %+v, %v", st, ok)
+	}
+}
+
+// The first uncompacted record has no timestamp, or one in the future. The records behind it must
+// become due by max.compaction.lag.ms all the same.
+func TestOneRecordsTimestampDoesNotDisableTheMaxLag(t *testing.T) {
+	const now, lag = 1_700_000_000_000, 10 * time.Minute
+	for _, first := range []int64{now, record.NoTimestamp, now + 50*time.Minute.Milliseconds()} {
+		c := newCluster(t, 1, func(c *cluster) {
+			c.cfg.Compaction = Compaction{Enabled: true, Only: true, MinDirtyRatio: 1, MaxLag: lag}
+		})
+		c.elect(0, false)
+		c.writeStamped(first, "other", []byte("x"))
+		for i := range 100 {
+			c.writeStamped(now, "key", fmt.Appendf(nil, "%0100d", i))
+		}
+		for _, want := range []bool{false, true} {
+			c.advance(lag * 2 / 3)
+			if st, ok := c.nodes[0].p.CleanState(c.clk.Now()); !ok || st.Dirty == 0 || st.Due != want {
+				t.Errorf("first timestamp %d: %+v, %v; want due: %v", first, st, ok, want)
+			}
+		}
 	}
 }
 

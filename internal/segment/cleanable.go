@@ -71,7 +71,8 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 }
 
 // OldestDirty returns the timestamp, in ms since 1970, of the first batch of the segment in which
-// the dirty part begins. It is NoTimestamp if there is none.
+// the dirty part begins, or NoTimestamp if there is no such batch. If its timestamp is missing or
+// in the future, the file's last write counts: otherwise one batch would hold up all later ones.
 func (l *Log) OldestDirty() (int64, error) {
 	l.mu.RLock()
 	segs := l.segs
@@ -90,7 +91,14 @@ func (l *Log) OldestDirty() (int64, error) {
 	if err != nil {
 		return record.NoTimestamp, err
 	}
-	return headerTime(h), nil
+	if ts := headerTime(h); ts >= 0 && ts <= l.clk.Now().UnixMilli() {
+		return ts, nil
+	}
+	info, err := l.files.fs.Stat(s.log.path())
+	if err != nil {
+		return record.NoTimestamp, ioErr("stat", s.log.path(), err)
+	}
+	return info.ModTime.UnixMilli(), nil
 }
 
 // SealedEnd returns where the active segment begins. Everything below can be cleaned once it is
