@@ -160,6 +160,58 @@ func TestCleaningStopsWhereItMust(t *testing.T) {
 	}
 }
 
+// appendStamped appends a record of the key "a" with this timestamp.
+func appendStamped(t *testing.T, l *Log, timestamp int64) {
+	t.Helper()
+	b := record.NewBuilder()
+	b.BaseOffset, b.LeaderEpoch = l.EndOffset(), 1
+	out, err := b.Add(timestamp, []byte("a"), []byte("v")).Build()
+	if err == nil {
+		err = l.Append(out)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Records without timestamps are as old as their file. A file that a pass has written holds up
+// nothing.
+func TestRecordsWithoutTimestampsWaitForTheMinLag(t *testing.T) {
+	l := onDisk(t, Config{}).open()
+	defer closeLog(t, l)
+	appendStamped(t, l, record.NoTimestamp)
+	appendStamped(t, l, record.NoTimestamp)
+	seal(t, l)
+	appendStamped(t, l, t0)
+	now, keys := time.Now(), compact.NewOffsetMap(1<<16)
+	pass := func(at time.Time) {
+		clean(t, l, compact.Options{Limit: 100, MinLag: time.Hour, Now: at, Map: keys, MaxInflated: 1 << 20})
+	}
+	pass(now)
+	wantOffsets(t, l, 0, 1, 2)
+	pass(now.Add(2 * time.Hour))
+	wantOffsets(t, l, 1, 2)
+	seal(t, l)
+	pass(now)
+	wantOffsets(t, l, 2)
+}
+
+// The active segment is not compacted, so it must end in time whatever its first timestamp is.
+func TestATimestampInTheFutureDoesNotKeepASegmentActive(t *testing.T) {
+	cfg := Config{SegmentAge: 10 * time.Minute}
+	l := onDisk(t, cfg).open()
+	defer closeLog(t, l)
+	now := time.Now()
+	appendStamped(t, l, now.Add(50*time.Minute).UnixMilli())
+	appendStamped(t, l, now.UnixMilli())
+	for _, want := range []bool{false, true} {
+		now = now.Add(cfg.SegmentAge * 2 / 3)
+		if rolled, err := l.RollOld(now, cfg); err != nil || rolled != want {
+			t.Fatalf("rolled: %v, %v; want %v", rolled, err, want)
+		}
+	}
+}
+
 // The remaining records of many segments are merged into few segments, within segment.bytes.
 // Readers of the old files can continue.
 func TestMergedSegmentsShrinkTheLog(t *testing.T) {

@@ -26,7 +26,8 @@ type Cleanable struct {
 func (c Cleanable) Ratio() float64 { return float64(c.Dirty) / float64(max(c.Dirty+c.Clean, 1)) }
 
 // Cleanable returns the part of the log that can be cleaned: sealed segments that are flushed, end
-// at or below limit, and hold no record younger than minLag.
+// at or below limit, and hold no record younger than minLag. A segment without timestamps is as old
+// as its file, unless a pass has reached it: that pass may have written the file.
 func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Cleanable, error) {
 	l.mu.RLock()
 	segs, c, point := l.segs, l.cleaned, l.pointBase
@@ -55,6 +56,9 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) (Clean
 				break
 			}
 			if maxTs > now.Add(-minLag).UnixMilli() {
+				break
+			}
+			if maxTs == record.NoTimestamp && sizes[i] > 0 && segs[i].base >= out.From && !l.fileOlder(segs[i], now, minLag) {
 				break
 			}
 		}
