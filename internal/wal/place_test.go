@@ -251,11 +251,12 @@ func TestADamagedExtentIsFound(t *testing.T) {
 	if err := disk.FlipBit(at.File.Name(), at.Off+10, 3); err != nil {
 		t.Fatal(err)
 	}
-	if rep, err := Verify(disk, "/data/wal"); err != nil || rep.Groups[0].Damage == nil {
+	named := func(d *Damage) bool { return d != nil && d.File == at.File.Name() && d.Offset == at.Off }
+	if rep, err := Verify(disk, "/data/wal"); err != nil || !named(rep.Groups[0].Damage) {
 		t.Errorf("Verify: %+v %v", rep, err)
 	}
 	_, g = busyLog(t, disk, 10_000)
-	if d := g.Damage(); d == nil || !strings.Contains(d.Reason, "entry 4") {
+	if d := g.Damage(); !named(d) || !strings.Contains(d.Reason, "entry 4") {
 		t.Errorf("%+v", d)
 	}
 }
