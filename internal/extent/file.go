@@ -215,17 +215,17 @@ func Left(fsys vfs.FS, dir string, number uint32) *File {
 	return &File{number: number, name: Path(dir, number), fs: fsys, state: taken}
 }
 
-// Open opens an extent that an earlier process has left. The error matches fs.ErrNotExist if the
+// Open opens an earlier process's extent for reading. The error matches fs.ErrNotExist if the
 // log has removed it, because a durable record says that nothing in it is needed.
 func (f *File) Open() (err error) {
-	f.f, err = f.fs.OpenReadWrite(f.name)
+	f.f, err = f.fs.Open(f.name)
 	return err
 }
 
 // Close ends Open.
 func (f *File) Close() {
 	if f.f != nil {
-		_ = f.f.Close() // its data has been synced
+		_ = f.f.Close() // it was only read
 		f.f = nil
 	}
 }

@@ -239,6 +239,23 @@ func TestAnExtentStaysUntilItsCheckpointIsDurable(t *testing.T) {
 	}
 }
 
+// readOnlyFS refuses to open files for writing, as a mounted snapshot does.
+type readOnlyFS struct{ vfs.FS }
+
+func (readOnlyFS) OpenReadWrite(string) (vfs.File, error) { return nil, syscall.EROFS }
+
+func TestVerifyReadsExtentsOnAReadOnlyDisk(t *testing.T) {
+	disk := vfs.NewMem(1)
+	l, _ := busyLog(t, disk, 10_000)
+	l.Append(Write{Group: 1, Entries: entries(2, 5, 1, 1000), Sync: true})
+	drain(l)
+	disk.Crash(2)
+	rep, err := Verify(readOnlyFS{disk}, "/data/wal")
+	if err != nil || rep.Groups[0].Damage != nil || rep.Groups[0].Last != 5 {
+		t.Errorf("Verify: %+v %v", rep, err)
+	}
+}
+
 func TestADamagedExtentIsFound(t *testing.T) {
 	disk := vfs.NewMem(1)
 	l, g := busyLog(t, disk, 10_000)
