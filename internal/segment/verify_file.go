@@ -54,7 +54,7 @@ func (c *dirCheck) file(r *FileReport) error {
 // with later ones or with a torn tail, as a restored file may (see AdoptRestored).
 func (f *fileCheck) overlaps() bool {
 	r := f.report
-	if f.next != r.End || len(r.Lost) > 0 || r.End > f.flushed {
+	if f.next != r.End || r.End > f.flushed {
 		return false
 	}
 	h, ok := f.header(r.File, r.Bytes)

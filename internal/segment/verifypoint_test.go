@@ -294,3 +294,30 @@ func TestVerifyBelievesTheEpochsThatAnOlderPointConfirms(t *testing.T) {
 		}
 	}
 }
+
+// A start cuts the torn tail of a restored file, also if deleted records in it are damaged.
+func TestVerifyPassesATornTailBehindDamageToDeletedRecords(t *testing.T) {
+	mem := vfs.NewMem(1)
+	l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}.open()
+	for i := range 8 {
+		if err := l.Append(batchAt(t, int64(3*i), 1, 3, 150, record.None)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flush(t, l)
+	closeLog(t, l)
+	name := l.file(fileName(0, logExt))
+	b, err := vfs.ReadFile(mem, name, 1<<10)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b[record.BatchOverhead+3] ^= 1
+	if err := vfs.WriteFileAtomic(mem, name, append(b, make([]byte, 80)...)); err != nil {
+		t.Fatal(err)
+	}
+	for start, sound := range map[int64]bool{2: false, 3: true} {
+		if rep, err := VerifyDir(mem, "/data/t-0", start, 24); err != nil || rep.Sound() != sound {
+			t.Errorf("log start %d: %+v, %v", start, rep.Files[0].Lost, err)
+		}
+	}
+}
