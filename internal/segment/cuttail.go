@@ -255,6 +255,7 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	x, size, err := l.indexed(s, false, lastTimeEntry(s, offset))
 	if err == nil {
+		x.bytes = size // mendBeforeCut decides whether the tally counts
 		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
 			x.addTime()  // s is sealed
 			x.since = -1 // a start that finds no new segment must read where s ends

@@ -162,7 +162,7 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64, write bool) error 
 
 // indexed returns the index entries of a segment, and how many of its bytes they index. It checks
 // the CRCs from the offset checkFrom on, because retention would delete young records by a changed
-// time in a header.
+// time in a header. The tally does not count after a bad CRC: a changed length may hide batches.
 func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size int64, err error) {
 	l.mu.RLock()
 	size = s.size
@@ -179,6 +179,7 @@ func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size
 		latest, err := l.times.maxTsAt(s, h, pos)
 		if err == nil && h.LastOffset() >= checkFrom {
 			if err = crc.batch(h, pos); damageOf(err) != nil {
+				x.bytes = -1
 				latest, err = damagedTime(l, s)
 			}
 		}
