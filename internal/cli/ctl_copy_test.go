@@ -137,3 +137,27 @@ func TestProduceFailsIfItsInputBreaks(t *testing.T) {
 		t.Errorf("written: %q", out)
 	}
 }
+
+// lateOutput calls first before it takes the first bytes.
+type lateOutput struct{ first func() }
+
+func (o lateOutput) Write(p []byte) (int, error) {
+	o.first()
+	return len(p), nil
+}
+
+// The client goes on behind deleted records without an error, in the middle or at the end.
+func TestConsumeNotesRecordsThatAreDeletedBeforeItReadsThem(t *testing.T) {
+	single(t)
+	for _, before := range []string{"7", "8"} {
+		topic := "t" + before
+		must(t, "", "topic", "create", topic, "-p", "1")
+		must(t, strings.Repeat(strings.Repeat("x", 900_000)+"\n", 8), "produce", topic) // one for each fetch
+		out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", topic, "--before", before, "--execute") })}
+		var errs strings.Builder
+		code := execute([]string{"consume", topic, "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+		if want := topic + "-0: offsets before " + before + " were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
+			t.Errorf("code %d, %q; want %q", code, &errs, want)
+		}
+	}
+}

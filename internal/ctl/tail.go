@@ -148,11 +148,13 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, id kadm.Topi
 	return &fetched.Topics[0].Partitions[0], nil
 }
 
-// behindDeleted returns the partition's first offset if that is behind at, and otherwise at.
+// behindDeleted returns the partition's first offset if that is behind at, and otherwise at. It
+// tells the user of the gap, which the client skips silently.
 func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
 	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
-	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil {
-		at = max(at, start.Offset)
+	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil && start.Offset > at {
+		at = start.Offset
+		r.s.note(fmt.Sprintf("%s-%d: offsets before %d were deleted meanwhile, so the output can lack records", tp.Topic, tp.Partition, at))
 	}
 	return at, err
 }

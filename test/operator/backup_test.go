@@ -316,6 +316,8 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 	blocks := section(t, "backup.md", "## Copy the records")
 	c.must(blocks[0])
 	c.must("chronik topic delete orders --execute")
+	// A pipe hides that zcat fails, and produce can't tell that whole lines are missing.
+	c.must("mv orders.json.gz whole && touch orders.json.gz; if (\n" + blocks[1] + "\n); then exit 1; fi; mv whole orders.json.gz")
 	c.must(blocks[1])
 	if got := read(); got != want {
 		t.Errorf("%.300q, want %.300q", got, want)
