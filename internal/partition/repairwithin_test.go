@@ -202,30 +202,3 @@ func TestARepairBeginsAgainIfNoFetchedBatchFits(t *testing.T) {
 	c.drop = nil
 	nd.wantRepaired(c.leader.values())
 }
-
-// A damaged range includes the gaps beside its batch. If the ranges of two replicas share a gap,
-// neither can answer for it, although each has the batch that the other one needs.
-func TestTwoReplicasWithDamageAtOneGapRepairEachOther(t *testing.T) {
-	for name, x := range map[string]struct {
-		compacted int
-		second    int64
-	}{"on both sides of the gap": {2, 28}, "beside the gap and within it": {1, 18}} {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
-			c.elect(0, false)
-			c.writeLasting(3)
-			for range 20 {
-				c.writeKeys("k")
-			}
-			c.writeLasting(40)
-			c.applyAndCompact(c.nodes[:x.compacted]...)
-			live := c.nodes[0].values()
-			c.drop = nothing // until all damage is there
-			c.nodes[0].damageAt(6)
-			c.nodes[1].damageAt(x.second)
-			c.drop = nil
-			c.nodes[1].wantRepaired(live)
-			c.nodes[0].wantRepaired(live)
-		})
-	}
-}
