@@ -70,8 +70,8 @@ func TestARecordThatIsLostEverywhereHoldsUpNoRepairOfAnEarlierFile(t *testing.T)
 	}
 }
 
-// Two files each have a record that no replica has, so each attempt copies them anew. Files may
-// have a thousand chunks: the attempts must not keep the disk busy for ever.
+// Two files each have a record that is damaged on all replicas, so the repair copies both files
+// again at each attempt. A file may have a thousand chunks: the repair must not keep the disk busy.
 func TestRepeatedAttemptsAtSeveralFilesCopyAtABoundedRate(t *testing.T) {
 	const chunk = 200 // one batch
 	c := newCluster(t, 2, func(c *cluster) {
