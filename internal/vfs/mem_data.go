@@ -312,7 +312,7 @@ func (d *fileData) sync() {
 				lost = true
 			}
 			p.dirty = 0
-			used = used || p.cur != nil || p.dur != nil
+			used = used || p.cur != nil || p.dur != nil || p.lost != 0
 		}
 		if !used {
 			c.pages = nil

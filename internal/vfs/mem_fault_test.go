@@ -248,3 +248,14 @@ func TestPowerFailsDuringAStalledSync(t *testing.T) {
 		t.Error("a sync of a dead process reached the disk")
 	}
 }
+
+// The lost sectors of this file hold only zeros, so that its pages need no memory.
+func TestCachesMayBeDroppedAfterZerosWereLost(t *testing.T) {
+	d := newFileData()
+	d.page(0, true).lost = allSectors
+	d.markUnsettled(0)
+	d.sync()
+	if d.dropCache(); !d.spoiled {
+		t.Error("the sync has forgotten the lost sectors")
+	}
+}
