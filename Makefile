@@ -70,8 +70,8 @@ soak: ## the same for MINUTES, each time from other seeds
 	$(GO) run ./cmd/chronik sim --from $$(date +%s)000 --seeds 1000000000 --minutes $(MINUTES)
 
 everycut: SEEDS = 4
-everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills
-	$(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation' -partition.cutseeds $(SEEDS) -partition.cutfrom $(FROM) -count=1 -v -timeout 0
+everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills and errors
+	$(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation|TestAnyOperationMayFail' -partition.cutseeds $(SEEDS) -partition.cutfrom $(FROM) -count=1 -v -timeout 0
 
 powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
 	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM)

@@ -194,10 +194,7 @@ func (v *verifier) partition(topic, dir string) error {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
 		return nil
 	}
-	inUse, copied, ok := s.Directory(numbers)
-	if copied && slices.Contains(numbers, s.Generation) && endsBelow(disk.Path(inUse), s.End) && !endsBelow(disk.Path(s.Generation), s.End) {
-		inUse, copied = s.Generation, false // entries have overtaken an unfinished copy
-	}
+	inUse, copied, ok := s.Directory(vfs.OS{}, disk.Path, numbers)
 	for _, gen := range numbers {
 		if ok && gen != inUse {
 			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
@@ -222,12 +219,6 @@ func (v *verifier) partition(topic, dir string) error {
 	default:
 		return v.generation(name, sub, g, s.Start, s.End)
 	}
-}
-
-// endsBelow says whether a directory of segments is known to end below an offset.
-func endsBelow(dir string, offset int64) bool {
-	rep, err := segment.VerifyDir(vfs.OS{}, dir, -1, -1)
-	return err == nil && rep.End < offset
 }
 
 // generation checks one directory of segments. start and flushed are the offsets at which the

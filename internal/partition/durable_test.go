@@ -235,7 +235,7 @@ func TestChooseGeneration(t *testing.T) {
 		}
 		// So does a tool that does not know which replica it is.
 		s := Summary{New: x.fresh, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
-		told, copied, ok := s.Directory(x.gens)
+		told, copied, ok := s.Directory(vfs.NewMem(1), func(uint64) string { return "/none" }, x.gens)
 		if ok != (x.want >= 0) || ok && int64(told) != x.want && len(x.gens) > 0 || copied != (x.want == 50) {
 			t.Errorf("%+v of %v: a tool takes %d (a full copy: %v), %v; want %d", x.st, x.gens, told, copied, ok, x.want)
 		}
