@@ -17,8 +17,9 @@ import (
 // its end, for example because its last file was deleted or truncated, looks like a shorter log
 // without damage. The anchor shows the difference.
 //
-// It is a lower bound. It is written after an fdatasync of the log, and synced itself only by
-// Close. So an old anchor, or none, is no error and proves nothing.
+// It is written after each fdatasync of the log, before the writes are acknowledged, and synced
+// itself only by Close. So it is exact after a kill, and a lower bound after a power cut. An old
+// anchor, or none, is no error and proves nothing.
 const (
 	anchorName  = "DURABLE"
 	anchorMagic = "CHRONANC"
@@ -28,6 +29,7 @@ const (
 type anchor struct {
 	f      vfs.File // nil: none is written
 	stated pos      // the position in the file
+	warned bool     // of a failed write, which may recur with every commit
 }
 
 func encodeAnchor(x pos) []byte {
@@ -85,24 +87,18 @@ func (l *Log) openAnchor() error {
 	return nil
 }
 
-// putAnchor writes up to where the log is durable now. A failure is only logged: the anchor merely
-// helps to detect damage, and a disk that fails will fail the next commit, too.
+// putAnchor writes up to where the log is durable now. A failure is only logged, once: the anchor
+// merely helps to detect damage, and a disk that fails will fail the next commit, too.
 func (l *Log) putAnchor() {
 	a := &l.wr.anchor
 	if a.f == nil || a.stated == l.wr.durable {
 		return
 	}
 	a.stated = l.wr.durable
-	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil {
+	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil && !a.warned {
+		a.warned = true
 		l.opt.Logger.Warn("cannot note how far the log is durable", slog.String("file", a.f.Name()), slog.Any("error", err))
 	}
-}
-
-// anchorDue says whether the log has grown by Limits.AnchorEvery, or has continued in another file,
-// since the last putAnchor.
-func (l *Log) anchorDue() bool {
-	stated, now := l.wr.anchor.stated, l.wr.durable
-	return stated.seq() != now.seq() || now.off()-stated.off() >= l.opt.Limits.AnchorEvery
 }
 
 func (l *Log) closeAnchor() error {

@@ -61,6 +61,33 @@ func TestALostEndIsNotTakenForASoundLog(t *testing.T) {
 	}
 }
 
+// No block states that the last writes before a kill were durable. If their damage passed for an
+// unfinished write, the node would forget entries and votes that it has acknowledged.
+func TestDamageToTheLastWriteBeforeAKillIsNoUnfinishedWrite(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o, _ := memOptions(disk)
+	l := mustOpen(t, o)
+	defer l.Close()
+	g, err := l.Create(1, firstState(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	drain(l)
+	l.Append(Write{Group: 1, Entries: entries(2, 2, 1, 100), Sync: true, Done: func(error) {
+		o.FS = takeImage(t, disk, o.Dir).disk(t, o.Dir)
+	}})
+	drain(l)
+	at := g.locs[0].place()
+	if err := o.FS.(*vfs.Mem).FlipBit(fileName(o.Dir, at.seq()), at.off(), 1); err != nil {
+		t.Fatal(err)
+	}
+	restarted := mustOpen(t, o)
+	defer restarted.Close()
+	if restarted.Group(1).Damage() == nil {
+		t.Error("the group has lost an acknowledged entry, and counts as sound")
+	}
+}
+
 // TestADamagedAnchorIsNoDamage: the anchor only helps to detect damage, so the log opens without
 // it.
 func TestADamagedAnchorIsNoDamage(t *testing.T) {

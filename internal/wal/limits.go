@@ -10,7 +10,6 @@ type Limits struct {
 	DirBytes      int    // the same for a block's directory. 4 MiB
 	SmallBody     int    // bodies up to this size are copied into one buffer, which is cheaper than an element of a vector each. 2 KiB
 	Vector        int    // buffers in one write. 1024, which is IOV_MAX
-	AnchorEvery   int64  // bytes of log between two updates of the anchor. 1 MiB
 	ExtentHistory int64  // once a group's extent has this many bytes, the log may release the extent before it. 64 MiB
 	Extents       int    // extents that are open at a time; further busy groups write into the log. 4096
 	History       uint64 // entries below its checkpoint that a group can still read, for followers that are a little behind. 65,536
@@ -32,7 +31,6 @@ func (l Limits) withDefaults() Limits {
 	defaults.Set(&l.DirBytes, 4<<20)
 	defaults.Set(&l.SmallBody, 2<<10)
 	defaults.Set(&l.Vector, 1024)
-	defaults.Set(&l.AnchorEvery, 1<<20)
 	defaults.Set(&l.ExtentHistory, 64<<20)
 	defaults.Set(&l.Extents, 4096)
 	defaults.Set(&l.History, 1<<16)
