@@ -158,7 +158,11 @@ func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
 				}
 				slices.Sort(offsets)
 				for _, offset := range slices.Backward(offsets) { // damageAt reads the batches in front
-					nd.damageAt(offset)
+					if seed%2 == 0 {
+						nd.damageAt(offset)
+					} else {
+						nd.zeroAt(offset, 20+rng.IntN(50))
+					}
 				}
 			}
 			c.drop = nil
@@ -176,7 +180,7 @@ func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
 			}
 		})
 	}
-	if repaired == 0 {
+	if t.Logf("%d repairs", repaired); repaired == 0 {
 		t.Fatal("no repair has ended")
 	}
 }

@@ -202,3 +202,53 @@ func TestARepairBeginsAgainIfNoFetchedBatchFits(t *testing.T) {
 	c.drop = nil
 	nd.wantRepaired(c.leader.values())
 }
+
+// A damaged range includes the gaps beside its batch. If the ranges of two replicas share a gap,
+// neither can answer for it, although each has the batch that the other one needs.
+func TestTwoReplicasWithDamageAtOneGapRepairEachOther(t *testing.T) {
+	for name, x := range map[string]struct {
+		compacted int
+		second    int64
+		headers   bool
+	}{"on both sides of the gap": {2, 28, false}, "beside the gap and within it": {1, 18, false}, "in the headers": {2, 28, true}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+			c.elect(0, false)
+			c.writeLasting(3)
+			for range 20 {
+				c.writeKeys("k")
+			}
+			c.writeLasting(40)
+			c.applyAndCompact(c.nodes[:x.compacted]...)
+			live := c.nodes[0].values()
+			c.drop = nothing // until all damage is there
+			for i, offset := range []int64{6, x.second} {
+				if x.headers {
+					c.nodes[i].zeroAt(offset, record.BatchOverhead)
+				} else {
+					c.nodes[i].damageAt(offset)
+				}
+			}
+			c.drop = nil
+			c.nodes[1].wantRepaired(live)
+			c.nodes[0].wantRepaired(live)
+		})
+	}
+}
+
+// zeroAt overwrites n bytes from the batch at an offset on, and has a scrubber find that.
+func (nd *node) zeroAt(offset int64, n int) {
+	nd.c.t.Helper()
+	name, at := nd.position(offset)
+	f, err := nd.fs.OpenReadWrite(name)
+	if err != nil {
+		nd.c.t.Fatal(err)
+	}
+	_, err = f.WriteAt(make([]byte, n), at)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		nd.c.t.Fatal(err)
+	}
+	if nd.scrub(); len(nd.p.Damage()) == 0 {
+		nd.c.t.Fatal("the damage was not found")
+	}
+}

@@ -156,8 +156,8 @@ func mendBeforeCut(l *Log, offset int64) (drift uint64, countable bool, err erro
 		return 0, false, nil
 	}
 	if s.base < holes {
-		_, drift, err = mendOrDrift(l, s)
-		return drift, drift != 0 || !lost, err
+		found, drift, err := mendOrDrift(l, s)
+		return drift, drift != 0 || !lost && found != mendUnsure, err
 	}
 	read, err := countHeaders(s, size)
 	if damageOf(err) != nil {

@@ -74,7 +74,7 @@ func (l *Log) changedHeader(s *segment, size, end int64, diff uint64) (fix []byt
 	known, holes := l.epochs, l.cleaned.Holes
 	l.mu.RUnlock()
 	next, last := s.base, int64(0)
-	_, err = eachHeader(s, size, func(b []byte, pos int64) bool {
+	_, err = eachHeader(s, 0, size, func(b []byte, pos int64) bool {
 		h, _ := record.ParseHeader(b)
 		if fix != nil && last < h.BaseOffset {
 			return false
@@ -118,7 +118,7 @@ func (s *segment) sound(header []byte, pos int64) bool {
 // countHeaders returns the tally of a segment's first size bytes as they are on the disk. It is
 // untallied after an error, or if the headers do not lead to the end.
 func countHeaders(s *segment, size int64) (read tally, err error) {
-	whole, err := eachHeader(s, size, func(b []byte, _ int64) bool {
+	whole, err := eachHeader(s, 0, size, func(b []byte, _ int64) bool {
 		h, _ := record.ParseHeader(b)
 		read.add(h)
 		return true
@@ -129,15 +129,15 @@ func countHeaders(s *segment, size int64) (read tally, err error) {
 	return read, nil
 }
 
-// eachHeader calls f with the header of each batch in a segment's first size bytes, and its
+// eachHeader calls f with the header of each batch in a segment's bytes [from, size), and its
 // position, until f returns false. The bytes belong to f until it returns. whole reports that the
 // headers lead from one to the next up to the end.
-func eachHeader(s *segment, size int64, f func(b []byte, pos int64) bool) (whole bool, err error) {
+func eachHeader(s *segment, from, size int64, f func(b []byte, pos int64) bool) (whole bool, err error) {
 	buf := walkBufs.Get().(*[walkChunk]byte)
 	defer walkBufs.Put(buf)
 	var have []byte // bytes from haveAt on
 	haveAt := int64(0)
-	for pos := int64(0); pos < size; {
+	for pos := from; pos < size; {
 		if size-pos < record.BatchOverhead {
 			return false, nil
 		}

@@ -454,7 +454,7 @@ func (r *recovery) dropStaleSummaries() {
 // older than the last compaction: deleted records would be back, and joined segments missing.
 func summedEnd(s *segment, x summary) (int64, error) {
 	end, read := s.base, tally{}
-	whole, err := eachHeader(s, x.bytes, func(b []byte, _ int64) bool {
+	whole, err := eachHeader(s, 0, x.bytes, func(b []byte, _ int64) bool {
 		h, _ := record.ParseHeader(b)
 		read.add(h)
 		end = h.LastOffset() + 1
