@@ -48,8 +48,9 @@ func (r *Rebuild) behindGap(from int64, read tally) (offset int64) {
 		return r.end
 	}
 	if passed >= 0 { // a tally that was counted after a length had changed leaves out sound batches
-		_, sound, _, ok, err := r.log.batchFile(s, size, -1).next(passedAt, passed, nil)
-		if err != nil || ok && passedAt < sound && sound < at {
+		// The search ends before at, or it would believe a length that leads there.
+		_, sound, _, ok, err := r.log.batchFile(s, at, -1).next(passedAt, passed, nil)
+		if err != nil || ok && passedAt < sound {
 			return r.end
 		}
 	}

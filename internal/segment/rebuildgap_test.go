@@ -30,24 +30,12 @@ func TestARebuildSkipsNoBatchThatAChangedLengthHides(t *testing.T) {
 							must(l.CutTail(durable))
 							return l
 						}
-						one := func(at int64) []byte {
-							b := record.NewBuilder()
-							x, err := b.Add(1_700_000_000_000+at, []byte("key"), make([]byte, 56)).Build()
-							must(err)
-							h, _ := record.ParseHeader(x)
-							h.BaseOffset, h.LeaderEpoch = at, 1
-							record.SetHeader(x, h)
-							if len(x) != 128 {
-								t.Fatal(len(x))
-							}
-							return x
-						}
 						l := open(0)
 						if holes == "before" {
 							must(l.AllowHoles(200, 0))
 						}
 						for i := range int64(120) {
-							must(l.Append(one(i)))
+							must(l.Append(batchOf128(t, i)))
 						}
 						flush(t, l)
 						closeLog(t, l)
@@ -64,7 +52,7 @@ func TestARebuildSkipsNoBatchThatAChangedLengthHides(t *testing.T) {
 						}
 						l = open(cut)
 						for i := cut; i < 130; i++ {
-							must(l.Append(one(i)))
+							must(l.Append(batchOf128(t, i)))
 						}
 						flush(t, l)
 						must(l.AllowHoles(200, 0))
@@ -75,7 +63,7 @@ func TestARebuildSkipsNoBatchThatAChangedLengthHides(t *testing.T) {
 						must(err)
 						defer r.Abort()
 						for i := range int64(4) {
-							must(r.Append(one(i)))
+							must(r.Append(batchOf128(t, i)))
 						}
 						if r.SkipOldGap() {
 							t.Errorf("skipped from 4 to %d, although the file has batches 4 and 5", r.Next())
@@ -85,4 +73,49 @@ func TestARebuildSkipsNoBatchThatAChangedLengthHides(t *testing.T) {
 			}
 		}
 	}
+}
+
+// No known path counts a tally after a length has changed, so the test plants one.
+func TestARebuildSkipsNoBatchThatItsTallyLeavesOut(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	disk := vfs.NewMem(1)
+	l, err := Open(NewFiles(disk, 64), clock.System{}, "/log", Config{SegmentBytes: 1 << 20}, 0, 0, quiet)
+	must(err)
+	defer closeLog(t, l)
+	must(l.AllowHoles(20, 0))
+	for i := range int64(20) {
+		must(l.Append(batchOf128(t, i)))
+	}
+	flush(t, l)
+	s := l.segs[0]
+	must(disk.FlipBit(s.log.path(), 3*128+10, 0)) // the length grows by two batches
+	s.indexer.tally, err = countHeaders(s, s.size)
+	must(err)
+	r, err := l.Rebuild(3, 4)
+	must(err)
+	defer r.Abort()
+	for i := range int64(4) {
+		must(r.Append(batchOf128(t, i)))
+	}
+	if r.SkipOldGap() {
+		t.Errorf("skipped from 4 to %d, although the file has batches 4 and 5", r.Next())
+	}
+}
+
+// batchOf128 returns a batch of 128 bytes with one record at an offset.
+func batchOf128(t *testing.T, at int64) []byte {
+	t.Helper()
+	b, err := record.NewBuilder().Add(1_700_000_000_000+at, []byte("key"), make([]byte, 56)).Build()
+	if err != nil || len(b) != 128 {
+		t.Fatal(len(b), err)
+	}
+	h, _ := record.ParseHeader(b)
+	h.BaseOffset, h.LeaderEpoch = at, 1
+	record.SetHeader(b, h)
+	return b
 }
