@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -418,8 +419,23 @@ func (h *compactedRun) changeLeader() {
 		}
 	}
 	if h.c.leader == nil {
-		h.fail("no replica is sound")
+		h.repairWithoutLeader()
+		h.changeLeader()
 	}
+}
+
+// repairWithoutLeader waits until one replica is sound. All may be damaged, if a restarted leader
+// finds damage below a log start that it has yet to apply again.
+func (h *compactedRun) repairWithoutLeader() {
+	defer func(drop func(transport.Envelope) int) { h.c.drop = drop }(h.c.drop)
+	h.c.drop = nil
+	for range 600 {
+		if slices.ContainsFunc(h.c.nodes, func(nd *node) bool { return len(nd.p.Damage()) == 0 }) {
+			return
+		}
+		h.c.advance(time.Second)
+	}
+	h.fail("no replica is sound")
 }
 
 func (h *compactedRun) copyFromLeader() {
