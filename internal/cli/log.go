@@ -36,7 +36,7 @@ func logCommand() *cobra.Command {
 			return verifyDir(args[0], cmd.OutOrStdout())
 		},
 	}
-	o := dumpOptions{reported: map[string]bool{}}
+	o := dumpOptions{reported: map[string]bool{}, next: map[string]int64{}}
 	dump := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a partition or segment file, or the entries of a write-ahead log",
@@ -46,7 +46,7 @@ func logCommand() *cobra.Command {
 				return fmt.Errorf("-o %s: the output is text or json", o.output)
 			}
 			warnRunning(args[0], cmd.ErrOrStderr())
-			o.out = cmd.OutOrStdout()
+			o.out, o.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
 			err := o.dump(args[0])
 			if errors.Is(err, errEnough) {
 				return nil
@@ -84,8 +84,11 @@ type dumpOptions struct {
 	most    int // lines still to print
 	batches bool
 	out     io.Writer
+	errs    io.Writer // takes notes
 	// reported has the segments in which the scan has found damage.
 	reported map[string]bool
+	// next has the offset behind the last printed batch, by the partition's directory.
+	next map[string]int64
 }
 
 // dump prints a file or directory of any kind.
@@ -186,6 +189,9 @@ func (o *dumpOptions) lost(dir string, start int64) error {
 		for _, x := range f.Lost {
 			all = append(all, x.Error())
 		}
+		if f.Torn >= 0 && !o.reported[f.File] {
+			fmt.Fprintf(o.errs, "%s: records may be missing or wrong from offset %d on, as after a power cut\n", f.File, f.To)
+		}
 	}
 	for _, bad := range all {
 		if !o.reported[bad.File] {
@@ -279,6 +285,10 @@ func (o *dumpOptions) segment(name string) error {
 	if dir, err := filepath.Abs(filepath.Dir(name)); err == nil && isGeneration(filepath.Base(dir)) && !segment.EverFlushed(vfs.OS{}, dir) {
 		flushed = segment.NeverFlushed
 	}
+	partition := filepath.Dir(name)
+	if isGeneration(filepath.Base(partition)) {
+		partition = filepath.Dir(partition)
+	}
 	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, flushed, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
 		if bad != nil {
 			o.reported[bad.File] = true
@@ -288,6 +298,12 @@ func (o *dumpOptions) segment(name string) error {
 		}
 		if h.LastOffset() < o.from {
 			return nil
+		}
+		if bad == nil {
+			if h.BaseOffset < o.next[partition] && o.most > 0 {
+				fmt.Fprintf(o.errs, "%s: the offsets go back to %d, so records may be printed twice\n", name, h.BaseOffset)
+			}
+			o.next[partition] = h.LastOffset() + 1
 		}
 		if o.batches {
 			l := batchLine{h.BaseOffset, h.LastOffset(), h.LeaderEpoch, h.Count, h.Size(), pos, fmt.Sprintf("%08x", h.CRC), h.Codec().String(),

@@ -1,0 +1,55 @@
+//go:build unix
+
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+// The dump may be the last source of the records, so it must not skip or repeat any silently.
+func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
+	type file struct{ partition, generation, from, to int64 }
+	for _, c := range []struct {
+		name  string
+		files []file
+		lines int
+		note  string
+	}{
+		{"whole files", []file{{0, 0, 0, 2}, {0, 0, 2, 4}}, 4, ""},
+		{"two partitions", []file{{0, 0, 0, 2}, {1, 0, 0, 2}}, 4, ""},
+		{"a power cut has shortened a file", []file{{0, 0, 0, 1}, {0, 0, 2, 4}}, 3, "from offset 1 on"},
+		{"a restored file overlaps the next", []file{{0, 0, 0, 3}, {0, 0, 2, 4}}, 5, "go back to 2"},
+		{"a crash has left a second copy", []file{{0, 0, 0, 2}, {0, 9, 0, 4}}, 6, "go back to 0"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			topic := t.TempDir()
+			for _, f := range c.files {
+				var all []byte
+				for offset := f.from; offset < f.to; offset++ {
+					b := record.NewBuilder()
+					b.BaseOffset, b.LeaderEpoch = offset, 1
+					out, err := b.Add(1_700_000_000_000, nil, []byte("v")).Build()
+					if err != nil {
+						t.Fatal(err)
+					}
+					all = append(all, out...)
+				}
+				dir := filepath.Join(topic, fmt.Sprintf("%d.5", f.partition), fmt.Sprintf("%016x", f.generation))
+				if err := errors.Join(os.MkdirAll(dir, 0o750), os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", f.from)), all, 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			code, out, errs := chronik(t, "", "log", "dump", topic)
+			if code != 0 || strings.Count(out, "\n") != c.lines || !strings.Contains(errs, c.note) || c.note == "" && errs != "" {
+				t.Errorf("code %d, want %d lines and the note %q:\n%s%s", code, c.lines, c.note, out, errs)
+			}
+		})
+	}
+}
