@@ -22,8 +22,10 @@ const (
 )
 
 // mend repairs a single field that has changed in the batch headers of a segment. The caller holds
-// no lock.
+// no lock. If another caller has repaired the field, Log.replaced shows that when mend returns.
 func (l *Log) mend(s *segment) (mended, error) {
+	s.mending.Lock()
+	defer s.mending.Unlock()
 	l.mu.RLock()
 	want, size, end := s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
@@ -51,17 +53,18 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if gone || !own {
 		return mendUnsure, nil
 	}
+	err = s.log.write(false, fix, at)
 	l.mu.Lock()
-	l.replaced++ // a rebuild may have copied the changed header
+	l.replaced++ // after the write: whoever has seen the old count may have read the changed header
 	l.mu.Unlock()
-	if err = s.log.write(false, fix, at); err == nil {
+	s.checked.forget()
+	l.cursors.clear()
+	if err == nil {
 		err = s.log.sync()
 	}
 	if err != nil {
 		return mendUnsure, l.fail(err)
 	}
-	s.checked.forget()
-	l.cursors.clear()
 	l.logger.Error("the header of a batch had changed on the disk, and was put right", "file", s.log.path(), "byte", at)
 	return mendDone, nil
 }

@@ -30,13 +30,17 @@ func (s *Span) Release() {
 // minSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
 const minSpan = 32 << 10
 
-// noteChecked notes that the batches b, which begin at a place, were found sound. replaced is the
-// value of Log.replaced before the check: if it has changed, they were compared with leader epochs
-// that do not count any more.
-func (l *Log) noteChecked(at *place, b []byte, replaced int) {
+// noteRead notes that a read of size bytes at a place has ended at the offset next, and that it has
+// found the batches b sound. It notes nothing if Log.replaced has changed meanwhile: an offset may
+// have been mended, or the leader epochs that it has compared do not count any more.
+func (l *Log) noteRead(at *place, next, size int64, b []byte) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if l.closed || at.s.gone || l.replaced != replaced {
+	if l.closed || at.s.gone || l.replaced != at.replaced {
+		return
+	}
+	l.cursors.put(at.from, next, at.s, at.pos+size)
+	if len(b) < minSpan {
 		return
 	}
 	for pos := at.pos; len(b) > 0; {
