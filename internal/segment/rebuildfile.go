@@ -206,7 +206,7 @@ func (r *Rebuild) mendNext() (changed *segment) {
 	l.mu.RLock()
 	segs, known := l.segs, l.epochs
 	l.mu.RUnlock()
-	after := firstEpoch(segs[segmentAt(segs, r.end):])
+	after := firstEpoch(l, segs[segmentAt(segs, r.end):])
 	if known.check(record.Header{BaseOffset: after.start, LeaderEpoch: after.epoch}) == nil {
 		return nil
 	}
@@ -223,7 +223,7 @@ func (r *Rebuild) mendNext() (changed *segment) {
 // epochsWith returns the log's leader epochs as they are with the new files in the place of the
 // segments from index at on, and whether that changes them. changedNext is mendNext's result.
 func (r *Rebuild) epochsWith(at int, changedNext *segment) (e epochs, changed bool) {
-	after := firstEpoch(r.log.segments()[at+len(r.old):])
+	after := firstEpoch(r.log, r.log.segments()[at+len(r.old):])
 	if changedNext != nil {
 		after = epochStart{-1, changedNext.base}
 	}
@@ -384,11 +384,14 @@ func (r *Rebuild) swap(at int, known epochs, changed bool) {
 // firstEpoch returns the leader epoch of the first batch in segs, and that batch's offset. The
 // epoch is -1 if there is no batch. So it is if that batch can't be read, and the offset is then
 // its segment's base.
-func firstEpoch(segs []*segment) epochStart {
+func firstEpoch(l *Log, segs []*segment) epochStart {
 	for _, s := range segs {
-		if s.size > 0 {
+		l.mu.RLock()
+		size, end := s.size, s.end
+		l.mu.RUnlock()
+		if size > 0 {
 			// A damaged header may name any epoch, and all later batches would seem to be damaged.
-			f := &batchFile{name: s.log.path(), r: slotReader{&s.log}, base: s.base, size: s.size, end: s.end}
+			f := &batchFile{name: s.log.path(), r: slotReader{&s.log}, base: s.base, size: size, end: end}
 			if h, _, _, err := f.batch(0, -1, nil); err == nil {
 				return epochStart{h.LeaderEpoch, h.BaseOffset}
 			}
