@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -192,6 +193,13 @@ func (o *dumpOptions) lost(dir string, start int64) error {
 		if f.Torn >= 0 && !o.reported[f.File] {
 			fmt.Fprintf(o.errs, "%s: records may be missing or wrong from offset %d on, as after a power cut\n", f.File, f.To)
 		}
+	}
+	marked, err := integrity.Marked(vfs.OS{}, dir)
+	if err != nil {
+		return err
+	}
+	if len(marked) > 0 { // records that differ from the other replicas' have right checksums
+		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
 	}
 	for _, bad := range all {
 		if !o.reported[bad.File] {

@@ -237,6 +237,9 @@ func TestLogVerifyAfterACrashInACompaction(t *testing.T) {
 	if code, out, _ := chronik(t, "", "log", "verify", dir); code == 0 || !strings.Contains(out, "DAMAGED  orders-0: the server's mark of damaged records") {
 		t.Errorf("with a mark: code %d\n%s", code, out)
 	}
+	if code, _, errs := chronik(t, "", "log", "dump", filepath.Dir(file)); code != 0 || !strings.Contains(errs, "has marked records as damaged") {
+		t.Errorf("a dump with a mark: code %d\n%s", code, errs)
+	}
 }
 
 // A batch that its producer sent in an unreadable form does not end the dump.
