@@ -59,9 +59,8 @@ type cleaning struct {
 func (c *cleaning) Sealed() []compact.Segment { return c.sealed }
 
 func (c *cleaning) Deleted(err error) int {
-	missing := errors.Is(err, ErrReplaced) || errors.Is(err, errNotExist) && damageOf(err) == nil
 	segs := c.log.segments()
-	if !missing || len(segs) == 0 || c.stale() {
+	if !errors.Is(replacedIfGone(err), ErrReplaced) || len(segs) == 0 || c.stale() {
 		return 0
 	}
 	return sort.Search(len(c.sealed), func(i int) bool { return c.sealed[i].End > segs[0].base })
@@ -72,13 +71,13 @@ func (c *cleaning) Open(i int) (aborted []compact.Aborted, err error) {
 	c.tally = tally{}
 	list, err := c.log.Aborted(c.sealed[i].Base, c.sealed[i].End)
 	var outside *OffsetError
-	if errors.As(err, &outside) || errors.Is(err, errNotExist) && damageOf(err) == nil {
+	if errors.As(err, &outside) {
 		return nil, ErrReplaced
 	}
 	for _, x := range list {
 		aborted = append(aborted, compact.Aborted{ProducerID: x.ProducerID, First: x.First, Last: x.Last})
 	}
-	return aborted, err
+	return aborted, replacedIfGone(err)
 }
 
 func (c *cleaning) Next() (record.Header, []byte, error) {
@@ -87,10 +86,15 @@ func (c *cleaning) Next() (record.Header, []byte, error) {
 		c.base = h.BaseOffset
 		c.tally.add(h)
 	}
+	return h, b, replacedIfGone(err)
+}
+
+// replacedIfGone returns ErrReplaced for the error of a segment that has left the log, else err.
+func replacedIfGone(err error) error {
 	if errors.Is(err, errNotExist) && damageOf(err) == nil {
-		err = ErrReplaced
+		return ErrReplaced
 	}
-	return h, b, err
+	return err
 }
 
 // Verify keeps a batch whose offset has changed on the disk out of the new file, whose summary

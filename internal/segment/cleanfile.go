@@ -140,7 +140,7 @@ func (o *output) CatchUp() error {
 	b := make([]byte, n)
 	src := &c.sources[o.first].log
 	if err := src.readAt(b, o.wrote); err != nil {
-		return shortRead(src, o.wrote, err)
+		return replacedIfGone(shortRead(src, o.wrote, err))
 	}
 	if _, err := o.f.WriteAt(b, o.wrote); err != nil {
 		return ioErr("write", o.f.Name(), err)

@@ -157,3 +157,27 @@ func TestAPassOutrunsRetention(t *testing.T) {
 		})
 	}
 }
+
+// Whichever step of a pass a repair follows, the pass ends well or asks for another one.
+func TestARepairAtAnyStepEndsAPassWithoutFailure(t *testing.T) {
+	for at, repaired := 0, true; repaired; at++ {
+		l, m := compacted(t, opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small}, "a", "b", "k", "c", "k", "d")
+		sound := readAll(t, l, 0, 6, 1<<20)
+		pass, err := l.Clean(m.options(time.Now(), compact.NewOffsetMap(1<<16)))
+		repaired = false
+		for step, done := 0, false; !done && err == nil; step++ {
+			if step == at && l.CleanPoint().Holes == 0 {
+				r, err := l.Rebuild(0, 1)
+				if repaired = err == nil && r.Append(sound) == nil && r.Commit() == nil; !repaired {
+					t.Fatalf("step %d: no repair: %v", at, err)
+				}
+			}
+			done, err = pass.Step(1)
+		}
+		if err != nil && !errors.Is(err, ErrReplaced) {
+			t.Errorf("a repair before step %d: %v", at, err)
+		}
+		pass.Abort()
+		closeLog(t, l)
+	}
+}
