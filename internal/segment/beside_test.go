@@ -13,6 +13,7 @@ import (
 type beside struct {
 	vfs.FS
 	read, write    func()
+	written        func()
 	closedUnsynced []string // .log files that were closed with bytes that no sync had covered
 }
 
@@ -47,6 +48,7 @@ func (f *besideFile) ReadAt(b []byte, off int64) (int, error) {
 func (f *besideFile) WriteAt(b []byte, off int64) (int, error) {
 	runOnce(&f.fs.write)
 	f.unsynced = true
+	defer runOnce(&f.fs.written)
 	return f.File.WriteAt(b, off)
 }
 

@@ -48,17 +48,19 @@ func (l *Log) mend(s *segment) (mended, error) {
 		return mendUnsure, err
 	}
 	l.mu.Lock()
-	gone, own := s.gone, s.ownLocked()
+	own := s.ownLocked()
+	s.changing = own && !s.gone
 	l.mu.Unlock()
-	if gone || !own {
+	if !s.changing {
 		return mendUnsure, nil
 	}
+	s.checked.forget()
+	l.cursors.clear()
 	err = s.log.write(false, fix, at)
 	l.mu.Lock()
 	l.replaced++ // after the write: whoever has seen the old count may have read the changed header
+	s.changing = false
 	l.mu.Unlock()
-	s.checked.forget()
-	l.cursors.clear()
 	if err == nil {
 		err = s.log.sync()
 	}

@@ -58,6 +58,32 @@ func TestAReadThatEndsAfterAMendHidesNoRecord(t *testing.T) {
 	}
 }
 
+// A fetch has ended behind the changed offset. The mend has written the right one, and not ended,
+// when a copy for another replica finds the headers sound, and reads.
+func TestAReadDuringAMendMissesNoRecord(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		l, disk := loweredOffset(t)
+		fetch := func() {
+			if _, err := l.ReadChecked(2, 6, 1, nil); err != nil {
+				t.Error(err)
+			}
+		}
+		if disk.write = fetch; !late {
+			runOnce(&disk.write)
+		}
+		disk.written = func() {
+			b, err := l.ReadChecked(3, 6, 1, nil)
+			if h, _ := record.ParseHeader(b); err != nil || h.BaseOffset != 3 {
+				t.Errorf("a read at 3 begins at %d, %v", h.BaseOffset, err)
+			}
+		}
+		if found, err := l.mend(l.segs[0]); found != mendDone {
+			t.Errorf("nothing was mended: %v", err)
+		}
+		closeLog(t, l)
+	}
+}
+
 // A copy for another replica is about to write the right offset when the scrubber begins the file.
 func TestAScrubThatBeginsDuringAMendLosesNothing(t *testing.T) {
 	l, disk := loweredOffset(t)

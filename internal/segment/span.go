@@ -36,7 +36,7 @@ const minSpan = 32 << 10
 func (l *Log) noteRead(at *place, next, size int64, b []byte) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if l.closed || at.s.gone || l.replaced != at.replaced {
+	if l.closed || at.s.gone || at.s.changing || l.replaced != at.replaced {
 		return
 	}
 	l.cursors.put(at.from, next, at.s, at.pos+size)
