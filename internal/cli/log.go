@@ -37,7 +37,7 @@ func logCommand() *cobra.Command {
 			return verifyDir(args[0], cmd.OutOrStdout())
 		},
 	}
-	o := dumpOptions{reported: map[string]bool{}, next: map[string]int64{}}
+	o := dumpOptions{reported: map[fileByte]bool{}, asked: map[string]bool{}, next: map[string]int64{}}
 	dump := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a partition or segment file, or the entries of a write-ahead log",
@@ -58,7 +58,7 @@ func logCommand() *cobra.Command {
 	f := dump.Flags()
 	f.StringVarP(&o.output, "output", "o", "text", "text, or json with one object on each line")
 	f.Int64Var(&o.from, "from", 0, "the offset to start at; in a write-ahead log, the raft index")
-	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines")
+	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files and ends are named after the last record")
 	f.BoolVar(&o.batches, "batches", false, "print batch headers instead of records")
 	cmd.AddCommand(verify, dump)
 	return cmd
@@ -79,6 +79,12 @@ func warnRunning(dir string, out io.Writer) {
 // errEnough ends a dump that has printed as many lines as were asked for.
 var errEnough = errors.New("enough")
 
+// fileByte is a place in a file.
+type fileByte struct {
+	file string
+	pos  int64
+}
+
 type dumpOptions struct {
 	output  string
 	from    int64
@@ -86,8 +92,10 @@ type dumpOptions struct {
 	batches bool
 	out     io.Writer
 	errs    io.Writer // takes notes
-	// reported has the segments in which the scan has found damage.
-	reported map[string]bool
+	// reported has the places at which the scan has found damage.
+	reported map[fileByte]bool
+	// asked has the directories whose mark of damage was looked for.
+	asked map[string]bool
 	// next has the offset behind the last printed batch, by the partition's directory.
 	next map[string]int64
 }
@@ -159,6 +167,7 @@ func (o *dumpOptions) segments(dir string) error {
 	if err != nil {
 		return err
 	}
+	o.noteMark(dir)
 	start := int64(-1)
 	for _, s := range plan.Segments {
 		if s.End >= 0 && s.End <= o.from {
@@ -190,25 +199,30 @@ func (o *dumpOptions) lost(dir string, start int64) error {
 		for _, x := range f.Lost {
 			all = append(all, x.Error())
 		}
-		if f.Torn >= 0 && !o.reported[f.File] {
+		if f.Torn >= 0 && !o.reported[fileByte{f.File, f.Torn}] {
 			fmt.Fprintf(o.errs, "%s: records may be missing or wrong from offset %d on, as after a power cut\n", f.File, f.To)
 		}
 	}
-	marked, err := integrity.Marked(vfs.OS{}, dir)
-	if err != nil {
-		return err
-	}
-	if len(marked) > 0 { // records that differ from the other replicas' have right checksums
-		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
-	}
 	for _, bad := range all {
-		if !o.reported[bad.File] {
+		if !o.reported[fileByte{bad.File, bad.Offset}] {
 			if err := o.damaged(bad); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// noteMark notes, once for a directory, that the server has marked damage there. Records that
+// differ from the other replicas' have right checksums.
+func (o *dumpOptions) noteMark(dir string) {
+	if o.asked[dir] {
+		return
+	}
+	o.asked[dir] = true
+	if marked, err := integrity.Marked(vfs.OS{}, dir); len(marked) > 0 || err != nil {
+		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
+	}
 }
 
 func (o *dumpOptions) damaged(bad *segment.DamageError) error {
@@ -288,6 +302,7 @@ func newRecordLine(offset int64, r record.Record) recordLine {
 const maxDecompressed = 1 << 30
 
 func (o *dumpOptions) segment(name string) error {
+	o.noteMark(filepath.Dir(name))
 	flushed := int64(0)
 	// A file that was copied to another directory has no recovery point either, and is searched.
 	if dir, err := filepath.Abs(filepath.Dir(name)); err == nil && isGeneration(filepath.Base(dir)) && !segment.EverFlushed(vfs.OS{}, dir) {
@@ -299,7 +314,7 @@ func (o *dumpOptions) segment(name string) error {
 	}
 	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, flushed, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
 		if bad != nil {
-			o.reported[bad.File] = true
+			o.reported[fileByte{bad.File, bad.Offset}] = true
 			if err := o.damaged(bad); err != nil || b == nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"crypto/rand"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -98,6 +99,22 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 		expect(t, 0, "DAMAGED", "dump", full)
 		check(t, os.WriteFile(file, nil, 0o600))
 		expect(t, 0, "DAMAGED", "dump", full)
+	})
+	t.Run("the dump names a lost end behind other damage", func(t *testing.T) {
+		n := openLeft(t, dir)
+		for range 2 {
+			must(t, "later\n", "produce", "t", "-p", "1")
+		}
+		closeLeft(t, n)
+		file := filepath.Join(full, "0000000000000000", "00000000000000000000.log")
+		whole, err := os.ReadFile(file)
+		check(t, err)
+		defer os.WriteFile(file, whole, 0o600)
+		cut := bytes.Replace(whole[:len(whole)/3*2], []byte("first"), []byte("First"), 1)
+		check(t, os.WriteFile(file, cut, 0o600))
+		if out := must(t, "", "log", "dump", full); strings.Count(out, "DAMAGED") != 2 {
+			t.Errorf("want two damaged places:\n%s", out)
+		}
 	})
 	t.Run("a lost report", func(t *testing.T) {
 		if execute([]string{"log", "verify", dir}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {

@@ -237,8 +237,10 @@ func TestLogVerifyAfterACrashInACompaction(t *testing.T) {
 	if code, out, _ := chronik(t, "", "log", "verify", dir); code == 0 || !strings.Contains(out, "DAMAGED  orders-0: the server's mark of damaged records") {
 		t.Errorf("with a mark: code %d\n%s", code, out)
 	}
-	if code, _, errs := chronik(t, "", "log", "dump", filepath.Dir(file)); code != 0 || !strings.Contains(errs, "has marked records as damaged") {
-		t.Errorf("a dump with a mark: code %d\n%s", code, errs)
+	for _, path := range []string{file, filepath.Dir(file)} {
+		if code, _, errs := chronik(t, "", "log", "dump", path, "--max", "1"); code != 0 || strings.Count(errs, "has marked records as damaged") != 1 {
+			t.Errorf("a dump of %s with a mark: code %d\n%s", path, code, errs)
+		}
 	}
 }
 
