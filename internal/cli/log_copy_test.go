@@ -1,8 +1,8 @@
 package cli
 
 import (
-	"crypto/rand"
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
