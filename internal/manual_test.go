@@ -167,3 +167,16 @@ func TestTheManualStaysShort(t *testing.T) {
 		t.Errorf("docs/ has %d words, and may have 40,000", words)
 	}
 }
+
+// Typed at a terminal, `cluster remove` only shows its plan without --execute. The tests that run
+// the manual's steps are scripts, in which it acts anyway.
+func TestTheManualsStepsRemoveANodeAtATerminal(t *testing.T) {
+	step := regexp.MustCompile(`chronik cluster remove (?:\d+|OLD)( --execute)?`)
+	for path, text := range manual(t) {
+		for _, m := range step.FindAllStringSubmatch(text, -1) {
+			if strings.HasPrefix(path, "../docs/") && m[1] == "" {
+				t.Errorf("%s: `%s` lacks --execute", path, m[0])
+			}
+		}
+	}
+}
