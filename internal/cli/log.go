@@ -30,7 +30,7 @@ func logCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "log", Short: "Check or print the files of a data directory, without a server and without changing them"}
 	verify := &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Check every checksum in a data directory; exit code 1 if anything is damaged",
+		Short: "Check the data that a node needs; exit code 1 on damage",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			warnRunning(args[0], cmd.ErrOrStderr())
