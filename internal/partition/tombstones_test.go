@@ -631,3 +631,23 @@ func TestARepeatedAnswerHidesNoRepairFromARemovedReplica(t *testing.T) {
 		t.Errorf("damage %+v; without any, the deleted record is back", d)
 	}
 }
+
+// After a start the metadata may be so old that they lack all other members of the group. These
+// have the records, so the repair must go on soon after the metadata have caught up.
+func TestARepairWaitsForMembersThatTheMetadataLack(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	f := c.nodes[1]
+	c.deleteKey("gone")
+	c.unlisted = c.nodes[0]
+	f.damageAt(1)
+	c.advance(10 * time.Second)
+	if len(f.p.Damage()) == 0 {
+		t.Fatal("no damage is known")
+	}
+	c.unlisted = nil
+	c.advance(10 * time.Second)
+	if d := f.p.Damage(); len(d) > 0 {
+		t.Errorf("still damaged: %+v", d)
+	}
+}
