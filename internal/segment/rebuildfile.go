@@ -119,10 +119,8 @@ func (r *Rebuild) Abort() {
 	r.files = nil
 }
 
-// Commit replaces the old segments by the new files, durably and all at once. If the new files hold
-// only a part of the range that was missing in front of the log, an empty segment stands for the
-// rest. Errors are ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not
-// complete.
+// Commit replaces the old segments by the new files, durably and all at once. Errors are
+// ErrReplaced, *IOError, ErrClosed, and *SequenceError if the range is not complete.
 func (r *Rebuild) Commit() error {
 	defer r.Abort()
 	if !r.Full() {
@@ -130,11 +128,6 @@ func (r *Rebuild) Commit() error {
 	}
 	if len(r.files) == 0 { // compaction has removed everything
 		if err := r.begin(r.base); err != nil {
-			return err
-		}
-	}
-	if r.next < r.end {
-		if err := r.begin(r.next); err != nil {
 			return err
 		}
 	}
