@@ -144,9 +144,7 @@ func (e catchupEnv) ReadSound(offset, limit int64, maxBytes int) ([]byte, error)
 	return b, err
 }
 
-func (e catchupEnv) Suspect(x segment.Lost) {
-	e.health.Report(integrity.Damage{From: max(x.From, e.LogStart()), To: x.To, Rough: true, File: x.File, Reason: x.Reason})
-}
+func (e catchupEnv) Suspect(x segment.Lost) { e.health.Suspect(x) }
 
 func (e catchupEnv) SegmentConfig() segment.Config { return e.m.topicConfig(e.topic).Segment }
 func (e catchupEnv) TakeSlot() bool                { return e.m.takeSlot(e.Partition) }

@@ -284,3 +284,34 @@ func TestDamageThatIsGoneIsForgotten(t *testing.T) {
 		}
 	}
 }
+
+// Two replicas have different damaged headers in the same large compacted files, so that their
+// repairs pause for minutes. A request during a pause must not put the whole file in doubt again:
+// each replica would refuse every attempt of the other.
+func TestRepairsThatPauseInTurnEnd(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) {
+		c.cfg.Compaction = Compaction{Enabled: true}
+		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 175_000, 200 // a thousand chunks, as by default
+	})
+	c.elect(0, false)
+	c.writeKeys("k")
+	c.writeKeys("k")
+	for i := range 3500 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.applyAndCompact(c.nodes...)
+	c.advance(time.Minute)
+	live := c.leader.values()
+	c.drop = nothing // until all damage is there
+	for _, nd := range c.nodes {
+		for _, end := range nd.p.current().Bases(1, 1<<40) {
+			nd.zeroAt(end-10-10*int64(nd.id), 60)
+		}
+		c.advance(37 * time.Second)
+	}
+	c.drop = nil
+	c.advance(15 * time.Minute)
+	for _, nd := range c.nodes {
+		nd.wantRepaired(live)
+	}
+}

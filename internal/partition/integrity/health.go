@@ -258,6 +258,18 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	return h.error(found)
 }
 
+// Suspect reports a file whose headers can't be confirmed for another replica, unless an inspection
+// has explained that. Each report keeps the file's sound records from all readers until the next
+// inspection, which may come after the other replica has given up.
+func (h *Health) Suspect(x segment.Lost) {
+	h.mu.Lock()
+	explained := slices.Contains(h.explained, place{file: x.File})
+	h.mu.Unlock()
+	if !explained {
+		h.Report(Damage{From: max(x.From, h.cfg.Partition.LogStart()), To: x.To, Rough: true, File: x.File, Reason: x.Reason})
+	}
+}
+
 // causeOf returns the exactly known damage that lets reads fail at p, if there is any.
 func (h *Health) causeOf(p place) (cause Damage, ok bool) {
 	h.mu.Lock()
