@@ -288,8 +288,16 @@ func TestDamageThatIsGoneIsForgotten(t *testing.T) {
 // Two replicas have different damaged headers in the same large compacted files, so that their
 // repairs pause for minutes. A request during a pause must not put the whole file in doubt again:
 // each replica would refuse every attempt of the other.
-func TestRepairsThatPauseInTurnEnd(t *testing.T) {
-	c := newCluster(t, 2, func(c *cluster) {
+func TestRepairsThatPauseInTurnEnd(t *testing.T) { repairLargeFiles(t, 2, 37*time.Second) }
+
+// Each replica doubts the file that the other one rebuilds, and a third one is down. The doubt must
+// not last while each chunk waits for the third replica.
+func TestASlowRebuildHoldsUpNoInspection(t *testing.T) { repairLargeFiles(t, 3, 13*time.Second) }
+
+// repairLargeFiles damages a header in each file of two replicas, some time apart, and waits for
+// the repairs. Further replicas are down.
+func repairLargeFiles(t *testing.T, replicas int, apart time.Duration) {
+	c := newCluster(t, replicas, func(c *cluster) {
 		c.cfg.Compaction = Compaction{Enabled: true}
 		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 175_000, 200 // a thousand chunks, as by default
 	})
@@ -302,16 +310,19 @@ func TestRepairsThatPauseInTurnEnd(t *testing.T) {
 	c.applyAndCompact(c.nodes...)
 	c.advance(time.Minute)
 	live := c.leader.values()
+	for _, nd := range c.nodes[2:] {
+		nd.down(1, true)
+	}
 	c.drop = nothing // until all damage is there
-	for _, nd := range c.nodes {
+	for _, nd := range c.nodes[:2] {
 		for _, end := range nd.p.current().Bases(1, 1<<40) {
 			nd.zeroAt(end-10-10*int64(nd.id), 60)
 		}
-		c.advance(37 * time.Second)
+		c.advance(apart)
 	}
 	c.drop = nil
 	c.advance(15 * time.Minute)
-	for _, nd := range c.nodes {
+	for _, nd := range c.nodes[:2] {
 		nd.wantRepaired(live)
 	}
 }
