@@ -326,3 +326,19 @@ func repairLargeFiles(t *testing.T, replicas int, apart time.Duration) {
 		nd.wantRepaired(live)
 	}
 }
+
+// An only voter leads while the target of its move is down. It must serve a restored file although
+// no other member answers.
+func TestASilentMemberHoldsUpNoRestore(t *testing.T) {
+	c := overwritten(t, 2)
+	nd := c.nodes[0]
+	c.nodes[1].down(1, true)
+	name, _ := nd.position(5)
+	backup := nd.backUp(name)
+	nd.damageAt(5)
+	c.advance(time.Minute)
+	nd.restore(name, backup)
+	if got := nd.unreadable(); len(got) > 0 || nd.unfit {
+		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+}
