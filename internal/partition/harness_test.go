@@ -50,6 +50,7 @@ type cluster struct {
 	founders     []uint64                                  // replicas that initialised the Raft group; nil: all
 	throttleable bool                                      // the Raft group commits without the replica that catches up
 	unlisted     *node                                     // a member that the others' metadata lack
+	addedAt      uint64                                    // raft index below which each replica is the only member that it knows
 	removed      *node                                     // no member any more, but still in the followers' metadata
 	removedAt    uint64                                    // raft index of that change
 }
@@ -296,6 +297,9 @@ func (r replicaOf) Peers() (out []multiraft.Peer) {
 func (r replicaOf) ID() uint64 { return uint64(100 + r.nd.id) }
 
 func (r replicaOf) MemberIDs() (ids []uint64) {
+	if r.nd.applied < r.nd.c.addedAt {
+		return []uint64{r.ID()}
+	}
 	for _, nd := range r.nd.c.nodes {
 		if c := r.nd.c; nd != c.removed || r.nd.applied < c.removedAt {
 			ids = append(ids, replicaOf{nd}.ID())

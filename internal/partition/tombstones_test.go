@@ -651,3 +651,25 @@ func TestARepairWaitsForMembersThatTheMetadataLack(t *testing.T) {
 		t.Errorf("still damaged: %+v", d)
 	}
 }
+
+// After a start the members are those of the checkpoint. The replica may have been alone then, and
+// must fetch from a later member soon after it has applied the change again.
+func TestARepairWaitsForMembersThatTheCheckpointLacks(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	nd := c.nodes[0]
+	c.deleteKey("gone")
+	c.writeKeys("k")
+	c.addedAt = c.lastIndex()
+	nd.crash(1, true)
+	nd.damageAt(1)
+	c.advance(time.Second)
+	if len(nd.p.Damage()) == 0 {
+		t.Fatal("no damage is known")
+	}
+	nd.apply()
+	c.advance(10 * time.Second)
+	if d := nd.p.Damage(); len(d) > 0 {
+		t.Errorf("still damaged: %+v", d)
+	}
+}
