@@ -21,6 +21,8 @@ type Compaction struct {
 	// Horizon is the delete horizon, in ms since 1970, for a batch that keeps tombstones or a
 	// transaction's marker and has none yet. A negative one sets none.
 	Horizon int64
+	// Renew lets Horizon replace an earlier delete horizon too.
+	Renew bool
 }
 
 // Compacted is the remainder of a batch after compaction.
@@ -60,8 +62,8 @@ func Compact(batch []byte, c Compaction) (Compacted, error) {
 	if err != nil {
 		return Compacted{}, err
 	}
-	_, hasHorizon := h.DeleteHorizon()
-	setHorizon := (tombstones > 0 || h.IsControl()) && !hasHorizon && c.Horizon >= 0
+	horizon, hasHorizon := h.DeleteHorizon()
+	setHorizon := (tombstones > 0 || h.IsControl()) && c.Horizon >= 0 && (!hasHorizon || c.Renew && horizon < c.Horizon)
 	switch {
 	case kept == 0:
 		return Compacted{}, nil

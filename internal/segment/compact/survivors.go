@@ -40,7 +40,10 @@ func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, e
 // and the largest timestamp of the others.
 func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	f := c.filter(h)
-	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Keep: f.keep})
+	// A horizon in the dirty part may be another replica's, while this one still serves the deleted
+	// records. Below KeepTombstones no replica has any.
+	renew := h.LastOffset() >= max(c.from, c.options.KeepTombstones)
+	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Renew: renew, Keep: f.keep})
 	if err != nil {
 		c.done.Opaque++
 		c.unread = min(c.unread, h.BaseOffset)
