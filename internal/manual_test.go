@@ -168,14 +168,15 @@ func TestTheManualStaysShort(t *testing.T) {
 	}
 }
 
-// Typed at a terminal, `cluster remove` only shows its plan without --execute. The tests that run
-// the manual's steps are scripts, in which it acts anyway.
-func TestTheManualsStepsRemoveANodeAtATerminal(t *testing.T) {
-	step := regexp.MustCompile(`chronik cluster remove (?:\d+|OLD)( --execute)?`)
+// Typed at a terminal, these commands only show their plans without --execute. The tests that run
+// the manual's steps are scripts, in which most act anyway.
+func TestTheManualsStepsActAtATerminal(t *testing.T) {
+	step := regexp.MustCompile("(?:cluster remove (?:\\d+|OLD)|group seek \\w+ -|topic trim )[^`\n]*")
 	for path, text := range manual(t) {
-		for _, m := range step.FindAllStringSubmatch(text, -1) {
-			if strings.HasPrefix(path, "../docs/") && m[1] == "" {
-				t.Errorf("%s: `%s` lacks --execute", path, m[0])
+		for _, m := range step.FindAllString(text, -1) {
+			synopsis := strings.HasSuffix(m, "POSITION")
+			if strings.HasPrefix(path, "../docs/") && !synopsis && !strings.Contains(m, "--execute") {
+				t.Errorf("%s: `%s` lacks --execute", path, m)
 			}
 		}
 	}
