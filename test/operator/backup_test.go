@@ -312,9 +312,15 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 	c := start(t)
 	c.must("chronik topic create orders -p 6 && seq 2000 | chronik produce orders")
 	read := func() string { return c.must("chronik consume orders -e -f '%p %o %T %v\\n' | sort") }
-	want := read()
 	blocks := section(t, "backup.md", "## Copy the records")
 	c.must(blocks[0])
+	// A later copy replaces the first, but only if it is whole.
+	c.must("echo later | chronik produce orders")
+	want := read()
+	c.must(blocks[0])
+	if out, err := c.shell(`gzip() (ulimit -c 0 -f 1; command gzip "$@"); ` + blocks[0]); err == nil {
+		t.Fatalf("the copy was not interrupted: %s", out)
+	}
 	c.must("chronik topic delete orders --execute")
 	// A pipe hides that zcat fails, and produce can't tell that whole lines are missing.
 	c.must("mv orders.json.gz whole && touch orders.json.gz; if (\n" + blocks[1] + "\n); then exit 1; fi; mv whole orders.json.gz")
