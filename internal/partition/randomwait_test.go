@@ -105,7 +105,7 @@ func (h *compactedRun) cutFile() {
 	h.note("%d has %d bytes left in %s: %+v", nd.id, size, path.Base(name), nd.p.Damage())
 }
 
-// damageMark makes a follower's list of damage unreadable, so that only its other files show a loss.
+// damageMark makes a follower's list of damage unreadable. Only its other files then show a loss.
 func (h *compactedRun) damageMark() {
 	nd := h.follower()
 	if nd != nil && nd.fs.FlipBit(path.Join(nd.p.current().Dir(), "damage.mark"), 3, 3) == nil {
