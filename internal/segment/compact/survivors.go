@@ -40,10 +40,7 @@ func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, e
 // and the largest timestamp of the others.
 func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	f := c.filter(h)
-	// A horizon in the dirty part may be another replica's, while this one still serves the deleted
-	// records. Below KeepTombstones no replica has any.
-	renew := h.LastOffset() >= max(c.from, c.options.KeepTombstones)
-	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Renew: renew, Keep: f.keep})
+	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(f.mapped), Renew: c.renews(h), Keep: f.keep})
 	if err != nil {
 		c.done.Opaque++
 		c.unread = min(c.unread, h.BaseOffset)
@@ -55,6 +52,13 @@ func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int6
 		c.noteHorizon(left.Batch)
 	}
 	return left.Batch, f.newest, nil
+}
+
+// renews reports whether a batch's delete horizon starts again. One in the dirty part may be
+// another replica's, while this one still serves the deleted records. Below KeepTombstones no
+// replica has any.
+func (c *Pass) renews(h record.Header) bool {
+	return h.LastOffset() >= max(c.from, c.options.KeepTombstones)
 }
 
 // noteHorizon notes the delete horizon of a batch that stays for now.

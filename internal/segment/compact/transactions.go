@@ -62,9 +62,9 @@ func (c *Pass) marker(h record.Header, b []byte, stays bool) (out []byte, at int
 	switch {
 	case left:
 		return b, h.MaxTimestamp, nil
-	case !set:
+	case !set || read || c.renews(h):
 		all := func(int64, record.Record) bool { return true }
-		changed, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(true), Keep: all})
+		changed, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(true), Renew: true, Keep: all})
 		if err != nil {
 			c.done.Opaque++
 			c.log.Unreadable(h, err)
@@ -74,7 +74,7 @@ func (c *Pass) marker(h record.Header, b []byte, stays bool) (out []byte, at int
 		return changed.Batch, h.MaxTimestamp, nil
 	case stays:
 		return b, h.MaxTimestamp, nil
-	case read || c.options.Now.UnixMilli() < horizon || h.BaseOffset >= c.options.KeepTombstones:
+	case c.options.Now.UnixMilli() < horizon || h.BaseOffset >= c.options.KeepTombstones:
 		c.noteHorizon(b)
 		return b, h.MaxTimestamp, nil
 	}
