@@ -83,3 +83,42 @@ func TestDamageInFrontOfWrongRecordsIsRepaired(t *testing.T) {
 	bad.p.health.Report(integrity.Damage{From: 16, To: 200, Diverged: true})
 	c.repairAll(bad)
 }
+
+// withWrongRecords returns a cluster whose last node has other batches at the offsets [8, to).
+// Each of them but the first begins one offset behind a right one.
+func withWrongRecords(t *testing.T, to int64) (c *cluster, bad *node) {
+	c = newCluster(t, 3, nil)
+	c.elect(0, false)
+	for range 60 {
+		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+		c.flow()
+	}
+	c.flushAll()
+	c.nodes[2].recut(8, to, 1, 4)
+	return c, c.nodes[2]
+}
+
+// The right batch at the log start begins in a file that is deleted only after the repair has
+// begun.
+func TestWrongRecordsBehindATrimAreReplaced(t *testing.T) {
+	c, bad := withWrongRecords(t, 100)
+	start := bad.p.current().Bases(1, 200)[0]
+	c.leader.startsAt(start)
+	c.leader.scrub()
+	c.advance(time.Second)
+	if bad.p.current().Bases(0, 200)[0] == start {
+		t.Fatal("the file is deleted already: the test tests nothing")
+	}
+	c.flushAll()
+	c.repairAll(bad)
+}
+
+// One of the wrong batches is damaged before the replicas compare them. No right batch fits into
+// its place, and the replica can't add up the range.
+func TestDamageWithinWrongRecordsIsRepaired(t *testing.T) {
+	c, bad := withWrongRecords(t, 28)
+	bad.damageAt(13)
+	c.advance(time.Second)
+	c.leader.scrub()
+	c.repairAll(bad)
+}

@@ -27,6 +27,9 @@ type Health struct {
 	// explained has the places at which reads have failed, in files where an inspection has then
 	// found damage. A wrong length, or a second damaged batch, lets a read fail behind its byte.
 	explained []place
+	// misfits has the damaged offsets at which another replica's batch did not fit between the
+	// batches here.
+	misfits []int64
 }
 
 // place is a byte of a file.
@@ -128,6 +131,7 @@ func (h *Health) changed() {
 	h.explained = slices.DeleteFunc(h.explained, func(p place) bool {
 		return !slices.ContainsFunc(h.damage, func(d Damage) bool { return d.severity() == damaged && d.File == p.file })
 	})
+	h.misfits = slices.DeleteFunc(h.misfits, func(at int64) bool { return !h.damage.covers(Damage{From: at, To: at + 1}) })
 	h.diverged.Store(slices.ContainsFunc(h.damage, func(d Damage) bool { return d.Diverged }))
 	h.unfit.Store(len(h.damage) > 0)
 }
@@ -184,6 +188,22 @@ func (h *Health) divergedTo(offset int64) int64 {
 		}
 	}
 	return offset
+}
+
+// noteMisfit notes that another replica's batch does not fit at a damaged offset.
+func (h *Health) noteMisfit(offset int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !slices.Contains(h.misfits, offset) {
+		h.misfits = append(h.misfits, offset)
+	}
+}
+
+// mayDiffer says whether there is a sign of wrong records in [from, to), which has damage.
+func (h *Health) mayDiffer(from, to int64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.Diverged() || slices.ContainsFunc(h.misfits, func(at int64) bool { return from <= at && at < to })
 }
 
 func (h *Health) error(d Damage) error {

@@ -267,7 +267,7 @@ func (x *Prover) answer(q *request) {
 	switch {
 	case errors.Is(err, errOtherEnd): // the leader's last batch ends there, so the records differ
 		sum, to, err = sum+1, q.m.To, nil
-	case errors.As(err, &damaged) && x.health.Diverged():
+	case errors.As(err, &damaged) && x.health.mayDiffer(q.m.From, q.m.To):
 		// The wrong records may go on here, and their repair needs a verdict on all of them. No
 		// other replica gives this sum, so that it adds to no majority.
 		sum, to, err = q.m.Sum+x.cfg.Partition.Raft().ID(), q.m.To, nil
