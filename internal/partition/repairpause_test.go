@@ -3,10 +3,13 @@ package partition
 import (
 	"fmt"
 	"syscall"
+	"path"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -52,4 +55,39 @@ func TestARebuildWithoutSpaceHoldsUpNoInspection(t *testing.T) {
 		t.Errorf("%v can't be read, want 5 and %d", got, base+10)
 	}
 	other.wantRepaired(live)
+}
+
+// A replica believes a raised leader epoch in a file whose repair has to wait. No batch of a later
+// file fits behind that epoch, so the repair must pause, and return to the earlier file.
+func TestARepairBehindAWrongEpochReturnsToIt(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	for i := range 200 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	nd := c.nodes[1]
+	nd.apply()
+	c.advance(10 * time.Second)
+	live, second := nd.values(), nd.p.current().Bases(1, 1<<40)[0]
+	name, at := nd.position(5)
+	nd.down(1, true)
+	if err := nd.fs.FlipBit(name, at+12, 3); err != nil {
+		t.Fatal(err)
+	}
+	for _, lost := range []string{"leader-epoch-checkpoint", "segment-summaries"} {
+		if err := nd.fs.Remove(path.Join(path.Dir(name), lost)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.drop = func(env transport.Envelope) (copies int) {
+		if q, _ := catchup.DecodeRequest(env.Body); env.Kind == transport.KindDeltaRequest && q.From < second {
+			return 0
+		}
+		return 1
+	}
+	nd.open()
+	nd.scrub()
+	c.advance(time.Minute)
+	c.drop = nil
+	nd.wantRepaired(live)
 }
