@@ -122,3 +122,13 @@ func TestDamageWithinWrongRecordsIsRepaired(t *testing.T) {
 	c.leader.scrub()
 	c.repairAll(bad)
 }
+
+// The right batch for the damaged offset reaches across the end of the file, and so across the end
+// of the range that the repair asks for.
+func TestDamageWithinWrongRecordsAtAFilesEndIsRepaired(t *testing.T) {
+	c, bad := withWrongRecords(t, 100)
+	bad.damageAt(8) // each right batch overlaps the next wrong one, up to the file's end
+	c.advance(time.Second)
+	c.leader.scrub()
+	c.repairAll(bad)
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -308,6 +309,9 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	read := s.cfg.Store.Acquire()
 	s.cfg.Store.Release()
 	batches, err := s.cfg.Partition.ReadSound(r.From, to, size)
+	if err == nil && len(batches) == 0 && read != nil && to > read.CleanPoint().Holes {
+		batches = s.batchAcross(r.From, to)
+	}
 	if err == nil {
 		next, err = store.EndOffset(batches)
 	}
@@ -331,6 +335,16 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	}
 	c.Status, c.Last, c.End, c.Batches = OK, r.Chunks <= 1 || next >= to, next, batches
 	return c, next
+}
+
+// batchAcross returns the batch that holds the offsets from and to, if there is one. It shows a
+// replica whose file ends at to that the two have different records.
+func (s *Server) batchAcross(from, to int64) []byte {
+	b, _ := s.cfg.Partition.ReadSound(from, s.cfg.Partition.HighWatermark(), 1)
+	if h, err := record.ParseHeader(b); err != nil || h.BaseOffset > from || h.LastOffset() < to {
+		return nil
+	}
+	return b
 }
 
 // moveCursor notes how far a follower has got, and returns its cursor, if it has one. mu is held.
