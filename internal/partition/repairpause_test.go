@@ -2,8 +2,8 @@ package partition
 
 import (
 	"fmt"
-	"syscall"
 	"path"
+	"syscall"
 	"testing"
 	"time"
 
