@@ -11,11 +11,16 @@ import (
 )
 
 // recut gives a node other records at the offsets [from, to), in batches that begin at other
-// offsets: one of first records, then some of size records.
+// offsets: one of first records, then some of size records. They have the leader epoch of the batch
+// in front of them.
 func (nd *node) recut(from, to, first, size int64) {
 	t := nd.c.t
 	t.Helper()
 	log := nd.p.current()
+	front, err := log.ReadRetained(from-1, log.EndOffset(), 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	r, err := log.Rebuild(from, to)
 	for err == nil && !r.Full() {
 		at := r.Next()
@@ -26,7 +31,7 @@ func (nd *node) recut(from, to, first, size int64) {
 		if from <= at && at < to {
 			other := makeBatch(t, batchSpec{records: int(min(first, to-at)), value: "never committed"})
 			binary.BigEndian.PutUint64(other, uint64(at))
-			copy(other[12:16], b[12:]) // the leader epoch
+			copy(other[12:16], front[12:]) // the leader epoch
 			b, first = other, size
 		}
 		err = r.Append(b)

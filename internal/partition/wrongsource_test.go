@@ -1,10 +1,13 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // The leader has wrong records, and a follower finds damage at the same offsets before the replicas
@@ -36,4 +39,100 @@ func TestARepairDoesNotSpreadWrongRecords(t *testing.T) {
 			}
 		})
 	}
+}
+
+// withSecondTerm returns a cluster whose first node leads. Its second term begins at offset 8.
+func withSecondTerm(t *testing.T) *cluster {
+	c := newCluster(t, 3, nil)
+	for _, batches := range []int{2, 58} {
+		c.elect(0, false)
+		for range batches {
+			c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+			c.flow()
+		}
+	}
+	c.flushAll()
+	return c
+}
+
+// wantOutvoted lets the leader compare the replicas, and expects the right records on all of them.
+func (c *cluster) wantOutvoted(want map[int64]string) {
+	c.t.Helper()
+	for range 4 {
+		c.advance(time.Minute)
+		c.leader.scrub()
+		c.advance(time.Minute)
+		if c.leader.p.health.Unfit() {
+			c.elect(1, false)
+			c.flow()
+		}
+	}
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) > 0 {
+			c.t.Errorf("node %d: still %+v", nd.id, d)
+		} else if got := nd.values(); !maps.Equal(got, want) {
+			c.t.Errorf("node %d has wrong records, and %q at offset 8", nd.id, got[8])
+		}
+	}
+}
+
+// A damaged leader asks the replica with wrong records, and then hands over to the third one.
+func TestTheSecondSourceIsAnotherAfterAChangeOfLeaders(t *testing.T) {
+	c := withSecondTerm(t)
+	want := c.leader.values()
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.leader.damageAt(8)
+	for len(c.net) == 0 && c.leader.m.Step() {
+	}
+	c.elect(2, false)
+	c.flow()
+	c.wantOutvoted(want)
+}
+
+// The leader's wrong records have an older epoch than the right ones, and begin in the file in
+// front of the follower's damage.
+func TestARepairLeavesASourceWithAnOlderEpoch(t *testing.T) {
+	c := withSecondTerm(t)
+	want, second := c.leader.values(), c.nodes[2].p.current().Bases(1, 200)[0]
+	c.leader.recut(8, second+8, 4, 4)
+	requests := 0
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaRequest {
+			if requests++; requests > 2000 {
+				t.Fatalf("the repair has rebuilt files without end: %+v", c.nodes[2].p.Damage())
+			}
+		}
+		return 1
+	}
+	c.nodes[2].damageAt(second)
+	c.wantOutvoted(want)
+}
+
+// The leader's wrong batches fit at the follower's damage, but not at the end of its file.
+func TestARepairLeavesASourceWhoseBatchesDoNotFit(t *testing.T) {
+	c := withSecondTerm(t)
+	want, second := c.leader.values(), c.nodes[2].p.current().Bases(1, 200)[0]
+	c.leader.recut(8, second+4, 1, 12)
+	c.nodes[2].damageAt(8)
+	c.wantOutvoted(want)
+}
+
+// The follower's file has lost its end. Its summary still says which batches it had.
+func TestTheRepairOfACutFileDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withSecondTerm(t)
+	want, nd := c.leader.values(), c.nodes[2]
+	c.leader.recut(8, 12, 4, 4)
+	c.advance(10 * time.Second)
+	name, at := nd.position(8)
+	nd.down(1, false)
+	f, err := nd.fs.OpenReadWrite(name)
+	if err == nil {
+		err = errors.Join(f.Truncate(at), f.Sync(), f.Close())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	nd.open()
+	nd.apply()
+	c.wantOutvoted(want)
 }

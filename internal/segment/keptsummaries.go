@@ -61,6 +61,19 @@ func (k keptSummaries) overlap(base, end int64) bool {
 	return slices.ContainsFunc(k, func(x summary) bool { return x.base < end && base < x.end })
 }
 
+// total returns the tally of [base, end), untallied unless the summaries have all of it.
+func (k keptSummaries) total(base, end int64) (t tally) {
+	for _, x := range k {
+		if x.base == base && x.end <= end && x.batches >= 0 {
+			base, t.batches, t.sum = x.end, t.batches+x.batches, t.sum+x.sum
+		}
+	}
+	if base < end {
+		return untallied
+	}
+	return t
+}
+
 // drop removes the summaries that have offsets of [base, end).
 func (k *keptSummaries) drop(base, end int64) {
 	*k = slices.DeleteFunc(*k, func(x summary) bool { return x.base < end && base < x.end })
