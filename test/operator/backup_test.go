@@ -396,3 +396,16 @@ func TestACopyFollowsSymbolicLinks(t *testing.T) {
 	c.must("rm -r disk")
 	c.put(n)
 }
+
+// A copy has records that ACLs and the data directory's mode keep from the machine's other users.
+func TestOnlyTheirOwnerReadsCopies(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.must("chronik topic create orders -p 1 && echo secret | chronik produce orders")
+	c.must("umask 022\n" + section(t, "backup.md", "## Copy the records")[0])
+	c.Stop()
+	c.must("umask 022\n"+section(t, "backup.md", "## Copy the data directories")[1], "/var/lib/chronik", c.Nodes[0].Dir)
+	if out := c.must("find node-1.tar.gz orders.json.gz -perm -004"); out != "" {
+		t.Errorf("every user can read:\n%s", out)
+	}
+}
