@@ -126,19 +126,23 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
-	// A generation's directory may be empty. A topic may have the same name, but has directories.
-	segments := isGeneration(info.Name()) && len(inner) == 0
-	for _, e := range entries {
-		switch name := filepath.Join(path, e.Name()); {
-		case slices.Contains(inner, name):
-		case filepath.Ext(name) == ".wal":
-			return o.wal(path, "")
-		case filepath.Ext(name) == ".log", filepath.Ext(name) == ".swap":
-			segments = true
+	// Files beside a partition's generations are strays, such as an operator's copies.
+	generation := isGeneration(info.Name())
+	if generation || !slices.ContainsFunc(inner, func(s string) bool { return isGeneration(filepath.Base(s)) }) {
+		for _, e := range entries {
+			if name := filepath.Join(path, e.Name()); filepath.Ext(name) == ".wal" && !slices.Contains(inner, name) {
+				return o.wal(path, "")
+			}
 		}
-	}
-	if segments {
-		return o.segments(path)
+		plan, err := segment.ReadPlan(vfs.OS{}, path, -1)
+		if err != nil {
+			return err
+		}
+		// A generation's directory may be empty. A topic may be named like it, or like a segment.
+		isFile := func(s segment.SegmentFile) bool { return !slices.Contains(inner, s.File) }
+		if generation && len(inner) == 0 || slices.ContainsFunc(plan.Segments, isFile) {
+			return o.segments(path, plan)
+		}
 	}
 	if slices.ContainsFunc(inner, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
@@ -162,11 +166,7 @@ func isGeneration(name string) bool {
 
 // segments prints a directory of segments as the next start of the server will see it: with a
 // compacted segment that a crash kept from being put in place, and without those that it replaces.
-func (o *dumpOptions) segments(dir string) error {
-	plan, err := segment.ReadPlan(vfs.OS{}, dir, -1)
-	if err != nil {
-		return err
-	}
+func (o *dumpOptions) segments(dir string, plan segment.Plan) error {
 	o.noteMark(dir)
 	start := int64(-1)
 	for _, s := range plan.Segments {

@@ -53,3 +53,22 @@ func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 		})
 	}
 }
+
+// A stray file fences the replica, and the operator may delete the topic after the dump.
+func TestDumpIsNotMisledByStrayFiles(t *testing.T) {
+	const first = "00000000000000000000.log"
+	batch, err := record.NewBuilder().Add(1_700_000_000_000, nil, []byte("v")).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, stray := range []string{"dump.log", "0.5/kept.log", "0.5/" + first, "0.5/0000000001.wal"} {
+		topic := t.TempDir()
+		dir := filepath.Join(topic, "0.5", "0000000000000000")
+		if err := errors.Join(os.MkdirAll(dir, 0o750), os.WriteFile(filepath.Join(dir, first), batch, 0o600), os.WriteFile(filepath.Join(topic, stray), nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if code, out, errs := chronik(t, "", "log", "dump", topic); code != 0 || strings.Count(out, `value "v"`) != 1 {
+			t.Errorf("with %s: code %d\n%s%s", stray, code, out, errs)
+		}
+	}
+}
