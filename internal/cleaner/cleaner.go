@@ -20,6 +20,10 @@ import (
 // idle is the longest wait between two steps, because the settings may change meanwhile.
 const idle = time.Second
 
+// minBackoff is the shortest pause after a round that changed nothing. Without a pause an idle
+// cleaner would keep a core busy.
+const minBackoff = 10 * time.Millisecond
+
 // minStep is the least number of bytes that a step reads or writes.
 const minStep = 4 << 10
 
@@ -153,6 +157,7 @@ func (c *Cleaner) Close() {
 // next step.
 func (c *Cleaner) Step() (wait time.Duration) {
 	set, now := c.cfg.Settings(), c.cfg.Clock.Now()
+	set.Backoff = max(set.Backoff, minBackoff)
 	rate := max(set.BytesPerSecond, 1)
 	if c.cfg.Full != nil && c.cfg.Full() {
 		c.Close()

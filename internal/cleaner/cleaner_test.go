@@ -230,3 +230,13 @@ func TestAFullDiskEndsThePass(t *testing.T) {
 		t.Errorf("%d passes once there was space", s.Passes)
 	}
 }
+
+func TestAnIdleCleanerPausesWithoutABackoff(t *testing.T) {
+	w, c := newWorld()
+	w.set.Backoff = 0
+	w.clk.Advance(time.Second) // so that the rate allows a step
+	c.Step()                   // a round that finds nothing
+	if wait := c.Step(); wait <= 0 {
+		t.Fatalf("the next round begins after %v", wait)
+	}
+}
