@@ -425,13 +425,19 @@ func (h *compactedRun) changeLeader() {
 }
 
 // repairWithoutLeader waits until one replica is sound. All may be damaged, if a restarted leader
-// finds damage below a log start that it has yet to apply again.
+// finds damage below a log start that it has yet to apply again. If that lasts, a Raft group elects
+// a damaged replica, and all apply the committed entries.
 func (h *compactedRun) repairWithoutLeader() {
 	defer func(drop func(transport.Envelope) int) { h.c.drop = drop }(h.c.drop)
 	h.c.drop = nil
-	for range 600 {
+	for second := range 900 {
 		if slices.ContainsFunc(h.c.nodes, func(nd *node) bool { return len(nd.p.Damage()) == 0 }) {
 			return
+		}
+		for _, nd := range h.c.nodes {
+			if second >= 300 && h.copies[nd.id] == nil {
+				nd.apply()
+			}
 		}
 		h.c.advance(time.Second)
 	}
