@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -404,11 +403,3 @@ func (o *dumpOptions) wal(dir, only string) error {
 }
 
 var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for the remedy")
-
-// groupOf returns the partition and the id of its Raft group from the name of a partition's
-// directory.
-func groupOf(dir string) (partition string, group uint64) {
-	partition, g, _ := strings.Cut(filepath.Base(dir), ".")
-	group, _ = strconv.ParseUint(g, 10, 64)
-	return partition, group
-}

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -31,10 +32,11 @@ type verifier struct {
 	replayed    bool                       // the write-ahead log could be read
 	checkpoints map[uint64]wal.GroupReport // by Raft group
 	found       map[uint64]bool            // the Raft groups that have a directory
+	names       map[uint64]string          // their directories according to the metadata
 }
 
 func verifyDir(dir string, out io.Writer) error {
-	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}}
+	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
 	_, errTopics := os.Lstat(topics)
@@ -76,7 +78,7 @@ func (v *verifier) bad(format string, args ...any) {
 
 // wal checks the write-ahead log. isNew says that the node has not joined a cluster yet.
 func (v *verifier) wal(dir string, isNew bool) error {
-	rep, err := wal.Verify(vfs.OS{}, dir)
+	rep, err := wal.Verify(vfs.OS{}, dir, metadata.MetadataGroup)
 	if err != nil {
 		return err
 	}
@@ -100,7 +102,33 @@ func (v *verifier) wal(dir string, isNew bool) error {
 			v.bad("%s: %s at byte %d: %s", name, d.File, d.Offset, d.Reason)
 			continue
 		}
+		if g.Group == metadata.MetadataGroup {
+			if err := v.learnNames(g); err != nil {
+				v.bad("%s: %v", name, err)
+				continue
+			}
+		}
 		fmt.Fprintf(v.out, "ok       %s: term %d, vote %d, commit %d, checkpoint %d, entries %d to %d\n", name, g.Hard.Term, g.Hard.Vote, g.Hard.Commit, g.Checkpoint.Index, g.First, g.Last)
+	}
+	return nil
+}
+
+// learnNames reads from the metadata where a start looks for each replica. It applies all entries,
+// because the stored commit index may lag. The replicas of uncommitted entries have no logs yet.
+func (v *verifier) learnNames(g wal.GroupReport) error {
+	machine, err := controller.NewStateMachine(controller.MachineConfig{}, g.Checkpoint.Index, g.Checkpoint.Term, g.Checkpoint.State)
+	if err != nil {
+		return err
+	}
+	if err := machine.Apply(g.Entries); err != nil {
+		return err
+	}
+	for _, t := range machine.Image().Topics.All() {
+		for _, p := range t.Partitions {
+			for _, r := range p.All() {
+				v.names[p.LogOf(r)] = partition.DirName(t.Name, p.Index, p.LogOf(r))
+			}
+		}
 	}
 	return nil
 }
@@ -132,7 +160,11 @@ func (v *verifier) missingPartitions(dir string) {
 			continue
 		}
 		if s, err := partition.Summarize(g.Checkpoint.State); err == nil && s.Start < s.End {
-			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d", group, dir, s.Start, s.End-1)
+			where := ""
+			if name, ok := v.names[group]; ok {
+				where = ": the server looks for " + name
+			}
+			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d%s", group, dir, s.Start, s.End-1, where)
 		}
 	}
 }
@@ -165,8 +197,12 @@ func (v *verifier) note(format string, args ...any) {
 }
 
 func (v *verifier) partition(topic, dir string) error {
-	index, group := groupOf(dir)
-	name := fmt.Sprintf("%s-%s", topic, index)
+	index, group, ok := partition.ParseDirName(filepath.Base(dir))
+	if want, named := v.names[group]; !ok || named && want != filepath.Join(topic, filepath.Base(dir)) {
+		v.note("%s is not the name of a partition's directory, so the server does not read it: give it its name back, or move it out of the data directory", dir)
+		return nil
+	}
+	name := fmt.Sprintf("%s-%d", topic, index)
 	v.found[group] = true
 	g, known := v.checkpoints[group]
 	if v.replayed && !known {

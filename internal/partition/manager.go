@@ -8,8 +8,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -209,7 +207,7 @@ func (m *Manager) add(id identity) (*Partition, error) {
 		identity: id, m: m, st: newState(),
 		logger: m.cfg.Logger.With("topic", id.topic, "partition", id.index, "group", id.raftGroup),
 	}
-	p.addParts(filepath.Join(m.cfg.Dir, id.topic, strconv.Itoa(int(id.index))+"."+strconv.FormatUint(id.logID, 10)))
+	p.addParts(filepath.Join(m.cfg.Dir, DirName(id.topic, id.index, id.logID)))
 	key := record.TopicPartition{Topic: id.topic, Partition: id.index}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -385,9 +383,7 @@ func (m *Manager) Directories() (map[uint64]string, error) {
 			continue // a file that does not belong here, or a topic that is being removed
 		}
 		for _, n := range names {
-			index, log, _ := strings.Cut(n, ".")
-			_, err := strconv.ParseUint(index, 10, 31)
-			if id, logErr := strconv.ParseUint(log, 10, 64); err == nil && logErr == nil {
+			if _, id, ok := ParseDirName(n); ok {
 				dirs[id] = filepath.Join(m.cfg.Dir, topic, n)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -29,12 +30,15 @@ type GroupReport struct {
 	Checkpoint  Checkpoint
 	First, Last uint64  // indexes of the first and the last entry
 	Damage      *Damage // nil: there is none
+	// Entries are those behind the checkpoint, committed or not, if Verify was asked for them.
+	Entries []raftpb.Entry
 }
 
 // Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a
 // server uses the directory it may report a file that is being reused as damaged. Errors are those
-// of the file system, and ErrNewerFormat.
-func Verify(fsys vfs.FS, dir string) (rep Report, err error) {
+// of the file system, and ErrNewerFormat. It returns the entries of the sound groups in read, which
+// must have none in extents.
+func Verify(fsys vfs.FS, dir string, read ...uint64) (rep Report, err error) {
 	l := &Log{opt: Options{FS: fsys, Dir: dir, Logger: slog.New(slog.DiscardHandler), Limits: defaultLimits}, groups: map[uint64]*Group{}, removed: map[uint64]*tombstone{}}
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -77,9 +81,19 @@ func Verify(fsys vfs.FS, dir string) (rep Report, err error) {
 		first = keep[0].seq
 	}
 	r.build(first)
+	l.files.bySeq = map[uint32]*file{}
+	for _, f := range keep {
+		l.files.activate(&file{seq: f.seq, name: f.name, f: f.f})
+	}
 	for _, id := range l.Groups() {
 		g := l.groups[id]
-		rep.Groups = append(rep.Groups, GroupReport{Group: id, Hard: g.hs, Checkpoint: g.cp, First: g.first, Last: g.last, Damage: g.damage})
+		x := GroupReport{Group: id, Hard: g.hs, Checkpoint: g.cp, First: g.first, Last: g.last, Damage: g.damage}
+		if slices.Contains(read, id) && g.damage == nil && g.last > g.cp.Index {
+			if x.Entries, err = g.readFile(g.cp.Index+1, g.last+1, math.MaxUint64, false); err != nil {
+				return rep, fmt.Errorf("wal: reading the entries of group %d: %w", id, err)
+			}
+		}
+		rep.Groups = append(rep.Groups, x)
 	}
 	slices.SortFunc(rep.Groups, func(a, b GroupReport) int { return int(a.Group) - int(b.Group) })
 	return rep, nil

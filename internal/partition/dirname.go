@@ -1,0 +1,21 @@
+package partition
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// DirName returns the path of a replica's directory below ManagerConfig.Dir: TOPIC/PARTITION.LOG.
+func DirName(topic string, index int32, log uint64) string {
+	return filepath.Join(topic, fmt.Sprintf("%d.%d", index, log))
+}
+
+// ParseDirName returns the partition and the id of the log from the last element of such a path.
+func ParseDirName(name string) (index int32, log uint64, ok bool) {
+	first, second, _ := strings.Cut(name, ".")
+	i, err := strconv.ParseUint(first, 10, 31)
+	log, logErr := strconv.ParseUint(second, 10, 64)
+	return int32(i), log, err == nil && logErr == nil
+}
