@@ -42,7 +42,9 @@ func (n *testNode) segmentOf(t *testing.T, topic string) string {
 		t.Fatalf("node %d has no %s-0", n.cfg.ID(), topic)
 	}
 	n.core.Load().partitions.Pinned(p.Group(), 0)
-	dir := filepath.Join(n.cfg.DataDir, topicsName, topic, fmt.Sprintf("0.%d", p.Group()))
+	part := partitionOf(n, topic, 0)
+	replica, _ := part.Replica(p.ReplicaID())
+	dir := filepath.Join(n.cfg.DataDir, topicsName, topic, fmt.Sprintf("0.%d", part.LogOf(replica)))
 	var file string
 	eventually(t, func() error {
 		gens, err := n.fs.List(dir)

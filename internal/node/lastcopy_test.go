@@ -178,12 +178,19 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 
 // withKeptReplica has a partition give up a replica whose node is down, and that has the only sound
 // copy of a batch. The node returns, and keeps the file. flip damages or restores a node's batch.
-func withKeptReplica(t *testing.T) (nodes []*testNode, leader, sound *testNode, flip func(*testNode), deleted func() bool) {
+// If moved is set, the replica has come to its node by a move.
+func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound *testNode, flip func(*testNode), deleted func() bool) {
 	t.Helper()
 	nodes, c := withOrders(t, 20, 0)
 	leader = leaderOf(t, nodes, "orders", 0)
 	other := nodes[int(leader.cfg.ID())%len(nodes)]
 	sound = nodes[int(leader.cfg.ID()+1)%len(nodes)]
+	if moved {
+		for _, ids := range [][]int32{{leader.cfg.ID(), other.cfg.ID()}, {leader.cfg.ID(), other.cfg.ID(), sound.cfg.ID()}} {
+			reassign(t, leader, "orders", 0, ids...)
+			eventually(t, func() error { return onNodes(nodes, "orders", 0, ids...) })
+		}
+	}
 	files := map[*testNode]string{}
 	for _, n := range nodes {
 		files[n] = n.segmentOf(t, "orders")
@@ -220,7 +227,7 @@ func withKeptReplica(t *testing.T) (nodes []*testNode, leader, sound *testNode, 
 // The files stay until the leader has the batch again.
 func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 	t.Parallel()
-	nodes, leader, _, flip, deleted := withKeptReplica(t)
+	nodes, leader, _, flip, deleted := withKeptReplica(t, false)
 	leader.stop()
 	flip(leader) // the operator restores the file
 	leader.start()
@@ -233,7 +240,7 @@ func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 // The node asks about its kept replica again and again. That writes nothing to the partition's log.
 func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
 	t.Parallel()
-	nodes, _, sound, _, _ := withKeptReplica(t)
+	nodes, _, sound, _, _ := withKeptReplica(t, false)
 	question := binary.AppendUvarint(nil, partitionOf(sound, "orders", 0).Group)
 	eventually(t, func() error { // a new leader writes an entry
 		leader := leaderOf(t, nodes, "orders", 0)
@@ -256,7 +263,7 @@ func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
 // operator, even if the node is started again.
 func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
 	t.Parallel()
-	_, leader, sound, _, deleted := withKeptReplica(t)
+	_, leader, sound, _, deleted := withKeptReplica(t, false)
 	sound.stop()
 	eventually(t, func() error {
 		err := leader.core.Load().controller.RemoveNode(testContext(t), sound.cfg.ID())
@@ -271,5 +278,40 @@ func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
 	}
 	if deleted() {
 		t.Error("the only sound copy was deleted")
+	}
+}
+
+// Only its directory's name tells the partition of a replica that has come by a move. Neither a
+// copy of the directory nor an error makes it pass for that of a deleted topic.
+func TestAKeptReplicaIsNotTakenForThatOfADeletedTopic(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"copy", "unreadable"} {
+		t.Run(fault, func(t *testing.T) {
+			t.Parallel()
+			_, _, sound, _, deleted := withKeptReplica(t, true)
+			sound.stop()
+			disk, topic := sound.fs.(*vfs.Mem), path.Join(sound.cfg.DataDir, "topics", "orders")
+			names, err := disk.List(topic)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if fault == "unreadable" {
+				disk.Inject(vfs.Fault{Ops: vfs.OpStat, Match: topic, Count: 1})
+			} else if err := disk.MkdirAll(path.Join(topic+".bak", names[0])); err != nil {
+				t.Fatal(err)
+			}
+			answers := func() int {
+				return strings.Count(sound.log.String(), "replica is kept") + strings.Count(sound.log.String(), "are left over")
+			}
+			for range 2 { // the first start would remove the log, the second the files
+				before := answers()
+				sound.start()
+				until(t, "the node has decided", func() bool { return answers() > before || len(sound.wal.Groups()) == 1 })
+				sound.stop()
+			}
+			if deleted() {
+				t.Error("the only sound copy was deleted")
+			}
+		})
 	}
 }

@@ -370,8 +370,8 @@ func (m *Manager) removed(log uint64, files trash) func(error) {
 }
 
 // Directories lists the replicas' directories on the disk by the ids of their logs, whether the
-// replicas are open or not.
-func (m *Manager) Directories() (map[uint64]string, error) {
+// replicas are open or not. Those of img's topics are all listed, and no copy elsewhere hides them.
+func (m *Manager) Directories(img *metadata.Image) (map[uint64]string, error) {
 	topics, err := m.cfg.FS.List(m.cfg.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStorage, err)
@@ -379,11 +379,12 @@ func (m *Manager) Directories() (map[uint64]string, error) {
 	dirs := map[uint64]string{}
 	for _, topic := range topics {
 		names, err := m.cfg.FS.List(filepath.Join(m.cfg.Dir, topic))
-		if err != nil {
-			continue // a file that does not belong here, or a topic that is being removed
+		exists := img.Topics.At(topic) != nil // if not, it may be a stray file
+		if err != nil && exists && !isNotExist(err) {
+			return nil, fmt.Errorf("%w: %w", ErrStorage, err)
 		}
 		for _, n := range names {
-			if _, id, ok := ParseDirName(n); ok {
+			if _, id, ok := ParseDirName(n); ok && (exists || dirs[id] == "") {
 				dirs[id] = filepath.Join(m.cfg.Dir, topic, n)
 			}
 		}

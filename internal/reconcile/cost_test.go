@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/metadata/metadatatest"
 )
 
@@ -21,7 +22,7 @@ func (l *askedLogs) Groups() []uint64 {
 // tidyPartitions are on a disk without leftovers.
 type tidyPartitions struct{ fakePartitions }
 
-func (tidyPartitions) Directories() (map[uint64]string, error) { return nil, nil }
+func (tidyPartitions) Directories(*metadata.Image) (map[uint64]string, error) { return nil, nil }
 
 func (tidyPartitions) Reconfigure(string) {}
 

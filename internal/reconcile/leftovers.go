@@ -77,7 +77,7 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 		l.logs = true
 		if dirs == nil {
 			var err error
-			if dirs, err = cfg.Partitions.Directories(); err != nil {
+			if dirs, err = cfg.Partitions.Directories(img); err != nil {
 				cfg.Logger.Error("can't determine which replicas' logs are left over", "error", err)
 				return
 			}
@@ -152,7 +152,7 @@ func (l *leftovers) deleteDirectories(ctx context.Context, img *metadata.Image) 
 	cfg := l.cfg
 	if l.dirs == nil {
 		var err error
-		if l.dirs, err = cfg.Partitions.Directories(); err != nil {
+		if l.dirs, err = cfg.Partitions.Directories(img); err != nil {
 			cfg.Logger.Error("can't list the directories of replicas; it is tried again with the next change of the metadata", "error", err)
 			return
 		}

@@ -20,7 +20,7 @@ type oneLog struct {
 
 func (oneLog) Groups() []uint64 { return []uint64{70} }
 
-func (oneLog) Directories() (map[uint64]string, error) {
+func (oneLog) Directories(*metadata.Image) (map[uint64]string, error) {
 	return map[uint64]string{70: "topics/t/0.70"}, nil
 }
 
@@ -52,9 +52,9 @@ type slowRemoval struct {
 	dirs          map[uint64]string
 }
 
-func (s *slowRemoval) Groups() []uint64                              { return s.logs }
-func (s *slowRemoval) Directories() (map[uint64]string, error)       { return s.dirs, nil }
-func (s *slowRemoval) DeleteLogs(logs []uint64, _ map[uint64]string) { s.deleted = logs }
+func (s *slowRemoval) Groups() []uint64                                       { return s.logs }
+func (s *slowRemoval) Directories(*metadata.Image) (map[uint64]string, error) { return s.dirs, nil }
+func (s *slowRemoval) DeleteLogs(logs []uint64, _ map[uint64]string)          { s.deleted = logs }
 
 // The removal of a log takes time, on a full disk without a bound. Each answer starts another
 // reconciliation, so a further question for that log would be a busy loop.

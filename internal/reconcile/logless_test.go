@@ -28,7 +28,7 @@ func (l *logless) Discard(dir string)    { l.did = append(l.did, dir) }
 
 func (*logless) MarkDamaged(_ uint64, _ wal.Damage, done func(error)) { done(wal.ErrUnknownGroup) }
 
-func (*logless) Directories() (map[uint64]string, error) {
+func (*logless) Directories(*metadata.Image) (map[uint64]string, error) {
 	return map[uint64]string{7: "topics/t/0.7"}, nil
 }
 

@@ -47,7 +47,7 @@ func TestADeletedReplicaIsNotFoundedAgain(t *testing.T) {
 		t.Fatal(got, err)
 	}
 	s.await("the replica is deleted", func() bool {
-		dirs, err := n.Process.Core.Partitions().Directories()
+		dirs, err := n.Process.Core.Partitions().Directories(metadata.Empty())
 		return err == nil && len(dirs) == 1
 	})
 	n.PowerCutWith(vfs.LoseUnsynced())
