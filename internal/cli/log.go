@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -125,11 +126,11 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
-	// Files beside a partition's generations are strays, such as an operator's copies.
+	// What lies beside generations or partitions is stray, such as an operator's copies.
 	generation := isGeneration(info.Name())
-	if generation || !slices.ContainsFunc(inner, func(s string) bool { return isGeneration(filepath.Base(s)) }) {
+	if generation || !slices.ContainsFunc(inner, isReplicaDir) {
 		for _, e := range entries {
-			if name := filepath.Join(path, e.Name()); filepath.Ext(name) == ".wal" && !slices.Contains(inner, name) {
+			if name := filepath.Join(path, e.Name()); !generation && filepath.Ext(name) == ".wal" && !slices.Contains(inner, name) {
 				return o.wal(path, "")
 			}
 		}
@@ -149,12 +150,23 @@ func (o *dumpOptions) dump(path string) error {
 	if len(inner) == 0 {
 		return fmt.Errorf("%s contains neither segments nor a write-ahead log", path)
 	}
-	for _, name := range inner {
-		if err := o.dump(name); err != nil {
+	// Topics may have any name.
+	sift := info.Name() != "topics" && slices.ContainsFunc(inner, isReplicaDir)
+	for _, e := range entries {
+		name := filepath.Join(path, e.Name())
+		if !slices.Contains(inner, name) || sift && !isReplicaDir(name) {
+			fmt.Fprintf(o.errs, "%s is left out: name it to print it\n", name)
+		} else if err := o.dump(name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// isReplicaDir reports whether a directory is named like that of a partition, or of a generation.
+func isReplicaDir(dir string) bool {
+	_, _, ok := partition.ParseDirName(filepath.Base(dir))
+	return ok || isGeneration(filepath.Base(dir))
 }
 
 // isGeneration reports whether a directory is named like a generation of a partition's segments.

@@ -61,13 +61,22 @@ func TestDumpIsNotMisledByStrayFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, stray := range []string{"dump.log", "0.5/kept.log", "0.5/" + first, "0.5/0000000001.wal"} {
+	other, err := record.NewBuilder().Add(1_700_000_000_000, nil, []byte("stray")).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, stray := range []string{
+		"dump.log", first, "0000000001.wal", "0.5/kept.log", "0.5/" + first, "0.5/0000000001.wal",
+		"0.5/0000000000000000/x.wal", "0.5/.snap/x", "0.5/0000000000000000.bak/" + first,
+	} {
 		topic := t.TempDir()
 		dir := filepath.Join(topic, "0.5", "0000000000000000")
-		if err := errors.Join(os.MkdirAll(dir, 0o750), os.WriteFile(filepath.Join(dir, first), batch, 0o600), os.WriteFile(filepath.Join(topic, stray), nil, 0o600)); err != nil {
-			t.Fatal(err)
+		for file, content := range map[string][]byte{filepath.Join(dir, first): batch, filepath.Join(topic, stray): other} {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o750), os.WriteFile(file, content, 0o600)); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if code, out, errs := chronik(t, "", "log", "dump", topic); code != 0 || strings.Count(out, `value "v"`) != 1 {
+		if code, out, errs := chronik(t, "", "log", "dump", topic); code != 0 || strings.Count(out, `value "v"`) != 1 || strings.Contains(out, "stray") {
 			t.Errorf("with %s: code %d\n%s%s", stray, code, out, errs)
 		}
 	}
