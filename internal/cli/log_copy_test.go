@@ -334,7 +334,8 @@ func TestTheDumpDoesNotSearchAPartitionThatWasNeverFlushed(t *testing.T) {
 }
 
 // A replica keeps the checkpoint of its leader's snapshot until the partition gets another entry.
-// The check tells this by the name of the segments' directory, so the test only renames that.
+// The test renames the segments' directory, and gives it to a node that did not write the
+// checkpoint.
 func TestLogVerifyFindsALostFirstFileAfterASnapshot(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)
@@ -348,6 +349,15 @@ func TestLogVerifyFindsALostFirstFileAfterASnapshot(t *testing.T) {
 		t.Fatalf("%+v, %v", log, err)
 	}
 	g := log.Groups[1]
+	id, err := bootstrap.ReadIdentity(vfs.OS{}, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	id.Node++
+	id.Dir[0]++
+	if err := id.Save(vfs.OS{}, dir); err != nil {
+		t.Fatal(err)
+	}
 	const first, summaries = "00000000000000000000.log", "segment-summaries"
 	for name, x := range map[string]struct {
 		generation uint64

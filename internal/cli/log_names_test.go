@@ -44,3 +44,19 @@ func TestLogVerifyChecksTheNamesOfDirectories(t *testing.T) {
 		}
 	}
 }
+
+// A partition's directory from another replica, or from before a full copy, has another generation.
+func TestLogVerifyChecksTheGeneration(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "first\n", "produce", "t")
+	closeLeft(t, n)
+	gens, _ := filepath.Glob(filepath.Join(dir, "topics", "t", "0.*", "*"))
+	if err := os.Rename(gens[0], filepath.Join(filepath.Dir(gens[0]), "0000000000000001")); err != nil {
+		t.Fatal(err)
+	}
+	if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "no segments in "+gens[0]) {
+		t.Errorf("code %d\n%s", code, out)
+	}
+}

@@ -33,10 +33,11 @@ type verifier struct {
 	checkpoints map[uint64]wal.GroupReport // by Raft group
 	found       map[uint64]bool            // the Raft groups that have a directory
 	names       map[uint64]string          // their directories according to the metadata
+	replicas    map[uint64]uint64          // the ids of this node's replicas in them
 }
 
 func verifyDir(dir string, out io.Writer) error {
-	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}}
+	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}, replicas: map[uint64]uint64{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
 	_, errTopics := os.Lstat(topics)
@@ -45,7 +46,7 @@ func verifyDir(dir string, out io.Writer) error {
 	}
 	id, errIdentity := bootstrap.ReadIdentity(vfs.OS{}, dir)
 	if errLog == nil {
-		if err := v.wal(logDir, errIdentity == nil && !id.Member()); err != nil {
+		if err := v.wal(logDir, id, errIdentity == nil && !id.Member()); err != nil {
 			return err
 		}
 	}
@@ -77,7 +78,7 @@ func (v *verifier) bad(format string, args ...any) {
 }
 
 // wal checks the write-ahead log. isNew says that the node has not joined a cluster yet.
-func (v *verifier) wal(dir string, isNew bool) error {
+func (v *verifier) wal(dir string, id *bootstrap.Identity, isNew bool) error {
 	rep, err := wal.Verify(vfs.OS{}, dir, metadata.MetadataGroup)
 	if err != nil {
 		return err
@@ -103,7 +104,7 @@ func (v *verifier) wal(dir string, isNew bool) error {
 			continue
 		}
 		if g.Group == metadata.MetadataGroup {
-			if err := v.learnNames(g); err != nil {
+			if err := v.learnNames(g, id); err != nil {
 				v.bad("%s: %v", name, err)
 				continue
 			}
@@ -115,7 +116,7 @@ func (v *verifier) wal(dir string, isNew bool) error {
 
 // learnNames reads from the metadata where a start looks for each replica. It applies all entries,
 // because the stored commit index may lag. The replicas of uncommitted entries have no logs yet.
-func (v *verifier) learnNames(g wal.GroupReport) error {
+func (v *verifier) learnNames(g wal.GroupReport, id *bootstrap.Identity) error {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{}, g.Checkpoint.Index, g.Checkpoint.Term, g.Checkpoint.State)
 	if err != nil {
 		return err
@@ -127,6 +128,12 @@ func (v *verifier) learnNames(g wal.GroupReport) error {
 		for _, p := range t.Partitions {
 			for _, r := range p.All() {
 				v.names[p.LogOf(r)] = partition.DirName(t.Name, p.Index, p.LogOf(r))
+			}
+			if id == nil {
+				continue
+			}
+			if r, ok := p.Held(id.Node, id.Dir); ok {
+				v.replicas[p.LogOf(r)] = r.ID
 			}
 		}
 	}
@@ -231,6 +238,10 @@ func (v *verifier) partition(topic, dir string) error {
 		return nil
 	}
 	inUse, copied, ok := s.Directory(vfs.OS{}, disk.Path, numbers)
+	if self, held := v.replicas[group]; held && s.Writer == self { // its own checkpoint names the generation
+		inUse, copied, ok = s.Generation, false, slices.Contains(numbers, s.Generation) || s.Start == s.End
+		dir = disk.Path(inUse)
+	}
 	for _, gen := range numbers {
 		if ok && gen != inUse {
 			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))

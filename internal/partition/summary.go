@@ -10,6 +10,7 @@ import (
 // Summary is a checkpoint's description of a partition, for tools that read a data directory.
 type Summary struct {
 	New        bool   // the partition has no checkpoint yet
+	Writer     uint64 // id of the replica that wrote it
 	Generation uint64 // name of the writer's segments' directory, in hex
 	Index      uint64
 	Start, End int64
@@ -18,7 +19,7 @@ type Summary struct {
 // Summarize reads the state in a checkpoint. An empty one is that of a new partition.
 func Summarize(state []byte) (Summary, error) {
 	s, err := decodeState(state)
-	return Summary{New: len(state) == 0, Generation: s.generation, Index: s.index, Start: s.start, End: s.end}, err
+	return Summary{New: len(state) == 0, Writer: s.replica, Generation: s.generation, Index: s.index, Start: s.start, End: s.end}, err
 }
 
 // Directory returns which of the generations gens the next start will use. path gives a
