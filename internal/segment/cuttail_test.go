@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"errors"
 	"path/filepath"
 	"testing"
@@ -265,5 +266,33 @@ func TestTheEpochsOfAnOverlapDoNotCount(t *testing.T) {
 			t.Errorf("without %s: %v", lost, err)
 		}
 		closeLog(t, g.Log)
+	}
+}
+
+// A start has written a lost file's batches into the file before it, from the Raft log. The
+// operator restores the lost file all the same. No summary and no mark tells of the overlap.
+func TestAFileIsRestoredWhoseBatchesTheActiveOneHas(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, dir: "/data/t-0"}
+	g := &gapped{t: t, disk: mem, Log: o.reopen(mem, 0)}
+	var batches [][]byte
+	for i := range int64(4) {
+		batches = append(batches, batchAt(t, i, 1, 1, 100, record.None))
+		g.must(g.Append(batches[i]))
+	}
+	flush(t, g.Log)
+	closeLog(t, g.Log)
+	g.must(vfs.WriteFileAtomic(mem, g.file(fileName(2, logExt)), bytes.Join(batches[2:], nil)))
+	for start := range 2 {
+		l := o.reopen(mem, 4)
+		g.must(AdoptRestored(l, func(int64, int64) bool { return false }))
+		flush(t, l)
+		if lost := scrub(t, l).Lost; len(lost) > 0 {
+			t.Errorf("start %d: lost %+v", start, lost)
+		}
+		if !bytes.Equal(readAll(t, l, 0, 4, 1<<20), bytes.Join(batches, nil)) {
+			t.Errorf("start %d: the batches differ", start)
+		}
+		closeLog(t, l)
 	}
 }

@@ -40,6 +40,9 @@ func (r *recovery) recoverSegments() error {
 			if prev.end = s.base; offset > s.base {
 				prev.indexer.bytes = -1 // a summary must not count an overlap: see AdoptRestored
 				r.dropEpochsOfOverlap(s)
+				if s.base < r.durable {
+					r.overlong = append(r.overlong, prev)
+				}
 			}
 		}
 		bad, err := r.recoverSegment(s, pos)
