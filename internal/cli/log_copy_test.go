@@ -58,6 +58,12 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 		defer os.Remove(stray)
 		expect(t, 1, ".DS_Store", "verify", dir)
 	})
+	t.Run("so does a directory that is named like a leftover", func(t *testing.T) {
+		stray := filepath.Join(full, "0000000000000000", "old.tmp")
+		check(t, os.MkdirAll(filepath.Join(stray, "x"), 0o750))
+		defer os.RemoveAll(stray)
+		expect(t, 1, "old.tmp does not belong", "verify", dir)
+	})
 	t.Run("an empty partition does not end the dump", func(t *testing.T) {
 		expect(t, 0, `"first"`, "dump", topic)
 	})

@@ -27,7 +27,7 @@ func TestLogVerifyChecksTheNamesOfDirectories(t *testing.T) {
 			t.Fatal(err)
 		}
 		code, out, _ := chronik(t, "", "log", "verify", dir)
-		if code != 1 || !strings.Contains(out, stray) || !strings.Contains(out, "looks for t/"+filepath.Base(part)) {
+		if code != 1 || !strings.Contains(out, stray) || !strings.Contains(out, "no segments in "+part+"/0000000000000000") {
 			t.Errorf("renamed to %s: code %d\n%s", to, code, out)
 		}
 		if err := os.Rename(to, from); err != nil {

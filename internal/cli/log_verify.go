@@ -169,7 +169,8 @@ func (v *verifier) missingPartitions(dir string) {
 		if s, err := partition.Summarize(g.Checkpoint.State); err == nil && s.Start < s.End {
 			where := ""
 			if name, ok := v.names[group]; ok {
-				where = ": the server looks for " + name
+				gen, _, _ := s.Directory(v.replicas[group], nil)
+				where = ": no segments in " + store.New(store.Config{FS: vfs.OS{}, Dir: filepath.Join(dir, name)}).Path(gen)
 			}
 			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d%s", group, dir, s.Start, s.End-1, where)
 		}
@@ -237,11 +238,7 @@ func (v *verifier) partition(topic, dir string) error {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
 		return nil
 	}
-	inUse, copied, ok := s.Directory(vfs.OS{}, disk.Path, numbers)
-	if self, held := v.replicas[group]; held && s.Writer == self { // its own checkpoint names the generation
-		inUse, copied, ok = s.Generation, false, slices.Contains(numbers, s.Generation) || s.Start == s.End
-		dir = disk.Path(inUse)
-	}
+	inUse, copied, ok := s.Directory(v.replicas[group], numbers)
 	for _, gen := range numbers {
 		if ok && gen != inUse {
 			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
@@ -249,7 +246,7 @@ func (v *verifier) partition(topic, dir string) error {
 	}
 	switch sub := disk.Path(inUse); {
 	case !ok:
-		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, dir, s.End)
+		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, sub, s.End)
 		return nil
 	case !slices.Contains(numbers, inUse):
 		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
@@ -317,6 +314,10 @@ func (v *verifier) report(name, dir string, rep *segment.DirReport) error {
 		v.bad("%s: marked by the server: offsets %d to %d, %s at byte %d: %s; it fetches them again from another replica", name, d.From, d.To-1, d.File, d.Byte, d.Reason)
 	}
 	for _, x := range rep.Removed {
+		if inner, _ := os.ReadDir(x.File); len(inner) > 0 { // a start fails to remove it
+			v.bad("%s: the directory %s does not belong here", name, x.File)
+			continue
+		}
 		v.note("%s: %s is left over from work that a crash interrupted, and the next start removes it: %s", name, x.File, x.Why)
 	}
 	for _, n := range rep.Notes {

@@ -234,8 +234,8 @@ func TestChooseGeneration(t *testing.T) {
 			t.Errorf("%+v of %v: %d, %v; want %d", x.st, x.gens, gen, err, x.want)
 		}
 		// So does a tool that does not know which replica it is.
-		s := Summary{New: x.fresh, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
-		told, copied, ok := s.Directory(vfs.NewMem(1), func(uint64) string { return "/none" }, x.gens)
+		s := Summary{New: x.fresh, Writer: x.st.replica, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
+		told, copied, ok := s.Directory(0, x.gens)
 		if ok != (x.want >= 0) || ok && int64(told) != x.want && len(x.gens) > 0 || copied != (x.want == 50) {
 			t.Errorf("%+v of %v: a tool takes %d (a full copy: %v), %v; want %d", x.st, x.gens, told, copied, ok, x.want)
 		}

@@ -320,7 +320,7 @@ func (s *solo) verified(where string) {
 		}
 		files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprintf("/topics/t/0.%d", soloLog)})
 		numbers, err := files.Numbers()
-		number, copied, ok := at.Directory(s.disk, files.Path, numbers)
+		number, copied, ok := at.Directory(s.self, numbers)
 		if err != nil || !ok {
 			s.t.Fatalf("%s: none of the generations %v is that of %+v: %v", where, numbers, at, err)
 		}

@@ -159,6 +159,8 @@ func (p *Partition) reconcile(g *store.Generation, st *state, isNew, logKnown bo
 //     number is below the snapshot's index, and it is the only such one, because a catch-up removes
 //     all others. A generation with a higher number belongs to a later catch-up that did not
 //     finish.
+//
+// With an error it returns the number under which lost segments can be restored or repaired.
 func chooseGeneration(st *state, isNew bool, self uint64, numbers []uint64) (uint64, error) {
 	switch {
 	case isNew && (len(numbers) == 0 || slices.Contains(numbers, 0)):
@@ -169,7 +171,7 @@ func chooseGeneration(st *state, isNew bool, self uint64, numbers []uint64) (uin
 		if slices.Contains(numbers, st.generation) || st.end == st.start {
 			return st.generation, nil
 		}
-		return 0, fmt.Errorf("generation %d is missing", st.generation)
+		return st.generation, fmt.Errorf("generation %d is missing", st.generation)
 	case slices.Contains(numbers, st.index):
 		return st.index, nil
 	}

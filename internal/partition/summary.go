@@ -1,12 +1,5 @@
 package partition
 
-import (
-	"slices"
-
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/vfs"
-)
-
 // Summary is a checkpoint's description of a partition, for tools that read a data directory.
 type Summary struct {
 	New        bool   // the partition has no checkpoint yet
@@ -22,31 +15,14 @@ func Summarize(state []byte) (Summary, error) {
 	return Summary{New: len(state) == 0, Writer: s.replica, Generation: s.generation, Index: s.index, Start: s.start, End: s.end}, err
 }
 
-// Directory returns which of the generations gens the next start will use. path gives a
-// generation's directory. Directory follows chooseGeneration, but does not know which replica this
-// is. A checkpoint that another replica wrote is an installed snapshot: the generation is the one
-// that was staged for its index or, if there is none, the older one. copied says that it is the
-// staged one, a full copy.
-func (s *Summary) Directory(fsys vfs.FS, path func(uint64) string, gens []uint64) (gen uint64, copied, ok bool) {
-	if s.New {
-		return 0, false, len(gens) == 0 || slices.Contains(gens, 0)
+// Directory returns which of the generations gens the replica self uses at its next start. If none
+// fits, ok is false, and gen is the one that it lacks. copied says that gen is the full copy of an
+// installed snapshot. self is 0 if it is unknown: then the replica may or may not be the writer.
+func (s *Summary) Directory(self uint64, gens []uint64) (gen uint64, copied, ok bool) {
+	st := state{replica: s.Writer, generation: s.Generation, index: s.Index, start: s.Start, end: s.End}
+	gen, err := chooseGeneration(&st, s.New, self, gens)
+	if err != nil && self == 0 && s.Writer != 0 {
+		return s.Directory(s.Writer, gens)
 	}
-	short := func(gen uint64) bool {
-		rep, err := segment.VerifyDir(fsys, path(gen), -1, -1)
-		return err == nil && rep.End < s.End
-	}
-	if slices.Contains(gens, s.Index) {
-		if s.Generation != s.Index && slices.Contains(gens, s.Generation) && short(s.Index) && !short(s.Generation) {
-			return s.Generation, false, true // entries have overtaken an unfinished copy
-		}
-		return s.Index, true, true
-	}
-	older := slices.DeleteFunc(slices.Clone(gens), func(g uint64) bool { return g > s.Index })
-	switch {
-	case slices.Contains(older, s.Generation):
-		return s.Generation, false, true
-	case len(older) == 1:
-		return older[0], false, true
-	}
-	return s.Generation, false, s.Start == s.End
+	return gen, !s.New && self != s.Writer && gen == s.Index, err == nil
 }
