@@ -206,10 +206,16 @@ func (l *Log) separate(committed bool) error {
 		return nil
 	}
 	probeSeparate.Reached()
-	fsys, name := l.files.fs, l.file(fileName(s.base, logExt))
-	f, err := fsys.Create(name + tmpExt)
+	return replaceByCopy(l, s, logExt+tmpExt, committed)
+}
+
+// replaceByCopy durably puts a copy of a segment's batches in the place of its file. The copy has
+// the extension ext until it is complete. committed and the locks are those of separate.
+func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
+	fsys, name, tmp := l.files.fs, s.log.path(), fileName(s.base, ext)
+	f, err := fsys.Create(l.file(tmp))
 	if err != nil {
-		return ioErr("create", name+tmpExt, err)
+		return ioErr("create", l.file(tmp), err)
 	}
 	buf := make([]byte, min(s.size, l.files.limits.ScanChunk))
 	for pos := int64(0); pos < s.size && err == nil; pos += int64(len(buf)) {
@@ -221,19 +227,19 @@ func (l *Log) separate(committed bool) error {
 			err = readAround(&s.log, buf, pos) // a bad page becomes damage in the copy
 		}
 		if err == nil {
-			err = ioErr("write", name+tmpExt, writeAhead(f, buf, pos))
+			err = ioErr("write", l.file(tmp), writeAhead(f, buf, pos))
 		}
 	}
 	if err == nil {
 		if err = f.Sync(); err != nil {
-			err = syncErr(name+tmpExt, err)
+			err = syncErr(l.file(tmp), err)
 		}
 	}
 	if cerr := f.Close(); err == nil {
-		err = ioErr("close", name+tmpExt, cerr)
+		err = ioErr("close", l.file(tmp), cerr)
 	}
 	if err != nil {
-		return errors.Join(err, l.removeFile(fileName(s.base, logExt)+tmpExt)) // the disk may be full
+		return errors.Join(err, l.removeFile(tmp)) // the disk may be full
 	}
 	release, err := l.hold([]*segment{s}) // keeps the old file open for its readers
 	if err != nil {
@@ -241,11 +247,15 @@ func (l *Log) separate(committed bool) error {
 	}
 	defer release()
 	// After EIO the name may lead to the copy, which would lack the extent's next batches.
-	if err := fsys.Rename(name+tmpExt, name); err != nil {
-		return errors.Join(l.fail(ioErr("rename", name, err)), l.removeFile(fileName(s.base, logExt)+tmpExt))
+	if err := fsys.Rename(l.file(tmp), name); err != nil {
+		return errors.Join(l.fail(ioErr("rename", name, err)), l.removeFile(tmp))
 	}
 	if err := syncDir(fsys, l.dir); err != nil {
 		return l.fail(err)
+	}
+	if segs := l.segments(); s != segs[len(segs)-1] {
+		s.closeIdle() // nothing is appended, so the segment may read either file
+		return nil
 	}
 	l.mu.Lock()
 	n := l.newSegment(s.base, s.size)

@@ -1,0 +1,34 @@
+package segment
+
+import "errors"
+
+// copyExt is the extension of saveUnlinked's unfinished copy. A Rebuild of the same segment may be
+// writing <base>.log.tmp.
+const copyExt = ".copy" + tmpExt
+
+// saveUnlinked writes a segment's file again if another program has removed it while it is open.
+// Reads and appends do not notice that, and all its batches would be lost when it is closed. The
+// caller holds no lock.
+func saveUnlinked(l *Log, s *segment) (saved bool, err error) {
+	if !unlinked(&s.log) {
+		return false, nil
+	}
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	if l.usable() != nil || l.indexOf([]*segment{s}) < 0 || !unlinked(&s.log) {
+		return false, nil
+	}
+	if _, err := s.log.acquire(false); err != nil {
+		return false, nil // it was closed, so reads report the loss
+	}
+	defer s.log.release()
+	err = replaceByCopy(l, s, copyExt, false)
+	return err == nil, err
+}
+
+func unlinked(s *slot) bool {
+	_, err := s.files.fs.Stat(s.path())
+	return errors.Is(err, errNotExist)
+}
