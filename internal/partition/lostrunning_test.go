@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"testing"
 	"time"
@@ -269,5 +270,31 @@ func TestCompactionReportsALostSegmentWithAnAbortMarker(t *testing.T) {
 	c.agree()
 	if done := f.clean(); done.Swaps == 0 {
 		t.Errorf("%+v", done)
+	}
+}
+
+// Reads and writes of an open file go on after its removal, and a stop loses all its records.
+func TestRemovedFilesThatAreOpenAreSaved(t *testing.T) {
+	for _, atOnce := range []bool{false, true} {
+		c := overwritten(t, 2)
+		want := c.leader.values()
+		for _, nd := range c.nodes {
+			nd.scrub() // opens the files
+			bases := nd.p.current().Bases(0, 1<<40)
+			for _, base := range bases[len(bases)-2:] {
+				nd.lose(fmt.Sprintf("%020d.log", base))
+			}
+			if nd.scrub(); !atOnce {
+				c.advance(time.Minute)
+			}
+		}
+		c.advance(time.Minute)
+		for _, nd := range c.nodes {
+			nd.crash(1, false)
+			nd.apply()
+			if nd.scrub(); len(nd.p.Damage()) > 0 || !maps.Equal(nd.values(), want) {
+				t.Errorf("at once: %v; node %d lacks records: %+v", atOnce, nd.id, nd.p.Damage())
+			}
+		}
 	}
 }
