@@ -241,31 +241,21 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 	if err != nil {
 		return errors.Join(err, l.removeFile(tmp)) // the disk may be full
 	}
-	release, err := l.hold([]*segment{s}) // keeps the old file open for its readers
-	if err != nil {
-		return err
-	}
-	defer release()
-	// After EIO the name may lead to the copy, which would lack the extent's next batches.
 	if err := fsys.Rename(l.file(tmp), name); err != nil {
-		return errors.Join(l.fail(ioErr("rename", name, err)), l.removeFile(tmp))
+		// After EIO the name may lead to the copy, which would lack the next batches. If it leads
+		// nowhere, the log must go on: a stop would lose the open file.
+		if err = ioErr("rename", name, err); !unlinked(&s.log) {
+			err = l.fail(err)
+		}
+		return errors.Join(err, l.removeFile(tmp))
 	}
 	if err := syncDir(fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
-	if segs := l.segments(); s != segs[len(segs)-1] {
-		s.closeIdle() // nothing is appended, so the segment may read either file
-		return nil
-	}
+	s.log.useCopy()
+	s.checked.forget()
 	l.mu.Lock()
-	n := l.newSegment(s.base, s.size)
-	n.end, n.indexState, n.exactTimes, n.txns = s.end, s.indexState, s.exactTimes, s.txns
-	n.firstTs, n.firstKnown, n.created = s.firstTs, s.firstKnown, s.created
-	s.gone = true
-	l.segs = append(slices.Clone(l.segs[:len(l.segs)-1]), n)
-	l.pointCurrent = false
-	l.mu.Unlock()
-	l.cursors.clear()
-	s.log.forget()
+	defer l.mu.Unlock()
+	s.extent, l.pointCurrent = nil, false
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 // Files holds the open files of all logs of a node. It keeps at most maxOpen of them open and
 // closes the least recently used first. A file in use stays open until it is released, so that the
-// bound can be exceeded by as many files as are in use at one moment.
+// bound can be exceeded by as many files as are in use at one moment, or pinned.
 //
 // A .log file with bytes that are not on disk yet must be synced before it may be closed, and a
 // caller that opens another file should not wait for that. So there are two bounds:
@@ -107,7 +107,7 @@ type victim struct {
 func (s *slot) takeLocked() victim {
 	v := victim{s, s.file, s.mustSync()}
 	s.unlink()
-	s.file = nil
+	s.file, s.pinned = nil, false
 	s.busy = v.sync
 	s.files.open--
 	return v
@@ -154,8 +154,11 @@ func (f *Files) closeVictims(victims []victim) {
 	}
 }
 
-// link puts a slot whose file is open and unused at the head of its ring.
+// link puts a slot whose file is open and unused at the head of its ring, unless it is pinned.
 func (s *slot) link() {
+	if s.pinned {
+		return
+	}
 	head := &s.files.clean
 	if s.mustSync() {
 		head = &s.files.dirty
@@ -166,7 +169,7 @@ func (s *slot) link() {
 
 func (s *slot) unlink() {
 	if s.next == nil {
-		return // in use
+		return // in use, or pinned
 	}
 	s.prev.next, s.next.prev = s.next, s.prev
 	s.next, s.prev = nil, nil

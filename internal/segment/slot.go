@@ -25,6 +25,9 @@ type slot struct {
 	busy       bool  // the file is being opened, or synced and closed: everyone else waits
 	gone       bool  // the file was removed or replaced: it is not opened again, and its last user closes it
 	closing    bool  // its last user closes it, but it may be opened again
+	pinned     bool  // the file has lost its name, so Files must not close it
+
+	originals *original // see useCopy; they are closed when refs is 0
 
 	// sent is when the kernel was last asked to send a part of the file, or when the file was found
 	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
@@ -33,6 +36,12 @@ type slot struct {
 	// dirty: bytes were written since the last sync. Only a caller that has acquired the slot sets
 	// it. It is set after the write, because a sync that begins during the write does not cover it.
 	dirty atomic.Bool
+}
+
+// original is a list of files that were in use when a copy took their place.
+type original struct {
+	file vfs.File
+	next *original
 }
 
 // mustSync reports whether the file has to be synced before it is closed. That is so for a .log
@@ -117,7 +126,7 @@ func (s *slot) release() {
 	f.mu.Lock()
 	s.refs--
 	var victims []victim
-	if s.refs == 0 {
+	if s.refs == 0 && s.file != nil {
 		s.link()
 		if s.gone || s.closing {
 			s.closing = false
@@ -126,8 +135,37 @@ func (s *slot) release() {
 			victims = f.evictLocked()
 		}
 	}
+	for ; s.refs == 0 && s.originals != nil; s.originals = s.originals.next {
+		victims = append(victims, victim{s: s, file: s.originals.file})
+	}
 	f.mu.Unlock()
 	f.closeVictims(victims)
+}
+
+// pin keeps the file open until useCopy, forget or closeIdle. It returns false if it is not open.
+func (s *slot) pin() bool {
+	s.files.mu.Lock()
+	defer s.files.mu.Unlock()
+	s.unlink()
+	s.pinned = s.file != nil
+	return s.pinned
+}
+
+// useCopy has the next acquire open the file again, because its name now leads to a durable copy.
+// Callers that have acquired the original can still read it. Nobody may write meanwhile.
+func (s *slot) useCopy() {
+	f := s.files
+	f.mu.Lock()
+	for s.busy {
+		f.ready.Wait()
+	}
+	s.dirty.Store(false)
+	if s.file != nil {
+		s.originals = &original{s.takeLocked().file, s.originals}
+	}
+	s.refs++
+	f.mu.Unlock()
+	s.release() // closes the original, unless it is in use
 }
 
 // forget closes the file for good, because it is about to be removed or was replaced. Callers that

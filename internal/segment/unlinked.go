@@ -7,8 +7,8 @@ import "errors"
 const copyExt = ".copy" + tmpExt
 
 // saveUnlinked writes a segment's file again if another program has removed it while it is open.
-// Reads and appends do not notice that, and all its batches would be lost when it is closed. The
-// caller holds no lock.
+// Reads and appends do not notice that, and all its batches would be lost when it is closed. After
+// an error the file stays open for the next try. The caller holds no lock.
 func saveUnlinked(l *Log, s *segment) (saved bool, err error) {
 	if !unlinked(&s.log) {
 		return false, nil
@@ -20,10 +20,9 @@ func saveUnlinked(l *Log, s *segment) (saved bool, err error) {
 	if l.usable() != nil || l.indexOf([]*segment{s}) < 0 || !unlinked(&s.log) {
 		return false, nil
 	}
-	if _, err := s.log.acquire(false); err != nil {
+	if !s.log.pin() {
 		return false, nil // it was closed, so reads report the loss
 	}
-	defer s.log.release()
 	err = replaceByCopy(l, s, copyExt, false)
 	return err == nil, err
 }
