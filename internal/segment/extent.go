@@ -241,6 +241,8 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 	if err != nil {
 		return errors.Join(err, l.removeFile(tmp)) // the disk may be full
 	}
+	beginChange(l, s)
+	defer endChange(l, s)
 	if err := fsys.Rename(l.file(tmp), name); err != nil {
 		// After EIO the name may lead to the copy, which would lack the next batches. If it leads
 		// nowhere, the log must go on: a stop would lose the open file.
@@ -253,7 +255,6 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 		return l.fail(err)
 	}
 	s.log.useCopy()
-	s.checked.forget()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.extent, l.pointCurrent = nil, false

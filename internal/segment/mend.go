@@ -48,19 +48,17 @@ func (l *Log) mend(s *segment) (mended, error) {
 		return mendUnsure, err
 	}
 	l.mu.Lock()
-	own := s.ownLocked()
-	s.changing = own && !s.gone
+	own := s.ownLocked() && !s.gone
 	l.mu.Unlock()
-	if !s.changing {
+	if !own {
 		return mendUnsure, nil
 	}
-	s.checked.forget()
-	l.cursors.clear()
+	beginChange(l, s)
 	err = s.log.write(false, fix, at)
 	l.mu.Lock()
 	l.replaced++ // after the write: whoever has seen the old count may have read the changed header
-	s.changing = false
 	l.mu.Unlock()
+	endChange(l, s)
 	if err == nil {
 		err = s.log.sync()
 	}

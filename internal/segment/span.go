@@ -30,13 +30,34 @@ func (s *Span) Release() {
 // minSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
 const minSpan = 32 << 10
 
+// beginChange announces that a segment's bytes may change: a header is mended, or a copy replaces
+// the file. Until endChange, reads check all batches and note nothing. The caller holds flushMu and
+// appendMu.
+func beginChange(l *Log, s *segment) {
+	l.mu.Lock()
+	s.changing = true
+	l.mu.Unlock()
+	s.checked.forget()
+	l.cursors.clear()
+}
+
+func endChange(l *Log, s *segment) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.changing = false
+	s.changes++
+}
+
+// changedLocked reports whether the segment's bytes may have changed since the place was looked up.
+func (p *place) changedLocked() bool { return p.s.changing || p.s.changes != p.changes }
+
 // noteRead notes that a read of size bytes at a place has ended at the offset next, and that it has
 // found the batches b sound. It notes nothing if Log.replaced has changed meanwhile: an offset may
 // have been mended, or the leader epochs that it has compared do not count any more.
 func (l *Log) noteRead(at *place, next, size int64, b []byte) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if l.closed || at.s.gone || at.s.changing || l.replaced != at.replaced {
+	if l.closed || at.s.gone || at.changedLocked() || l.replaced != at.replaced {
 		return
 	}
 	l.cursors.put(at.from, next, at.s, at.pos+size)
@@ -76,7 +97,10 @@ func (l *Log) span(at *place, limit int64, maxBytes int, out *Span) (next int64,
 	}
 	f, err := s.log.acquire(false)
 	if err == nil {
-		if vfs.Cached(f, at.pos, size) {
+		l.mu.RLock()
+		changed := at.changedLocked() // then f may not be the file that was checked
+		l.mu.RUnlock()
+		if !changed && vfs.Cached(f, at.pos, size) {
 			s.log.noteSent(l.clk.Now())
 			*out = Span{File: f, Off: at.pos, Size: size, slot: &s.log, now: l.clk.Now}
 			return s.base + int64(end.rel), true
