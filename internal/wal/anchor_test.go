@@ -61,6 +61,26 @@ func TestALostEndIsNotTakenForASoundLog(t *testing.T) {
 	}
 }
 
+// Without the last file, nothing states where the one before ends. Its unused space is no damage.
+func TestALostLastFileIsNamedInsteadOfTheOneBefore(t *testing.T) {
+	o, _ := closedLog(t)
+	l := mustOpen(t, o)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	last := fileName(o.Dir, l.wr.durable.seq())
+	if err := o.FS.Remove(last); err != nil {
+		t.Fatal(err)
+	}
+	rep, err := Verify(o.FS, o.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rep.Corrupt == nil || rep.Corrupt.File != last {
+		t.Fatalf("verify: %v, want damage of %s", rep.Corrupt, last)
+	}
+}
+
 // No block states that the last writes before a kill were durable. If their damage passed for an
 // unfinished write, the node would forget entries and votes that it has acknowledged.
 func TestDamageToTheLastWriteBeforeAKillIsNoUnfinishedWrite(t *testing.T) {
