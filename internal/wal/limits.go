@@ -10,7 +10,7 @@ type Limits struct {
 	DirBytes      int    // the same for a block's directory. 4 MiB
 	SmallBody     int    // bodies up to this size are copied into one buffer, which is cheaper than an element of a vector each. 2 KiB
 	Vector        int    // buffers in one write. 1024, which is IOV_MAX
-	ExtentHistory int64  // once a group's extent has this many bytes, the log may release the extent before it. 64 MiB
+	ExtentHistory int64  // the log may release an extent once its group's later ones have this many bytes. 64 MiB
 	Extents       int    // extents that are open at a time; further busy groups write into the log. 4096
 	History       uint64 // entries below its checkpoint that a group can still read, for followers that are a little behind. 65,536
 

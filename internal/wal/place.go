@@ -450,11 +450,16 @@ func (l *Log) stateDurable() error {
 
 // unneededExtents takes the extents that are not needed any more from the group. mu must be held.
 func (g *Group) unneededExtents(history int64) (free []*extent.File) {
+	var later int64 // bytes in the extents after x
+	for _, x := range g.extents {
+		later += x.Size()
+	}
 	keep := g.extents[:0]
 	for _, x := range g.extents {
-		// The entries of the extent before are readable until the group has written enough after
+		later -= x.Size()
+		// The entries of an ended extent are readable until the group has written enough after
 		// it, for followers that are a little behind.
-		old := g.extent == nil || g.extent.Size() >= history
+		old := g.extent == nil || later >= history
 		switch {
 		case x == g.extent:
 		case x.obsolete || x.last < g.locFirst || x.last < x.first:

@@ -577,3 +577,29 @@ func TestASegmentMayTakeOverAnExtentBeforeItsLastCut(t *testing.T) {
 		}
 	}
 }
+
+// With a small segment.bytes or segment.ms, no single extent reaches ExtentHistory. The log's names
+// must not keep the files of deleted segments on the disk.
+func TestSmallExtentsAreReleasedWhileTheGroupIsBusy(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := simOptions(disk)
+	o.Limits.ExtentHistory = 15_000
+	l := mustOpen(t, o)
+	defer l.Close()
+	g, err := l.Create(1, firstState(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	g.SetPlacer(allKept(10_000))
+	for i := uint64(2); i < 62; i += 10 {
+		l.Append(Write{Group: 1, Entries: entries(i, i+9, 1, 1000), Sync: true})
+		drain(l)
+	}
+	g.SetApplied(61)
+	l.Checkpoint(1, Checkpoint{Index: 61, Term: 1}, nil)
+	drain(l)
+	if !placing(g) || len(g.extents) != 2 {
+		t.Fatalf("placing %v, %d extents, want the last 2", placing(g), len(g.extents))
+	}
+	checkPlaces(t, disk, g, 42, 61, 1000)
+}
