@@ -50,10 +50,14 @@ func (a aroundBadPages) ReadAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// readAround is slot.readAt with aroundBadPages.
+// readAround is slot.readAt with aroundBadPages. Bytes that a cut file lacks are noData too.
 func readAround(s *slot, b []byte, off int64) error {
-	if n, err := (aroundBadPages{slotReader{s}}).ReadAt(b, off); n < len(b) {
+	n, err := aroundBadPages{slotReader{s}}.ReadAt(b, off)
+	if n < len(b) && !fileEnded(err) {
 		return ioErr("read", s.path(), err)
+	}
+	for ; n < len(b); n++ {
+		b[n] = noData
 	}
 	return nil
 }

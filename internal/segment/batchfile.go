@@ -42,7 +42,7 @@ func (f *batchFile) batch(pos, next int64, buf []byte) (h record.Header, b, grow
 	if f.ahead {
 		want = record.BatchOverhead
 	}
-	if err := f.read(buf[:want], pos); err != nil {
+	if want, err = f.readAhead(buf[:want], pos); err != nil {
 		return h, nil, buf, err
 	}
 	if h, err = record.CheckHeader(buf[:want]); err != nil {
@@ -93,10 +93,21 @@ func (f *batchFile) read(b []byte, pos int64) error {
 	switch {
 	case n == len(b):
 		return nil
-	case err == nil || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+	case err == nil || fileEnded(err):
 		return f.bad(pos+int64(n), "file is shorter than it was", err)
 	}
 	return ioErr("read", f.name, err)
+}
+
+// readAhead is read, but a header is enough if the file was cut. It returns the bytes read.
+func (f *batchFile) readAhead(b []byte, pos int64) (int64, error) {
+	err := f.read(b, pos)
+	if fileEnded(err) {
+		if n := damageOf(err).Offset - pos; n >= record.BatchOverhead {
+			return n, nil
+		}
+	}
+	return int64(len(b)), err
 }
 
 // resync finds the first sound batch behind damage at pos: one whose CRC matches and whose offset
@@ -126,7 +137,8 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 	window := make([]byte, max(0, min(scanChunk+record.BatchOverhead, f.size-pos)))
 	for from := pos + 1; f.size-from >= record.BatchOverhead && !found.settled(f, from); {
 		w := window[:min(int64(len(window)), f.size-from)]
-		if err := f.read(w, from); damageOf(err) != nil {
+		got, err := f.readAhead(w, from)
+		if w = w[:got]; damageOf(err) != nil {
 			break // the file ends here
 		} else if err != nil {
 			return h, 0, 0, false, err

@@ -224,7 +224,7 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 			err = l.files.hasRoom(l.dir, s.size-pos, false)
 		}
 		if err == nil {
-			err = readAround(&s.log, buf, pos) // a bad page becomes damage in the copy
+			err = readAround(&s.log, buf, pos) // a bad page or a cut becomes damage in the copy
 		}
 		if err == nil {
 			err = ioErr("write", l.file(tmp), writeAhead(f, buf, pos))

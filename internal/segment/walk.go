@@ -30,7 +30,7 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 		if off+record.BatchOverhead > int64(len(have)) {
 			have = buf[:min(walkChunk, size-pos)]
 			err := s.readAt(have, pos)
-			if badPage(err) { // perhaps behind this header
+			if badPage(err) || fileEnded(err) { // perhaps behind this header
 				have = have[:min(record.BatchOverhead, len(have))]
 				err = s.readAt(have, pos)
 			}
@@ -151,11 +151,14 @@ func shortRead(s *slot, pos int64, err error) error {
 	if badPage(err) {
 		return &DamageError{File: s.path(), Offset: pos, Reason: unreadablePage, Err: err}
 	}
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+	if fileEnded(err) {
 		return &DamageError{File: s.path(), Offset: pos, Reason: "file is shorter than it was", Err: err}
 	}
 	return err
 }
+
+// fileEnded reports whether err is that of a read beyond the file's end.
+func fileEnded(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
 
 // headerAt reads the header of the batch at pos.
 func headerAt(f *slot, pos int64) (record.Header, error) {

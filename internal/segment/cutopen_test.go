@@ -1,0 +1,77 @@
+package segment
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+// Reads look ahead, and must not fail because bytes behind their batch are missing. Otherwise two
+// replicas with damage at different offsets wait for each other.
+func TestBatchesBeforeTheCutOfAnOpenFileStayReadable(t *testing.T) {
+	for _, rest := range []int64{0, 30, 100} { // bytes of batch 4
+		for _, kind := range []string{"plain", "compacted", "damaged"} {
+			t.Run(fmt.Sprint(kind, rest), func(t *testing.T) {
+				o, mem, pos := plainFiles(t)
+				g := &gapped{t: t, disk: mem, Log: o.open()}
+				defer closeLog(t, g.Log)
+				g.must(g.segs[0].log.truncate(pos[4] + rest))
+				switch kind {
+				case "compacted":
+					g.cleaned.Holes = g.segs[0].end
+				case "damaged":
+					g.must(mem.FlipBit(g.segs[0].log.path(), magicAt, 2))
+				}
+				for at := int64(3); at > 0; at-- {
+					b, next, err := g.ReadNext(at, 20, 1<<20, false, nil)
+					if err != nil || next != 4 || int64(len(b)) != pos[4]-pos[at] {
+						t.Errorf("offset %d: %d bytes up to offset %d, %v", at, len(b), next, err)
+					}
+				}
+				for at := int64(4); at < g.segs[0].end; at++ {
+					if _, _, err := g.ReadNext(at, 20, 1<<20, false, nil); damageOf(err) == nil {
+						t.Errorf("offset %d: %v, want damage", at, err)
+					}
+				}
+				for _, x := range scrub(t, g.Log).Lost {
+					if x.From < 4 && x.To > 1 {
+						t.Errorf("the scrubber finds %+v", x)
+					}
+				}
+			})
+		}
+	}
+}
+
+// A cut becomes damage in the copy. The log does not fail, and a removed file is saved.
+func TestACutFileIsCopied(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		t.Run(fmt.Sprint(removed), func(t *testing.T) {
+			d := newFilled(t, 0, 4)
+			g := &gapped{t: t, disk: d.disk, Log: d.l}
+			defer g.Discard()
+			d.commit(2)
+			end, s := flush(t, g.Log), g.segs[0]
+			first, next, err := g.ReadNext(0, end, 1, false, nil)
+			g.must(err)
+			g.must(s.log.truncate(s.size - 10))
+			if removed {
+				g.must(d.disk.Remove(s.log.path()))
+				_, err := saveUnlinked(g.Log, s)
+				g.must(err)
+			}
+			if err := g.Append(batchAt(t, end, 9, 1, 80, record.None)); err != nil {
+				t.Fatalf("append: %v; failure of the log: %v", err, Failure(g.Log))
+			}
+			flush(t, g.Log)
+			if lost := scrub(t, g.Log).Lost; len(lost) != 1 || lost[0].From != next || lost[0].To != end {
+				t.Errorf("the scrubber finds %+v, want [%d, %d)", lost, next, end)
+			}
+			if !bytes.Equal(readAll(t, g.Log, 0, next, 1<<20), first) {
+				t.Error("the sound batch differs")
+			}
+		})
+	}
+}
