@@ -260,6 +260,7 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 
 // mayBeMarker reports whether a header whose CRC was not checked may be that of a marker. Two signs
 // count, because damage may have changed one: a marker also has a producer and no sequence.
+// A header without records may have lost both, because its end was filled with zeros.
 func mayBeMarker(h record.Header) bool {
-	return h.IsControl() || h.ProducerID >= 0 && h.BaseSequence == record.NoSequence
+	return h.IsControl() || h.ProducerID >= 0 && h.BaseSequence == record.NoSequence || h.Count == 0
 }

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // Reads look ahead, and must not fail because bytes behind their batch are missing. Otherwise two
@@ -73,5 +75,31 @@ func TestACutFileIsCopied(t *testing.T) {
 				t.Error("the sound batch differs")
 			}
 		})
+	}
+}
+
+// An append behind a cut leaves zeros in its place. A marker's header that ends in zeros is valid,
+// and has no sign of a marker.
+func TestACutMarkerIsNotOverlooked(t *testing.T) {
+	for rest := range int64(record.BatchOverhead) {
+		o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small}
+		l := &txnLog{Log: o.open(), t: t}
+		first := l.records(1, "aborted")
+		pos := l.Size()
+		l.end(1, first, false)
+		if err := l.segs[0].log.truncate(pos + rest); err != nil {
+			t.Fatal(err)
+		}
+		l.end(1, l.records(1, "committed"), true)
+		flush(t, l.Log)
+		closeLog(t, l.Log)
+		again, err := Open(NewFiles(o.fs, 64), clock.System{}, o.dir, o.cfg, 0, l.EndOffset(), quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if list, err := again.Aborted(first, first+1); damageOf(err) == nil {
+			t.Errorf("%d bytes of the marker: %v, %v, want damage", rest, list, err)
+		}
+		closeLog(t, again)
 	}
 }
