@@ -110,6 +110,7 @@ func (o *output) spill() error {
 	return nil
 }
 
+// create makes sure that the file exists, and has the bytes written so far.
 func (o *output) create(l *Log) (err error) {
 	if o.f == nil {
 		if o.f, err = l.files.fs.Create(o.tmp(l, logExt)); err != nil {
@@ -119,7 +120,7 @@ func (o *output) create(l *Log) (err error) {
 			return err
 		}
 	}
-	return nil
+	return checkOutput(l, o.tmp(l, logExt), o.wrote)
 }
 
 // CatchUp copies a piece of the part that was equal to the source. The batches behind it wait in
@@ -220,6 +221,9 @@ func (o *output) swap(holes int64) error {
 	fsys, swap := l.files.fs, l.file(swapName(o.base, end))
 	if err := syncDir(fsys, l.dir); err != nil {
 		return l.fail(err)
+	}
+	if err := checkOutput(l, o.tmp(l, logExt), o.size); err != nil {
+		return err
 	}
 	if err := fsys.Rename(o.tmp(l, logExt), swap); err != nil {
 		return l.fail(ioErr("rename", swap, err)) // after EIO the file may have its new name

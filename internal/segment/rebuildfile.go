@@ -98,6 +98,9 @@ func (r *Rebuild) write(b []byte) (n int, err error) {
 	if err := r.log.files.hasRoom(r.log.dir, int64(n), false); err != nil {
 		return 0, err
 	}
+	if err := checkOutput(r.log, x.tmp, x.size); err != nil {
+		return 0, err
+	}
 	if err := writeAhead(x.f, b[:n], x.size); err != nil {
 		return 0, ioErr("write", x.tmp, err)
 	}
@@ -293,6 +296,11 @@ func (r *Rebuild) install() error {
 	}
 	if err := syncDir(l.files.fs, l.dir); err != nil {
 		return l.fail(err)
+	}
+	for _, x := range r.files {
+		if err := checkOutput(l, x.tmp, x.size); err != nil {
+			return err
+		}
 	}
 	err := l.files.fs.Rename(r.files[0].tmp, l.file(counts))
 	if errors.Is(err, syscall.ENOSPC) {

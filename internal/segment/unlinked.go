@@ -27,6 +27,18 @@ func saveUnlinked(l *Log, s *segment) (saved bool, err error) {
 	return err == nil, err
 }
 
+// checkOutput returns ErrReplaced if another program has removed or cut the file to which a
+// compaction or a repair has written size bytes. The old segments then stay, and the work begins
+// again. A write behind a cut hides it, so callers also check before they write.
+func checkOutput(l *Log, name string, size int64) error {
+	info, err := l.files.fs.Stat(name)
+	if errors.Is(err, errNotExist) || err == nil && info.Size < size {
+		l.logger.Warn("an unfinished file was removed or cut; beginning again", "file", name)
+		return ErrReplaced
+	}
+	return nil
+}
+
 func unlinked(s *slot) bool {
 	_, err := s.files.fs.Stat(s.path())
 	return errors.Is(err, errNotExist)
