@@ -199,6 +199,9 @@ func (o *output) swap(holes int64) error {
 	if c.stale() || l.indexOf(old) < 0 {
 		return ErrReplaced
 	}
+	if err := checkOutput(l, o.tmp(l, logExt), o.size); err != nil { // before the old summaries go
+		return err
+	}
 	if err := l.syncPointBeyond(end); err != nil {
 		return err
 	}
@@ -221,9 +224,6 @@ func (o *output) swap(holes int64) error {
 	fsys, swap := l.files.fs, l.file(swapName(o.base, end))
 	if err := syncDir(fsys, l.dir); err != nil {
 		return l.fail(err)
-	}
-	if err := checkOutput(l, o.tmp(l, logExt), o.size); err != nil {
-		return err
 	}
 	if err := fsys.Rename(o.tmp(l, logExt), swap); err != nil {
 		return l.fail(ioErr("rename", swap, err)) // after EIO the file may have its new name

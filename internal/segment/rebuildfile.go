@@ -162,6 +162,9 @@ func (r *Rebuild) Commit() error {
 	if r.overtaken() {
 		return ErrReplaced
 	}
+	if err := checkOutputs(l, r.files); err != nil { // before the old summaries go
+		return err
+	}
 	if err := r.describe(changed, refuted); err != nil {
 		return err
 	}
@@ -284,6 +287,15 @@ func (r *Rebuild) noteAborts() {
 	l.pointSynced = -1
 }
 
+func checkOutputs(l *Log, files []*rebuilt) error {
+	for _, x := range files {
+		if err := checkOutput(l, x.tmp, x.size); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // install puts the new files in the place of the old ones. After an error the old ones are still
 // there, or the log has failed.
 func (r *Rebuild) install() error {
@@ -297,10 +309,8 @@ func (r *Rebuild) install() error {
 	if err := syncDir(l.files.fs, l.dir); err != nil {
 		return l.fail(err)
 	}
-	for _, x := range r.files {
-		if err := checkOutput(l, x.tmp, x.size); err != nil {
-			return err
-		}
+	if err := checkOutputs(l, r.files[1:]); err != nil { // the rename notices only the loss of the first
+		return err
 	}
 	err := l.files.fs.Rename(r.files[0].tmp, l.file(counts))
 	if errors.Is(err, syscall.ENOSPC) {
