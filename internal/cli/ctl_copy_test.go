@@ -161,3 +161,21 @@ func TestConsumeNotesRecordsThatAreDeletedBeforeItReadsThem(t *testing.T) {
 		}
 	}
 }
+
+// A new topic's gaps say nothing about the records of the deleted topic with its name.
+func TestConsumeFailsIfItsTopicIsRecreated(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, strings.Repeat(strings.Repeat("x", 900_000)+"\n", 8), "produce", "t") // one for each fetch
+	out := lateOutput{sync.OnceFunc(func() {
+		must(t, "", "topic", "delete", "t", "--execute")
+		must(t, "", "topic", "create", "t", "-p", "1")
+		must(t, strings.Repeat("new\n", 9), "produce", "t")
+		must(t, "", "topic", "trim", "t", "--before", "8", "--execute")
+	})}
+	var errs strings.Builder
+	code := execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	if code != 1 || !strings.Contains(errs.String(), "UNKNOWN_TOPIC_ID") {
+		t.Errorf("code %d, %q", code, &errs)
+	}
+}

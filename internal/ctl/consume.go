@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -158,6 +159,7 @@ type reader struct {
 	out     *bufio.Writer
 	line    []byte // is used again for each record
 	printed int
+	topics  kadm.TopicDetails               // with --until-end, as they were at the start: probes must not read a new topic of the same name
 	ends    map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
@@ -221,6 +223,13 @@ func (r *reader) assign(ctx context.Context) error {
 				r.ends[tp], r.next[tp] = end, p.At
 			}
 		}
+	}
+	if c.untilEnd {
+		topics, err := s.Admin.ListTopics(limited, c.topics...)
+		if err = cmp.Or(err, topics.Error()); err != nil {
+			return err
+		}
+		r.topics = topics
 	}
 	r.source.AddConsumePartitions(assigned)
 	return nil

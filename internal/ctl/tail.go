@@ -68,11 +68,10 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 		return err
 	}
 	for _, tp := range slices.Collect(maps.Keys(r.ends)) {
-		t := topics[tp.Topic]
-		p, ok := t.Partitions[tp.Partition]
+		p, ok := topics[tp.Topic].Partitions[tp.Partition]
 		again, err := ok && p.Leader >= 0, errNoLeader
 		for again {
-			again, err = r.skipTail(ctx, p, t.ID, tp)
+			again, err = r.skipTail(ctx, p, tp)
 		}
 		if errors.As(err, new(*unreadableError)) {
 			return err
@@ -89,9 +88,9 @@ var errNoLeader = errors.New("the partition has no leader, or was deleted")
 
 // skipTail moves a partition's position behind one response that has no records, and reports
 // whether to ask for the next one.
-func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, tp record.TopicPartition) (again bool, err error) {
+func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record.TopicPartition) (again bool, err error) {
 	at, end := r.next[tp], r.ends[tp]
-	part, err := r.probe(ctx, p, id, at)
+	part, err := r.probe(ctx, p, at)
 	if part == nil {
 		return false, err
 	}
@@ -126,7 +125,7 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, id kadm.T
 
 // probe fetches a partition's batches from an offset on. It returns nil if the response lacks the
 // partition.
-func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, id kadm.TopicID, at int64) (*kmsg.FetchResponseTopicPartition, error) {
+func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*kmsg.FetchResponseTopicPartition, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, probeBytes
 	if r.c.committed() {
@@ -135,7 +134,7 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, id kadm.Topi
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, at, probeBytes
 	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, id, []kmsg.FetchRequestTopicPartition{part}
+	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, r.topics[p.Topic].ID, []kmsg.FetchRequestTopicPartition{part}
 	req.Topics = []kmsg.FetchRequestTopic{topic}
 	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
 	if err != nil {
