@@ -126,7 +126,7 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
-	// What lies beside generations or partitions is stray, such as an operator's copies.
+	// Other entries beside generations or partitions are strays, such as an operator's copies.
 	generation := isGeneration(info.Name())
 	if generation || !slices.ContainsFunc(inner, isReplicaDir) {
 		for _, e := range entries {

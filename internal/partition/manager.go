@@ -370,7 +370,8 @@ func (m *Manager) removed(log uint64, files trash) func(error) {
 }
 
 // Directories lists the replicas' directories on the disk by the ids of their logs, whether the
-// replicas are open or not. Those of img's topics are all listed, and no copy elsewhere hides them.
+// replicas are open or not. It fails if it can't list one of img's topics, and prefers these
+// topics' directories to copies under other names.
 func (m *Manager) Directories(img *metadata.Image) (map[uint64]string, error) {
 	topics, err := m.cfg.FS.List(m.cfg.Dir)
 	if err != nil {

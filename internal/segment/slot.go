@@ -152,7 +152,8 @@ func (s *slot) pin() bool {
 }
 
 // useCopy has the next acquire open the file again, because its name now leads to a durable copy.
-// Callers that have acquired the original can still read it. Nobody may write meanwhile.
+// Callers that have acquired the original can still read it. The caller of useCopy holds flushMu
+// and appendMu, which exclude writes.
 func (s *slot) useCopy() {
 	f := s.files
 	f.mu.Lock()
