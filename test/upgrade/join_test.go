@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -82,7 +84,26 @@ func (c *cluster) join(b *build) *harness.Node {
 	c.t.Helper()
 	n := c.another(len(c.Nodes) + 1)
 	c.start(n, b)
+	c.awaitConnected()
 	return n
+}
+
+// awaitConnected waits until every node counts all others as connected. Released servers open their
+// streams to a peer one by one, so a node can be ready while their controller still refuses to give
+// it replicas.
+func (c *cluster) awaitConnected() {
+	c.t.Helper()
+	for _, n := range c.Nodes {
+		ask := c.ask(n)
+		defer ask.Close()
+		c.eventually(fmt.Sprintf("node %d reaches all others", n.ID), func(ctx context.Context) error {
+			res, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, ask.SeedBrokers()[0])
+			if err == nil && len(res.Brokers) != len(c.Nodes) {
+				return fmt.Errorf("it lists %d of %d nodes", len(res.Brokers), len(c.Nodes))
+			}
+			return err
+		})
+	}
 }
 
 // another returns one more server with the cluster's nodes as its peers.
