@@ -167,8 +167,8 @@ func (u *upkeep) removeRetired() {
 
 // stopIfFailed stops the node if background work has made the log fail (docs/raft.md, rule 11). The
 // next append would do that too, but may never come. Until a restart such a log can't be repaired,
-// compacted or trimmed, and its files may disagree with its state in memory. A lost directory only
-// fences the replica.
+// compacted or trimmed, and its files may disagree with its state in memory. A lost file or
+// directory only fences the replica.
 func (u *upkeep) stopIfFailed(l *segment.Log) {
 	if err := segment.Failure(l); err != nil {
 		_ = u.p.storageFailed("changing the files of", err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // loseOutput removes or empties the replica's files with a suffix, and says whether any had bytes.
@@ -78,5 +79,45 @@ func TestCompactionKeepsTheOldFilesIfItsOutputIsLost(t *testing.T) {
 				t.Errorf("after the next pass, %+v: %v, want %v", done, nd.values()[0], want)
 			}
 		})
+	}
+}
+
+// Another program removes a file just before its rename, for each rename in turn. The node must go
+// on, and after a restart the replica has all records.
+func TestAFileRemovedBeforeItsRenameDoesNotStopTheNode(t *testing.T) {
+	for skip, removed := 0, "none yet"; removed != ""; skip++ {
+		c := overwritten(t, 2)
+		f, left := c.nodes[1], skip
+		removed = ""
+		f.fs.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+			if op != vfs.OpRename {
+				return
+			}
+			if left--; left == -1 && f.fs.Remove(name) == nil {
+				removed = name
+			}
+		})
+		pass, err := f.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+		for done := false; err == nil && !done; {
+			done, err = pass.Step(1 << 10)
+		}
+		if removed == "" {
+			f.damageAt(55)
+		}
+		c.advance(70 * time.Second)
+		if f.fatal != nil {
+			t.Fatalf("%s is removed: the node stops with %v", removed, f.fatal)
+		}
+		f.fs.SetHook(nil)
+		f.crash(1, false)
+		c.flow()
+		f.scrub()
+		c.advance(time.Minute)
+		got := f.values()
+		for offset := int64(0); offset < 110; offset += 5 {
+			if want := c.leader.values()[offset]; (offset < 20 || offset > 50) && got[offset] != want {
+				t.Fatalf("%s is removed: offset %d has %v, want %v", removed, offset, got[offset], want)
+			}
+		}
 	}
 }

@@ -311,11 +311,14 @@ func (p *Partition) Close() error {
 
 // storageFailed reports an error of the segments, and returns it wrapped with the operation. A
 // disk's content is unknown after a failure, so the node stops, and its next start applies the log
-// again from the last checkpoint (docs/raft.md, rule 11). Damaged files do not stop the node: only
-// this replica is fenced, until it is replaced.
+// again from the last checkpoint (docs/raft.md, rule 11). Damaged or missing files do not stop the
+// node: only this replica is fenced, until it is replaced or the node restarts.
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError
-	if errors.As(err, &damaged) {
+	if !errors.As(err, &damaged) && isNotExist(err) {
+		damaged = &segment.DamageError{File: p.store.Dir(), Reason: "a file was removed while in use"}
+	}
+	if damaged != nil {
 		unusable := &store.UnusableError{Dir: damaged.File, Offset: p.hw.Load(), Reason: damaged.Reason}
 		err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, unusable, err)
 		p.fault.CompareAndSwap(nil, &err)

@@ -19,9 +19,8 @@ import (
 //     summaries of the old segments no longer count.
 //  3. The file is renamed to <base>-<end>.swap, durably. From now on it counts, and the next start
 //     would complete the steps that follow (Plan).
-//  4. The segments in [base, end) and their indexes are deleted, durably; only <base>.log stays.
-//  5. The file is renamed to <base>.log, which replaces the old file of that name, and the indexes
-//     get their names.
+//  4. The segments in [base, end) and their indexes are deleted, durably (replaceSteps).
+//  5. The file is renamed to <base>.log, and the indexes get their names.
 //  6. The transaction index is written, if there is one. After a crash before that it is made when
 //     it is needed.
 //  7. The summary is written. After a crash before that the scrubber makes it.

@@ -85,11 +85,11 @@ func ioErr(op, file string, err error) error {
 	return &IOError{Op: op, File: file, Err: err}
 }
 
-// syncErr returns the error for a failed sync. It always matches syscall.EIO, also if the disk was
-// full: a write that fails with ENOSPC may be repeated, but after a sync that fails so (because of
-// delayed allocation or a quota) the bytes written before it may be lost.
+// syncErr returns the error for a failed sync. Unless a file is missing, it matches syscall.EIO,
+// also if the disk was full: a write that fails with ENOSPC may be repeated, but after a sync that
+// fails so (because of delayed allocation or a quota) the bytes written before it may be lost.
 func syncErr(file string, err error) error {
-	if !errors.Is(err, syscall.EIO) {
+	if !errors.Is(err, syscall.EIO) && !errors.Is(err, errNotExist) {
 		err = fmt.Errorf("%w (%v)", syscall.EIO, err)
 	}
 	return &IOError{Op: "sync", File: file, Err: err}

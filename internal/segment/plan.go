@@ -155,8 +155,7 @@ func (p *planner) rename(from, to string) {
 
 func (p *planner) sync() { p.plan.steps = append(p.plan.steps, step{op: syncNames}) }
 
-// clear removes the segments in [base, end), which the file by takes the place of. The .log at base
-// stays until by replaces it.
+// clear removes the segments in [base, end), which the file by takes the place of.
 func (p *planner) clear(base, end int64, by string) {
 	for _, s := range replaceSteps(p.names(), base, end) {
 		if s.op == removeFile {
@@ -207,12 +206,17 @@ func (p *planner) completeSwaps() {
 }
 
 // replaceSteps returns the steps that must be durable before a compacted segment gets its name:
-// they remove the segments in [from, end), of which names are the files. The .log at from stays,
-// because renaming the compacted segment replaces it.
+// they remove the segments in [from, end), of which names are the files. The .log at from stays if
+// it is the only one, because the rename replaces it. Otherwise it goes first: if the new file were
+// lost, it would pass for that file and hide the loss of the others.
 func replaceSteps(names []string, from, end int64) (steps []step) {
+	several := slices.ContainsFunc(names, func(name string) bool {
+		base, ext, ok := parseSegmentFile(name)
+		return ok && base > from && base < end && ext == logExt
+	})
 	for _, name := range names {
 		base, ext, ok := parseSegmentFile(name)
-		if ok && base >= from && base < end && (base != from || ext != logExt) {
+		if ok && base >= from && base < end && (several || ext != logExt) {
 			steps = append(steps, step{op: removeFile, name: name})
 		}
 	}

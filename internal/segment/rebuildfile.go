@@ -21,8 +21,8 @@ import (
 //     damage stays until the new files are in place. After a crash it may make them look damaged,
 //     and then they are fetched again.
 //  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
-//     a compaction, else to <base>-<end>.repaired. From now on the new files count. The steps that
-//     follow are those of the next start (Plan).
+//     a compaction, else to <base>-<end>.repaired. From now on the new files count, and each gets
+//     an entry (listFiles). The steps that follow are those of the next start (Plan).
 
 // rebuilt is one of the files that a Rebuild writes.
 type rebuilt struct {
@@ -320,6 +320,9 @@ func (r *Rebuild) install() error {
 	if err == nil {
 		err = syncDir(l.files.fs, l.dir)
 	}
+	if err == nil && len(r.files) > 1 {
+		err = r.listFiles()
+	}
 	if err == nil {
 		var names []string
 		if names, err = l.files.fs.List(l.dir); err == nil {
@@ -328,6 +331,21 @@ func (r *Rebuild) install() error {
 	}
 	if err != nil {
 		return l.fail(syncErr(l.file(counts), err)) // final after any error: the files no longer agree with the log in memory
+	}
+	return nil
+}
+
+// listFiles gives each new file an entry without a sum, if the disk has room. Under the one entry
+// for their whole range, a start would take a lost file for a gap. The files must count already.
+func (r *Rebuild) listFiles() error {
+	list := make([]summary, len(r.files))
+	for i, x := range r.files {
+		if list[i] = (summary{base: x.base, end: r.end, bytes: x.size, tally: untallied}); i > 0 {
+			list[i-1].end = x.base
+		}
+	}
+	if err := r.log.addSummaries(list...); !DiskFull(err) {
+		return err
 	}
 	return nil
 }
