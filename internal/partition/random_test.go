@@ -27,7 +27,7 @@ import (
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
 //
 // CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones, or
-// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes a sixth of
+// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes a seventh of
 // these minutes.
 func TestRandomCompactionDamageAndRepair(t *testing.T) { runSeeds(t, runCompacted) }
 
@@ -42,7 +42,7 @@ func runSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 		return
 	}
 	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
-	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/6)
+	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/7)
 	if from, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACTION_FROM"), 10, 64); err == nil {
 		first = from
 	} else if minutes > 0 {
@@ -62,6 +62,8 @@ type compactedRun struct {
 	x     *coordinator
 	rng   *rand.Rand
 	steps []string
+	// unscrubbed lets readers be the first to find damage, until finish.
+	unscrubbed bool
 
 	records   []written
 	deleted   int64 // clients or retention have deleted the records below this offset
@@ -506,7 +508,9 @@ func (h *compactedRun) check(nd *node, when string) {
 	got := map[string]written{}
 	for at := start; at < end; {
 		res, err := nd.p.Fetch(FetchRequest{Offset: at, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true, Committed: true})
-		if err != nil {
+		if err != nil && h.unscrubbed && len(nd.p.Damage()) > 0 {
+			return
+		} else if err != nil {
 			h.fail("node %d, %s, at %d: %v", nd.id, when, at, err)
 		}
 		if len(res.Records) == 0 {
@@ -557,7 +561,7 @@ func (h *compactedRun) read(res *FetchResult, start int64, got map[string]writte
 // finish lets everything come to an end: transactions, copies and repairs. Then all replicas must
 // hold the same, also after they have compacted as far as they can, and after a restart.
 func (h *compactedRun) finish() {
-	h.c.drop = nil
+	h.c.drop, h.unscrubbed = nil, false
 	for id := int64(200); id < 203; id++ {
 		h.end(id, true)
 	}
