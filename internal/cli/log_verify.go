@@ -311,7 +311,7 @@ func (v *verifier) report(name, dir string, rep *segment.DirReport) error {
 			v.bad("%s: the server's mark of damaged records, %s, can't be read: the server checks the whole log when it starts", name, d.File)
 			continue
 		}
-		v.bad("%s: marked by the server: offsets %d to %d, %s at byte %d: %s; it fetches them again from another replica", name, d.From, d.To-1, d.File, d.Byte, d.Reason)
+		v.bad("%s: marked by the server: offsets %d to %d, %s at byte %d: %s; it fetches them again from another replica, if one has them", name, d.From, d.To-1, d.File, d.Byte, d.Reason)
 	}
 	for _, x := range rep.Removed {
 		if inner, _ := os.ReadDir(x.File); len(inner) > 0 { // a start fails to remove it
