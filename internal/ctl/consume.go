@@ -126,9 +126,12 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	defer done()
 	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
 	if c.untilEnd {
+		// The client discards a response that arrives too slowly, and asks for all of it again. The
+		// bounds are its default and its maximum.
+		patience := kgo.RequestTimeoutOverhead(min(max(c.timeout, 10*time.Second), 15*time.Minute))
 		// Probes would wait behind the fetches of the same client. They use the session's, whose
 		// lookups keep the brokers' addresses current.
-		if r.source, err = c.connect(ctx, s.dialer, s.errs, s.Client.Opts()); err != nil {
+		if r.source, err = c.connect(ctx, s.dialer, s.errs, append(slices.Clone(s.Client.Opts()), patience)); err != nil {
 			return err
 		}
 		defer r.source.Close()
