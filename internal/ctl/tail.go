@@ -76,9 +76,11 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 		if errors.As(err, new(*unreadableError)) {
 			return err
 		}
-		// A request that runs out of time may have shared a slow line with the client's fetch.
-		if err != nil && ctx.Err() == nil {
+		if err != nil {
 			failed = fmt.Errorf("%s-%d at offset %d: %w", tp.Topic, tp.Partition, r.next[tp], err)
+		}
+		if ctx.Err() != nil {
+			break
 		}
 	}
 	return failed
@@ -114,6 +116,9 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 	}
 	if _, bad := readable(tp, part.RecordBatches, at); bad != nil && bad.first < end {
 		return false, bad
+	}
+	if next > at {
+		r.failing = time.Time{} // a long stretch without records may take more than --timeout
 	}
 	if next >= end {
 		delete(r.ends, tp)
