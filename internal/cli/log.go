@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -107,8 +108,8 @@ func (o *dumpOptions) dump(path string) error {
 		return err
 	}
 	if !info.IsDir() {
-		switch filepath.Ext(path) {
-		case ".log", ".swap", ".cleaned":
+		switch filepath.Ext(strings.TrimSuffix(path, ".tmp")) {
+		case ".log", ".swap", ".cleaned", ".repaired":
 			return o.segment(path)
 		case ".wal":
 			if !wal.IsFile(filepath.Base(path)) {

@@ -381,3 +381,25 @@ func TestDumpNamesALostEndOfTheWriteAheadLog(t *testing.T) {
 		}
 	}
 }
+
+// After a crash during a repair, verify names the repair's files. Each can be dumped by that name.
+func TestLogDumpOfARepairsFiles(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "orders", "--partitions", "1")
+	must(t, "apple\n", "produce", "orders")
+	closeLeft(t, n)
+	logs, err := filepath.Glob(filepath.Join(dir, "topics", "orders", "0.*", "*", "*.log"))
+	if err != nil || len(logs) != 1 {
+		t.Fatal(logs, err)
+	}
+	for _, suffix := range []string{"-00000000000000000001.repaired", ".log.tmp"} {
+		name := strings.TrimSuffix(logs[0], ".log") + suffix
+		if err := os.Link(logs[0], name); err != nil {
+			t.Fatal(err)
+		}
+		if out := must(t, "", "log", "dump", name); !strings.Contains(out, "apple") {
+			t.Errorf("%s: %s", name, out)
+		}
+	}
+}
