@@ -150,6 +150,44 @@ func TestARepairFetchesDamageThatItMeetsAsOneRange(t *testing.T) {
 	}
 }
 
+// A batch with damaged records and a lowered offset overlaps the sound batch behind a wide gap.
+// Reads then refuse both batches, but an inspection names only the later one.
+func TestARepairCrossesAGapBeforeOverlappingBatches(t *testing.T) {
+	const offset, length, crc = 7, 9, 19 // a byte of each
+	for _, second := range []int64{offset, length, crc} {
+		c := threeCompacted(t)
+		c.cfg.Segment.SegmentBytes = 32 << 10
+		c.writeLasting(3)
+		for range 200 {
+			c.writeKeys("k")
+		}
+		c.writeLasting(150)
+		c.applyAndCompact(c.nodes...)
+		nd := c.nodes[2]
+		before := nd.values()
+		_, early := nd.position(3)
+		name, late := nd.position(209)
+		c.drop = noChunks
+		nd.damageAt(3)
+		c.settle()
+		for _, at := range []int64{early + second, late + offset, late + record.BatchOverhead + 3} {
+			if err := nd.fs.FlipBit(name, at, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		requests := 0
+		c.drop = func(env transport.Envelope) int {
+			if env.Kind == transport.KindDeltaRequest {
+				requests++
+			}
+			return 1
+		}
+		if nd.wantRepaired(before); requests > 10 {
+			t.Errorf("byte %d: %d requests for a gap of 199 offsets", second, requests)
+		}
+	}
+}
+
 // The log starts within a batch that the leader has compacted away, so a full copy begins at that
 // offset. Its first batch is then repaired from a replica that still has the earlier one.
 func TestACopyThatBeginsWithinABatchIsRepaired(t *testing.T) {
