@@ -45,3 +45,28 @@ func TestARepairCopiesNoBatchTwice(t *testing.T) {
 	}
 	nd.wantRepaired(before)
 }
+
+// A repair keeps asking, and meanwhile an offset changes in its source's compacted file.
+func TestASourceConfirmsOffsetsAgainWhileARepairWaits(t *testing.T) {
+	c := threeCompacted(t)
+	c.writeLasting(2)
+	c.writeKeys("moved")
+	for range 4 {
+		c.writeKeys("k")
+	}
+	c.writeLasting(40)
+	c.applyAndCompact(c.nodes...)
+	nd, source := c.nodes[2], c.nodes[0]
+	before := nd.values()
+	c.nodes[1].down(1, false)
+	name, at := source.position(6)
+	c.drop = noChunks
+	nd.damageAt(6)
+	c.settle()
+	if err := source.fs.FlipBit(name, at+7, 0); err != nil { // offset 6 becomes 7
+		t.Fatal(err)
+	}
+	c.advance(10 * time.Minute)
+	c.drop = nil
+	nd.wantRepaired(before)
+}

@@ -106,6 +106,9 @@ const (
 	confirmBytes = 4 << 20
 	// confirmLife is how long confirmed offsets are believed after the last call for them.
 	confirmLife = time.Minute
+	// confirmRate bounds, in bytes per second, how often a segment is confirmed again while the
+	// calls go on. A repair may ask for days.
+	confirmRate = 1 << 20
 )
 
 // confirmation is the progress of ConfirmOffsets in a segment. Log.mu guards it.
@@ -113,6 +116,7 @@ type confirmation struct {
 	pos  int64     // the headers before this byte were read
 	read tally     // of these headers
 	used time.Time // of the last call for the segment
+	last time.Time // of the last call that read headers
 }
 
 // ConfirmOffsets prepares a read at offset for another replica. In a compacted segment only the sum
@@ -142,10 +146,11 @@ func confirmHeaders(l *Log, s *segment, suspect func(Lost)) (size int64, done bo
 	l.mu.RLock()
 	c, want, size, end := s.confirmation, s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
-	if now.Sub(c.used) >= confirmLife {
+	if now.Sub(c.used) >= confirmLife || now.Sub(c.last) >= confirmLife+time.Duration(size/confirmRate)*time.Second {
 		c = confirmation{}
 	}
 	if from := c.pos; from < size && want.batches >= 0 {
+		c.last = now
 		err = walk(&s.log, from, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
 			c.read.add(h)
 			c.pos = pos + int64(h.Size())
