@@ -125,31 +125,34 @@ type confirmation struct {
 // suspect gets a segment whose headers can't be read or mended. One caller at a time may use it.
 func ConfirmOffsets(l *Log, offset int64, suspect func(Lost)) (done bool, err error) {
 	segs, _, _, holes := l.view()
+	done = true
 	for i, s := range segs[segmentAt(segs, offset):] {
 		if s.base >= holes {
 			break
 		}
-		size, done, err := confirmHeaders(l, s, suspect)
+		var size int64
+		size, done, err = confirmHeaders(l, s, done, suspect)
 		if errors.Is(err, errNotExist) {
 			return true, nil // the read finds the segment's replacement, or reports the missing file
 		}
-		if err != nil || !done || i > 0 && size > 0 { // a read may go on to the next segment with a batch
+		if err != nil || i > 0 && size > 0 { // a read may go on to the next segment with a batch
 			return done, err
 		}
 	}
-	return true, nil
+	return done, nil
 }
 
-// confirmHeaders is ConfirmOffsets for one segment, which has size bytes.
-func confirmHeaders(l *Log, s *segment, suspect func(Lost)) (size int64, done bool, err error) {
+// confirmHeaders is ConfirmOffsets for one segment, which has size bytes. Until its turn it only
+// keeps its progress: otherwise two slow segments would let each other expire for ever.
+func confirmHeaders(l *Log, s *segment, turn bool, suspect func(Lost)) (size int64, done bool, err error) {
 	now := l.clk.Now()
 	l.mu.RLock()
 	c, want, size, end := s.confirmation, s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
-	if now.Sub(c.used) >= confirmLife || now.Sub(c.last) >= confirmLife+time.Duration(size/confirmRate)*time.Second {
+	if now.Sub(c.used) >= confirmLife || c.pos >= size && now.Sub(c.last) >= confirmLife+time.Duration(size/confirmRate)*time.Second {
 		c = confirmation{}
 	}
-	if from := c.pos; from < size && want.batches >= 0 {
+	if from := c.pos; turn && from < size && want.batches >= 0 {
 		c.last = now
 		err = walk(&s.log, from, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
 			c.read.add(h)
@@ -171,5 +174,5 @@ func confirmHeaders(l *Log, s *segment, suspect func(Lost)) (size int64, done bo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.confirmation = c
-	return size, c.pos >= size || want.batches < 0, err
+	return size, turn && (c.pos >= size || want.batches < 0), err
 }
