@@ -82,7 +82,7 @@ type Request struct {
 	State    uint64 // raft index of the state that is wanted, 0 for records
 
 	peer     multiraft.Peer // the requesting replica
-	deferred bool           // the peer was told that it has to wait for a throttle
+	deferred bool           // the peer was told that it has to wait
 }
 
 // Chunk is an answer to a Request. Its fields are those of the message described above.
@@ -112,7 +112,7 @@ const (
 	// Unavailable: nothing, because the sender can't read the records, or does not have them yet.
 	Unavailable
 	// Deferred: nothing yet. Chunks follow once the sender's leader.replication.throttled.rate
-	// allows.
+	// allows, or once it has confirmed its offsets. In that case From is the request's To.
 	Deferred
 )
 

@@ -176,6 +176,7 @@ func (s *Server) Step() (more bool) {
 		return false
 	}
 	if !s.confirmed(r) {
+		s.deferAll()
 		return true
 	}
 	throttled := s.throttles(r)
@@ -200,6 +201,26 @@ func (s *Server) confirmed(r *Request) (done bool) {
 		return err
 	})
 	return done || err != nil // the read reports a failing disk
+}
+
+// deferAll answers each request once while offsets are confirmed: a follower that hears nothing
+// drops its full copy. The answer names the request's end, so that a repair ignores it. A repair
+// would otherwise leave this source at once.
+func (s *Server) deferAll() {
+	s.mu.Lock()
+	var tell []Request
+	for i := range s.queue {
+		if q := &s.queue[i]; !q.deferred {
+			q.deferred = true
+			s.moveCursor(q, q.From)
+			tell = append(tell, *q)
+		}
+	}
+	s.mu.Unlock()
+	for _, q := range tell {
+		c := Chunk{Status: Deferred, Throttleable: q.peer.Throttleable, Throttled: s.throttles(&q), Session: q.Session, From: q.To, Start: s.cfg.Partition.LogStart()}
+		q.peer.Send(transport.KindDeltaChunk, c.Encode())
+	}
 }
 
 // sent removes a request from the queue after its last chunk. After any other chunk it moves the
