@@ -88,7 +88,7 @@ func (OS) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := flock(f); err != nil {
+	if err := flock(f, syscall.LOCK_EX); err != nil {
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			err = ErrLocked
 		}
@@ -104,8 +104,10 @@ func (OS) Locked(name string) bool {
 		return false
 	}
 	defer f.Close()
-	return flock(f) != nil
+	return flock(f, syscall.LOCK_SH) != nil // shared, so that callers do not see each other
 }
+
+func flock(f *os.File, how int) error { return syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB) }
 
 // osFile is an open file of the operating system. System calls that the os package does not offer
 // go through raw, which keeps the descriptor open meanwhile, so that its number can't be reused.

@@ -4,13 +4,10 @@ package vfs
 
 import (
 	"io/fs"
-	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
-
-func flock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
 // FreeSpace implements FS.
 func (OS) FreeSpace(dir string) (uint64, error) {

@@ -5,15 +5,12 @@ import (
 	"errors"
 	"io"
 	"io/fs"
-	"os"
 
 	"golang.org/x/sys/unix"
 )
 
 // maxIovecs is how many buffers pwritev takes: Linux's UIO_MAXIOV.
 const maxIovecs = 1024
-
-func flock(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
 
 // FreeSpace implements FS. It returns the space that an unprivileged process may still use.
 func (OS) FreeSpace(dir string) (uint64, error) {

@@ -114,3 +114,26 @@ func TestOthersCannotReadTheFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestLockedSeesALockButNoOtherCaller(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "LOCK")
+	l := must(OS{}.Lock(name))
+	if !(OS{}).Locked(name) {
+		t.Error("the lock is not seen")
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	var wg sync.WaitGroup
+	for range 4 {
+		wg.Go(func() {
+			for range 5000 {
+				if (OS{}).Locked(name) {
+					t.Error("another caller is taken for a lock")
+					return
+				}
+			}
+		})
+	}
+	wg.Wait()
+}
