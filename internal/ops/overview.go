@@ -28,6 +28,12 @@ func (s *Cluster) Remove(ctx context.Context, id int32) error {
 	return Answer(resp.ErrorCode, resp.ErrorMessage)
 }
 
+// A removed node keeps its vote for a moment. DescribeQuorum then lists it as removedNode.
+const (
+	removedNode  = -1
+	removedVoter = "a removed node still has a vote on the cluster's metadata"
+)
+
 // Overview is the state of a cluster, as its nodes describe it by Kafka's protocol.
 type Overview struct {
 	cluster string

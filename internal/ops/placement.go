@@ -211,6 +211,8 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		return fmt.Sprintf("%s no leader: %s", leaderless.counted("partition has", "partitions have"), leaderless), nil, nil
 	case len(lacking) > 0:
 		return fmt.Sprintf("%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking), nil, nil
+	case slices.Contains(o.quorum, removedNode):
+		return removedVoter, nil, nil
 	case len(o.lagging) > 0 && !slices.Equal(o.lagging, []int32{node}):
 		return fmt.Sprintf("nodes %s lag behind with the cluster's metadata", List(o.lagging)), nil, nil
 	case o.Partial:

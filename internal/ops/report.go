@@ -197,8 +197,11 @@ func (o *Overview) Report() *Report {
 			j.note(remedy{advice: "That is decided when the metadata has a leader again."}, "node %d has changes in its log that may still take place, although their clients were told of a timeout: %s", n.ID, changes)
 		}
 	}
-	if len(o.lagging) > 0 {
-		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(o.lagging))
+	if slices.Contains(o.quorum, removedNode) {
+		j.note(remedy{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
+	}
+	if lagging := slices.DeleteFunc(slices.Clone(o.lagging), func(id int32) bool { return id == removedNode }); len(lagging) > 0 {
+		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(lagging))
 	}
 	if len(single) > 0 {
 		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up)),

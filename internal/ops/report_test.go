@@ -2,6 +2,7 @@ package ops
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -71,5 +72,21 @@ func TestAPreviewTakesAMoveBetweenUnlistedNodes(t *testing.T) {
 	o.changing = map[record.TopicPartition][]int32{{Topic: "single"}: {4}}
 	if rows, _, _ := o.Plan(); len(rows) > 1 {
 		t.Errorf("one partition has the moves %+v", rows)
+	}
+}
+
+// A removed node keeps its vote for a moment, and DescribeQuorum lists it as node -1.
+func TestTheVoteOfARemovedNodeIsNoFault(t *testing.T) {
+	o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}, {ID: 3, Up: true}},
+		quorum: []int32{-1, 1, 2, 3}, lagging: []int32{-1}}
+	if r := o.Report(); !r.Healthy || len(r.Findings) != 1 {
+		t.Errorf("%+v", r.Findings)
+	}
+	if reason, _, err := o.Stoppable(-1); reason == "" {
+		t.Errorf("a node may stop although two of four votes would be left (%v)", err)
+	}
+	o.lagging = []int32{-1, 2}
+	if r := o.Report(); r.Healthy || strings.Contains(fmt.Sprint(r.Findings), "-1") {
+		t.Errorf("with a lagging node: %+v", r.Findings)
 	}
 }
