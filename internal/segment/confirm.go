@@ -170,9 +170,12 @@ func confirmHeaders(l *Log, s *segment, turn bool, suspect func(Lost)) (size int
 			}
 		}
 	}
+	if err != nil {
+		return size, false, err // the next call repeats this part
+	}
 	c.used = now
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.confirmation = c
-	return size, turn && (c.pos >= size || want.batches < 0), err
+	return size, turn && (c.pos >= size || want.batches < 0), nil
 }

@@ -175,12 +175,13 @@ func (s *Server) Step() (more bool) {
 		}
 		return false
 	}
-	if !s.confirmed(r) {
+	done, err := s.confirm(r)
+	if !done && err == nil {
 		s.deferAll()
 		return true
 	}
 	throttled := s.throttles(r)
-	c, next := s.read(r, throttled)
+	c, next := s.read(r, throttled, err)
 	c.Throttleable, c.Throttled = r.peer.Throttleable, throttled
 	body := c.Encode()
 	s.cfg.Node.Rate.Spend(len(body))
@@ -191,16 +192,16 @@ func (s *Server) Step() (more bool) {
 	return s.sent(r, next, c.Last)
 }
 
-// confirmed checks a part of the offsets that a request needs, and says whether none is left.
-func (s *Server) confirmed(r *Request) (done bool) {
+// confirm checks a part of the offsets that a request needs, and says whether none is left.
+func (s *Server) confirm(r *Request) (done bool, err error) {
 	if r.State != 0 {
-		return true
+		return true, nil
 	}
-	err := s.cfg.Store.With(func(l *segment.Log) (err error) {
+	err = s.cfg.Store.With(func(l *segment.Log) (err error) {
 		done, err = segment.ConfirmOffsets(l, r.From, s.cfg.Partition.Suspect)
 		return err
 	})
-	return done || err != nil // the read reports a failing disk
+	return done, err
 }
 
 // deferAll answers each request once while offsets are confirmed: a follower that hears nothing
@@ -301,8 +302,8 @@ func (s *Server) resume() {
 	s.cfg.Partition.Schedule(Serve, 0)
 }
 
-// read reads the next chunk of a request.
-func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
+// read reads the next chunk of a request. It has no records if confirmErr is not nil.
+func (s *Server) read(r *Request, throttled bool, confirmErr error) (c Chunk, next int64) {
 	size := s.cfg.Node.ChunkBytes
 	if r.KiB > 0 {
 		size = min(size, int(r.KiB)<<10)
@@ -346,7 +347,7 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 		c.Holes, c.Horizon = at.Holes, at.Horizon
 		return nil
 	})
-	err = cmp.Or(err, gone)
+	err = cmp.Or(err, gone, confirmErr)
 	if err == nil && len(batches) == 0 && to <= c.Holes {
 		next = to // compaction has left nothing up to there
 	}
