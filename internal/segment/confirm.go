@@ -116,7 +116,7 @@ type confirmation struct {
 	pos  int64     // the headers before this byte were read
 	read tally     // of these headers
 	used time.Time // of the last call for the segment
-	last time.Time // of the last call that read headers
+	done time.Time // when pos first reached the end, which appends may move; zero: not yet
 }
 
 // ConfirmOffsets prepares a read at offset for another replica. In a compacted segment only the sum
@@ -149,11 +149,10 @@ func confirmHeaders(l *Log, s *segment, turn bool, suspect func(Lost)) (size int
 	l.mu.RLock()
 	c, want, size, end := s.confirmation, s.knownLocked(), s.size, s.end
 	l.mu.RUnlock()
-	if now.Sub(c.used) >= confirmLife || c.pos >= size && now.Sub(c.last) >= confirmLife+time.Duration(size/confirmRate)*time.Second {
+	if now.Sub(c.used) >= confirmLife || !c.done.IsZero() && now.Sub(c.done) >= confirmLife+time.Duration(size/confirmRate)*time.Second {
 		c = confirmation{}
 	}
 	if from := c.pos; turn && from < size && want.batches >= 0 {
-		c.last = now
 		err = walk(&s.log, from, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
 			c.read.add(h)
 			c.pos = pos + int64(h.Size())
@@ -173,7 +172,9 @@ func confirmHeaders(l *Log, s *segment, turn bool, suspect func(Lost)) (size int
 	if err != nil {
 		return size, false, err // the next call repeats this part
 	}
-	c.used = now
+	if c.used = now; c.done.IsZero() && c.pos >= size {
+		c.done = now
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.confirmation = c

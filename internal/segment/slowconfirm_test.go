@@ -41,3 +41,31 @@ func TestSlowConfirmationsOfTwoFilesEnd(t *testing.T) {
 	}
 	t.Error("the offsets are never confirmed")
 }
+
+// The active file has gaps after a copy. Appends must not renew the confirmation of older headers.
+func TestTheConfirmationOfAGrowingFileExpires(t *testing.T) {
+	clk, mem := clock.NewSim(time.UnixMilli(t0)), vfs.NewMem(1)
+	l, err := Open(NewFiles(mem, 64), clk, "/data/t-0", Config{SegmentBytes: 1 << 30}, 0, 0, quiet)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	defer closeLog(t, l)
+	must(l.AllowHoles(10, 0))
+	must(l.Append(batchesAt(t, 0)[0]))
+	for i := range int64(100) {
+		must(l.Append(batchesAt(t, 10+i)[0]))
+		_, err := ConfirmOffsets(l, 0, nil)
+		must(err)
+		if i == 0 {
+			must(mem.FlipBit(l.file(fileName(0, logExt)), 7, 0))
+		}
+		clk.Advance(30 * time.Second)
+	}
+	if _, next, err := l.ReadNext(0, 10, 1, false, nil); next != 1 {
+		t.Errorf("after 50 minutes the batch of offset 0 has offset %d: %v", next-1, err)
+	}
+}
