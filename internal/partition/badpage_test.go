@@ -119,3 +119,35 @@ func TestAPageThatCannotBeReadCostsNoMoreThanItself(t *testing.T) {
 		t.Errorf("%v can't be read", got)
 	}
 }
+
+// A compacted file has a changed offset, and a bad page that holds no header. So its sum still
+// gives the right offset.
+func TestABadPageBetweenHeadersLetsNoChangedOffsetStay(t *testing.T) {
+	c := newCluster(t, 2, func(c *cluster) {
+		c.cfg.Compaction, c.cfg.Segment.SegmentBytes = Compaction{Enabled: true}, 4*pageBytes
+	})
+	c.elect(0, false)
+	c.writeLasting(2)
+	c.writeKeys("moved")
+	for range 4 {
+		c.writeKeys("k")
+	}
+	c.write("large", make([]byte, 3*pageBytes))
+	c.writeLasting(40)
+	c.applyAndCompact(c.nodes...)
+	c.flushAll()
+	nd, source := c.nodes[0], c.nodes[1]
+	before := nd.values()
+	name, at := source.position(6)
+	source.down(1, true)
+	source.bad = map[string]int64{name: pageBytes}
+	if err := source.fs.FlipBit(name, at+7, 0); err != nil { // offset 6 becomes 7
+		t.Fatal(err)
+	}
+	source.open()
+	source.apply()
+	nd.damageAt(6)
+	source.scrub()
+	source.wantRepaired(before)
+	nd.wantRepaired(before)
+}

@@ -146,9 +146,8 @@ func eachHeader(s *segment, from, size int64, f func(b []byte, pos int64) bool) 
 		}
 		off := pos - haveAt
 		if off+record.BatchOverhead > int64(len(have)) {
-			have = buf[:min(walkChunk, size-pos)]
-			if err := s.log.readAt(have, pos); err != nil {
-				return false, shortRead(&s.log, pos, err)
+			if have, err = readHeaders(&s.log, buf[:min(walkChunk, size-pos)], pos); err != nil {
+				return false, err
 			}
 			haveAt, off = pos, 0
 		}

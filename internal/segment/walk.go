@@ -28,14 +28,9 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 	for pos < size {
 		off := pos - haveAt
 		if off+record.BatchOverhead > int64(len(have)) {
-			have = buf[:min(walkChunk, size-pos)]
-			err := s.readAt(have, pos)
-			if badPage(err) || fileEnded(err) { // perhaps behind this header
-				have = have[:min(record.BatchOverhead, len(have))]
-				err = s.readAt(have, pos)
-			}
-			if err != nil {
-				return shortRead(s, pos, err)
+			var err error
+			if have, err = readHeaders(s, buf[:min(walkChunk, size-pos)], pos); err != nil {
+				return err
 			}
 			haveAt, off = pos, 0
 		}
@@ -53,6 +48,20 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 		pos += int64(h.Size())
 	}
 	return nil
+}
+
+// readHeaders fills b from pos on, and returns it. If damage lies behind the first header, it
+// returns only that header.
+func readHeaders(s *slot, b []byte, pos int64) ([]byte, error) {
+	err := s.readAt(b, pos)
+	if badPage(err) || fileEnded(err) {
+		b = b[:min(record.BatchOverhead, len(b))]
+		err = s.readAt(b, pos)
+	}
+	if err != nil {
+		return nil, shortRead(s, pos, err)
+	}
+	return b, nil
 }
 
 // walkSound is walk for the batches with offsets in [start, limit). It checks a batch as a fetch
