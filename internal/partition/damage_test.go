@@ -516,7 +516,7 @@ func (nd *node) position(offset int64) (name string, at int64) {
 	before := []byte{}
 	if offset > base {
 		var err error
-		if before, err = l.ReadRetained(base, offset, 1<<20, nil); err != nil {
+		if before, err = l.ReadRetained(base, offset, 1<<30, nil); err != nil {
 			nd.c.t.Fatal(err)
 		}
 	}

@@ -205,8 +205,8 @@ func (s *Server) confirm(r *Request) (done bool, err error) {
 }
 
 // deferAll answers each request once while offsets are confirmed: a follower that hears nothing
-// drops its full copy. The answer names the request's end, so that a repair ignores it. A repair
-// would otherwise leave this source at once.
+// drops its full copy. The answer names the request's end, because a repair would
+// otherwise leave this source at once.
 func (s *Server) deferAll() {
 	s.mu.Lock()
 	var tell []Request
