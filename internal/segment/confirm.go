@@ -133,7 +133,8 @@ func ConfirmOffsets(l *Log, offset int64, suspect func(Lost)) (done bool, err er
 		var size int64
 		size, done, err = confirmHeaders(l, s, done, suspect)
 		if errors.Is(err, errNotExist) {
-			return true, nil // the read finds the segment's replacement, or reports the missing file
+			done = true // the read finds the segment's replacement, or reports the missing file
+			continue
 		}
 		if err != nil || i > 0 && size > 0 { // a read may go on to the next segment with a batch
 			return done, err

@@ -69,3 +69,54 @@ func TestTheConfirmationOfAGrowingFileExpires(t *testing.T) {
 		t.Errorf("after 50 minutes the batch of offset 0 has offset %d: %v", next-1, err)
 	}
 }
+
+// interruptingClock runs a function within the next call of Now.
+type interruptingClock struct {
+	clock.Clock
+	once func()
+}
+
+func (c *interruptingClock) Now() time.Time {
+	if f := c.once; f != nil {
+		c.once = nil
+		f()
+	}
+	return c.Clock.Now()
+}
+
+// The first file is replaced during its confirmation. A read may still go on to the second one.
+func TestTheFileBehindAReplacedOneIsConfirmed(t *testing.T) {
+	clk, mem := &interruptingClock{Clock: clock.NewSim(time.UnixMilli(t0))}, vfs.NewMem(1)
+	l, err := Open(NewFiles(mem, 64), clk, "/data/t-0", Config{SegmentBytes: 1 << 30}, 0, 0, quiet)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	defer closeLog(t, l)
+	must(l.AllowHoles(20, 0))
+	batches := batchesAt(t, 0, 10, 19)
+	must(l.Append(batches[0]))
+	seal(t, l)
+	must(l.Append(batches[1]))
+	must(l.Append(batches[2]))
+	seal(t, l)
+	second := l.segments()[1]
+	must(mem.FlipBit(second.log.path(), 7, 0))
+	clk.once = func() {
+		r, err := l.Rebuild(0, 1)
+		must(err)
+		must(r.Append(batches[0]))
+		r.Skip(second.base)
+		must(r.Commit())
+	}
+	for done := false; !done; {
+		done, err = ConfirmOffsets(l, 0, nil)
+		must(err)
+	}
+	if _, next, err := l.ReadNext(1, 20, 1, false, nil); next != 11 {
+		t.Errorf("the batch of offset 10 has offset %d: %v", next-1, err)
+	}
+}
