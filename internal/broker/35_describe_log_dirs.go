@@ -22,6 +22,7 @@ import (
 //
 // A node describes its own directory; it has only one. Null topics mean all partitions in it.
 // Partitions that are not there are left out, and those that are named twice are listed once.
+// Chronik's own tools also ask for damage (metadata.DamagedTag).
 
 func init() {
 	serve(api{
@@ -72,10 +73,11 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 	if total, free, err := b.cfg.DataDir.Space(); err == nil {
 		dir.TotalBytes, dir.UsableBytes = int64(total), int64(free)
 	}
-	img := b.cfg.Cluster.Image()
+	img, withDamage := b.cfg.Cluster.Image(), false
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { withDamage = withDamage || tag == metadata.DamagedTag })
 	if req.Topics == nil {
 		for _, t := range img.Topics.All() {
-			b.addLogDirTopic(&dir, t, func(int32) bool { return true })
+			b.addLogDirTopic(&dir, t, withDamage, func(int32) bool { return true })
 		}
 		slices.SortFunc(dir.Topics, func(a, b kmsg.DescribeLogDirsResponseDirTopic) int {
 			return cmp.Compare(a.Topic, b.Topic)
@@ -84,7 +86,7 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 	asked, order := askedLogs(req.Topics)
 	for _, name := range order {
 		if t := img.Topics.At(name); t != nil {
-			b.addLogDirTopic(&dir, t, func(index int32) bool { return asked[name][index] })
+			b.addLogDirTopic(&dir, t, withDamage, func(index int32) bool { return asked[name][index] })
 		}
 	}
 	resp.Dirs = append(resp.Dirs, dir)
@@ -109,7 +111,7 @@ func askedLogs(topics []kmsg.DescribeLogDirsRequestTopic) (asked map[string]map[
 }
 
 // addLogDirTopic adds the partitions of t that are asked for and have a replica on this node.
-func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadata.Topic, asked func(index int32) bool) {
+func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadata.Topic, withDamage bool, asked func(index int32) bool) {
 	out := kmsg.NewDescribeLogDirsResponseDirTopic()
 	out.Topic = t.Name
 	for _, p := range t.Partitions {
@@ -123,6 +125,9 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 		part := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 		// The files have committed records only, so that the offset lag is always 0.
 		part.Partition, part.Size = p.Index, local.Size()
+		if withDamage && len(local.Damage()) > 0 {
+			part.UnknownTags.Set(metadata.DamagedTag, nil)
+		}
 		out.Partitions = append(out.Partitions, part)
 	}
 	if len(out.Partitions) > 0 {

@@ -85,6 +85,8 @@ type Partition interface {
 	Producers() []partition.ProducerState
 	// Size returns the bytes of record batches on disk.
 	Size() int64
+	// Damage returns the known damage of the replica.
+	Damage() []partition.Damage
 	// NoteFetched counts bytes of records that clients have been sent.
 	NoteFetched(bytes int)
 }

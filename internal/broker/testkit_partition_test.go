@@ -280,6 +280,8 @@ func (p *fakePart) Opened() bool { return true }
 // NoteFetched implements Partition.
 func (p *fakePart) NoteFetched(int) {}
 
+func (p *fakePart) Damage() []partition.Damage { return nil }
+
 // Producers returns none.
 func (p *fakePart) Producers() []partition.ProducerState { return nil }
 

@@ -117,6 +117,10 @@ func (p *Partition) Nodes() []int32 {
 // nodes of an earlier release ignore the field.
 const AllPartitionsTag = 0x63_6861
 
+// DamagedTag is the number of an empty tagged field of DescribeLogDirs. If the request has it, so
+// has each partition of the answer whose replica has known damage.
+const DamagedTag = 0x63_6864
+
 func nodesIn(rs []Replica) []int32 {
 	out := make([]int32, len(rs))
 	for i, r := range rs {

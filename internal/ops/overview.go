@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -342,7 +343,9 @@ func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.Desc
 const quorumLag = 10
 
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
-	o.addDisks(s.Client.RequestSharded(ctx, kmsg.NewPtrDescribeLogDirsRequest()))
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(metadata.DamagedTag, nil)
+	o.addDisks(s.Client.RequestSharded(ctx, req))
 }
 
 // addDisks takes the nodes' answers to DescribeLogDirs.

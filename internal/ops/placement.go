@@ -223,6 +223,12 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	if o.OneAddress() { // no refusal, because start probes and upgrade scripts would wait for ever
 		return "", []string{ErrOneAddress.Error()}, nil
 	}
+	if o.headless && (node < 0 || o.node(node).Up) {
+		return "the cluster's metadata has no leader", nil, nil
+	}
+	if what := o.damage(); what != "" {
+		remarks = append(remarks, what)
+	}
 	if len(few) > 0 {
 		remarks = append(remarks, fmt.Sprintf("%s fewer than three replicas, and can't be written while one of their nodes is down: %s", few.counted("partition has", "partitions have"), few))
 	}

@@ -183,6 +183,9 @@ func (o *Overview) Report() *Report {
 		}
 		j.bad(do, "%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking)
 	}
+	if what := o.damage(); what != "" {
+		j.bad(remedy{advice: damageAdvice, step: ShowNodes}, "%s", what)
+	}
 	o.judgeDisks(j)
 	o.judgeVersions(j)
 	o.judgeRacks(j)

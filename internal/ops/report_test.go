@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -88,5 +89,28 @@ func TestTheVoteOfARemovedNodeIsNoFault(t *testing.T) {
 	o.lagging = []int32{-1, 2}
 	if r := o.Report(); r.Healthy || strings.Contains(fmt.Sprint(r.Findings), "-1") {
 		t.Errorf("with a lagging node: %+v", r.Findings)
+	}
+}
+
+func TestNoNodeStopsWhileTheMetadataHasNoLeader(t *testing.T) {
+	o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}}, headless: true}
+	for _, node := range []int32{-1, 2} {
+		if reason, _, _ := o.Stoppable(node); reason == "" {
+			t.Errorf("node %d may stop", node)
+		}
+	}
+	o.nodes[1].Up = false
+	if reason, _, _ := o.Stoppable(2); reason != "" {
+		t.Errorf("the node that is down must wait: %s", reason)
+	}
+}
+
+func TestDamageOfHiddenTopicsIsNotNamed(t *testing.T) {
+	o := troubled()
+	for _, held := range o.held[1] {
+		held.Partitions[0].UnknownTags.Set(metadata.DamagedTag, nil)
+	}
+	if got := o.damage(); got != "2 replicas have damaged records: short-0 on node 1, single-0 on node 1" {
+		t.Error(got)
 	}
 }

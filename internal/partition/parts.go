@@ -76,8 +76,11 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	}
 }
 
+// Damage is a range of damaged records.
+type Damage = integrity.Damage
+
 // Damage returns the known damage of this replica.
-func (p *Partition) Damage() []integrity.Damage { return p.health.Damage() }
+func (p *Partition) Damage() []Damage { return p.health.Damage() }
 
 // Scrub begins a pass over the partition's records on disk. One caller at a time may use it.
 func (p *Partition) Scrub() *integrity.Scrub { return integrity.NewScrub(p.health, p.prover) }

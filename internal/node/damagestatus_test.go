@@ -1,0 +1,56 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// An only replica with damage still leads and is in sync, so the metadata show no problem.
+func TestTheStatusNamesDamagedRecords(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 1)
+	startAll(nodes)
+	n, c := nodes[0], client(t, nodes)
+	createTopics(t, c, 2, 1, "orders")
+	produce(t, c, "orders", 0, "first value")
+	file := n.segmentOf(t, "orders")
+	until(t, "the record is in its file", func() bool { return strings.Contains(n.read(t, file), "first value") })
+	status := func(healthy bool, want string) {
+		t.Helper()
+		eventually(t, func() error {
+			o, err := (&ops.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+			if err != nil {
+				return err
+			}
+			r := o.Report()
+			reason, remarks, err := o.Stoppable(-1)
+			if r.Healthy != healthy || reason != "" || !strings.Contains(fmt.Sprint(r.Findings), want) || !strings.Contains(fmt.Sprint(remarks), want) {
+				return fmt.Errorf("findings %+v; before a stop: %q, %q", r.Findings, reason, remarks)
+			}
+			return err
+		})
+	}
+	status(true, "")
+	if err := n.fs.(*vfs.Mem).FlipBit(file, 70, 0); err != nil {
+		t.Fatal(err)
+	}
+	scrubOften(t, c)
+	status(false, "1 replica has damaged records: orders-0 on node 1")
+
+	plain, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(testContext(t), c.Broker(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range plain.Dirs[0].Topics {
+		if topic.Partitions[0].UnknownTags.Len() > 0 {
+			t.Errorf("%s: a client gets a tagged field that it has not asked for", topic.Topic)
+		}
+	}
+}
