@@ -212,6 +212,7 @@ func (o *output) swap(holes int64) error {
 	if err := l.setCleanPoint(p); err != nil {
 		return l.fail(err)
 	}
+	defer restoreSummaries(l, withSummary(l, old))
 	if err := l.forgetSummaries(o.base, end, leastBytes(old, o.size)); err != nil {
 		return l.fail(err)
 	}

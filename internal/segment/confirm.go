@@ -17,7 +17,8 @@ import (
 
 // confirmMaxTs compares the largest timestamp that was read from a sealed segment's time index with
 // the batch that the entry names. It also reads all headers behind that batch, which show whether
-// entries are missing at the end of the index. A wrong index is rebuilt.
+// entries are missing at the end of the index. A wrong index is rebuilt. If damage prevents either,
+// the index stays in use, but the segment is no older than its file.
 func confirmMaxTs(l *Log, s *segment) error {
 	l.mu.RLock()
 	maxTs, maxOff, size := s.indexer.maxTs, s.indexer.maxOff, s.size
@@ -26,14 +27,14 @@ func confirmMaxTs(l *Log, s *segment) error {
 	if !due {
 		return nil
 	}
-	latest := record.NoTimestamp
+	latest, damaged := record.NoTimestamp, false
 	pos, _, err := l.floorPos(s, maxOff)
 	if err == nil {
 		err = walk(&s.log, pos, size, -1, math.MaxInt64, func(h record.Header, pos int64) (bool, error) {
 			ts, err := l.times.maxTsAt(s, h, pos)
 			if err == nil && h.LastOffset() == maxOff && ts != maxTs {
 				if _, bad := s.batchAt(h, pos); damageOf(bad) != nil {
-					ts = maxTs // the header has changed, not the index
+					ts, damaged = maxTs, true // probably the header has changed, not the index
 				}
 			}
 			latest = max(latest, ts)
@@ -46,12 +47,16 @@ func confirmMaxTs(l *Log, s *segment) error {
 	if damageOf(err) != nil {
 		err = l.reindex(s, err)
 	}
-	if err != nil && damageOf(err) == nil { // if the batches are damaged, the index stays in use
+	least := record.NoTimestamp
+	if err == nil && damaged || damageOf(err) != nil {
+		least, err = damagedTime(l, s)
+	}
+	if err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.maxTsRead = false
+	s.indexer.maxTs, s.maxTsRead = max(s.indexer.maxTs, least), false
 	return nil
 }
 

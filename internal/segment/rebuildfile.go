@@ -165,6 +165,7 @@ func (r *Rebuild) Commit() error {
 	if err := checkOutputs(l, r.files); err != nil { // before the old summaries go
 		return err
 	}
+	defer restoreSummaries(l, withSummary(l, r.old))
 	if err := r.describe(changed, refuted); err != nil {
 		return err
 	}
@@ -199,13 +200,16 @@ func (r *Rebuild) overtaken() bool {
 
 // mendNext mends the first batch behind the new files if its leader epoch is not the known one. No
 // CRC covers that epoch, and epochsWith believes it. If the segment's headers have changed and
-// can't be mended, it returns the segment.
+// can't be mended, or the batch can't be read, it returns the segment.
 func (r *Rebuild) mendNext() (changed *segment) {
 	l := r.log
 	l.mu.RLock()
 	segs, known := l.segs, l.epochs
 	l.mu.RUnlock()
 	after := firstEpoch(l, segs[segmentAt(segs, r.end):])
+	if after.epoch < 0 && after.start >= r.end {
+		return segs[segmentAt(segs, after.start)] // the next read may succeed
+	}
 	if known.check(record.Header{BaseOffset: after.start, LeaderEpoch: after.epoch}) == nil {
 		return nil
 	}

@@ -115,7 +115,13 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	if pos < trusted {
 		last := int64(-1)
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
-			r.take(s, h, at)
+			latest, err := l.times.maxTsAt(s, h, at)
+			if damageOf(err) != nil {
+				latest = headerTime(h) // the recovery point has the segment's largest timestamp
+			} else if err != nil {
+				return true, err
+			}
+			r.take(s, h, at, latest)
 			if last = at; 0 < r.durable && r.durable <= next {
 				last = -1 // an overlap behind the checkpoint is cut, and refutes no earlier batch
 			}
@@ -151,14 +157,11 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	return r.check(s, trusted, fileSize, next)
 }
 
-// take adds a sound batch to a segment's index and to the log's epochs.
-func (r *recovery) take(s *segment, h record.Header, pos int64) {
+// take adds a sound batch to a segment's index and to the log's epochs. latest is its largest
+// timestamp.
+func (r *recovery) take(s *segment, h record.Header, pos, latest int64) {
 	if s.indexer.since < 0 {
 		s.indexer.since = 0 // the batch of the last index entry, which must not get another
-	}
-	latest, err := r.l.times.maxTsAt(s, h, pos)
-	if err != nil {
-		latest = headerTime(h) // a reader of the records will get the error
 	}
 	s.indexer.add(h, pos, r.l.cfg.IndexIntervalBytes, latest)
 	r.noteEpoch(h)
@@ -251,8 +254,9 @@ func (r *recovery) takeBatches(s *segment, chunk []byte, pos, size, next int64) 
 		if err != nil {
 			return taken, next, err
 		}
-		r.take(s, h, pos+int64(taken))
-		r.takeMarker(h, chunk[taken:taken+h.Size()])
+		b := chunk[taken : taken+h.Size()]
+		r.take(s, h, pos+int64(taken), r.l.times.maxTs(h, b, r.l.times.uncheckedBelow.Load()))
+		r.takeMarker(h, b)
 		next = h.LastOffset() + 1
 		taken += h.Size()
 	}

@@ -216,7 +216,7 @@ func (l *Log) writeSummaries() error {
 }
 
 // forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one
-// new segment is about to replace them. They stay invalid if the replacement fails. Their entries
+// new segment is about to replace them. If that fails, see restoreSummaries. Their entries
 // leave the file, or they would count again after damage to the later entries. One entry without a
 // sum takes their place, with the size least (leastBytes). The caller holds flushMu.
 func (l *Log) forgetSummaries(base, end, least int64) error {
@@ -241,6 +241,32 @@ func (l *Log) forgetSummaries(base, end, least int64) error {
 		}
 	}
 	return l.addSummaries(x)
+}
+
+// withSummary returns those of segs whose summaries count.
+func withSummary(l *Log, segs []*segment) []*segment {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.DeleteFunc(slices.Clone(segs), func(s *segment) bool { return !s.summed })
+}
+
+// restoreSummaries undoes forgetSummaries for those of segs that were not replaced. New sums would
+// be read from the disk, and count a changed offset as right. The caller holds flushMu.
+func restoreSummaries(l *Log, segs []*segment) {
+	if l.usable() != nil { // the new file may count
+		return
+	}
+	var list []summary
+	l.mu.Lock()
+	for _, s := range segs {
+		if !s.gone && !s.summed {
+			s.summed, list = true, append(list, s.summary)
+		}
+	}
+	l.mu.Unlock()
+	if len(list) > 0 && l.fail(l.addSummaries(list...)) != nil {
+		l.summaries = staleSummaries
+	}
 }
 
 // cutSummaries makes the summaries of s and of all later segments invalid, because the log is about
