@@ -122,3 +122,86 @@ func TestAFailedReplacementKeepsTheOldSum(t *testing.T) {
 	nd.scrub()
 	nd.wantRepaired(before)
 }
+
+// A start can't read the file that it has to cut, so batches behind the checkpoint stay in it. A
+// repair, or an only replica's next start, must remove them: they stop compaction and lookups.
+func TestATailThatAStartFailedToReadIsRemovedLater(t *testing.T) {
+	for _, replicas := range []int{1, 2} {
+		eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
+			c := newCluster(t, replicas, func(c *cluster) { c.cfg.Compaction.Enabled = true })
+			c.elect(0, false)
+			nd := c.nodes[0]
+			for _, hold := range []bool{false, true} {
+				nd.holdCP = hold
+				c.writeLasting(3)
+				c.applyAndCompact()
+			}
+			nd.holdCP = false
+			before := nd.values()
+			nd.down(0, true)
+			fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: "*.log", Skip: skip, Count: -1})
+			err := nd.tryOpen()
+			if fault.Remove(); err != nil {
+				return fault
+			}
+			nd.p, _ = nd.m.Lookup("t", 0)
+			nd.applied = nd.cp.Index
+			c.elect(0, false)
+			if c.applyAndCompact(); replicas == 1 {
+				nd.crash(0, true)
+				c.elect(0, false)
+			}
+			c.applyAndCompact(nd)
+			nd.wantRepaired(before)
+			return fault
+		})
+	}
+}
+
+// A full copy-on-write file system may refuse to remove a file.
+func TestARefusedRemovalIsRepeated(t *testing.T) {
+	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
+		c, _ := oldThenYoung(t, 0)
+		nd := c.nodes[0]
+		fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRemove, Match: "*.log", Skip: skip, Count: 2, Err: syscall.ENOSPC})
+		nd.startsAt(3)
+		c.advance(5 * time.Minute)
+		names, err := nd.fs.List(nd.p.current().Dir())
+		if err != nil || names[0] < fmt.Sprintf("%020d", 3) {
+			t.Errorf("the files are %v, %v", names, err)
+		}
+		return fault
+	})
+}
+
+// Only a file's sum shows that two offsets have changed. One read of the repair fails, and the node
+// stops before the new file counts. The other replicas are then out of reach.
+func TestAFailedReadOfARepairKeepsTheOldSum(t *testing.T) {
+	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
+		c := threeCompacted(t)
+		c.writeLasting(2)
+		for _, key := range []string{"moved", "k", "moved too", "k", "k"} {
+			c.writeKeys(key)
+		}
+		c.writeLasting(40)
+		c.applyAndCompact(c.nodes...)
+		nd := c.nodes[1]
+		file, first := nd.position(6)
+		_, second := nd.position(8)
+		nd.flip(file, first+7, 0)
+		nd.flip(file, second+7, 0)
+		nd.scrub()
+		fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: path.Base(file), Skip: skip, Err: syscall.ENOMEM})
+		stop := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRename, Match: "*.log.tmp"})
+		c.advance(20 * time.Second)
+		fault.Remove()
+		stop.Remove()
+		c.drop = nothing
+		nd.crash(0, true)
+		nd.apply()
+		if c.advance(5 * time.Minute); len(nd.p.Damage()) == 0 {
+			t.Errorf("the file passes for sound, with %q at offset 7", nd.values()[7])
+		}
+		return fault
+	})
+}

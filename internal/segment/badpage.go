@@ -50,6 +50,19 @@ func (a aroundBadPages) ReadAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
+// refusals reads a file, and notes whether the disk has refused a read.
+type refusals struct {
+	r    io.ReaderAt
+	seen bool
+}
+
+// ReadAt implements io.ReaderAt.
+func (x *refusals) ReadAt(b []byte, off int64) (int, error) {
+	n, err := x.r.ReadAt(b, off)
+	x.seen = x.seen || refused(err)
+	return n, err
+}
+
 // readAround is slot.readAt with aroundBadPages. Bytes that a cut file lacks are noData too.
 func readAround(s *slot, b []byte, off int64) error {
 	n, err := aroundBadPages{slotReader{s}}.ReadAt(b, off)

@@ -227,26 +227,41 @@ func (l *Log) cutAt(offset int64) (s *segment, pos int64, ok bool, err error) {
 	l.mu.RLock()
 	s = l.segs[segmentAt(l.segs, offset)]
 	l.mu.RUnlock()
-	f := l.batchFile(s, s.size, -1).lenient()
+	pos, err = cutBehindDamage(l, s, offset)
+	return s, pos, err == nil, err
+}
+
+// cutBehindDamage is cutAt for a damaged segment. Unreadable pages that stay may hold batches from
+// offset on, and be readable later. So it notes the first damage as lost: the repair, or
+// AdoptRestored at the next start, then removes those batches.
+func cutBehindDamage(l *Log, s *segment, offset int64) (pos int64, err error) {
+	f := l.batchFile(s, s.size, -1)
+	disk := &refusals{r: f.r}
+	f.r = aroundBadPages{disk}
 	var buf []byte
-	for next, whole := s.base, true; pos < s.size; {
-		if whole && next == offset {
-			return s, pos, true, nil
-		}
+	var lost Lost
+	for next, whole := s.base, true; pos < s.size && (!whole || next != offset); {
 		h, at, grown, sound, err := f.next(pos, next, buf)
-		if err != nil {
-			return nil, 0, false, err
+		if err != nil || sound && h.BaseOffset == offset {
+			return at, err
 		}
 		if !sound {
+			at, h.BaseOffset = s.size, offset
+		}
+		if whole && at > pos {
+			whole, lost = false, Lost{From: next, To: min(h.BaseOffset, offset), File: f.name, Offset: pos, Reason: unreadablePage}
+		}
+		if pos = at; h.BaseOffset >= offset {
 			break
 		}
-		if h.BaseOffset >= offset {
-			return s, at, true, nil
-		}
-		whole = whole && at == pos
 		next, pos, buf = h.LastOffset()+1, at+int64(h.Size()), grown
 	}
-	return s, s.size, true, nil
+	if disk.seen && lost.From < lost.To {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.lost = joinLost(append(l.lost, lost))
+	}
+	return pos, nil
 }
 
 // resumeAt indexes s, which was cut at offset. follows says that appends need a new segment: s is

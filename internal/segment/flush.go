@@ -60,6 +60,10 @@ type flushState struct {
 	pointUnchecked int64
 
 	held []*slot // files that stay open after a failure: see Log.hold. Guarded by flushMu.
+
+	// unremoved has left the log, and still has files: a full disk may refuse their removal.
+	// Guarded by flushMu.
+	unremoved *segment
 }
 
 // spill writes the waiting index entries to the index files. The caller holds appendMu, so that

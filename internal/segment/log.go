@@ -97,7 +97,7 @@ func (l *Log) Bases(from, end int64) (bases []int64) {
 // Damage returns the first damage that Open found in flushed data, nil if there is none.
 func (l *Log) Damage() *DamageError { l.mu.RLock(); defer l.mu.RUnlock(); return l.damage }
 
-// Lost returns the ranges that Open found damaged or missing below its argument durable, ascending.
+// Lost returns the ranges that Open or CutTail found damaged or missing below durable, ascending.
 func (l *Log) Lost() []Lost { l.mu.RLock(); defer l.mu.RUnlock(); return l.lost }
 
 // FrontLost reports whether Open has found that the first segments of the log are missing, although

@@ -137,6 +137,14 @@ func (l *Log) RemoveBelow(start int64) error {
 // removeUnneeded deletes all segments but the last that lie entirely below the start.
 func (l *Log) removeUnneeded(start int64) error {
 	for {
+		if l.unremoved != nil {
+			if err := l.deleteSegment(l.unremoved); err != nil {
+				return err
+			}
+			l.mu.Lock()
+			l.unremoved, l.newNames = nil, true
+			l.mu.Unlock()
+		}
 		s := l.takeUnneeded(start)
 		if s == nil {
 			return nil
@@ -144,9 +152,7 @@ func (l *Log) removeUnneeded(start int64) error {
 		if s.forget() {
 			l.files.Reuse([]OldFile{s.old()})
 		}
-		if err := l.deleteSegment(s); err != nil {
-			return err
-		}
+		l.unremoved = s
 	}
 }
 
@@ -185,7 +191,6 @@ func (l *Log) takeUnneeded(start int64) *segment {
 	l.segs = append([]*segment(nil), l.segs[1:]...)
 	l.bytes -= s.size
 	s.gone = true
-	l.newNames = true
 	return s
 }
 
