@@ -75,6 +75,9 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 	}
 	img, withDamage := b.cfg.Cluster.Image(), false
 	req.UnknownTags.Each(func(tag uint32, _ []byte) { withDamage = withDamage || tag == metadata.DamagedTag })
+	if withDamage {
+		resp.UnknownTags.Set(metadata.DamagedTag, nil)
+	}
 	if req.Topics == nil {
 		for _, t := range img.Topics.All() {
 			b.addLogDirTopic(&dir, t, withDamage, func(int32) bool { return true })

@@ -118,7 +118,7 @@ func (p *Partition) Nodes() []int32 {
 const AllPartitionsTag = 0x63_6861
 
 // DamagedTag is the number of an empty tagged field of DescribeLogDirs. If the request has it, so
-// has each partition of the answer whose replica has known damage.
+// have the answer, and each of its partitions whose replica has known damage.
 const DamagedTag = 0x63_6864
 
 func nodesIn(rs []Replica) []int32 {

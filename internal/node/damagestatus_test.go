@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -47,6 +48,15 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 	plain, err := kmsg.NewPtrDescribeLogDirsRequest().RequestWith(testContext(t), c.Broker(1))
 	if err != nil {
 		t.Fatal(err)
+	}
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(metadata.DamagedTag, nil)
+	asked, err := req.RequestWith(testContext(t), c.Broker(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if with, without := asked.UnknownTags.Len(), plain.UnknownTags.Len(); with != 1 || without != 0 {
+		t.Errorf("the answer has %d tagged fields if asked for damage, otherwise %d", with, without)
 	}
 	for _, topic := range plain.Dirs[0].Topics {
 		if topic.Partitions[0].UnknownTags.Len() > 0 {

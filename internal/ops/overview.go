@@ -51,6 +51,8 @@ type Overview struct {
 	changing        map[record.TopicPartition][]int32 // the nodes that get a replica
 	// held has the replicas on the disk of each node, also those of topics that are hidden.
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
+	// reportsDamage has the nodes that mark damaged replicas in held. Earlier releases do not.
+	reportsDamage []int32
 	// silent has the nodes that are up and have failed to describe their disks.
 	silent []int32
 	// noConfigs has the nodes that are up and have failed to describe their configs.
@@ -363,6 +365,9 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 				o.silent = append(o.silent, n.ID)
 			}
 			continue
+		}
+		if hasDamagedTag(&resp.UnknownTags) {
+			o.reportsDamage = append(o.reportsDamage, n.ID)
 		}
 		for _, d := range resp.Dirs {
 			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
