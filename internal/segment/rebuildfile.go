@@ -141,7 +141,7 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	changedNext := r.mendNext()
-	l, refuted := r.log, r.refuted()
+	l, refuted := r.log, !r.alone && r.refuted()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
