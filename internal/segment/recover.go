@@ -113,7 +113,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	// Between the last index entry and the recovery point only headers are read, because flushed
 	// data is trusted.
 	if pos < trusted {
-		last := int64(-1)
+		last, beyond := int64(-1), false
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
 			latest, err := l.times.maxTsAt(s, h, at)
 			if damageOf(err) != nil {
@@ -122,6 +122,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 				return true, err
 			}
 			r.take(s, h, at, latest)
+			beyond = next >= r.point.offset
 			if last = at; 0 < r.durable && r.durable <= next {
 				last = -1 // an overlap behind the checkpoint is cut, and refutes no earlier batch
 			}
@@ -134,7 +135,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		} else {
 			last = -1
 		}
-		if damaged != nil || err == nil && next < r.point.offset { // see resumeAt
+		if damaged != nil || err == nil && (next < r.point.offset || beyond) { // see resumeAt and cutBehindDamage
 			var refuted bool
 			if refuted, err = mendFlushed(s, l, r.point, last, pos); refuted {
 				r.noteLost(Lost{From: s.base, To: r.point.offset, File: s.log.path(), Reason: headerChanged})
