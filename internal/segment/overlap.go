@@ -28,6 +28,22 @@ func AdoptRestored(l *Log, damaged func(from, to int64) bool) error {
 	return nil
 }
 
+// noteOverlap lowers a summary without a sum to the size at which the segment's offsets end, so
+// that the next start adopts the file. It reports whether the segment has such a summary.
+func noteOverlap(l *Log, s *segment, size int64) bool {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s.gone || !s.summed || s.summary.batches >= 0 || s.summary.bytes > s.size {
+		return false
+	}
+	if size < s.summary.bytes {
+		s.summary.bytes, l.summaries, l.newNames = size, staleSummaries, true // also an idle log's flush writes it
+	}
+	return true
+}
+
 // adopt cuts a sealed segment's file behind its last offset, unless the rest may hold the only copy
 // of a batch. A start cuts sealed files nowhere else.
 func adopt(l *Log, s *segment) error {
