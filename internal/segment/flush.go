@@ -228,7 +228,8 @@ func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 		l.epochSum = int64(crc32.Checksum(w.epochs, castagnoli))
 	}
 	w.point.epochSum = l.epochSum
-	clean = len(w.segments) == 0 && !l.newNames && !l.epochsDirty && l.flushed == w.end && l.pointExists && len(l.waitingTxnIndexesLocked()) == 0 && len(l.unsummedLocked()) == 0
+	clean = len(w.segments) == 0 && !l.newNames && !l.epochsDirty && l.flushed == w.end && l.pointExists &&
+		len(l.waitingTxnIndexesLocked()) == 0 && len(l.unsummedLocked()) == 0 && l.summaries != staleSummaries
 	l.newNames, l.epochsDirty = false, false
 	return w, clean
 }

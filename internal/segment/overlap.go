@@ -39,7 +39,7 @@ func noteOverlap(l *Log, s *segment, size int64) bool {
 		return false
 	}
 	if size < s.summary.bytes {
-		s.summary.bytes, l.summaries, l.newNames = size, staleSummaries, true // also an idle log's flush writes it
+		s.summary.bytes, l.summaries = size, staleSummaries
 	}
 	return true
 }
