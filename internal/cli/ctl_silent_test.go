@@ -1,7 +1,10 @@
 package cli
 
 import (
+	"bytes"
+	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,8 +17,9 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// dropFetches passes a client's requests to a broker, except for fetches, until the client leaves.
-func dropFetches(client net.Conn, broker string) {
+// filterFetches passes a client's requests to a broker until the client leaves. It drops the
+// fetches that pass refuses.
+func filterFetches(client net.Conn, broker string, pass func(fetch []byte) bool) {
 	defer client.Close()
 	out, err := net.Dial("tcp", broker)
 	if err != nil {
@@ -28,29 +32,64 @@ func dropFetches(client net.Conn, broker string) {
 		if _, err := io.ReadFull(client, head[:]); err != nil {
 			return
 		}
-		var to io.Writer = out
-		if kmsg.Key(binary.BigEndian.Uint16(head[4:])) == kmsg.Fetch {
-			to = io.Discard
+		rest := make([]byte, binary.BigEndian.Uint32(head[:])-2)
+		if _, err := io.ReadFull(client, rest); err != nil {
+			return
 		}
-		to.Write(head[:])
-		io.CopyN(to, client, int64(binary.BigEndian.Uint32(head[:]))-2)
+		if kmsg.Key(binary.BigEndian.Uint16(head[4:])) != kmsg.Fetch || pass(rest) {
+			out.Write(append(head[:], rest...))
+		}
+	}
+}
+
+// singleBehindFilter starts a node that clients reach through filterFetches.
+func singleBehindFilter(t *testing.T, pass func(fetch []byte) bool) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	broker := fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1))
+	single(t, func(c *config.Node) { c.KafkaAddr, c.AdvertisedKafkaAddr = broker, l.Addr().String() })
+	go func() {
+		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
+			go filterFetches(in, broker, pass)
+		}
+	}()
+}
+
+// While the client waits for its fetch quota, the probes for the end use that quota. If their
+// records were discarded, the copy would hardly advance.
+func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
+	held, release := context.WithTimeout(t.Context(), bound)
+	defer release()
+	probe := binary.BigEndian.AppendUint32(make([]byte, 8), 1<<20) // no wait, no minimum, at most 1 MiB
+	singleBehindFilter(t, func(fetch []byte) bool {
+		if !bytes.Contains(fetch, probe) {
+			<-held.Done()
+		}
+		return true
+	})
+	var want strings.Builder
+	for i := range 3000 {
+		fmt.Fprintf(&want, "%01000d\n", i)
+	}
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, want.String(), "produce", "t", "-z", "none")
+	out := &watchedOutput{before: release}
+	var errs strings.Builder
+	code := execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	if code != 0 || out.String() != want.String() {
+		t.Errorf("code %d, %d of %d bytes, %s", code, out.Len(), want.Len(), &errs)
+	}
+	if errors.Is(held.Err(), context.DeadlineExceeded) {
+		t.Error("nothing was printed while the client waited")
 	}
 }
 
 // If only the client's line to a leader fails, the metadata shows no problem.
 func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	broker := fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1))
-	single(t, func(c *config.Node) { c.KafkaAddr, c.AdvertisedKafkaAddr = broker, l.Addr().String() })
-	go func() {
-		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
-			go dropFetches(in, broker)
-		}
-	}()
+	singleBehindFilter(t, func([]byte) bool { return false })
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, "a\n", "produce", "t")
 	eventually(t, func() error { // a slow machine may run out of time before the first fetch

@@ -167,6 +167,7 @@ type reader struct {
 	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
 	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
 	checked map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
+	probed  kgo.Fetches                     // with --until-end, the records that a probe has found, for the next poll
 }
 
 // commit commits the records printed since the last time for the group.
@@ -305,6 +306,10 @@ var errNoCause = errors.New("chronik group describe shows its members, and chron
 // poll waits for records: with --until-end until none have come for quietFor, with --group for
 // --timeout, otherwise for ever.
 func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
+	if probed := r.probed; probed != nil {
+		r.probed = nil
+		return probed, nil
+	}
 	if r.c.untilEnd || r.c.group != "" {
 		limit := quietFor
 		if r.c.group != "" {
@@ -349,6 +354,9 @@ func (r *reader) finished() bool {
 
 func (r *reader) print(rec *kgo.Record) error {
 	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
+	if r.c.untilEnd && rec.Offset < r.next[tp] {
+		return nil // a probe was faster than the client
+	}
 	if end, ok := r.ends[tp]; ok && rec.Offset >= end-1 {
 		delete(r.ends, tp)
 		if rec.Offset >= end && r.c.untilEnd {

@@ -20,7 +20,8 @@ import (
 // transactions end with control batches, and records can be deleted while they are read. The client
 // skips all that silently, so a reader that waited for the record before the end would wait for
 // ever. When no records have come for quietFor, the reader asks the leaders for the batches between
-// its position and the end.
+// its position and the end. It prints the records that these probes find: they count against the
+// fetch quota for which the client may be waiting.
 
 const (
 	quietFor   = 250 * time.Millisecond
@@ -73,7 +74,7 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 		for again {
 			again, err = r.skipTail(ctx, p, tp)
 		}
-		if errors.As(err, new(*unreadableError)) {
+		if r.probed != nil || errors.As(err, new(*unreadableError)) {
 			return err
 		}
 		if err != nil {
@@ -110,7 +111,8 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 	case got.Err != nil:
 		return false, got.Err
 	case len(got.Records) > 0 && got.Records[0].Offset < end:
-		return false, nil // the client will return this record
+		r.probed = kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: tp.Topic, Partitions: []kgo.FetchPartition{got}}}}}
+		return false, nil
 	case len(got.Records) > 0:
 		next = end
 	}
