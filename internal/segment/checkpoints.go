@@ -49,15 +49,16 @@ func (c *checkpoints) hasEpochs() bool {
 	return c.epochState == fileUsable || c.epochState == fileExtended
 }
 
-func readCheckpoints(fsys vfs.FS, dir string, summed bool) (c checkpoints, err error) {
+// readCheckpoints reads the small files in dir. summaries is as in Plan.
+func readCheckpoints(fsys vfs.FS, dir, summaries string) (c checkpoints, err error) {
 	if err := c.readPoint(fsys, dir); err != nil {
 		return c, err
 	}
 	if err := c.readEpochs(fsys, dir); err != nil {
 		return c, err
 	}
-	if summed {
-		if c.summaries, err = readSummaries(fsys, filepath.Join(dir, summaryFile)); err != nil {
+	if summaries != "" {
+		if c.summaries, err = readSummaries(fsys, filepath.Join(dir, summaries)); err != nil {
 			return c, err
 		}
 	}

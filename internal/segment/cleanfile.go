@@ -15,15 +15,15 @@ import (
 //  1. <base>.log.cleaned is written and synced, then its indexes, <base>.index.cleaned and
 //     <base>.timeindex.cleaned. If there is a crash before step 3, the next start removes all
 //     three.
-//  2. cleaner-checkpoint is replaced. From now on batches may be missing in that range. The
-//     summaries of the old segments no longer count.
+//  2. cleaner-checkpoint is replaced. From now on batches may be missing in that range.
+//     nextSummaryFile is written.
 //  3. The file is renamed to <base>-<end>.swap, durably. From now on it counts, and the next start
 //     would complete the steps that follow (Plan).
-//  4. The segments in [base, end) and their indexes are deleted, durably (replaceSteps).
+//  4. nextSummaryFile gets its name. The segments in [base, end) and their indexes are deleted,
+//     durably (replaceSteps).
 //  5. The file is renamed to <base>.log, and the indexes get their names.
 //  6. The transaction index is written, if there is one. After a crash before that it is made when
 //     it is needed.
-//  7. The summary is written. After a crash before that the scrubber makes it.
 
 // output is the compact.Replacement of a pass.
 type output struct {
@@ -198,7 +198,7 @@ func (o *output) swap(holes int64) error {
 	if c.stale() || l.indexOf(old) < 0 {
 		return ErrReplaced
 	}
-	if err := checkOutput(l, o.tmp(l, logExt), o.size); err != nil { // before the old summaries go
+	if err := checkOutput(l, o.tmp(l, logExt), o.size); err != nil {
 		return err
 	}
 	if err := l.syncPointBeyond(end); err != nil {
@@ -212,10 +212,11 @@ func (o *output) swap(holes int64) error {
 	if err := l.setCleanPoint(p); err != nil {
 		return l.fail(err)
 	}
-	defer restoreSummaries(l, withSummary(l, old))
-	if err := l.forgetSummaries(o.base, end, leastBytes(old, o.size)); err != nil {
+	next, err := stageSummaries(l, o.summary(end))
+	if err != nil {
 		return l.fail(err)
 	}
+	defer next.drop()
 	release, err := l.hold(old)
 	if err != nil {
 		return err
@@ -238,21 +239,18 @@ func (o *output) swap(holes int64) error {
 		c.removing(true)
 		defer c.removing(false)
 	}
-	if err := o.place(l, old, end, swap); err != nil {
+	if err = next.install(); err == nil {
+		err = o.place(l, old, end, swap)
+	}
+	if err != nil {
 		return l.fail(syncErr(swap, err)) // final after any error: the files no longer agree with the log in memory
 	}
 	l.saveTxnIndexes()
 	return l.fail(l.writeSummaries())
 }
 
-// leastBytes returns the least size of a file that has all offsets of the sealed segments old,
-// whether or not a crash lets a new file of size bytes replace them. Among gaps nothing else shows
-// that this file has lost its end.
-func leastBytes(old []*segment, size int64) int64 {
-	if len(old) == 1 {
-		return min(size, old[0].size)
-	}
-	return size
+func (o *output) summary(end int64) summary {
+	return summary{base: o.base, end: end, bytes: o.size, tally: o.indexer.tally}
 }
 
 // seal makes the file's bytes durable, and its indexes beside it.
@@ -299,6 +297,7 @@ func (o *output) place(l *Log, old []*segment, end int64, swap string) error {
 	s := l.newSegment(o.base, o.size)
 	s.end, s.exactTimes, s.txns.list = end, true, o.aborted
 	s.setSynced(o.indexer, s.size)
+	s.summary, s.summed = o.summary(end), true
 	at := l.indexOf(old) // as before, because flushMu is held
 	l.mu.Lock()
 	l.segs = slices.Concat(l.segs[:at], []*segment{s}, l.segs[at+len(old):])
@@ -307,6 +306,7 @@ func (o *output) place(l *Log, old []*segment, end int64, swap string) error {
 		l.bytes -= replaced.size
 		replaced.gone = true
 	}
+	l.kept.drop(o.base, end)
 	l.pointCurrent = false
 	l.mu.Unlock()
 	l.cursors.clear()

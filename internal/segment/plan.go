@@ -22,7 +22,8 @@ type Plan struct {
 	steps []step // in the order in which they must happen
 	// trimmed: segments below the log start are removed. The next flush makes that durable.
 	trimmed bool
-	summed  bool // summaryFile exists
+	// summaries is the name of summaryFile before the plan is executed, empty if there is none.
+	summaries string
 }
 
 // SegmentFile is a file that holds batches of a log.
@@ -76,6 +77,7 @@ func planOpening(dir string, names []string, logStart int64) Plan {
 	p := newPlanner(dir, names)
 	if slices.ContainsFunc(names, replacesSegments) {
 		p.sync() // a killed process may have renamed the file without a sync of the directory
+		p.takeSummaries()
 	}
 	p.dropUnfinishedCompactions()
 	p.completeRepairs()
@@ -84,7 +86,7 @@ func planOpening(dir string, names []string, logStart int64) Plan {
 	if _, exists := p.current[tailMark]; exists {
 		p.remove(tailMark, "release e197422 had marked with it that the log may end in batches that were never committed")
 	}
-	_, p.plan.summed = p.current[summaryFile]
+	p.plan.summaries = p.current[summaryFile]
 	p.findSegments()
 	p.dropBelow(logStart)
 	slices.SortFunc(p.plan.Removed, func(a, b Leftover) int { return strings.Compare(a.File, b.File) })
@@ -154,6 +156,14 @@ func (p *planner) rename(from, to string) {
 }
 
 func (p *planner) sync() { p.plan.steps = append(p.plan.steps, step{op: syncNames}) }
+
+// takeSummaries lets the summaries of new segments count, unless they do already.
+func (p *planner) takeSummaries() {
+	if _, exists := p.current[nextSummaryFile]; exists {
+		p.rename(nextSummaryFile, summaryFile)
+		p.plan.Removed = append(p.plan.Removed, Leftover{File: filepath.Join(p.dir, nextSummaryFile), Why: "it becomes " + summaryFile})
+	}
+}
 
 // clear removes the segments in [base, end), which the file by takes the place of.
 func (p *planner) clear(base, end int64, by string) {

@@ -17,12 +17,10 @@ import (
 //  1. Each file is written to <base>.log.tmp and synced. After a crash before step 3, the next
 //     start removes them.
 //  2. The data that describe the old segments are changed or removed, durably: the clean point, the
-//     summaries, the leader epochs, the recovery point. A summary that is the only proof of the
-//     damage stays until the new files are in place. After a crash it may make them look damaged,
-//     and then they are fetched again.
+//     leader epochs, the recovery point. nextSummaryFile is written.
 //  3. The first file is renamed, durably: to <base>-<end>.swap if it is the only one, like that of
-//     a compaction, else to <base>-<end>.repaired. From now on the new files count, and each gets
-//     an entry (listFiles). The steps that follow are those of the next start (Plan).
+//     a compaction, else to <base>-<end>.repaired. From now on the new files count, with their
+//     summaries. The steps that follow are those of the next start (Plan).
 
 // rebuilt is one of the files that a Rebuild writes.
 type rebuilt struct {
@@ -141,7 +139,7 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	changedNext := r.mendNext()
-	l, refuted := r.log, !r.alone && r.refuted()
+	l := r.log
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
@@ -162,11 +160,10 @@ func (r *Rebuild) Commit() error {
 	if r.overtaken() {
 		return ErrReplaced
 	}
-	if err := checkOutputs(l, r.files); err != nil { // before the old summaries go
+	if err := checkOutputs(l, r.files); err != nil {
 		return err
 	}
-	defer restoreSummaries(l, withSummary(l, r.old))
-	if err := r.describe(changed, refuted); err != nil {
+	if err := r.describe(changed); err != nil {
 		return err
 	}
 	for _, s := range r.old { // their readers must not find the new files under the old names
@@ -181,9 +178,6 @@ func (r *Rebuild) Commit() error {
 		return err
 	}
 	r.swap(at, known, changed)
-	if refuted { // the old entries must leave the file: see forgetSummaries
-		l.summaries = staleSummaries
-	}
 	if err := l.fail(l.writeSummaries()); !DiskFull(err) { // else the next flush writes them
 		return err
 	}
@@ -237,8 +231,8 @@ func (r *Rebuild) epochsWith(at int, changedNext *segment) (e epochs, changed bo
 
 // describe makes the small files true for the old segments and for the new ones. epochs says that
 // the leader epochs differ: their file is removed until the next flush, and a start without it
-// reads them from the batches. With refuted the summaries stay.
-func (r *Rebuild) describe(epochs, refuted bool) error {
+// reads them from the batches.
+func (r *Rebuild) describe(epochs bool) error {
 	l := r.log
 	r.noteAborts()
 	if l.pointSynced < r.end { // an older recovery point may name a byte of an old file
@@ -255,15 +249,6 @@ func (r *Rebuild) describe(epochs, refuted bool) error {
 	c.passed = min(c.passed, r.base)
 	if err := l.setCleanPoint(c); err != nil {
 		return l.fail(err)
-	}
-	if !refuted {
-		least := int64(0)
-		if len(r.files) == 1 && len(r.old) > 0 && r.old[0].base == r.base {
-			least = leastBytes(r.old, r.files[0].size)
-		}
-		if err := l.forgetSummaries(r.base, r.end, least); err != nil {
-			return l.fail(err)
-		}
 	}
 	if !epochs {
 		return nil
@@ -310,13 +295,18 @@ func (r *Rebuild) install() error {
 			return err
 		}
 	}
+	next, err := stageSummaries(l, r.summaries()...)
+	if err != nil {
+		return l.fail(err)
+	}
+	defer next.drop()
 	if err := syncDir(l.files.fs, l.dir); err != nil {
 		return l.fail(err)
 	}
 	if err := checkOutputs(l, r.files[1:]); err != nil { // the rename notices only the loss of the first
 		return err
 	}
-	err := l.files.fs.Rename(r.files[0].tmp, l.file(counts))
+	err = l.files.fs.Rename(r.files[0].tmp, l.file(counts))
 	if errors.Is(err, syscall.ENOSPC) {
 		return ioErr("rename", l.file(counts), err)
 	}
@@ -324,8 +314,8 @@ func (r *Rebuild) install() error {
 	if err == nil {
 		err = syncDir(l.files.fs, l.dir)
 	}
-	if err == nil && len(r.files) > 1 {
-		err = r.listFiles()
+	if err == nil {
+		err = next.install()
 	}
 	if err == nil {
 		var names []string
@@ -339,19 +329,15 @@ func (r *Rebuild) install() error {
 	return nil
 }
 
-// listFiles gives each new file an entry without a sum, if the disk has room. Under the one entry
-// for their whole range, a start would take a lost file for a gap. The files must count already.
-func (r *Rebuild) listFiles() error {
+// summaries returns those of the new files.
+func (r *Rebuild) summaries() []summary {
 	list := make([]summary, len(r.files))
 	for i, x := range r.files {
-		if list[i] = (summary{base: x.base, end: r.end, bytes: x.size, tally: untallied}); i > 0 {
+		if list[i] = (summary{base: x.base, end: r.end, bytes: x.size, tally: x.tally}); i > 0 {
 			list[i-1].end = x.base
 		}
 	}
-	if err := r.log.addSummaries(list...); !DiskFull(err) {
-		return err
-	}
-	return nil
+	return list
 }
 
 // removeStrays removes files that an earlier rebuild could not remove, because they would count
@@ -376,14 +362,13 @@ func (r *Rebuild) removeStrays() error {
 // swap replaces the old segments, the first of which has the index at, in the log.
 func (r *Rebuild) swap(at int, known epochs, changed bool) {
 	l := r.log
-	segs := make([]*segment, len(r.files))
+	segs, sums := make([]*segment, len(r.files)), r.summaries()
 	for i, x := range r.files {
 		s := l.newSegment(x.base, x.size) // its indexes are built when they are first needed
-		s.end, s.txns.list = r.end, x.aborted
+		s.end, s.txns.list = sums[i].end, x.aborted
+		s.summary, s.summed = sums[i], true
 		s.indexer.bytes, s.indexer.tally = x.size, x.tally
-		if segs[i] = s; i > 0 {
-			segs[i-1].end = x.base
-		}
+		segs[i] = s
 	}
 	r.files = nil
 	l.mu.Lock()

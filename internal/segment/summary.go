@@ -17,7 +17,7 @@ import (
 // Below CleanPoint.Holes compaction leaves gaps, so without summaries a lost file or a changed
 // offset would look like the work of compaction.
 //
-// The file begins with summaryMagic, and grows by an entry when a segment is sealed or replaced. An
+// The file begins with summaryMagic, and grows by an entry when a segment is sealed. An
 // entry replaces all earlier ones with overlapping offsets. One entry belongs to no segment: it
 // repeats CleanPoint.Holes (holesSummary). If cleaner-checkpoint is lost, the gaps of a compacted
 // log would look like damage without it. docs/segment-format.md describes the fields.
@@ -215,18 +215,17 @@ func (l *Log) writeSummaries() error {
 	return nil
 }
 
-// forgetSummaries makes the summaries of the segments in [base, end) invalid, durably, because one
-// new segment is about to replace them. If that fails, see restoreSummaries. Their entries
+// forgetSummaries makes the summaries of the segments from base on invalid, durably. Their entries
 // leave the file, or they would count again after damage to the later entries. One entry without a
-// sum takes their place, with the size least (leastBytes). The caller holds flushMu.
-func (l *Log) forgetSummaries(base, end, least int64) error {
+// sum takes their place. The caller holds flushMu.
+func (l *Log) forgetSummaries(base int64) error {
+	x := summary{base: base, end: math.MaxInt64, tally: untallied}
 	l.mu.Lock()
 	for _, s := range l.segs {
-		s.summed = s.summed && (s.base < base || s.base >= end)
+		s.summed = s.summed && s.base < base
 	}
-	l.kept.drop(base, end)
+	l.kept.drop(base, x.end)
 	l.mu.Unlock()
-	x := summary{base: base, end: end, bytes: least, tally: untallied}
 	all, err := readSummaries(l.files.fs, l.file(summaryFile))
 	if err != nil {
 		return err
@@ -241,32 +240,6 @@ func (l *Log) forgetSummaries(base, end, least int64) error {
 		}
 	}
 	return l.addSummaries(x)
-}
-
-// withSummary returns those of segs whose summaries count.
-func withSummary(l *Log, segs []*segment) []*segment {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return slices.DeleteFunc(slices.Clone(segs), func(s *segment) bool { return !s.summed })
-}
-
-// restoreSummaries undoes forgetSummaries for those of segs that were not replaced. New sums would
-// be read from the disk, and count a changed offset as right. The caller holds flushMu.
-func restoreSummaries(l *Log, segs []*segment) {
-	if l.usable() != nil { // the new file may count
-		return
-	}
-	var list []summary
-	l.mu.Lock()
-	for _, s := range segs {
-		if !s.gone && !s.summed {
-			s.summed, list = true, append(list, s.summary)
-		}
-	}
-	l.mu.Unlock()
-	if len(list) > 0 && l.fail(l.addSummaries(list...)) != nil {
-		l.summaries = staleSummaries
-	}
 }
 
 // cutSummaries makes the summaries of s and of all later segments invalid, because the log is about
@@ -294,7 +267,7 @@ func (l *Log) cutSummaries(s *segment, offset int64) error {
 			base = max(base, x.end)
 		}
 	}
-	return l.forgetSummaries(base, math.MaxInt64, 0)
+	return l.forgetSummaries(base)
 }
 
 // addSummaries adds entries to the file, durably. It writes the whole file if there is none, or if
@@ -317,22 +290,27 @@ func (l *Log) addSummaries(list ...summary) error {
 			return err
 		}
 	}
-	l.mu.RLock()
-	all := summaries{list: slices.Clone(l.kept), holes: l.cleaned.Holes}
-	for _, s := range l.segs {
-		if s.summed {
-			all.put(s.summary)
-		}
-	}
-	l.mu.RUnlock()
+	all := knownSummaries(l)
 	for _, x := range list {
 		all.put(x)
 	}
 	return all.write(l)
 }
 
-// write replaces the log's file by one with these entries, durably. The caller holds flushMu.
-func (s *summaries) write(l *Log) error {
+// knownSummaries returns the summaries that the log has in memory.
+func knownSummaries(l *Log) summaries {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	all := summaries{list: slices.Clone(l.kept), holes: l.cleaned.Holes}
+	for _, s := range l.segs {
+		if s.summed {
+			all.put(s.summary)
+		}
+	}
+	return all
+}
+
+func (s *summaries) encode() []byte {
 	b := []byte(summaryMagic)
 	for _, x := range s.list {
 		b = x.append(b)
@@ -340,6 +318,12 @@ func (s *summaries) write(l *Log) error {
 	if s.holes > 0 {
 		b = holesSummary(s.holes).append(b)
 	}
+	return b
+}
+
+// write replaces the log's file by one with these entries, durably. The caller holds flushMu.
+func (s *summaries) write(l *Log) error {
+	b := s.encode()
 	if err := replaceFile(l.files.fs, l.file(summaryFile), b); err != nil {
 		return err
 	}
@@ -396,8 +380,7 @@ func (r *recovery) checkSummaries() error {
 			}
 			err = r.checkNextSummary(s, min(s.end, flushed))
 		case x.end > s.end:
-			// The entry belongs to a replacement of several segments that was interrupted. If it
-			// has a sum, the next file was restored since.
+			// The entry is that of a cut. If it has a sum, the next file was restored since.
 			if s.end <= flushed && x.batches >= 0 {
 				r.overlong = append(r.overlong, s)
 			}

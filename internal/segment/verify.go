@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -79,7 +80,7 @@ func VerifyDir(fsys vfs.FS, dir string, start, flushed int64) (*DirReport, error
 		return nil, err
 	}
 	c := &dirCheck{fs: fsys, dir: dir, flushed: flushed, out: &DirReport{Removed: plan.Removed, Start: max(start, 0), End: max(start, 0)}}
-	if err := c.readCheckpoints(plan.summed); err != nil {
+	if err := c.readCheckpoints(plan.summaries); err != nil {
 		return nil, err
 	}
 	cut := ""
@@ -114,15 +115,15 @@ func CopyStart(fsys vfs.FS, dir string, start, end int64) (int64, error) {
 		return start, err
 	}
 	first := plan.Segments[0].Base
-	if all, err := readSummaries(fsys, filepath.Join(dir, summaryFile)); err != nil || all.endsIn(start, first) {
+	if all, err := readSummaries(fsys, filepath.Join(dir, cmp.Or(plan.summaries, summaryFile))); err != nil || all.endsIn(start, first) {
 		return start, err
 	}
 	return max(start, min(first, end)), nil
 }
 
 // readCheckpoints reads the small files.
-func (c *dirCheck) readCheckpoints(summed bool) error {
-	f, err := readCheckpoints(c.fs, c.dir, summed)
+func (c *dirCheck) readCheckpoints(summaries string) error {
+	f, err := readCheckpoints(c.fs, c.dir, summaries)
 	if err != nil {
 		return err
 	}
