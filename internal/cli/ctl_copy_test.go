@@ -162,6 +162,34 @@ func TestConsumeNotesRecordsThatAreDeletedBeforeItReadsThem(t *testing.T) {
 	}
 }
 
+// The probe for a marker's gap reads further than the client. The records that it has seen there
+// can still be deleted before the client fetches them.
+func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	large := strings.Repeat("x", 600_000) // two don't fit into a fetch
+	must(t, large, "produce", "t", "-z", "none")
+	if err := begin(t, "writer", "a").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed", "-f", "%o "); out != "0 1 " {
+			return fmt.Errorf("the marker is missing: read %q", out)
+		}
+		return nil
+	})
+	small := strings.Repeat("x\n", 11_000) // more than a poll takes, so the client doesn't fetch ahead
+	for _, input := range []string{small, large, "last"} {
+		must(t, input, "produce", "t", "-z", "none")
+	}
+	out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", "t", "--before", "-1", "--execute") })}
+	var errs strings.Builder
+	code := execute([]string{"consume", "t", "--until-end", "-f", ".", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	if want := "t-0: offsets before 11004 were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
+		t.Errorf("code %d, %q; want %q", code, &errs, want)
+	}
+}
+
 // A new topic's gaps say nothing about the records of the deleted topic with its name.
 func TestConsumeFailsIfItsTopicIsRecreated(t *testing.T) {
 	single(t)

@@ -258,6 +258,7 @@ func (r *reader) loop(ctx context.Context) error {
 			r.s.note(fmt.Sprintf("still waiting to join the group %s: %v", r.c.group, cmp.Or(r.s.FullDisks(ctx), errNoCause)))
 			outside = time.Now()
 		}
+		r.forgetDeleted(fetches)
 		for it := fetches.RecordIter(); !it.Done() && !r.finished(); {
 			rec := it.Next()
 			if err := r.checkGap(ctx, rec); err != nil {

@@ -62,6 +62,16 @@ func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
 	return nil
 }
 
+// forgetDeleted makes checkGap ask again about partitions that now start behind the reader's
+// position. Batches that it found readable may have been deleted before the client fetched them.
+func (r *reader) forgetDeleted(fetches kgo.Fetches) {
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if tp := (record.TopicPartition{Topic: p.Topic, Partition: p.Partition}); p.LogStartOffset > r.next[tp] {
+			delete(r.checked, tp)
+		}
+	})
+}
+
 var errNoBatch = errors.New("the leader sends no records")
 
 // checkBatches fetches once from at, and returns the offset up to which the batches are readable.
