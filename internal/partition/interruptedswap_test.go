@@ -67,3 +67,36 @@ func TestAFileLostAfterAnInterruptedMergeIsNoticed(t *testing.T) {
 		})
 	}
 }
+
+// A killed process has given a compacted file its final name, without a sync of the directory. The
+// power fails while the next process compacts another file, and undoes only that rename.
+func TestAnEarlierSwapDoesNotTakeTheSummariesOfTheNext(t *testing.T) {
+	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
+		c, nd := onlyReplicaWithPages(t)
+		c.writeLarge("abcdefghijklmno" + "ABCDEFGHIJKLMNO" + "aApqrstuvwxyz01" + "2")
+		c.leap(time.Minute)
+		keys := nd.committedByKey()
+		stop := nd.fs.Inject(vfs.Fault{Ops: vfs.OpChanges, Skip: skip, Count: -1})
+		nd.tryToClean()
+		stop.Remove()
+		nd.crash(0, true)
+		c.elect(0, false)
+		c.leap(time.Minute)
+		disk := nd.fs
+		nd.fs.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+			if disk == nd.fs && op == vfs.OpSync && path.Base(name) == "segment-summaries.next.tmp" {
+				disk = nd.fs.CrashCloneWith(vfs.Choose(^uint64(1)))
+			}
+		})
+		nd.tryToClean()
+		nd.down(0, true)
+		nd.fs = disk
+		nd.open()
+		c.elect(0, false)
+		nd.scrub()
+		if c.leap(time.Minute); len(nd.p.Damage()) > 0 || !maps.Equal(nd.committedByKey(), keys) {
+			t.Errorf("offsets %v can't be read: %+v", nd.unreadable(), nd.p.Damage())
+		}
+		return stop
+	})
+}

@@ -15,8 +15,13 @@ type nextSummaries struct {
 }
 
 // stageSummaries writes nextSummaryFile, in which the entries of list replace those that they
-// overlap. The caller syncs the directory.
+// overlap. The caller makes its name durable.
 func stageSummaries(l *Log, list ...summary) (*nextSummaries, error) {
+	// A killed process may have completed a replacement without a sync. If a power cut brought its
+	// .swap back, the next start would let these summaries count.
+	if err := syncDir(l.files.fs, l.dir); err != nil {
+		return nil, err
+	}
 	all, err := readSummaries(l.files.fs, l.file(summaryFile))
 	if err != nil {
 		return nil, err
