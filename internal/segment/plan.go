@@ -161,7 +161,6 @@ func (p *planner) sync() { p.plan.steps = append(p.plan.steps, step{op: syncName
 func (p *planner) takeSummaries() {
 	if _, exists := p.current[nextSummaryFile]; exists {
 		p.rename(nextSummaryFile, summaryFile)
-		p.plan.Removed = append(p.plan.Removed, Leftover{File: filepath.Join(p.dir, nextSummaryFile), Why: "it becomes " + summaryFile})
 	}
 }
 

@@ -128,6 +128,12 @@ func (c *dirCheck) readCheckpoints(summaries string) error {
 		return err
 	}
 	c.summedBelow, c.summaries, c.point.tally = c.flushed, f.summaries, untallied
+	if summaries == nextSummaryFile {
+		c.note("%s is needed: the next start renames it to %s", nextSummaryFile, summaryFile)
+	}
+	if f.summaries.entries < 0 {
+		c.note("%s can't be read whole: a lost compacted file or a changed offset may go unnoticed", summaries)
+	}
 	switch f.pointState {
 	case fileUsable:
 		c.summedBelow, c.point = max(c.flushed, f.point.base), f.point // a power cut may leave an older point

@@ -157,7 +157,7 @@ func (w *offlineWorld) predicted(mem *vfs.Mem, what string) (rep *DirReport, l *
 		if !slices.Contains(after, name) && after != nil && !gone[name] && !slices.ContainsFunc(rep.Files, func(f FileReport) bool {
 			base, _, _ := parseName(name)
 			return f.Dropped != "" && f.Base == base || f.Swap && filepath.Base(f.File) == name
-		}) {
+		}) && !strings.Contains(fmt.Sprint(rep.Notes), name+" is needed") {
 			t.Fatalf("%s: %s was removed, and nothing said so: %+v", what, name, rep.Removed)
 		}
 	}
