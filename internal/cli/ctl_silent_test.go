@@ -109,3 +109,32 @@ func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
 		return nil
 	})
 }
+
+// Kafka answers a throttled fetch without partitions. It does so for ever if the next batch is
+// larger than ten seconds of the quota. The reader waits, and says why.
+func TestConsumeNotesResponsesThatLackThePartition(t *testing.T) {
+	throttled, release := context.WithTimeout(t.Context(), bound)
+	defer release()
+	singleBehindFilter(t, func(fetch []byte) bool {
+		if throttled.Err() != nil {
+			return true
+		}
+		req := kmsg.FetchRequest{Version: int16(binary.BigEndian.Uint16(fetch))}
+		body := fetch[9+len("chronik"):] // behind version, correlation id, client id and tags
+		if err := req.ReadFrom(body); err != nil {
+			t.Error(err)
+		}
+		req.Topics = nil
+		req.Rack = strings.Repeat("x", len(body)-len(req.AppendTo(nil))) // keeps the size
+		copy(body, req.AppendTo(nil))
+		return true
+	})
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "a\n", "produce", "t")
+	var out strings.Builder
+	errs := &watchedOutput{before: release}
+	code := execute([]string{"consume", "t", "--until-end"}, strings.NewReader(""), &out, errs)
+	if code != 0 || out.String() != "a\n" || !strings.Contains(errs.String(), "consumer_byte_rate") {
+		t.Errorf("code %d, %q, %q", code, &out, errs.String())
+	}
+}

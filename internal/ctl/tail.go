@@ -149,6 +149,9 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*
 	}
 	fetched := resp.(*kmsg.FetchResponse)
 	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
+		if fetched.ErrorCode == 0 {
+			r.s.note("the leader holds records back, as Kafka does under a quota. If no more come, raise consumer_byte_rate")
+		}
 		return nil, kerr.ErrorForCode(fetched.ErrorCode)
 	}
 	return &fetched.Topics[0].Partitions[0], nil
