@@ -120,6 +120,17 @@ func (u *upkeep) saveDue(now time.Time) bool {
 	return now.Sub(u.savedAt) >= pause
 }
 
+// renewPoint asks for a flush if a power cut has left an old recovery point. Compaction and the
+// scrubber stop at that point, and an idle follower has no other reason to flush.
+func (u *upkeep) renewPoint() {
+	_ = u.p.store.With(func(l *segment.Log) error {
+		if segment.PointBehind(l) {
+			u.p.m.markDirty(u.p, 0)
+		}
+		return nil
+	})
+}
+
 // raise sets v to n unless it is higher.
 func raise(v *atomic.Int64, n int64) {
 	for {

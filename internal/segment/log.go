@@ -152,6 +152,14 @@ func (l *Log) fail(err error) error {
 // Failure returns the error with which a log has failed, nil if it has not.
 func Failure(l *Log) error { l.mu.RLock(); defer l.mu.RUnlock(); return l.failed }
 
+// PointBehind reports whether the recovery point lacks batches or segments of a log.
+func PointBehind(l *Log) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	s := l.activeLocked()
+	return s != nil && (l.flushed < l.end || l.pointBase < s.base)
+}
+
 // DirLost returns a *DamageError if the directory of a log does not exist any more, else nil.
 func DirLost(l *Log) error {
 	if _, err := l.files.fs.Stat(l.dir); errors.Is(err, errNotExist) {
