@@ -224,7 +224,8 @@ func (l *Log) beginFlush(all bool) (w flushWork, clean bool) {
 	// A killed process may have replaced a point that lay behind the log's end, without a sync.
 	w.syncPoint = w.syncPoint || l.pointExists && !l.dirSynced
 	if l.epochsDirty {
-		w.epochs = l.epochs.encode()
+		// Unless the point confirms this file, a start believes a batch's changed epoch.
+		w.epochs, w.syncPoint = l.epochs.encode(), true
 		l.epochSum = int64(crc32.Checksum(w.epochs, castagnoli))
 	}
 	w.point.epochSum = l.epochSum

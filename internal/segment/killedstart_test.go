@@ -185,6 +185,7 @@ func compactAfterFailedSync(t *testing.T, afterStart func(*vfs.Mem)) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	l.pointSynced = -1 // the disk has the old point
 	disk.Inject(vfs.Fault{Ops: vfs.OpSync, Match: pointFile})
 	if l.syncPointBeyond(end) == nil {
 		t.Fatal("the sync did not fail")
