@@ -10,6 +10,18 @@ import "slices"
 // A change needs Log.flushMu and Log.mu.
 type keptSummaries []summary
 
+// sumLostFront adds a summary for the file that the recovery point names, if that file is lost and
+// no summary shows that the log began before the offset first. start is the log start. It reports
+// whether it has added one.
+func (c *checkpoints) sumLostFront(start, first int64) bool {
+	p := c.point
+	if !c.hasPoint() || start < 0 || p.offset <= start || max(start, p.base) >= first || c.summaries.endsIn(start, first) {
+		return false
+	}
+	c.summaries.put(summary{base: p.base, end: first, bytes: p.pos, tally: untallied})
+	return true
+}
+
 // keepSummaries finds the summaries that must stay, after all losses have been noted.
 func (r *recovery) keepSummaries() {
 	l := r.l

@@ -360,6 +360,11 @@ func appendSynced(fsys vfs.FS, name string, b []byte, size int64) error {
 // the segment lacks are noted as lost.
 func (r *recovery) checkSummaries() error {
 	l := r.l
+	first := r.durable
+	if len(l.segs) > 0 {
+		first = min(first, l.segs[0].base)
+	}
+	r.frontSummed = r.sumLostFront(r.logStart, first)
 	l.frontLost = len(l.segs) > 0 && r.logStart >= 0 && r.summaries.endsIn(r.logStart, l.segs[0].base)
 	if len(l.segs) < 2 {
 		return nil // none is sealed
@@ -449,11 +454,11 @@ func (r *recovery) checkNextSummary(s *segment, to int64) error {
 
 // dropStaleSummaries has the next flush rewrite summaryFile if an entry describes the active or a
 // later segment. A power cut has undone that segment's end, and it may now grow beyond the entry.
-// The same holds if a crash came between the two writes of setCleanPoint.
+// The same holds if a crash came between the two writes of setCleanPoint, and after sumLostFront.
 func (r *recovery) dropStaleSummaries() {
 	active, list := r.l.activeLocked(), r.summaries.list
 	undone := active != nil && len(list) > 0 && list[len(list)-1].end > active.base
-	if undone || r.cleanState == fileUsable && r.summaries.holes != r.cleaned.Holes {
+	if undone || r.frontSummed || r.cleanState == fileUsable && r.summaries.holes != r.cleaned.Holes {
 		r.l.summaries = staleSummaries
 	}
 }

@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -115,7 +114,8 @@ func CopyStart(fsys vfs.FS, dir string, start, end int64) (int64, error) {
 		return start, err
 	}
 	first := plan.Segments[0].Base
-	if all, err := readSummaries(fsys, filepath.Join(dir, cmp.Or(plan.summaries, summaryFile))); err != nil || all.endsIn(start, first) {
+	c, err := readCheckpoints(fsys, dir, plan.summaries)
+	if err != nil || c.sumLostFront(start, min(first, end)) || c.summaries.endsIn(start, first) {
 		return start, err
 	}
 	return max(start, min(first, end)), nil

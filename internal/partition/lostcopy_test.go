@@ -1,0 +1,54 @@
+package partition
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/segment"
+)
+
+// A full copy may begin later than its snapshot says. The loss of its only flushed file, which has
+// no summary, must not pass for that.
+func TestAFullCopyLosesItsOnlyFile(t *testing.T) {
+	for _, then := range []string{"idle", "later file"} {
+		t.Run(then, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			c.elect(0, false)
+			c.writeLasting(5)
+			c.leader.p.DeleteRecords(4, func(int64, error) {})
+			c.writeLasting(1)
+			f := c.nodes[2]
+			snap, r := c.stage(2, 0)
+			c.fetched(r)
+			if err := f.install(snap); err != nil {
+				t.Fatal(err)
+			}
+			c.advance(time.Minute)
+			dir, end := f.p.current().Dir(), f.p.HighWatermark()
+			if then == "later file" {
+				c.writeLasting(60)
+				f.apply()
+			}
+			f.down(0, true)
+			if err := f.fs.Remove(fmt.Sprintf("%s/%020d.log", dir, 3)); err != nil {
+				t.Fatal(err)
+			}
+			for i := range 3 { // each start ends before the repair
+				if start, err := segment.CopyStart(f.fs, dir, 4, end); start != 4 || err != nil {
+					t.Errorf("after %d starts verify lets the log start at %d: %v", i, start, err)
+				}
+				if f.open(); i == 1 {
+					f.p.upkeep.flush()
+				}
+				f.down(0, true)
+			}
+			f.open()
+			c.flow()
+			c.advance(time.Minute)
+			if start, unreadable := f.p.LogStart(), f.readAll(); start != 4 || unreadable > 0 {
+				t.Errorf("the log starts at %d, want 4; %d offsets are unreadable", start, unreadable)
+			}
+		})
+	}
+}
