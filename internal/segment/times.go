@@ -179,7 +179,7 @@ func (l *Log) retryReplaced(f func() error) error {
 			return err
 		}
 		err := f()
-		if err == nil || try == 3 || !errors.Is(err, errNotExist) {
+		if err == nil || !errors.Is(err, errNotExist) || lastTry(try, err) {
 			return err
 		}
 	}
