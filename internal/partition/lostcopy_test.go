@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -50,5 +51,32 @@ func TestAFullCopyLosesItsOnlyFile(t *testing.T) {
 				t.Errorf("the log starts at %d, want 4; %d offsets are unreadable", start, unreadable)
 			}
 		})
+	}
+}
+
+// All files of an idle full copy are lost. From the second start on only the mark shows that.
+func TestAFullCopyLosesAllItsFiles(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	c.writeLasting(5)
+	c.leader.p.DeleteRecords(4, func(int64, error) {})
+	c.writeLasting(1)
+	f := c.nodes[2]
+	snap, r := c.stage(2, 0)
+	c.fetched(r)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	c.advance(time.Minute)
+	dir := f.p.current().Dir()
+	f.down(0, true)
+	if err := errors.Join(f.fs.RemoveAll(dir), f.fs.MkdirAll(dir)); err != nil {
+		t.Fatal(err)
+	}
+	f.open()
+	f.crash(0, true)
+	c.advance(time.Minute)
+	if start, unreadable := f.p.LogStart(), f.readAll(); start != 4 || unreadable > 0 {
+		t.Errorf("the log starts at %d, want 4; %d offsets are unreadable", start, unreadable)
 	}
 }

@@ -139,8 +139,15 @@ func (p *Partition) reconcile(g *store.Generation, st *state, isNew, logKnown bo
 		// log start as of the moment at which the snapshot was made. If the leader moved its log
 		// start after that, it may have deleted records before it could send them. The segments
 		// here then begin later than the snapshot says. The command that moved the log start is
-		// committed, and will be applied here as well.
-		st.start = max(st.start, min(g.StartOffset(), st.end))
+		// committed, and will be applied here as well. But if an earlier start has marked the
+		// records as lost, they stay so.
+		marked, err := integrity.Marked(p.m.cfg.FS, g.Dir())
+		if err != nil {
+			return fmt.Errorf("opening %s: %w: %w", g.Dir(), ErrStorage, err)
+		}
+		if len(marked) == 0 || marked[0].From >= g.StartOffset() {
+			st.start = max(st.start, min(g.StartOffset(), st.end))
+		}
 	}
 	if !logKnown && g.EndOffset() > 0 {
 		return &store.UnusableError{Dir: g.Dir(), Offset: g.EndOffset(), Reason: "there are records of a group whose log is gone"}
