@@ -10,16 +10,22 @@ import "slices"
 // A change needs Log.flushMu and Log.mu.
 type keptSummaries []summary
 
-// sumLostFront adds a summary for the file that the recovery point names, if that file is lost and
-// no summary shows that the log began before the offset first. start is the log start. It reports
-// whether it has added one.
+// sumLostFront adds a summary that ends at the offset first, if a lost file began before it and no
+// summary ends there or earlier. The recovery point may name that file, or its summary may reach
+// beyond first. A start replaces both. start is the log start. It reports whether it has added one.
 func (c *checkpoints) sumLostFront(start, first int64) bool {
-	p := c.point
-	if !c.hasPoint() || start < 0 || p.offset <= start || max(start, p.base) >= first || c.summaries.endsIn(start, first) {
+	if start < 0 || start >= first || c.summaries.endsIn(start, first) {
 		return false
 	}
-	c.summaries.put(summary{base: p.base, end: first, bytes: p.pos, tally: untallied})
-	return true
+	x, ok := c.summaries.around(first)
+	x = summary{base: x.base, end: first, tally: untallied}
+	if p := c.point; c.hasPoint() && p.offset > start && p.base < first {
+		x.base, x.bytes, ok = p.base, p.pos, true
+	}
+	if ok {
+		c.summaries.put(x)
+	}
+	return ok
 }
 
 // keepSummaries finds the summaries that must stay, after all losses have been noted.
