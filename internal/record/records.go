@@ -45,6 +45,10 @@ const MaxInflated = 1 << 30
 // readers have to hold a whole record in memory.
 const maxRecord = 64 << 20
 
+// maxStoredRecord is the size in bytes of the largest record that is read. The deltas of an
+// accepted record may get longer: that of its time by Compact, and that of its offset by Renumber.
+const maxStoredRecord = maxRecord + binary.MaxVarintLen64 + binary.MaxVarintLen32
+
 const (
 	chunkStart = 4 << 10
 	chunkKeep  = 256 << 10 // larger chunks are not reused
@@ -134,7 +138,7 @@ func streamRecords(h Header, src io.Reader, maxBytes int, buf *recordBuf, fn fun
 		if n <= 0 || size < minRecord {
 			return fmt.Errorf("%w: record %d of %d: length %d, %d bytes left", ErrInvalid, i, h.Count, size, buf.w-buf.r)
 		}
-		if size > int64(buf.w-buf.r-n)+left || size > maxRecord {
+		if size > int64(buf.w-buf.r-n)+left || size > maxStoredRecord {
 			return streamErr(h, i, ErrTooLarge)
 		}
 		buf.r += n

@@ -1,0 +1,24 @@
+package record
+
+import "testing"
+
+func TestTheLargestRecordIsReadableWithADeleteHorizon(t *testing.T) {
+	const overhead = 10 // bytes of the first record beside its value
+	b := NewBuilder()
+	b.Codec = Zstd
+	batch, err := b.Add(0, []byte("a"), make([]byte, maxRecord-overhead)).Add(0, []byte("b"), nil).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Inspect(batch, MaxInflated, &Rules{}); err != nil {
+		t.Fatal(err)
+	}
+	c := Compaction{MaxBytes: MaxInflated, Horizon: 1<<63 - 1, Keep: func(int64, Record) bool { return true }}
+	for pass := range 2 {
+		left, err := Compact(batch, c)
+		if err != nil {
+			t.Fatalf("pass %d: %v", pass, err)
+		}
+		batch = left.Batch
+	}
+}
