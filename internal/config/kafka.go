@@ -147,7 +147,7 @@ var inertReasons = map[string]string{
 	"log.dir.failure.":        "a node has one data directory, and stops if that fails",
 	"group.consumer.":         "a new assignment is computed at once",
 	"consumer.assignment.":    "a new assignment is computed at once",
-	"max.decompressed.":       "a batch may decompress to a hundred times max.message.bytes, and to 64 MiB at most",
+	"max.decompressed.":       "a batch may decompress to 1 GiB, a record to 64 MiB",
 	"max.incremental.fetch.":  "a node keeps 2,000 fetch sessions",
 	"fetch.max.":              "the memory for responses bounds the response to a fetch, which has 64 MiB at most",
 	"max.connections.per.ip.": "--max-connections-per-addr applies to all addresses",

@@ -155,7 +155,7 @@ func topicTierDefs() []*Def {
 		{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Inert: true,
 			Doc: "Without effect: there are no share groups yet."},
 		{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Min: 1, Max: 2147483639, Inert: true, Synonyms: syn("max.decompressed.message.bytes"),
-			Doc: "Without effect: a batch may decompress to a hundred times max.message.bytes, and to 64 MiB at most."},
+			Doc: "Without effect: a batch may decompress to 1 GiB, a record to 64 MiB."},
 	}
 }
 
