@@ -77,7 +77,7 @@ func (c *checkpoints) readPoint(fsys vfs.FS, dir string) error {
 		c.point, c.pointData, c.pointState = point, b, fileUsable
 	case b == nil && !damaged:
 		c.pointState = fileMissing
-	case strings.Trim(string(b), "\x00") == "":
+	case !damaged && strings.Trim(string(b), "\x00") == "":
 		c.pointState = fileBlank
 	default:
 		c.pointState = fileUnreadable
