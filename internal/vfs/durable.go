@@ -9,7 +9,10 @@ import (
 	"syscall"
 )
 
-// ReadFile returns the content of a file. It returns an error if the file is longer than limit
+// ErrTooLong says that a file is longer than its reader allows.
+var ErrTooLong = errors.New("file is too long")
+
+// ReadFile returns the content of a file. It returns ErrTooLong if the file is longer than limit
 // bytes.
 func ReadFile(fsys FS, name string, limit int64) (data []byte, err error) {
 	f, err := fsys.Open(name)
@@ -22,7 +25,7 @@ func ReadFile(fsys FS, name string, limit int64) (data []byte, err error) {
 		return nil, err
 	}
 	if size > limit {
-		return nil, fmt.Errorf("vfs: %s has %d bytes, more than the %d allowed", name, size, limit)
+		return nil, fmt.Errorf("vfs: %s has %d bytes, more than the %d allowed: %w", name, size, limit, ErrTooLong)
 	}
 	data = make([]byte, size)
 	if n, err := f.ReadAt(data, 0); err != nil && (!errors.Is(err, io.EOF) || n < len(data)) {

@@ -113,7 +113,7 @@ func readMark(disk vfs.FS, dir string, start, end int64) ([]Damage, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if err != nil && !errors.Is(err, syscall.EIO) {
+	if err != nil && !errors.Is(err, syscall.EIO) && !errors.Is(err, vfs.ErrTooLong) {
 		return nil, err
 	}
 	text, sum, _ := bytes.Cut(b, []byte("\n"))
