@@ -91,6 +91,7 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if err != nil {
 		return 0, 0, err
 	}
+	s.maxTsRead = r.flushedBehind(s) // the index lacks the damaged batches: see confirmMaxTs
 	x := Lost{From: next, To: h.BaseOffset, File: f.name, Offset: pos, Reason: why.Error()}
 	if ok {
 		if x.To > next { // otherwise no offset is missing, and the scrubber mends the raised one
