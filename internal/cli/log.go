@@ -401,6 +401,7 @@ func (o *dumpOptions) wal(dir, only string) error {
 		}
 		if r.Bad != "" {
 			s += "  DAMAGED: " + r.Bad
+			o.reported[fileByte{r.File, r.Block}], o.reported[fileByte{r.File, r.Offset}] = true, true
 		}
 		return o.line(s, l)
 	})
@@ -409,10 +410,28 @@ func (o *dumpOptions) wal(dir, only string) error {
 	}
 	// Scan can't tell a lost file, or the lost end of one, from space that was never used.
 	rep, err := wal.Verify(vfs.OS{}, dir)
-	if c := rep.Corrupt; err == nil && c != nil && !other(c.File) {
-		return o.line(fmt.Sprintf("%s:%d  DAMAGED: %s", filepath.Base(c.File), c.Offset, c.Reason), damagedLine{c.File, c.Offset, c.Reason})
+	if err != nil {
+		return err
 	}
-	return err
+	var all []damagedLine
+	if c := rep.Corrupt; c != nil {
+		all = append(all, damagedLine{c.File, c.Offset, c.Reason})
+	}
+	for _, g := range rep.Groups {
+		if d := g.Damage; d != nil && !o.reported[fileByte{d.File, d.Offset}] {
+			o.reported[fileByte{d.File, d.Offset}] = true
+			all = append(all, damagedLine{d.File, d.Offset, d.Reason})
+		}
+	}
+	for _, d := range all {
+		if other(d.File) {
+			continue
+		}
+		if err := o.line(fmt.Sprintf("%s:%d  DAMAGED: %s", filepath.Base(d.File), d.Byte, d.Damaged), d); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 var errDamage = errors.New("damage was found: see the lines above, and docs/damage.md for the remedy")

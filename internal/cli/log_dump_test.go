@@ -81,3 +81,22 @@ func TestDumpIsNotMisledByStrayFiles(t *testing.T) {
 		}
 	}
 }
+
+// A later file tells which groups the lost end of a file hit, so the log as a whole stays usable.
+func TestDumpNamesTheLostEndOfAnEarlierLogFile(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "orders", "--partitions", "2")
+	must(t, "first\n", "produce", "orders")
+	closeLeft(t, n)
+	closeLeft(t, openLeft(t, dir))
+	file := filepath.Join(dir, "wal", "0000000001.wal")
+	if err := os.Truncate(file, 8192); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{filepath.Dir(file), file} {
+		if code, out, errs := chronik(t, "", "log", "dump", path); code != 0 || strings.Count(out, "0000000001.wal:8192  DAMAGED") != 1 {
+			t.Errorf("%s: code %d, want the cut named once:\n%s%s", path, code, out, errs)
+		}
+	}
+}
