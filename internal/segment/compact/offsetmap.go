@@ -23,7 +23,7 @@ type OffsetMap struct {
 	maxEntries int
 	entries    []offsetEntry
 	n          int // keys in the map
-	capacity   int // keys that it takes
+	fullSize   int // entries to which the table may grow
 	secret     [16]byte
 	buf        []byte
 }
@@ -36,31 +36,53 @@ type offsetEntry struct {
 	at  int64 // offset + 1; 0 if the entry is free
 }
 
-// NewOffsetMap returns a map that takes about the given bytes of memory at most, and none before
-// Reset.
+// NewOffsetMap returns a map that takes the given bytes of memory at most, an eighth more while it
+// grows, and none before Reset.
 func NewOffsetMap(bytes int64) *OffsetMap {
 	m := &OffsetMap{maxEntries: int(max(bytes/EntryBytes, 16))}
 	_, _ = rand.Read(m.secret[:]) // never fails
 	return m
 }
 
-// Reset empties the map and allocates memory for n keys, as far as the bound allows.
+// growth is the factor by which the table grows. It begins small, because most logs have far fewer
+// keys than records, and a small table stays in the processor's cache.
+const growth = 8
+
+// Reset empties the map. It then takes n keys, as far as the bound allows.
 func (m *OffsetMap) Reset(n int64) {
-	size := int(min(int64(m.maxEntries), max(n, 12)+max(n, 12)/3+1))
-	if size <= cap(m.entries) {
-		m.entries = m.entries[:size]
+	m.n, m.fullSize = 0, int(min(int64(m.maxEntries), max(n, 12)+max(n, 12)/3+1))
+	if m.fullSize <= cap(m.entries) {
+		m.entries = m.entries[:m.fullSize]
 		clear(m.entries)
 	} else {
-		m.entries = make([]offsetEntry, size)
+		m.entries = nil
+		m.grow()
 	}
-	m.n, m.capacity = 0, size*3/4
+}
+
+// grow moves the keys to the next larger table, and reports whether there is one.
+func (m *OffsetMap) grow() bool {
+	old, size := m.entries, m.fullSize
+	if len(old) == size {
+		return false
+	}
+	for size/growth > max(len(old), growth) {
+		size /= growth
+	}
+	m.entries = make([]offsetEntry, size)
+	for _, e := range old {
+		if e.at != 0 {
+			m.find(e.key).at = e.at
+		}
+	}
+	return true
 }
 
 // Release frees the memory.
-func (m *OffsetMap) Release() { m.entries, m.n, m.capacity = nil, 0, 0 }
+func (m *OffsetMap) Release() { m.entries, m.n, m.fullSize = nil, 0, 0 }
 
-// Bytes returns how much memory the map takes now.
-func (m *OffsetMap) Bytes() int64 { return int64(cap(m.entries)) * EntryBytes }
+// Bytes returns how much memory the table may take until the next Reset.
+func (m *OffsetMap) Bytes() int64 { return int64(max(cap(m.entries), m.fullSize)) * EntryBytes }
 
 // Len returns how many keys are in the map.
 func (m *OffsetMap) Len() int { return m.n }
@@ -75,14 +97,14 @@ func (m *OffsetMap) Hash(key []byte) KeyHash {
 // Put sets a key's latest offset, which must be above all offsets put before. If the key is new and
 // the map is full, it does nothing and returns false.
 func (m *OffsetMap) Put(key KeyHash, offset int64) bool {
-	i, ok := m.find(key)
-	if !ok {
-		if m.n >= m.capacity {
-			return false
+	e := m.find(key)
+	if e.at == 0 {
+		if m.n >= len(m.entries)*3/4 {
+			return m.grow() && m.Put(key, offset)
 		}
 		m.n++
 	}
-	m.entries[i].at = offset + 1
+	e.at = offset + 1
 	return true
 }
 
@@ -91,23 +113,23 @@ func (m *OffsetMap) Get(key []byte) (offset int64, ok bool) {
 	if m.n == 0 {
 		return 0, false
 	}
-	i, ok := m.find(m.Hash(key))
-	return m.entries[i].at - 1, ok
+	at := m.find(m.Hash(key)).at
+	return at - 1, at != 0
 }
 
-// find returns the index of a key's entry, or of the free entry that it would take. There is always
-// a free one, because the table is at most three quarters full.
-func (m *OffsetMap) find(hash KeyHash) (i int, ok bool) {
+// find returns a key's entry, or the free entry that it would take. There is always a free one,
+// because the table is at most three quarters full.
+func (m *OffsetMap) find(hash KeyHash) *offsetEntry {
 	// Multiplying and shifting replaces a division, because the table's size is no power of two.
-	i = int((binary.LittleEndian.Uint64(hash[:]) >> 32) * uint64(len(m.entries)) >> 32)
+	i := int((binary.LittleEndian.Uint64(hash[:]) >> 32) * uint64(len(m.entries)) >> 32)
 	for {
 		e := &m.entries[i]
 		if e.at == 0 {
 			e.key = hash
-			return i, false
+			return e
 		}
 		if e.key == hash {
-			return i, true
+			return e
 		}
 		if i++; i == len(m.entries) {
 			i = 0
