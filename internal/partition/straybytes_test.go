@@ -71,13 +71,67 @@ func TestDamageThatAStartStepsOverKeepsItsTime(t *testing.T) {
 		nd.down(seed, false)
 		nd.writeInto(name, at, make([]byte, 100))
 		nd.open()
-		l := nd.p.current().Log
-		if offset, _, _, err := nd.p.findTime(t.Context(), ts, false); err == nil && offset != 27 {
-			t.Errorf("seed %d: the lookup skips to offset %d", seed, offset)
+		nd.wantYoung(27, ts)
+	}
+}
+
+func TestDamageInTheActiveFileKeepsItsTime(t *testing.T) {
+	const young = 11
+	for seed := range uint64(8) {
+		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes, c.cfg.Segment.IndexIntervalBytes = 1500, 300 })
+		c.elect(0, false)
+		nd, now := c.nodes[0], c.clk.Now()
+		for i := range 14 {
+			at := now.Add(-2 * time.Hour)
+			if i == young {
+				at = now
+			}
+			c.writeStamped(at.UnixMilli(), "k", make([]byte, 80))
+			c.flow()
 		}
-		keep := segment.Config{RetentionAge: time.Hour, RetentionBytes: -1}
-		if start, _ := nd.p.health.RetentionStart(l, time.UnixMilli(ts).Add(time.Hour), keep); start > 27 {
-			t.Errorf("seed %d: retention deletes the records below %d", seed, start)
+		c.leap(10 * time.Second)
+		c.leap(10 * time.Second)
+		c.flushAll()
+		name, at := nd.position(young)
+		nd.down(seed, false)
+		nd.writeInto(name, at, make([]byte, 100))
+		for range 2 { // the second start trusts the first one's index
+			nd.open()
+			nd.wantYoung(young, now.UnixMilli())
+			nd.down(seed, true)
 		}
+	}
+}
+
+// wantYoung checks that neither a lookup nor retention passes the damaged record at an offset,
+// which has the timestamp ts.
+func (nd *node) wantYoung(offset, ts int64) {
+	t := nd.c.t
+	t.Helper()
+	if found, _, _, err := nd.p.findTime(t.Context(), ts, false); err == nil && found != offset {
+		t.Errorf("the lookup skips to offset %d", found)
+	}
+	keep := segment.Config{RetentionAge: time.Hour, RetentionBytes: -1}
+	if start, _ := nd.p.health.RetentionStart(nd.p.current().Log, time.UnixMilli(ts).Add(time.Hour), keep); start > offset {
+		t.Errorf("retention deletes the records below %d", start)
+	}
+}
+
+func TestAGrownFileWithoutASummaryIsCompacted(t *testing.T) {
+	c := withGapsAndAnAbort(t)
+	nd := c.nodes[0]
+	name, _ := nd.position(2)
+	dir, before := nd.p.current().Dir(), nd.p.current().CleanPoint().Clean
+	nd.down(1, true)
+	info, err := nd.fs.Stat(name)
+	if err = errors.Join(err, nd.fs.Remove(dir+"/segment-summaries")); err != nil {
+		t.Fatal(err)
+	}
+	nd.writeInto(name, info.Size, make([]byte, 12))
+	nd.open()
+	c.elect(0, false)
+	nd.tryToClean()
+	if p, d := nd.p.current().CleanPoint(), nd.p.Damage(); p.Clean <= before || len(d) > 0 {
+		t.Fatalf("compacted up to %d, and %d before; damage: %+v", p.Clean, before, d)
 	}
 }

@@ -86,6 +86,12 @@ func (c *cleaning) Next() (record.Header, []byte, error) {
 		c.base = h.BaseOffset
 		c.tally.add(h)
 	}
+	// Stray bytes behind the last offset cost no record, so no repair will remove them.
+	if damageOf(err) != nil && c.in.next == c.in.end {
+		if _, _, sound, failed := soundFrom(c.log, c.in.s, c.in.pos); !sound {
+			err = failed
+		}
+	}
 	return h, b, replacedIfGone(err)
 }
 

@@ -81,6 +81,15 @@ func (x *indexer) add(h record.Header, pos int64, interval int32, maxTs int64) {
 	x.tally.add(h)
 }
 
+// addLost accounts for damaged batches of s, which may be its youngest.
+func (x *indexer) addLost(l *Log, s *segment, lost Lost) error {
+	ts, err := damagedTime(l, s)
+	if err == nil && ts > x.maxTs {
+		x.maxTs, x.maxOff = ts, max(lost.To-1, x.base)
+	}
+	return err
+}
+
 // addTime adds a time entry if the largest timestamp has grown since the last one. It is also
 // called when a segment ends, so that the last entry of a sealed segment has its largest timestamp.
 func (x *indexer) addTime() {

@@ -114,3 +114,23 @@ func TestScrubGoesOnPastAWrongIndexThatIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestScrubDoesNotLoadAnIndexThatIsLargerThanItsSegment(t *testing.T) {
+	l := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small}.open()
+	defer closeLog(t, l)
+	fill(t, l, 100, 1)
+	flush(t, l)
+	s := l.segs[0]
+	want := s.index.size
+	s.index.size = 1 << 50 // as a start finds a sparse file
+	for c, done := l.Scrub(), false; !done; {
+		out, err := c.Step(1 << 20)
+		if err != nil || len(out.Lost) > 0 {
+			t.Fatal(err, out.Lost)
+		}
+		done = out.Done
+	}
+	if s.index.size != want {
+		t.Fatalf("the index has %d bytes, want %d", s.index.size, want)
+	}
+}

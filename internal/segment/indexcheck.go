@@ -19,6 +19,7 @@ type indexCheck struct {
 	sealed bool // the index files are complete
 
 	indexFile, timesFile indexFile
+	logSize              int64  // bytes of the segment
 	begun                bool   // the files were read
 	entries, times       []byte // the entries that were not yet compared, as in the files
 	allTimes             []byte // all entries of the time index
@@ -40,6 +41,10 @@ func (x *indexCheck) load() error {
 
 // readFile returns all entries of an index file.
 func (x *indexCheck) readFile(f indexFile) ([]byte, error) {
+	if f.size > x.logSize { // entries are smaller than batches
+		x.bad = fmt.Errorf("%s is larger than its segment", f.path())
+		return nil, nil
+	}
 	b := make([]byte, f.size)
 	if len(b) == 0 {
 		return nil, nil

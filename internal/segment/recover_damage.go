@@ -91,14 +91,13 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if err != nil {
 		return 0, 0, err
 	}
-	s.maxTsRead = r.flushedBehind(s) // the index lacks the damaged batches: see confirmMaxTs
 	x := Lost{From: next, To: h.BaseOffset, File: f.name, Offset: pos, Reason: why.Error()}
 	if ok {
 		if x.To > next { // otherwise no offset is missing, and the scrubber mends the raised one
 			x.From = f.firstLost(pos, next)
 		}
 		r.noteLost(x)
-		return at, h.BaseOffset, nil
+		return at, h.BaseOffset, s.indexer.addLost(r.l, s, x)
 	}
 	if x.To = r.nextBase(s); x.To < 0 {
 		x.To, r.seal = r.durable, true // nothing may be appended behind these bytes
@@ -106,13 +105,14 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if x.To > next {
 		x.From = f.firstLost(pos, next)
 		r.noteLost(x)
+		err = s.indexer.addLost(r.l, s, x)
 	} else if !r.seal {
 		r.overlong = append(r.overlong, s)
 	}
 	if x.To < r.durable { // the log can't end in the rest of this file
-		return size, x.To, nil
+		return size, x.To, err
 	}
-	return flushed, x.To, nil
+	return flushed, x.To, err
 }
 
 // flushedBytes returns how many of a segment's size bytes may hold batches below the offset

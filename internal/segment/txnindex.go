@@ -170,7 +170,7 @@ func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error 
 	f, err := openTxnFile(file, math.MaxInt64)
 	if err == nil {
 		defer file.release()
-		if list, err = f.entries(0, f.n); err == nil && !slices.Equal(list, aborted) {
+		if list, err = f.entries(0, min(f.n, len(aborted)+1)); err == nil && !slices.Equal(list, aborted) {
 			err = &DamageError{File: f.Name(), Reason: "transaction index does not match the log"}
 		}
 	}
