@@ -111,13 +111,16 @@ func rewrite(batch []byte, h Header, keep *choices, maxBytes int) ([]byte, error
 	}
 	defer release()
 	var rec, frame []byte
-	i := 0
+	i, left := 0, maxBytes
 	err = Records(batch, maxBytes, func(r Record) error {
 		if i++; !keep.stays(i - 1) {
 			return nil
 		}
 		rec = appendRecord(rec[:0], r.Timestamp-h.BaseTimestamp, r.OffsetDelta, r.Key, r.Value, r.Headers)
 		frame = append(binary.AppendVarint(frame[:0], int64(len(rec))), rec...)
+		if left -= len(frame); left < 0 { // a delete horizon makes records longer
+			return ErrTooLarge
+		}
 		_, err := w.Write(frame)
 		return err
 	})

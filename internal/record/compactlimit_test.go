@@ -1,6 +1,9 @@
 package record
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
 func TestTheLargestRecordIsReadableWithADeleteHorizon(t *testing.T) {
 	const overhead = 10 // bytes of the first record beside its value
@@ -20,5 +23,24 @@ func TestTheLargestRecordIsReadableWithADeleteHorizon(t *testing.T) {
 			t.Fatalf("pass %d: %v", pass, err)
 		}
 		batch = left.Batch
+	}
+}
+
+func TestCompactWritesNoBatchThatItCannotRead(t *testing.T) {
+	b := NewBuilder()
+	b.Codec = Zstd
+	batch, err := b.Add(0, []byte("a"), make([]byte, 1000)).Add(0, []byte("b"), nil).Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for limit := 1000; limit <= 1050; limit++ {
+		c := Compaction{MaxBytes: limit, Horizon: 1 << 40, Keep: func(int64, Record) bool { return true }}
+		left, err := Compact(batch, c)
+		if errors.Is(err, ErrTooLarge) && limit < 1050 {
+			continue
+		}
+		if _, again := Compact(left.Batch, c); err != nil || again != nil {
+			t.Fatalf("limit %d: %v, then %v", limit, err, again)
+		}
 	}
 }
