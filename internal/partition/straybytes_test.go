@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"testing"
 	"time"
@@ -133,5 +134,34 @@ func TestAGrownFileWithoutASummaryIsCompacted(t *testing.T) {
 	nd.tryToClean()
 	if p, d := nd.p.current().CleanPoint(), nd.p.Damage(); p.Clean <= before || len(d) > 0 {
 		t.Fatalf("compacted up to %d, and %d before; damage: %+v", p.Clean, before, d)
+	}
+}
+
+func TestCompactionRemovesStrayBytesFromAFileThatLosesNoRecord(t *testing.T) {
+	c := withGapsAndAnAbort(t)
+	nd := c.nodes[0]
+	for _, key := range "ABCDEFGHIJKL" {
+		c.write(string(key), make([]byte, 80))
+		c.flow()
+	}
+	c.leap(10 * time.Second)
+	c.leap(10 * time.Second)
+	c.flushAll()
+	name, _ := nd.position(nd.p.current().SealedEnd() - 1)
+	dir, sound := nd.p.current().Dir(), nd.backUp(name)
+	nd.down(1, true)
+	if err := nd.fs.Remove(dir + "/segment-summaries"); err != nil {
+		t.Fatal(err)
+	}
+	nd.writeInto(name, int64(len(sound)), make([]byte, 12))
+	nd.open()
+	c.elect(0, false)
+	nd.scrub() // confirms the list of aborted transactions
+	nd.clean()
+	if _, _, _, err := nd.p.findTime(t.Context(), c.clk.Now().UnixMilli(), false); err != nil {
+		t.Error(err)
+	}
+	if got := nd.backUp(name); !bytes.Equal(got, sound) {
+		t.Errorf("the file has %d bytes, want its original %d", len(got), len(sound))
 	}
 }

@@ -86,10 +86,12 @@ func (c *cleaning) Next() (record.Header, []byte, error) {
 		c.base = h.BaseOffset
 		c.tally.add(h)
 	}
-	// Stray bytes behind the last offset cost no record, so no repair will remove them.
+	// Stray bytes behind the last offset cost no record, so no repair will remove them. The pass
+	// does, also if it changes no batch: lookups by time fail at them.
 	if damageOf(err) != nil && c.in.next == c.in.end {
 		if _, _, sound, failed := soundFrom(c.log, c.in.s, c.in.pos); !sound {
 			err = failed
+			c.out.differ()
 		}
 	}
 	return h, b, replacedIfGone(err)

@@ -297,6 +297,9 @@ func (c *Pass) endSource() error {
 // commit puts the file in the place of the segments that it was made from, and begins the next
 // file.
 func (c *Pass) commit() error {
+	if c.out.Behind() {
+		return c.out.CatchUp()
+	}
 	size, swapped, err := c.out.Commit(c.holes)
 	if err != nil {
 		return err
