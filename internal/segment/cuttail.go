@@ -268,7 +268,11 @@ func cutBehindDamage(l *Log, s *segment, offset int64) (pos int64, err error) {
 // damaged, or ends below offset, or compaction may have left a gap before offset. Then only the new
 // segment's name tells a restart where the log ends. The caller holds appendMu.
 func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
-	x, size, err := l.indexed(s, false, lastTimeEntry(s, offset))
+	checkFrom := lastTimeEntry(s, offset)
+	x, size, err := l.indexed(s, false, checkFrom)
+	if err == nil && !sameTimes(s, x.times, checkFrom) { // the time in an earlier header may have changed
+		x, size, err = l.indexed(s, false, s.base)
+	}
 	if err == nil {
 		x.bytes = size // mendBeforeCut decides whether the tally counts
 		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
@@ -313,4 +317,19 @@ func lastTimeEntry(s *segment, end int64) int64 {
 		return s.base
 	}
 	return offset(decodeTimeEntry(b[:]))
+}
+
+// sameTimes reports whether the time index of s agrees with entries below the offset end. The
+// caller holds flushMu and appendMu.
+func sameTimes(s *segment, entries []timeEntry, end int64) bool {
+	b := make([]byte, min(s.times.size, s.size)) // entries are smaller than batches
+	if len(b) > 0 && s.times.readAt(b, 0) != nil {
+		return false
+	}
+	var old []timeEntry
+	for ; len(b) >= timeEntrySize; b = b[timeEntrySize:] {
+		old = append(old, decodeTimeEntry(b))
+	}
+	later := func(e timeEntry) bool { return s.base+int64(e.rel) >= end }
+	return slices.Equal(slices.DeleteFunc(append(old, s.indexer.times...), later), slices.DeleteFunc(slices.Clone(entries), later))
 }
