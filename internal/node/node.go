@@ -181,7 +181,11 @@ func (n *Node) openDir() (err error) {
 }
 
 func (n *Node) identityOptions() bootstrap.OpenOptions {
-	o := bootstrap.OpenOptions{FS: n.fs, Dir: n.cfg.DataDir, Node: n.cfg.ID(), Ignore: []string{lockName, walName}, Rand: rand.Reader}
+	o := bootstrap.OpenOptions{FS: n.fs, Dir: n.cfg.DataDir, Node: n.cfg.ID(), Ignore: []string{lockName}, Rand: rand.Reader}
+	// The identity is written before the log, so a log without one is another node's.
+	if _, err := n.fs.Stat(filepath.Join(o.Dir, bootstrap.FileName)); err == nil || !hasLog(n.fs, n.cfg.DataDir) {
+		o.Ignore = append(o.Ignore, walName)
+	}
 	if auditsInDataDir(n.cfg) {
 		o.Ignore = append(o.Ignore, filepath.Base(n.cfg.AuditLog))
 	}
@@ -212,16 +216,20 @@ func (n *Node) foreignDir(dir string) error {
 	return err
 }
 
+// hasLog reports whether the data directory has files of a write-ahead log.
+func hasLog(fsys vfs.FS, dir string) bool {
+	names, err := fsys.List(filepath.Join(dir, walName))
+	return err == nil && slices.ContainsFunc(names, wal.IsFile)
+}
+
 // openLog opens the write-ahead log. A member of a cluster whose log is missing has lost its votes,
 // and must not start again under the same id (rule 5 of docs/raft.md).
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	missing := fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
 		"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
-	if n.id.Member() {
-		if names, err := n.fs.List(dir); err != nil || !slices.ContainsFunc(names, wal.IsFile) {
-			return missing
-		}
+	if n.id.Member() && !hasLog(n.fs, n.cfg.DataDir) {
+		return missing
 	}
 	l := n.cfg.Limits
 	o := wal.Options{FS: n.fs, Dir: dir, Clock: clock.System{}, Logger: n.log, Used: n.id.Member(),
