@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -437,4 +438,27 @@ func TestLogVerifyPassesAnInterruptedFirstStart(t *testing.T) {
 	}
 	must(t, "", "log", "verify", dir)
 	closeLeft(t, openLeft(t, dir))
+}
+
+// No node starts with a directory that was refused as an old copy. Damaged marks stop no start.
+func TestLogVerifyRejectsARefusedCopy(t *testing.T) {
+	dir := t.TempDir()
+	closeLeft(t, openLeft(t, dir))
+	id, err := bootstrap.ReadIdentity(vfs.OS{}, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := func() *bootstrap.Marks {
+		return bootstrap.OpenMarks(vfs.OS{}, dir, id.Dir, rand.Reader, slog.New(slog.DiscardHandler))
+	}
+	old, later := open(), open()
+	if err := old.Check(2, later.Latest()); !errors.Is(err, bootstrap.ErrOldCopy) {
+		t.Fatalf("got %v, want %v", err, bootstrap.ErrOldCopy)
+	}
+	old.Save()
+	if code, out, _ := chronik(t, "", "log", "verify", dir); code != 1 || !strings.Contains(out, "old copy") {
+		t.Errorf("code %d\n%s", code, out)
+	}
+	flip(t, filepath.Join(dir, "marks.json"), 20)
+	must(t, "", "log", "verify", dir)
 }

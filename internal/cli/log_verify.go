@@ -64,6 +64,9 @@ func verifyDir(dir string, out io.Writer) error {
 	if errIdentity != nil {
 		v.bad("%s: %v", bootstrap.FileName, errIdentity)
 	}
+	if err := bootstrap.Refusal(vfs.OS{}, dir); err != nil {
+		v.bad("%v", err)
+	}
 	v.missingPartitions(topics)
 	if v.damaged {
 		return errDamage

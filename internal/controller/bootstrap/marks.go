@@ -101,6 +101,14 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 	return m
 }
 
+// Refusal is Marks.Err for a data directory, and changes nothing.
+func Refusal(fsys vfs.FS, dir string) error {
+	if m := (&Marks{fs: fsys, name: filepath.Join(dir, marksName)}); m.read() == nil {
+		return m.Err()
+	}
+	return nil // a start begins new marks
+}
+
 func (m *Marks) read() error {
 	b, err := vfs.ReadFile(m.fs, m.name, maxMarksBytes)
 	if err != nil {
