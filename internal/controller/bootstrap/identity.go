@@ -36,7 +36,7 @@ var (
 	ErrForeignDir = errors.New("foreign data directory")
 	// ErrNewerFormat: a newer release of Chronik wrote the data directory.
 	ErrNewerFormat = errors.New("data directory of a newer format")
-	// ErrDamaged: the identity can't be read, or is missing although there is data.
+	// ErrDamaged: the identity can't be read, or names no cluster although there is data.
 	ErrDamaged = errors.New("damaged data directory")
 )
 
