@@ -112,6 +112,13 @@ func (nd *node) wantYoung(offset, ts int64) {
 	if found, _, _, err := nd.p.findTime(t.Context(), ts, false); err == nil && found != offset {
 		t.Errorf("the lookup skips to offset %d", found)
 	}
+	nd.wantKept(offset, ts)
+}
+
+// wantKept is wantYoung for retention alone.
+func (nd *node) wantKept(offset, ts int64) {
+	t := nd.c.t
+	t.Helper()
 	keep := segment.Config{RetentionAge: time.Hour, RetentionBytes: -1}
 	if start, _ := nd.p.health.RetentionStart(nd.p.current().Log, time.UnixMilli(ts).Add(time.Hour), keep); start > offset {
 		t.Errorf("retention deletes the records below %d", start)

@@ -121,6 +121,9 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 			} else if err != nil {
 				return true, err
 			}
+			if h.LastOffset() == r.point.maxOff {
+				latest = r.point.maxTs // the header's may have changed, and CutTail goes by the index
+			}
 			r.take(s, h, at, latest)
 			beyond = next >= r.point.offset
 			if last = at; 0 < r.durable && r.durable <= next {

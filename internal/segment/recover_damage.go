@@ -219,11 +219,15 @@ func (r *recovery) raisedToEnd(s *segment, pos, next int64) (end int64, raised b
 		return 0, false, nil
 	}
 	raised, err = ownBatchAt(r.l, s, pos, r.flushedBytes(s, s.size), end)
-	if raised && (last || !s.summed || s.summary.batches < 0) {
-		r.noteLost(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
+	if !raised {
+		return 0, false, err
+	}
+	x := Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged}
+	if last || !s.summed || s.summary.batches < 0 {
+		r.noteLost(x)
 		r.seal = r.seal || last
 	}
-	return end, raised, err
+	return end, true, s.indexer.addLost(r.l, s, x)
 }
 
 // flushedBehind reports whether the segment after s begins below the offset durable.

@@ -44,6 +44,7 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) (offset, unsure int64) {
 		old, sure := tooBig, true
 		if !tooBig && cfg.RetentionAge >= 0 {
 			old, sure = l.expired(s, now, cfg.RetentionAge)
+			old = old && !hidesLoss(l, s, now.UnixMilli()-cfg.RetentionAge.Milliseconds())
 		}
 		if !old {
 			break
@@ -79,6 +80,16 @@ func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure b
 		return false, sure
 	}
 	return now.UnixMilli()-maxTs > age.Milliseconds(), sure
+}
+
+// hidesLoss reports whether records from the time since on may be missing behind the batches of s.
+// Without a summary, a start takes a lost file's offsets for those of the file before it.
+func hidesLoss(l *Log, s *segment, since int64) bool {
+	l.mu.RLock()
+	end, holes := s.end, l.cleaned.Holes
+	noted := s.summed && s.summary.end < end // then the caller knows where the loss begins
+	l.mu.RUnlock()
+	return !noted && end > holes && EndsInGap(l, s.base, end, since)
 }
 
 // fileOlder reports whether a segment was last written longer ago than age.
