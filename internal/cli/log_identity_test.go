@@ -2,11 +2,13 @@ package cli
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
@@ -39,4 +41,42 @@ func TestAStartRefusesALogWithoutAnIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	closeLeft(t, openLeft(t, cfg.DataDir))
+}
+
+// With another cluster's log, a node could win an election. The other nodes would then distrust
+// their own metadata for good.
+func TestAnotherClustersLogIsRefused(t *testing.T) {
+	own, other := t.TempDir(), t.TempDir()
+	closeLeft(t, openLeft(t, own))
+	closeLeft(t, openLeft(t, other))
+	swap := func() {
+		a, b, aside := filepath.Join(own, "wal"), filepath.Join(other, "wal"), filepath.Join(t.TempDir(), "wal")
+		if err := errors.Join(os.Rename(a, aside), os.Rename(b, a), os.Rename(aside, b)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	swap()
+	if err := verifyDir(own, io.Discard); !errors.Is(err, errDamage) {
+		t.Errorf("verify: got %v, want %v", err, errDamage)
+	}
+	cfg := config.Default()
+	cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "", own
+	if err := cfg.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	n, err := node.Open(node.Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-n.Failed():
+	case <-time.After(bound):
+	}
+	if err := n.Err(); !errors.Is(err, bootstrap.ErrForeignDir) {
+		t.Errorf("start: got %v, want %v", err, bootstrap.ErrForeignDir)
+	}
+	closeLeft(t, n)
+	swap()
+	closeLeft(t, openLeft(t, own))
+	closeLeft(t, openLeft(t, other))
 }

@@ -124,6 +124,11 @@ func (v *verifier) learnNames(g wal.GroupReport, id *bootstrap.Identity) error {
 	if err != nil {
 		return err
 	}
+	if id != nil {
+		if err := id.CheckLog(machine.Image().ClusterID); err != nil {
+			return err
+		}
+	}
 	if err := machine.Apply(g.Entries); err != nil {
 		return err
 	}

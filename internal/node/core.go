@@ -160,6 +160,9 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	if c.metadata, err = controller.NewStateMachine(mc, place.Checkpoint.Index, place.Checkpoint.Term, place.Checkpoint.State); err != nil {
 		return nil, err
 	}
+	if err := env.Identity.CheckLog(c.metadata.Image().ClusterID); err != nil {
+		return nil, err
+	}
 	c.view = cluster.NewView(c.cfg.ID(), c.metadata, env.Peers, env.Clock)
 	c.configs = newConfigs(c.cfg, c.metadata)
 	c.configs.outdated.Store(true)

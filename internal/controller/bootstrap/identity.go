@@ -31,8 +31,7 @@ const FormatVersion = 1
 const maxIdentityBytes = 1 << 20
 
 var (
-	// ErrForeignDir: the data directory belongs to another node, or was not written by Chronik. It
-	// was not changed.
+	// ErrForeignDir: the data directory belongs to another node, or was not written by Chronik.
 	ErrForeignDir = errors.New("foreign data directory")
 	// ErrNewerFormat: a newer release of Chronik wrote the data directory.
 	ErrNewerFormat = errors.New("data directory of a newer format")
@@ -71,6 +70,16 @@ func (id Identity) Member() bool { return id.ClusterID != "" }
 // Founding reports whether the node is one of those that formed its cluster.
 func (id Identity) Founding() bool {
 	return slices.Contains(id.Founders, Founder{Node: id.Node, Dir: id.Dir})
+}
+
+// CheckLog returns ErrForeignDir if cluster, the id in the write-ahead log's metadata, is another
+// cluster's. It is empty until a node that joins has received metadata.
+func (id Identity) CheckLog(cluster string) error {
+	if cluster == "" || cluster == id.ClusterID {
+		return nil
+	}
+	return fmt.Errorf("%w: its log (wal) belongs to cluster %q, its %s to cluster %q: put this node's own back, but never an older copy of the log",
+		ErrForeignDir, cluster, FileName, id.ClusterID)
 }
 
 // dirVersion is the UUID version of the data directories that this release creates: 8, which RFC
