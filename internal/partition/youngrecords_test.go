@@ -78,3 +78,27 @@ func TestRetentionStopsAtALostFileWithoutASummary(t *testing.T) {
 		t.Errorf("the log starts at %d", start)
 	}
 }
+
+// With write caching, a power cut may take the entry that has the recovery point's largest time.
+func TestACutOfTheYoungestBatchKeepsTheTimeOfAChangedHeader(t *testing.T) {
+	const young, timesAt = 19, 27
+	nd, now := withYoungRecords(t, young, young+1)
+	c, entries := nd.c, len(nd.c.log)
+	c.writeStamped(now+1, "behind the checkpoint", nil)
+	nd.holdCP = true
+	nd.flush()
+	nd.holdCP, nd.cps, c.log = false, nil, c.log[:entries]
+	name, at := nd.position(young)
+	nd.down(1, true)
+	nd.writeInto(name, at+timesAt, make([]byte, 16))
+	c.cfg.Segment.RetentionAge = time.Hour
+	nd.open()
+	c.elect(0, false)
+	for range 3 {
+		c.leap(time.Minute)
+		c.flow()
+	}
+	if start := nd.p.LogStart(); start > young {
+		t.Errorf("the log starts at %d", start)
+	}
+}

@@ -113,16 +113,12 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	// Between the last index entry and the recovery point only headers are read, because flushed
 	// data is trusted.
 	if pos < trusted {
-		last, beyond := int64(-1), false
+		last, beyond, crc := int64(-1), false, newCRCCheck(s)
+		defer crc.done()
 		err = walk(&s.log, pos, trusted, next, l.cleaned.Holes, func(h record.Header, at int64) (bool, error) {
-			latest, err := l.times.maxTsAt(s, h, at)
-			if damageOf(err) != nil {
-				latest = headerTime(h) // the recovery point has the segment's largest timestamp
-			} else if err != nil {
+			latest, err := r.flushedTime(crc, h, at)
+			if err != nil {
 				return true, err
-			}
-			if h.LastOffset() == r.point.maxOff {
-				latest = r.point.maxTs // the header's may have changed, and CutTail goes by the index
 			}
 			r.take(s, h, at, latest)
 			beyond = next >= r.point.offset
@@ -159,6 +155,27 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		}
 	}
 	return r.check(s, trusted, fileSize, next)
+}
+
+// flushedTime returns the largest timestamp of a batch below the recovery point. The header's may
+// have changed, and CutTail goes by the index. The point has the segment's largest timestamp, so
+// CRCs are checked only if the cut will remove that batch.
+func (r *recovery) flushedTime(crc *crcCheck, h record.Header, pos int64) (int64, error) {
+	if h.LastOffset() == r.point.maxOff {
+		return r.point.maxTs, nil
+	}
+	if h.LastOffset() < r.durable && r.durable <= r.point.maxOff {
+		if err := crc.batch(h, pos); damageOf(err) != nil {
+			return r.point.maxTs, nil
+		} else if err != nil {
+			return 0, err
+		}
+	}
+	latest, err := r.l.times.maxTsAt(crc.s, h, pos)
+	if damageOf(err) != nil {
+		return headerTime(h), nil
+	}
+	return latest, err
 }
 
 // take adds a sound batch to a segment's index and to the log's epochs. latest is its largest
