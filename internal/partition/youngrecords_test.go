@@ -102,3 +102,30 @@ func TestACutOfTheYoungestBatchKeepsTheTimeOfAChangedHeader(t *testing.T) {
 		t.Errorf("the log starts at %d", start)
 	}
 }
+
+// The time of the file's last write counts only until the header is put right.
+func TestAMendedFileExpiresByItsRecords(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1500 })
+	c.elect(0, false)
+	nd, old := c.nodes[0], c.clk.Now().Add(-2*time.Hour).UnixMilli()
+	for range 25 {
+		c.writeStamped(old, "k", make([]byte, 80))
+	}
+	c.leap(10 * time.Second)
+	c.leap(10 * time.Second)
+	c.flushAll()
+	name, at := nd.position(4)
+	nd.down(1, true)
+	nd.flip(name, at+6, 1) // in the offset
+	c.cfg.Segment.RetentionAge = time.Hour
+	nd.open()
+	c.elect(0, false)
+	for range 3 {
+		c.leap(6 * time.Minute)
+		c.flow()
+		nd.scrub()
+	}
+	if start, damage := nd.p.LogStart(), nd.p.Damage(); start != 25 || len(damage) > 0 {
+		t.Errorf("the log starts at %d, with damage %v", start, damage)
+	}
+}

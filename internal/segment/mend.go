@@ -57,6 +57,9 @@ func (l *Log) mend(s *segment) (mended, error) {
 	err = s.log.write(false, fix, at)
 	l.mu.Lock()
 	l.replaced++ // after the write: whoever has seen the old count may have read the changed header
+	if l.activeLocked() != s {
+		s.maxTsRead = true // the time of the last write may have stood in for the damaged batches
+	}
 	l.mu.Unlock()
 	endChange(l, s)
 	if err == nil {
