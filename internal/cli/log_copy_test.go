@@ -360,6 +360,7 @@ func TestLogVerifyFindsALostFirstFileAfterASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	disown(t, dir)
 	id.Node++
 	id.Dir[0]++
 	if err := id.Save(vfs.OS{}, dir); err != nil {

@@ -49,6 +49,7 @@ func TestAnotherClustersLogIsRefused(t *testing.T) {
 	own, other := t.TempDir(), t.TempDir()
 	closeLeft(t, openLeft(t, own))
 	closeLeft(t, openLeft(t, other))
+	disown(t, other)
 	swap := func() {
 		a, b, aside := filepath.Join(own, "wal"), filepath.Join(other, "wal"), filepath.Join(t.TempDir(), "wal")
 		if err := errors.Join(os.Rename(a, aside), os.Rename(b, a), os.Rename(aside, b)); err != nil {
@@ -79,4 +80,48 @@ func TestAnotherClustersLogIsRefused(t *testing.T) {
 	swap()
 	closeLeft(t, openLeft(t, own))
 	closeLeft(t, openLeft(t, other))
+}
+
+// A start would delete the other node's replicas as leftovers.
+func TestAnotherNodesSubdirectoryIsRefused(t *testing.T) {
+	own, other := t.TempDir(), t.TempDir()
+	closeLeft(t, openLeft(t, own))
+	closeLeft(t, openLeft(t, other))
+	cfg := config.Default()
+	cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "", own
+	if err := cfg.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	for _, sub := range []string{"topics", "wal"} {
+		swap := func() {
+			a, b, aside := filepath.Join(own, sub), filepath.Join(other, sub), filepath.Join(t.TempDir(), sub)
+			if err := errors.Join(os.Rename(a, aside), os.Rename(b, a), os.Rename(aside, b)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		swap()
+		if err := verifyDir(own, io.Discard); !errors.Is(err, errDamage) {
+			t.Errorf("%s: verify: got %v, want %v", sub, err, errDamage)
+		}
+		n, err := node.Open(node.Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)})
+		if err == nil {
+			closeLeft(t, n)
+		}
+		if !errors.Is(err, bootstrap.ErrForeignDir) {
+			t.Errorf("%s: start: got %v, want %v", sub, err, bootstrap.ErrForeignDir)
+		}
+		swap()
+		closeLeft(t, openLeft(t, own))
+	}
+}
+
+// disown removes the files that name the owner, which older releases do not write.
+func disown(t *testing.T, dir string) {
+	t.Helper()
+	owners, _ := filepath.Glob(filepath.Join(dir, "*", "owner@*"))
+	for _, name := range owners {
+		if err := os.Remove(name); err != nil {
+			t.Fatal(err)
+		}
+	}
 }

@@ -63,6 +63,8 @@ func verifyDir(dir string, out io.Writer) error {
 	}
 	if errIdentity != nil {
 		v.bad("%s: %v", bootstrap.FileName, errIdentity)
+	} else if err := id.CheckOwner(vfs.OS{}, logDir, topics); err != nil {
+		v.bad("%v", err)
 	}
 	if err := bootstrap.Refusal(vfs.OS{}, dir); err != nil {
 		v.bad("%v", err)

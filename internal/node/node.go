@@ -172,12 +172,19 @@ func (n *Node) openDir() (err error) {
 	if n.id, err = bootstrap.Open(n.identityOptions()); err != nil {
 		return err
 	}
+	if err := n.id.CheckOwner(n.fs, subdirs(n.cfg.DataDir)...); err != nil {
+		return err
+	}
 	if n.id.Node != n.cfg.ID() {
 		n.log.Warn("the data directory belongs to a node with another id, which this node keeps", "id", n.id.Node, "configured", n.cfg.ID())
 		n.cfg.NodeID = n.id.Node
 	}
 	diskspace.MakeRoom(n.fs, dir, n.log)
 	return nil
+}
+
+func subdirs(dir string) []string {
+	return []string{filepath.Join(dir, walName), filepath.Join(dir, topicsName)}
 }
 
 func (n *Node) identityOptions() bootstrap.OpenOptions {
@@ -338,6 +345,11 @@ func (n *Node) run() error {
 	c, err := OpenCore(n.ctx, core)
 	if err != nil {
 		return err
+	}
+	for _, dir := range subdirs(n.cfg.DataDir) {
+		if err := core.Identity.Claim(n.fs, dir); err != nil { // a full disk must not prevent the start
+			n.log.Warn("can't record a directory's owner; the next start tries again", "dir", dir, "error", err)
+		}
 	}
 	if err := n.openKafka(c); err != nil {
 		return err

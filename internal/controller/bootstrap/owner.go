@@ -1,0 +1,46 @@
+package bootstrap
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// ownerPrefix begins the name of an empty file that ties a subdirectory to its data directory. No
+// topic can have such a name.
+const ownerPrefix = "owner@"
+
+func (id Identity) ownerName() string { return fmt.Sprintf("%s%d.%s", ownerPrefix, id.Node, id.Dir) }
+
+// Claim names this node as the owner of a subdirectory, which may be a disk of its own.
+func (id Identity) Claim(fsys vfs.FS, dir string) error {
+	name := filepath.Join(dir, id.ownerName())
+	if _, err := fsys.Stat(name); err == nil {
+		return nil
+	}
+	f, err := fsys.Create(name)
+	if err != nil {
+		return err
+	}
+	if err := f.Close(); err != nil {
+		return err
+	}
+	return fsys.SyncDir(dir)
+}
+
+// CheckOwner returns ErrForeignDir if another node has claimed one of dirs. A start would delete
+// that node's replicas as leftovers. Directories of older releases have no owner.
+func (id Identity) CheckOwner(fsys vfs.FS, dirs ...string) error {
+	for _, dir := range dirs {
+		names, _ := fsys.List(dir) // its readers report a missing or unreadable directory
+		for _, name := range names {
+			if strings.HasPrefix(name, ownerPrefix) && name != id.ownerName() {
+				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node's is %s): put this node's own back, but never an older copy",
+					ErrForeignDir, dir, name, id.ownerName())
+			}
+		}
+	}
+	return nil
+}
