@@ -118,7 +118,7 @@ func TestAnotherNodesSubdirectoryIsRefused(t *testing.T) {
 // disown removes the files that name the owner, which older releases do not write.
 func disown(t *testing.T, dir string) {
 	t.Helper()
-	owners, _ := filepath.Glob(filepath.Join(dir, "*", "owner@*"))
+	owners, _ := filepath.Glob(filepath.Join(dir, "*", "*owner@*"))
 	for _, name := range owners {
 		if err := os.Remove(name); err != nil {
 			t.Fatal(err)

@@ -347,7 +347,9 @@ func (n *Node) run() error {
 		return err
 	}
 	for _, dir := range subdirs(n.cfg.DataDir) {
-		if err := core.Identity.Claim(n.fs, dir); err != nil { // a full disk must not prevent the start
+		// In a shell, topics/* must name only topics, and removing wal/* must empty a disk.
+		hide := filepath.Base(dir) == topicsName
+		if err := core.Identity.Claim(n.fs, dir, hide); err != nil { // a full disk must not prevent the start
 			n.log.Warn("can't record a directory's owner; the next start tries again", "dir", dir, "error", err)
 		}
 	}

@@ -14,9 +14,13 @@ const ownerPrefix = "owner@"
 
 func (id Identity) ownerName() string { return fmt.Sprintf("%s%d.%s", ownerPrefix, id.Node, id.Dir) }
 
-// Claim names this node as the owner of a subdirectory, which may be a disk of its own.
-func (id Identity) Claim(fsys vfs.FS, dir string) error {
+// Claim names this node as the owner of a subdirectory, which may be a disk of its own. With hide
+// the file's name begins with a dot.
+func (id Identity) Claim(fsys vfs.FS, dir string, hide bool) error {
 	name := filepath.Join(dir, id.ownerName())
+	if hide {
+		name = filepath.Join(dir, "."+id.ownerName())
+	}
 	if _, err := fsys.Stat(name); err == nil {
 		return nil
 	}
@@ -36,8 +40,9 @@ func (id Identity) CheckOwner(fsys vfs.FS, dirs ...string) error {
 	for _, dir := range dirs {
 		names, _ := fsys.List(dir) // its readers report a missing or unreadable directory
 		for _, name := range names {
-			if strings.HasPrefix(name, ownerPrefix) && name != id.ownerName() {
-				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node's is %s): put this node's own back, but never an older copy",
+			if owner := strings.TrimPrefix(name, "."); strings.HasPrefix(owner, ownerPrefix) && owner != id.ownerName() {
+				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node is %s): put this node's own back, but never an older copy. "+
+					"Delete the file only if this is its own, and another node has run with it",
 					ErrForeignDir, dir, name, id.ownerName())
 			}
 		}
