@@ -110,7 +110,10 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 		if st.Unsure >= 0 {
 			p.times.Want(st.Unsure)
 		}
-		st.Due = st.Dirty > 0 && st.Ratio() > cfg.MinDirtyRatio
+		// After a repair, a copy or a partial pass, compacted files may count as dirty. Their
+		// tombstones stay on all replicas until a pass here has covered them.
+		unfinished := st.From < l.CleanPoint().Holes
+		st.Due = st.Dirty > 0 && (unfinished || st.Ratio() > cfg.MinDirtyRatio)
 		if st.Dirty > 0 && cfg.MaxLag > 0 {
 			oldest, err := l.OldestDirty()
 			if err != nil {
