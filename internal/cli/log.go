@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
@@ -154,6 +155,9 @@ func (o *dumpOptions) dump(path string) error {
 	// Topics may have any name.
 	sift := info.Name() != "topics" && slices.ContainsFunc(inner, isReplicaDir)
 	for _, e := range entries {
+		if bootstrap.IsOwnerFile(e.Name()) {
+			continue
+		}
 		name := filepath.Join(path, e.Name())
 		if !slices.Contains(inner, name) || sift && !isReplicaDir(name) {
 			fmt.Fprintf(o.errs, "%s is left out: name it to print it\n", name)

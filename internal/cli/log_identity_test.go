@@ -125,3 +125,15 @@ func disown(t *testing.T, dir string) {
 		}
 	}
 }
+
+func TestDumpDoesNotReportTheOwnersFile(t *testing.T) {
+	dir := t.TempDir()
+	closeLeft(t, openLeft(t, dir))
+	topics := filepath.Join(dir, "topics")
+	if err := os.MkdirAll(filepath.Join(topics, "empty", "0.9", "0000000000000000"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if code, _, errs := chronik(t, "", "log", "dump", topics); code != 0 || errs != "" {
+		t.Errorf("got exit code %d and %q, want 0 and no message", code, errs)
+	}
+}

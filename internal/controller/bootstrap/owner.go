@@ -14,6 +14,11 @@ const ownerPrefix = "owner@"
 
 func (id Identity) ownerName() string { return fmt.Sprintf("%s%d.%s", ownerPrefix, id.Node, id.Dir) }
 
+// IsOwnerFile reports whether Claim creates files with such a name.
+func IsOwnerFile(name string) bool {
+	return strings.HasPrefix(strings.TrimPrefix(name, "."), ownerPrefix)
+}
+
 // Claim names this node as the owner of a subdirectory, which may be a disk of its own. With hide
 // the file's name begins with a dot.
 func (id Identity) Claim(fsys vfs.FS, dir string, hide bool) error {
@@ -40,7 +45,7 @@ func (id Identity) CheckOwner(fsys vfs.FS, dirs ...string) error {
 	for _, dir := range dirs {
 		names, _ := fsys.List(dir) // its readers report a missing or unreadable directory
 		for _, name := range names {
-			if owner := strings.TrimPrefix(name, "."); strings.HasPrefix(owner, ownerPrefix) && owner != id.ownerName() {
+			if IsOwnerFile(name) && strings.TrimPrefix(name, ".") != id.ownerName() {
 				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node is %s): put this node's own back, but never an older copy. "+
 					"Delete the file only if this is its own, and another node has run with it",
 					ErrForeignDir, dir, name, id.ownerName())
