@@ -24,8 +24,8 @@ type CleanState struct {
 	Due, Urgent bool
 }
 
-// rollOld begins a new segment if the active one has reached its age, because the active segment is
-// not compacted.
+// rollOld begins a new segment if the active one has reached its age or holds copies of compacted
+// records, because the active segment is not compacted.
 func (u *upkeep) rollOld(now time.Time, cfg segment.Config) {
 	p := u.p
 	if cfg.SegmentAge <= 0 {
