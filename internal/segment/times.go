@@ -156,7 +156,7 @@ func (l *Log) newestIn(s *segment, start, limit, holes int64) (best newest, err 
 			return best, err
 		}
 	}
-	err = walkSound(l, s, pos, size, start, limit, holes, func(h record.Header, pos int64) (bool, error) {
+	visit := func(h record.Header, pos int64) (bool, error) {
 		if h.LastOffset() >= limit {
 			return true, nil
 		}
@@ -168,7 +168,12 @@ func (l *Log) newestIn(s *segment, start, limit, holes int64) (best newest, err 
 			best = newest{s: s, h: h, pos: pos, ts: latest}
 		}
 		return whole && best.ts == maxTs, err
-	})
+	}
+	err = walkSound(l, s, pos, size, start, limit, holes, visit)
+	if err == nil && pos > 0 && best.ts < maxTs { // compaction has emptied the batch with that time
+		best = newest{ts: record.NoTimestamp}
+		err = walkSound(l, s, 0, size, start, limit, holes, visit)
+	}
 	return best, err
 }
 

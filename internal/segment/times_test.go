@@ -101,3 +101,20 @@ func TestTheLargestTimestampIsFoundBesideAppends(t *testing.T) {
 		t.Errorf("the largest timestamp below offset %d is %d, %v; want %d", end, got.ts, err, want)
 	}
 }
+
+// A batch that compaction has emptied keeps its time, also in the index.
+func TestMaxTimestampPassesOverAnEmptiedBatch(t *testing.T) {
+	l := onDisk(t, small).open()
+	defer closeLog(t, l)
+	recs := recordsOf(t, batchAt(t, 0, 1, 1, 400, 0))
+	empty, err := record.EmptyBatch(batchAt(t, 1, 1, 1, 400, 0))
+	if err == nil {
+		err = l.Append(append(batchAt(t, 0, 1, 1, 400, 0), empty...))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if off, ts, err := l.MaxTimestamp(2); err != nil || (rec{off, ts}) != recs[0] {
+		t.Fatalf("offset %d at %d, %v; want %+v", off, ts, err, recs[0])
+	}
+}
