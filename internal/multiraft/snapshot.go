@@ -74,14 +74,10 @@ func (r *Replica) snapshotOffered(m raftpb.Message, from Peer) {
 
 // translateSnapshot turns the state machine's data in a MsgSnap into the form that the follower's
 // node understands.
-func (r *Replica) translateSnapshot(m *raftpb.Message, node int32) error {
+func (r *Replica) translateSnapshot(m *raftpb.Message, version uint32) error {
 	t, ok := r.sm.(Translator)
 	if !ok || m.Type != raftpb.MsgSnap || m.Snapshot == nil {
 		return nil
-	}
-	version := uint32(0)
-	if known := r.svc.cfg.PeerVersion; known != nil {
-		version = known(node)
 	}
 	data, err := t.SnapshotFor(version, m.Snapshot.Data)
 	snap := *m.Snapshot // raft keeps the original
