@@ -83,18 +83,23 @@ func (l *Log) MaxTimestamp(limit int64) (offset, timestamp int64, err error) {
 		if err != nil || best.s == nil {
 			return err
 		}
-		// In a batch that holds the start offset, the record with the largest timestamp may lie
-		// below that offset. Then the largest one of the others counts.
-		largest := record.NoTimestamp
-		_, _, err = l.firstRecord(best.s, best.h, best.pos, func(off, t int64) bool {
-			if off >= start && t > largest {
-				largest, offset, timestamp = t, off, t
-			}
-			return false
-		})
+		offset, timestamp, err = newestRecord(l, best.s, best.h, best.pos, start)
 		return err
 	})
 	return offset, timestamp, err
+}
+
+// newestRecord returns the first record with the largest timestamp among those of a batch at or
+// above start; (-1, -1) if there is none.
+func newestRecord(l *Log, s *segment, h record.Header, pos, start int64) (offset, ts int64, err error) {
+	offset, ts = -1, record.NoTimestamp
+	_, _, err = l.firstRecord(s, h, pos, func(off, t int64) bool {
+		if off >= start && t > ts {
+			offset, ts = off, t
+		}
+		return false
+	})
+	return offset, ts, err
 }
 
 // newestBatch finds the newest among all batches in [start, limit), where start is the log's start.
@@ -164,6 +169,9 @@ func (l *Log) newestIn(s *segment, start, limit, holes int64) (best newest, err 
 			return false, nil
 		}
 		latest, err := l.times.maxTsAt(s, h, pos)
+		if err == nil && h.BaseOffset < start { // the record with that time may be deleted
+			_, latest, err = newestRecord(l, s, h, pos, start)
+		}
 		if err == nil && latest > best.ts {
 			best = newest{s: s, h: h, pos: pos, ts: latest}
 		}

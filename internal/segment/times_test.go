@@ -118,3 +118,33 @@ func TestMaxTimestampPassesOverAnEmptiedBatch(t *testing.T) {
 		t.Fatalf("offset %d at %d, %v; want %+v", off, ts, err, recs[0])
 	}
 }
+
+// DeleteRecords may move the start into a batch, past the record with the batch's largest time.
+func TestMaxTimestampPassesOverDeletedRecordsOfABatch(t *testing.T) {
+	for name, cfg := range map[string]Config{"one segment": {}, "two segments": small} {
+		t.Run(name, func(t *testing.T) {
+			l := onDisk(t, cfg).open()
+			defer closeLog(t, l)
+			for _, times := range [][]int64{{90, 10}, {50, 20}} {
+				b := record.NewBuilder()
+				b.BaseOffset, b.LeaderEpoch = l.EndOffset(), 1
+				for _, ts := range times {
+					b.Add(t0+ts, nil, make([]byte, small.SegmentBytes/3))
+				}
+				batch, err := b.Build()
+				if err == nil {
+					err = l.Append(batch)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			for start, want := range []rec{{0, t0 + 90}, {2, t0 + 50}, {2, t0 + 50}, {3, t0 + 20}} {
+				l.SetStartOffset(int64(start))
+				if off, ts, err := l.MaxTimestamp(4); err != nil || (rec{off, ts}) != want {
+					t.Errorf("from %d: offset %d at %d, %v; want %+v", start, off, ts, err, want)
+				}
+			}
+		})
+	}
+}
