@@ -69,8 +69,8 @@ type StateMachine interface {
 
 // Translator is implemented by a StateMachine whose snapshots have changed since the first release.
 type Translator interface {
-	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. 0 stands
-	// for an unknown version.
+	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. That is 0
+	// without Config.PeerVersion.
 	SnapshotFor(version uint32, data []byte) ([]byte, error)
 }
 
