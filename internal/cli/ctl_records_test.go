@@ -215,6 +215,21 @@ func TestAnImportWhoseLastRecordIsRefusedSaysHowFarItCame(t *testing.T) {
 	}
 }
 
+// The cluster refuses a batch above the limit, even if each of its records fits.
+func TestProduceFitsItsBatchesToASmallLimit(t *testing.T) {
+	beside(t)
+	single(t)
+	lines := strings.Repeat("0123456789\n", 500)
+	for _, limit := range []string{"1000", "200"} {
+		topic := "limit" + limit
+		must(t, "", "topic", "create", topic, "-p", "1", "-c", "max.message.bytes="+limit)
+		must(t, lines, "produce", topic)
+		if out := must(t, "", "consume", topic, "-e"); out != lines {
+			t.Errorf("%s has %d records, want 500", topic, strings.Count(out, "\n"))
+		}
+	}
+}
+
 // A node with little memory takes smaller requests than Kafka's 100 MiB.
 func TestProduceFitsItsRequestsToANodeWithTheLeastMemory(t *testing.T) {
 	long.Test(t)

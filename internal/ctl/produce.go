@@ -171,7 +171,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	s, ctx, done, err := p.open(cmd, true, append(opts, kgo.ProducerBatchMaxBytes(takes.batchBytes))...)
+	s, ctx, done, err := p.open(cmd, true, append(opts, kgo.ProducerBatchMaxBytesFn(takes.batchLimit))...)
 	if err != nil {
 		return err
 	}
@@ -212,6 +212,15 @@ type accepted struct {
 	keeps time.Duration
 }
 
+// batchLimit gives the client the size of a topic's largest batch. The client checks its options by
+// asking without a topic, and refuses a small answer there.
+func (a accepted) batchLimit(topic string) int32 {
+	if topic == "" {
+		return config.DefaultMaxMessageBytes
+	}
+	return a.batchBytes
+}
+
 // accepted returns the topic's limits. The client puts no more into a batch, because the cluster
 // would refuse it even if its records are small.
 func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
@@ -243,7 +252,7 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms > 0 && slices.Contains(policy, "delete") && configs["message.timestamp.type"] == "CreateTime" {
 		takes.keeps = config.Milliseconds(ms)
 	}
-	takes.batchBytes = int32(max(1024, min(limit, maxLine))) // the client accepts no less than 1024
+	takes.batchBytes = int32(min(limit, maxLine))
 	return takes, nil
 }
 
