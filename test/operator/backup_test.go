@@ -145,6 +145,28 @@ func TestCopiesSurviveAPowerCut(t *testing.T) {
 	}
 }
 
+// A disk may refuse data after the writer has ended, as a full thin volume does. sync reports that
+// only if it is given a file.
+func TestCopiesFailIfTheDiskRefusesThemLate(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	n := c.Nodes[0]
+	refused := func(commands string) {
+		t.Helper()
+		if _, err := c.shell("sync() { [ $# = 0 ]; }\n"+commands, "/var/lib/chronik", n.Dir); err == nil {
+			t.Errorf("succeeds although the data is lost: %s", commands)
+		}
+	}
+	c.must("chronik topic create orders -p 1 && seq 100 | chronik produce orders")
+	refused(section(t, "backup.md", "## Copy the records")[0])
+	c.Stop()
+	pack := section(t, "backup.md", "## Copy the data directories")[1]
+	refused(pack)
+	c.on(n, pack)
+	c.wipe(n)
+	refused(section(t, "backup.md", "## Restore after the loss of everything")[0])
+}
+
 // inspect runs the commands that check and print a data directory.
 func (c *cluster) inspect(n *harness.Node) {
 	c.t.Helper()
@@ -324,6 +346,10 @@ func TestRecordsAreCopiedToAFile(t *testing.T) {
 	c.must("chronik topic delete orders --execute")
 	// A pipe hides that zcat fails, and produce can't tell that whole lines are missing.
 	c.must("mv orders.json.gz whole && touch orders.json.gz; if (\n" + blocks[1] + "\n); then exit 1; fi; mv whole orders.json.gz")
+	if out, err := c.shell(`set +o pipefail; zcat() { command zcat "$@" | head -n 9; return 1; }; ` + blocks[1]); err == nil {
+		t.Errorf("a part of the records passes for all:\n%s", out)
+	}
+	c.must("chronik topic delete orders --execute")
 	c.must(blocks[1])
 	if got := read(); got != want {
 		t.Errorf("%.300q, want %.300q", got, want)
