@@ -374,6 +374,7 @@ func TestRehearsal(t *testing.T) {
 	ups := 0
 	for line := range strings.Lines(section(t, "backup.md", "### Rehearse it")[0]) {
 		line, _, _ = strings.Cut(strings.TrimSpace(line), "  #")
+		line = strings.TrimRight(line, " &")
 		if !strings.Contains(line, "cluster up") {
 			if out, err := shell(line).CombinedOutput(); err != nil {
 				t.Fatalf("%s: %v\n%s", line, err, out)
@@ -433,5 +434,45 @@ func TestOnlyTheirOwnerReadsCopies(t *testing.T) {
 	c.must("umask 022\n"+section(t, "backup.md", "## Copy the data directories")[1], "/var/lib/chronik", c.Nodes[0].Dir)
 	if out := c.must("find node-1.tar.gz orders.json.gz -perm -004"); out != "" {
 		t.Errorf("every user can read:\n%s", out)
+	}
+}
+
+// Unpacking over a cluster that still runs, or whose copy has failed, destroys its records.
+func TestTheRehearsalStopsAtAFailedStep(t *testing.T) {
+	t.Parallel()
+	for _, failing := range []string{"chronik", "tar", "rm"} {
+		script := "chronik() { echo; }; tar() { echo; }; rm() { echo; }\n" + failing + "() { echo failed; false; }\n"
+		out, _ := exec.Command("bash", "-c", script+section(t, "backup.md", "### Rehearse it")[0]).CombinedOutput()
+		if strings.TrimLeft(string(out), "\n") != "failed\n" {
+			t.Errorf("it continues after %s has failed: %q", failing, out)
+		}
+	}
+}
+
+// The last good copy is needed most when the directory is damaged, or its disk is gone.
+func TestABadDirectoryDoesNotReplaceTheLastCopy(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.must("chronik topic create orders -p 1 -r 3 && seq 100 | chronik produce orders")
+	c.Stop()
+	pack := section(t, "backup.md", "## Copy the data directories")[1]
+	c.on(c.Nodes[0], pack)
+	want := c.must("cksum node-1.tar.gz")
+	for _, fault := range []string{"rm /var/lib/chronik/wal/*.wal", "rm -r /var/lib/chronik/*"} {
+		c.on(c.Nodes[0], fault)
+		if _, err := c.shell(pack, "/var/lib/chronik", c.Nodes[0].Dir); err == nil || c.must("cksum node-1.tar.gz") != want {
+			t.Errorf("the copy was replaced after %s", fault)
+		}
+	}
+}
+
+// find refuses -execdir if PATH has a relative or empty entry.
+func TestCompactionsProgressIsDeletedWithAnyPath(t *testing.T) {
+	t.Parallel()
+	block := strings.ReplaceAll(section(t, "backup.md", "### Copies of different moments")[0], "/var/lib/chronik", ".")
+	cmd := exec.Command("bash", "-c", "PATH=$PATH:; touch segment-summaries cleaner-checkpoint\n"+block+"\nls")
+	cmd.Dir = t.TempDir()
+	if out, _ := cmd.CombinedOutput(); string(out) != "segment-summaries\n" {
+		t.Errorf("want only segment-summaries:\n%s", out)
 	}
 }
