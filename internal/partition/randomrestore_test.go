@@ -207,7 +207,11 @@ func (h *restoreRun) restore() {
 	nd, i := h.nd, h.rng.IntN(len(h.backups))
 	b := h.backups[i]
 	h.backups = slices.Delete(h.backups, i, i+1)
-	if h.needs(b) {
+	// An earlier restore may have brought these records, in a file that has taken writes since. The
+	// backup is then too old, and verify rightly rejects it.
+	l := nd.p.current()
+	outdated := l.SealedEnd() < b.base && b.end < l.EndOffset()
+	if !outdated && h.needs(b) {
 		if h.rng.IntN(2) == 0 {
 			h.c.settle() // writes the mark
 		}
