@@ -266,7 +266,8 @@ func cutBehindDamage(l *Log, s *segment, offset int64) (pos int64, err error) {
 
 // resumeAt indexes s, which was cut at offset. follows says that appends need a new segment: s is
 // damaged, or ends below offset, or compaction may have left a gap before offset. Then only the new
-// segment's name tells a restart where the log ends. The caller holds appendMu.
+// segment's name tells a restart where the log ends. A segment that keeps its summary must not grow
+// either. The caller holds flushMu and appendMu.
 func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	checkFrom := lastTimeEntry(s, offset)
 	x, size, err := l.indexed(s, false, checkFrom)
@@ -275,7 +276,8 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	}
 	if err == nil {
 		x.bytes = size // mendBeforeCut decides whether the tally counts
-		if follows = x.end < offset || s.base < offset && offset <= l.CleanPoint().Holes; follows {
+		summed := s.summed || l.kept.overlap(s.base, offset) // the cut is at a lost file
+		if follows = x.end < offset || s.base < offset && (summed || offset <= l.CleanPoint().Holes); follows {
 			x.addTime()  // s is sealed
 			x.since = -1 // a start that finds no new segment must read where s ends
 		}
