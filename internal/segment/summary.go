@@ -455,10 +455,12 @@ func (r *recovery) checkNextSummary(s *segment, to int64) error {
 // dropStaleSummaries has the next flush rewrite summaryFile if an entry describes the active or a
 // later segment. A power cut has undone that segment's end, and it may now grow beyond the entry.
 // The same holds if a crash came between the two writes of setCleanPoint, and after sumLostFront.
+// An entry that the recovery point has not passed may never have been synced.
 func (r *recovery) dropStaleSummaries() {
 	active, list := r.l.activeLocked(), r.summaries.list
 	undone := active != nil && len(list) > 0 && list[len(list)-1].end > active.base
-	if undone || r.frontSummed || r.cleanState == fileUsable && r.summaries.holes != r.cleaned.Holes {
+	unsynced := len(list) > 0 && list[len(list)-1].end > r.point.base
+	if undone || unsynced || r.frontSummed || r.cleanState == fileUsable && r.summaries.holes != r.cleaned.Holes {
 		r.l.summaries = staleSummaries
 	}
 }

@@ -1,0 +1,39 @@
+package segment
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// A process is killed before it syncs a summary. The next one must make that summary durable before
+// the recovery point leaves the file: among gaps nothing else shows that the file was emptied.
+func TestTheSummaryOfAKilledFlushOutlivesAPowerCut(t *testing.T) {
+	for ops, dead := 0, true; dead; ops++ {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}
+		l := o.open()
+		fill(t, l, 2, 1)
+		seal(t, l)
+		base := l.EndOffset()
+		fill(t, l, 2, 1)
+		end := flush(t, l)
+		if err := l.AllowHoles(end, 0); err != nil {
+			t.Fatal(err)
+		}
+		dead = killAfter(mem, ops, func() { seal(t, l) })
+		l = o.reopen(mem, end)
+		err := l.CutTail(end)
+		flush(t, l)
+		mem.CrashWith(vfs.LoseUnsynced())
+		if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.file(fileName(base, logExt)), nil)); err != nil {
+			t.Fatal(err)
+		}
+		l = o.reopen(mem, end)
+		if lost := joinLost(append(scrub(t, l).Lost, l.Lost()...)); len(lost) != 1 || lost[0].From != base || lost[0].To != end {
+			t.Errorf("killed after %d operations: lost %+v, not [%d, %d)", ops, lost, base, end)
+		}
+		closeLog(t, l)
+	}
+}
