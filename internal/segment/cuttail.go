@@ -275,7 +275,7 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 		x, size, err = l.indexed(s, false, s.base)
 	}
 	if err == nil {
-		x.bytes = size // mendBeforeCut decides whether the tally counts
+		x.bytes = size                                       // mendBeforeCut decides whether the tally counts
 		summed := s.summed || l.kept.overlap(s.base, offset) // the cut is at a lost file
 		if follows = x.end < offset || s.base < offset && (summed || offset <= l.CleanPoint().Holes); follows {
 			x.addTime()  // s is sealed
