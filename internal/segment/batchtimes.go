@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -150,6 +151,9 @@ func (c *crcCheck) upTo(size int64) *batchFile {
 // damagedTime returns the time that counts for a damaged batch of s: that of the file's last write.
 func damagedTime(l *Log, s *segment) (int64, error) {
 	info, err := l.files.fs.Stat(s.log.path())
+	if errors.Is(err, errNotExist) { // it was removed while open, and is still read
+		return l.clk.Now().UnixMilli(), nil
+	}
 	return info.ModTime.UnixMilli(), ioErr("stat", s.log.path(), err)
 }
 

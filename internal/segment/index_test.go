@@ -134,3 +134,21 @@ func TestScrubDoesNotLoadAnIndexThatIsLargerThanItsSegment(t *testing.T) {
 		t.Fatalf("the index has %d bytes, want %d", s.index.size, want)
 	}
 }
+
+func TestADamagedFileIsIndexedAfterItsRemoval(t *testing.T) {
+	mem := vfs.NewMem(1)
+	l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}.open()
+	defer closeLog(t, l)
+	fill(t, l, 2, 1)
+	seal(t, l)
+	s := l.segs[0]
+	if err := mem.FlipBit(s.log.path(), s.size-1, 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := mem.Remove(s.log.path()); err != nil {
+		t.Fatal(err)
+	}
+	if x, _, err := l.indexed(s, true, s.base); err != nil || x.end != s.end {
+		t.Fatalf("indexed up to offset %d of %d: %v", x.end, s.end, err)
+	}
+}
