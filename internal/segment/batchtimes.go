@@ -148,7 +148,8 @@ func (c *crcCheck) upTo(size int64) *batchFile {
 	return &batchFile{name: c.s.log.path(), r: &c.window, ahead: true, base: c.s.base, size: size, end: -1}
 }
 
-// damagedTime returns the time that counts for a damaged batch of s: that of the file's last write.
+// damagedTime returns the time that counts for a damaged batch of s: that of the file's last write,
+// or the present if the file was removed.
 func damagedTime(l *Log, s *segment) (int64, error) {
 	info, err := l.files.fs.Stat(s.log.path())
 	if errors.Is(err, errNotExist) { // it was removed while open, and is still read

@@ -111,7 +111,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 	}
 	s.loaded = true
 	// Between the last index entry and the recovery point only headers are read, because flushed
-	// data is trusted.
+	// data is trusted. flushedTime has the exception.
 	if pos < trusted {
 		last, beyond, crc := int64(-1), false, newCRCCheck(s)
 		defer crc.done()

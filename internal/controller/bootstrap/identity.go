@@ -73,7 +73,7 @@ func (id Identity) Founding() bool {
 }
 
 // CheckLog returns ErrForeignDir if cluster, the id in the write-ahead log's metadata, is another
-// cluster's. It is empty until a node that joins has received metadata.
+// cluster's. That id is empty until a node that joins has received metadata.
 func (id Identity) CheckLog(cluster string) error {
 	if cluster == "" || cluster == id.ClusterID {
 		return nil

@@ -47,7 +47,7 @@ func (id Identity) CheckOwner(fsys vfs.FS, dirs ...string) error {
 		for _, name := range names {
 			if IsOwnerFile(name) && strings.TrimPrefix(name, ".") != id.ownerName() {
 				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node is %s): put this node's own back, but never an older copy. "+
-					"Delete the file only if this is its own, and another node has run with it",
+					"Delete the file only if the directory is this node's, and the other node used it by mistake",
 					ErrForeignDir, dir, name, id.ownerName())
 			}
 		}
