@@ -141,6 +141,9 @@ func (n *testNode) stop() {
 	if err := node.Close(ctx); err != nil && node.Err() == nil {
 		n.t.Errorf("closing node %d: %v", n.cfg.ID(), err)
 	}
+	if err := node.Err(); err != nil {
+		n.t.Logf("node %d had failed: %v", n.cfg.ID(), err)
+	}
 }
 
 // newTestCluster returns n nodes that have each other in --peers and are not started yet.

@@ -90,9 +90,9 @@ type Config struct {
 	// PeerInfo.Addr. It may be empty.
 	Advertise string
 
-	// Hello returns the Founding and Payload that this node sends in a first contact; the transport
-	// fills in the other fields. from is the node that asks, or zero when this node asks another.
-	// It must not block. May be nil.
+	// Hello returns the ClusterID, Founding and Payload that this node sends in a first contact,
+	// all of one moment; the transport fills in the other fields. from is the node that asks, or
+	// zero when this node asks another. It must not block. May be nil.
 	Hello func(from PeerInfo) PeerInfo
 	// Marks returns this node's latest mark, and the latest mark that this node knows of the peer.
 	// The peer gets them as PeerInfo.Mark and PeerInfo.Known. Marks must not block. May be nil.

@@ -180,6 +180,24 @@ func TestOnlyHelloBeforeTheClusterIsFormed(t *testing.T) {
 	}
 }
 
+// A node that gets a cluster's id together with other founders gives up its first start.
+func TestHelloDescribesOneMoment(t *testing.T) {
+	var cluster atomic.Value
+	cluster.Store("")
+	a := newNode(t, 1)
+	b := newNode(t, 2, func(c *Config, _ *recorder) {
+		c.ClusterID = func() string { return cluster.Load().(string) }
+		c.Hello = func(PeerInfo) PeerInfo { // the cluster forms during the first answer
+			return PeerInfo{ClusterID: cluster.Swap(testCluster).(string)}
+		}
+	}).started()
+	for _, want := range []string{"", testCluster} {
+		if got, err := a.cl.Hello(t.Context(), b.addr()); err != nil || got.ClusterID != want {
+			t.Errorf("hello names cluster %q (%v), want %q", got.ClusterID, err, want)
+		}
+	}
+}
+
 func TestHelloToNobodyIsBounded(t *testing.T) {
 	a := newNode(t, 1)
 	if _, err := a.cl.Hello(t.Context(), absentAddr(t)); err == nil {

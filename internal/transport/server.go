@@ -184,12 +184,11 @@ func (s *Server) Hello(ctx context.Context, req *peerpb.HelloRequest) (*peerpb.H
 
 // helloInfo returns this node's answer to a Hello of from.
 func helloInfo(cfg *Config, from PeerInfo) *peerpb.Node {
-	var info PeerInfo
-	if cfg.Hello != nil {
-		info = cfg.Hello(from)
-	}
 	self := cfg.self()
-	self.Founding, self.Payload = info.Founding, info.Payload
+	if cfg.Hello != nil {
+		info := cfg.Hello(from)
+		self.ClusterID, self.Founding, self.Payload = info.ClusterID, info.Founding, info.Payload
+	}
 	return toProto(self)
 }
 
