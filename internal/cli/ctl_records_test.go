@@ -230,6 +230,18 @@ func TestProduceFitsItsBatchesToASmallLimit(t *testing.T) {
 	}
 }
 
+func TestProduceLetsTheClusterJudgeARecordNearASmallLimit(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "small", "-p", "1", "-c", "max.message.bytes=200")
+	exact, compressible := strings.Repeat("x", 130)+"\n", strings.Repeat("y", 800)+"\n"
+	must(t, exact, "produce", "small")
+	must(t, compressible, "produce", "small", "-z", "gzip")
+	if out := must(t, "", "consume", "small", "-e"); out != exact+compressible {
+		t.Errorf("the topic has %q", out)
+	}
+}
+
 // A node with little memory takes smaller requests than Kafka's 100 MiB.
 func TestProduceFitsItsRequestsToANodeWithTheLeastMemory(t *testing.T) {
 	long.Test(t)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 type producing struct {
@@ -171,7 +172,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	s, ctx, done, err := p.open(cmd, true, append(opts, kgo.ProducerBatchMaxBytesFn(takes.batchLimit))...)
+	s, ctx, done, err := p.open(cmd, true, append(opts, kgo.ProducerBatchMaxBytes(max(takes.batchBytes, leastClientBatch)))...)
 	if err != nil {
 		return err
 	}
@@ -212,14 +213,8 @@ type accepted struct {
 	keeps time.Duration
 }
 
-// batchLimit gives the client the size of a topic's largest batch. The client checks its options by
-// asking without a topic, and refuses a small answer there.
-func (a accepted) batchLimit(topic string) int32 {
-	if topic == "" {
-		return config.DefaultMaxMessageBytes
-	}
-	return a.batchBytes
-}
+// leastClientBatch is the smallest limit on batches that the client accepts, in bytes.
+const leastClientBatch = 1024
 
 // accepted returns the topic's limits. The client puts no more into a batch, because the cluster
 // would refuse it even if its records are small.
@@ -275,6 +270,7 @@ type writer struct {
 	headers []kgo.RecordHeader
 	takes   accepted
 	sent    int // records read from the input, including those that --skip leaves out
+	pending int // bytes since the last flush; see fitBatch
 	waiting *stall
 	answers sync.WaitGroup // counts the records whose outcome the client has not reported yet
 	progress
@@ -319,6 +315,9 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	if w.p.preview {
 		return w.show(r)
 	}
+	if err := w.fitBatch(ctx, r); err != nil {
+		return err
+	}
 	number := w.sent - 1
 	w.waiting.sent()
 	w.sending()
@@ -341,8 +340,26 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	return ctx.Err()
 }
 
-// flush waits for the outcome of every record, after the last send. The client's Flush does not
-// wait for records that the client has refused before buffering them.
+// fitBatch keeps batches within a limit below leastClientBatch, by a flush before r. A larger
+// record goes alone, because it may fit once it is compressed.
+func (w *writer) fitBatch(ctx context.Context, r *kgo.Record) error {
+	if w.takes.batchBytes >= leastClientBatch {
+		return nil
+	}
+	const recordFraming, headerFraming = 21, 4 // bytes at most, in so small a batch
+	size := recordFraming + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += headerFraming + len(h.Key) + len(h.Value)
+	}
+	if w.pending += size; record.BatchOverhead+w.pending <= int(w.takes.batchBytes) {
+		return nil
+	}
+	w.pending = size
+	return cmp.Or(w.flush(ctx), w.failure())
+}
+
+// flush waits for the outcome of every record that was sent. The client's Flush does not wait for
+// records that the client has refused before buffering them.
 func (w *writer) flush(ctx context.Context) error {
 	if err := w.s.Client.Flush(ctx); err != nil {
 		return err
