@@ -37,3 +37,43 @@ func TestTheSummaryOfAKilledFlushOutlivesAPowerCut(t *testing.T) {
 		closeLog(t, l)
 	}
 }
+
+// A file with gaps has lost its end, and the next file is lost. A start begins a new segment at the
+// checkpoint, and is killed. Only the old summary, which reaches beyond that segment's base, still
+// shows the loss.
+func TestAKilledStartDoesNotHideTheLostEndOfAFile(t *testing.T) {
+	for ops, dead := 0, true; dead; ops++ {
+		o, mem := inMemory(t)
+		l := o.open()
+		err := l.AllowHoles(100, 0)
+		left := fill(t, l, 1, 1)
+		from := l.EndOffset()
+		fill(t, l, 1, 1)
+		checkpoint := flush(t, l)
+		fill(t, l, 1, 1)
+		seal(t, l)
+		closeLog(t, l)
+		err = errors.Join(err, mem.Remove(l.segs[1].log.path()), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), left))
+		if err != nil {
+			t.Fatal(err)
+		}
+		start := func() {
+			l = o.reopen(mem, checkpoint)
+			if err := l.CutTail(checkpoint); err != nil {
+				t.Fatal(err)
+			}
+			flush(t, l)
+		}
+		dead = killAfter(mem, ops, start)
+		for range 2 {
+			if report, err := VerifyDir(mem, o.dir, 0, checkpoint); err != nil || report.Sound() {
+				t.Errorf("killed after %d operations: verify finds nothing: %v", ops, err)
+			}
+			start()
+			if lost := l.Lost(); len(lost) != 1 || lost[0].From != from || lost[0].To != checkpoint {
+				t.Errorf("killed after %d operations: lost %+v, not [%d, %d)", ops, lost, from, checkpoint)
+			}
+			closeLog(t, l)
+		}
+	}
+}

@@ -389,6 +389,10 @@ func (r *recovery) checkSummaries() error {
 			if s.end <= flushed && x.batches >= 0 {
 				r.overlong = append(r.overlong, s)
 			}
+			// Or a start found the file short, began the next one (reachDurable), and was killed.
+			if s.end <= r.durable && s.size < x.bytes {
+				_, err = r.checkSummary(s, x, s.end)
+			}
 		case s.end <= flushed:
 			s.summary = x
 			s.summed, err = r.checkSummary(s, x, s.end)
