@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -75,5 +76,20 @@ func TestAKilledStartDoesNotHideTheLostEndOfAFile(t *testing.T) {
 			}
 			closeLog(t, l)
 		}
+	}
+}
+
+// The last file is lost, and a changed offset lets the file before it reach the checkpoint.
+func TestVerifyFindsALostLastFileBehindARaisedOffset(t *testing.T) {
+	o, mem := inMemory(t)
+	l := o.open()
+	err := errors.Join(l.AllowHoles(100, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
+	seal(t, l)
+	err = errors.Join(err, l.Append(batchAt(t, 1, 1, 1, 80, record.None)), l.Close())
+	if err = errors.Join(err, mem.Remove(l.segs[1].log.path()), mem.FlipBit(l.segs[0].log.path(), 7, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := VerifyDir(mem, o.dir, 0, 2); err != nil || report.Sound() {
+		t.Errorf("verify finds nothing: %v", err)
 	}
 }

@@ -139,6 +139,8 @@ func (f *fileCheck) end() {
 		if f.next < f.flushed {
 			f.lost(f.flushed, "the file ends here, and more had been flushed")
 			r.To = f.flushed
+		} else if x, ok := f.summaries.of(r.Base); ok && x.batches >= 0 && x.bytes == r.Bytes && x.end < f.flushed {
+			f.fileMissing(x.end, f.flushed) // only a changed offset lets this file reach that far
 		} else {
 			f.comparePoint(f.next)
 		}
