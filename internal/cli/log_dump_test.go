@@ -13,6 +13,24 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
+// writeBatches creates a file, and its directory, with one batch for each offset in [from, to).
+func writeBatches(t *testing.T, file string, from, to int64, value string) {
+	t.Helper()
+	var all []byte
+	for offset := from; offset < to; offset++ {
+		b := record.NewBuilder()
+		b.BaseOffset, b.LeaderEpoch = offset, 1
+		out, err := b.Add(1_700_000_000_000, nil, []byte(value)).Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, out...)
+	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o750), os.WriteFile(file, all, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // The dump may be the last source of the records, so it must not skip or repeat any silently.
 func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 	type file struct{ partition, generation, from, to int64 }
@@ -31,20 +49,8 @@ func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			topic := t.TempDir()
 			for _, f := range c.files {
-				var all []byte
-				for offset := f.from; offset < f.to; offset++ {
-					b := record.NewBuilder()
-					b.BaseOffset, b.LeaderEpoch = offset, 1
-					out, err := b.Add(1_700_000_000_000, nil, []byte("v")).Build()
-					if err != nil {
-						t.Fatal(err)
-					}
-					all = append(all, out...)
-				}
 				dir := filepath.Join(topic, fmt.Sprintf("%d.5", f.partition), fmt.Sprintf("%016x", f.generation))
-				if err := errors.Join(os.MkdirAll(dir, 0o750), os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", f.from)), all, 0o600)); err != nil {
-					t.Fatal(err)
-				}
+				writeBatches(t, filepath.Join(dir, fmt.Sprintf("%020d.log", f.from)), f.from, f.to, "v")
 			}
 			code, out, errs := chronik(t, "", "log", "dump", topic)
 			if code != 0 || strings.Count(out, "\n") != c.lines || !strings.Contains(errs, c.note) || c.note == "" && errs != "" {
@@ -57,25 +63,13 @@ func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 // A stray file fences the replica, and the operator may delete the topic after the dump.
 func TestDumpIsNotMisledByStrayFiles(t *testing.T) {
 	const first = "00000000000000000000.log"
-	batch, err := record.NewBuilder().Add(1_700_000_000_000, nil, []byte("v")).Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	other, err := record.NewBuilder().Add(1_700_000_000_000, nil, []byte("stray")).Build()
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, stray := range []string{
 		"dump.log", first, "0000000001.wal", "0.5/kept.log", "0.5/" + first, "0.5/0000000001.wal",
 		"0.5/0000000000000000/x.wal", "0.5/.snap/x", "0.5/0000000000000000.bak/" + first,
 	} {
 		topic := t.TempDir()
-		dir := filepath.Join(topic, "0.5", "0000000000000000")
-		for file, content := range map[string][]byte{filepath.Join(dir, first): batch, filepath.Join(topic, stray): other} {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o750), os.WriteFile(file, content, 0o600)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		writeBatches(t, filepath.Join(topic, "0.5", "0000000000000000", first), 0, 1, "v")
+		writeBatches(t, filepath.Join(topic, stray), 0, 1, "stray")
 		if code, out, errs := chronik(t, "", "log", "dump", topic); code != 0 || strings.Count(out, `value "v"`) != 1 || strings.Contains(out, "stray") {
 			t.Errorf("with %s: code %d\n%s%s", stray, code, out, errs)
 		}

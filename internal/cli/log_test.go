@@ -53,13 +53,7 @@ func flip(t *testing.T, file string, at int64) {
 // openLeft starts a node with a data directory that the test examines later.
 func openLeft(t *testing.T, dir string) *node.Node {
 	t.Helper()
-	cfg := config.Default()
-	cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "", dir
-	cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
-	if err := cfg.Validate(); err != nil {
-		t.Fatal(err)
-	}
-	n, err := node.Open(node.Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)})
+	n, err := tryOpen(t, dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +64,18 @@ func openLeft(t *testing.T, dir string) *node.Node {
 	}
 	t.Setenv(ctl.BrokersVariable, n.KafkaAddr())
 	return n
+}
+
+// tryOpen starts a node in dir, and does not wait until it is ready.
+func tryOpen(t *testing.T, dir string) (*node.Node, error) {
+	t.Helper()
+	cfg := config.Default()
+	cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "", dir
+	cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
+	if err := cfg.Validate(); err != nil {
+		t.Fatal(err)
+	}
+	return node.Open(node.Options{Config: cfg, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func closeLeft(t *testing.T, n *node.Node) {
