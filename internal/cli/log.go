@@ -146,14 +146,14 @@ func (o *dumpOptions) dump(path string) error {
 			return o.segments(path, plan)
 		}
 	}
-	if slices.ContainsFunc(inner, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
+	others := slices.DeleteFunc(slices.Clone(inner), isTopicDir) // topics may have any name
+	if slices.ContainsFunc(others, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
 	}
 	if len(inner) == 0 {
 		return fmt.Errorf("%s contains neither segments nor a write-ahead log", path)
 	}
-	// Topics may have any name.
-	sift := info.Name() != "topics" && slices.ContainsFunc(inner, isReplicaDir)
+	sift := slices.ContainsFunc(others, isReplicaDir)
 	for _, e := range entries {
 		if bootstrap.IsOwnerFile(e.Name()) {
 			continue
@@ -166,6 +166,17 @@ func (o *dumpOptions) dump(path string) error {
 		}
 	}
 	return nil
+}
+
+// isTopicDir reports whether a directory holds a partition's directory, and is not one itself.
+func isTopicDir(dir string) bool {
+	inner, _ := subdirs(dir) // dump reports the error when it reads dir
+	return slices.ContainsFunc(inner, hasGeneration) && !hasGeneration(dir)
+}
+
+func hasGeneration(dir string) bool {
+	inner, _ := subdirs(dir)
+	return slices.ContainsFunc(inner, func(s string) bool { return isGeneration(filepath.Base(s)) })
 }
 
 // isReplicaDir reports whether a directory is named like that of a partition, or of a generation.

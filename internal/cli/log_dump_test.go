@@ -94,3 +94,19 @@ func TestDumpNamesTheLostEndOfAnEarlierLogFile(t *testing.T) {
 		}
 	}
 }
+
+// A topic may be named like any other directory, and a copy of topics may have another name.
+func TestDumpPrintsTopicsOfAnyName(t *testing.T) {
+	const file = "0000000000000000/00000000000000000000.log"
+	for _, parent := range []string{"topics", "copy"} {
+		for _, name := range []string{"wal", "topics", "1.5", "0000000000000000"} {
+			dir := filepath.Join(t.TempDir(), parent)
+			writeBatches(t, filepath.Join(dir, "orders", "0.4", file), 0, 1, "v")
+			writeBatches(t, filepath.Join(dir, name, "0.5", file), 0, 1, "v")
+			writeBatches(t, filepath.Join(dir, name, "0.5.bak", file), 0, 1, "stray")
+			if code, out, errs := chronik(t, "", "log", "dump", dir); code != 0 || strings.Count(out, `value "v"`) != 2 || strings.Contains(out, "stray") {
+				t.Errorf("%s/%s: code %d\n%s%s", parent, name, code, out, errs)
+			}
+		}
+	}
+}
