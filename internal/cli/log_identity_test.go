@@ -60,6 +60,23 @@ func TestAStartRefusesALogWithoutAnIdentity(t *testing.T) {
 	closeLeft(t, openLeft(t, dir))
 }
 
+// Both subdirectories may be disks of their own. A new node would delete replicas found there.
+func TestANewNodeTakesOnlyEmptyDisks(t *testing.T) {
+	for sub, want := range map[string]error{
+		"wal/lost+found": nil, "topics": nil, "topics/lost+found": nil, "topics/orders/0.5": bootstrap.ErrForeignDir,
+	} {
+		dir := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(dir, sub), 0o750); err != nil {
+			t.Fatal(err)
+		}
+		if err := refusal(t, dir); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", sub, err, want)
+		} else if err == nil {
+			closeLeft(t, openLeft(t, dir))
+		}
+	}
+}
+
 // With another cluster's log, a node could win an election. The other nodes would then distrust
 // their own metadata for good.
 func TestAnotherClustersLogIsRefused(t *testing.T) {

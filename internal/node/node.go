@@ -193,6 +193,10 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 	if _, err := n.fs.Stat(filepath.Join(o.Dir, bootstrap.FileName)); err == nil || !hasLog(n.fs, n.cfg.DataDir) {
 		o.Ignore = append(o.Ignore, walName)
 	}
+	// An empty disk may be mounted for the topics.
+	if names, err := n.fs.List(filepath.Join(o.Dir, topicsName)); err == nil && (len(names) == 0 || slices.Equal(names, []string{"lost+found"})) {
+		o.Ignore = append(o.Ignore, topicsName)
+	}
 	if auditsInDataDir(n.cfg) {
 		o.Ignore = append(o.Ignore, filepath.Base(n.cfg.AuditLog))
 	}
