@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -203,14 +204,16 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 			}
 		})
 		if err != nil {
-			passes = errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition)
+			// The metadata name a dead leader until the election, and the client does not dial again.
+			op, ok := errors.AsType[*net.OpError](err)
+			passes = ok && op.Op == "dial" || errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition)
 		}
 		if !passes || time.Since(began) > wait {
 			return listed, err
 		}
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return nil, errors.Join(err, ctx.Err())
 		case <-time.After(100 * time.Millisecond):
 		}
 	}

@@ -1,7 +1,9 @@
 package ops
 
 import (
+	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -141,16 +143,19 @@ func TestOffsetsAreAskedForUntilThereIsALeader(t *testing.T) {
 	}
 }
 
-// The client fails the whole call, not a partition, if the metadata name no leader to ask.
+// The client fails the whole call, not a partition, if the metadata name no leader to ask, or one
+// that has just died.
 func TestALookupWaitsForAnElection(t *testing.T) {
-	calls := 0
-	_, err := settled(t.Context(), time.Hour, func() (kadm.ListedOffsets, error) {
-		if calls++; calls > 1 {
-			return nil, nil
+	for _, cause := range []error{kerr.LeaderNotAvailable, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}} {
+		calls := 0
+		_, err := settled(t.Context(), time.Hour, func() (kadm.ListedOffsets, error) {
+			if calls++; calls > 1 {
+				return nil, nil
+			}
+			return nil, &kadm.ShardErrors{Name: "ListOffsets", Errs: []kadm.ShardError{{Err: cause}}}
+		})
+		if err != nil {
+			t.Error(err)
 		}
-		return nil, &kadm.ShardErrors{Name: "ListOffsets", Errs: []kadm.ShardError{{Err: kerr.LeaderNotAvailable}}}
-	})
-	if err != nil {
-		t.Error(err)
 	}
 }
