@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ctl"
@@ -104,4 +105,37 @@ func TestConsumeSaysThatAnOpenTransactionHidesRecords(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// A group that has read everything has no lag, but it never skips a record that was not printed.
+func TestConsumeCommitsTheMarkersBehindItsRecords(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	var admin *kadm.Client
+	for i, value := range []string{"first", "aborted", "last"} {
+		c := begin(t, value, value)
+		if err := c.EndTransaction(t.Context(), value != "aborted"); err != nil {
+			t.Fatal(err)
+		}
+		admin = kadm.NewClient(c)
+		eventually(t, func() error {
+			if _, ends := logEnds(t, "t"); ends[0] != int64(2*i+2) {
+				return fmt.Errorf("no marker: the log ends at %d", ends[0])
+			}
+			return nil
+		})
+	}
+	for _, c := range []struct {
+		isolation, count, out string
+		committed             int64
+	}{
+		{"all", "1", "first\n", 2}, {"all", "2", "aborted\nlast\n", 6},
+		{"committed", "1", "first\n", 4}, {"committed", "1", "last\n", 6},
+	} {
+		out := must(t, "", "consume", "t", "--group", c.isolation, "--isolation", c.isolation, "--count", c.count)
+		offsets, err := admin.FetchOffsets(t.Context(), c.isolation)
+		if at := offsets["t"][0].At; err != nil || out != c.out || at != c.committed {
+			t.Errorf("%+v: printed %q, committed %d, %v", c, out, at, err)
+		}
+	}
 }

@@ -35,8 +35,8 @@ type consuming struct {
 	format     string
 	null       bool
 	layout     format // nil without --format
-	// uncommitted has the last printed record of each partition whose offset is not committed yet.
-	// The client's callbacks change it during polls only.
+	// uncommitted has the last printed record, or a marker behind it, of each partition whose offset
+	// is not committed yet. The client's callbacks change it during polls only.
 	uncommitted map[record.TopicPartition]*kgo.Record
 	// member is true while the consumer has an assignment of its group.
 	member atomic.Bool
@@ -100,7 +100,7 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 		}
 	}
 	return []kgo.Opt{kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(c.topics...), kgo.ConsumeResetOffset(reset), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget),
+		kgo.OnPartitionsRevoked(forget), kgo.OnPartitionsLost(forget), kgo.KeepControlRecords(),
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { c.member.Store(true) })}, nil
 }
 
@@ -259,17 +259,8 @@ func (r *reader) loop(ctx context.Context) error {
 			outside = time.Now()
 		}
 		r.forgetDeleted(fetches)
-		for it := fetches.RecordIter(); !it.Done() && !r.finished(); {
-			rec := it.Next()
-			if err := r.checkGap(ctx, rec); err != nil {
-				return errors.Join(err, r.flush())
-			}
-			if err := r.print(rec); err != nil {
-				return errors.Join(err, r.flush())
-			}
-			if r.c.group != "" {
-				r.c.uncommitted[record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}] = rec
-			}
+		if err := r.printAll(ctx, fetches); err != nil {
+			return errors.Join(err, r.flush())
 		}
 		if err := r.flush(); err != nil { // before their offsets are committed
 			return err
@@ -287,6 +278,31 @@ func (r *reader) loop(ctx context.Context) error {
 				fmt.Fprintln(r.s.errs, "trying again:", err)
 			}
 			r.s.Client.AllowRebalance()
+		}
+	}
+	return nil
+}
+
+// printAll prints records until the reader is finished. A group's member also gets markers. It
+// commits them, because they would count as lag, unless they follow a record that it left unread.
+func (r *reader) printAll(ctx context.Context, fetches kgo.Fetches) error {
+	unread := map[record.TopicPartition]bool{}
+	for rec := range fetches.RecordsAll() {
+		tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
+		switch {
+		case rec.Attrs.IsControl():
+		case r.finished():
+			unread[tp] = true
+		default:
+			if err := r.checkGap(ctx, rec); err != nil {
+				return err
+			}
+			if err := r.print(rec); err != nil {
+				return err
+			}
+		}
+		if r.c.group != "" && !unread[tp] {
+			r.c.uncommitted[tp] = rec
 		}
 	}
 	return nil
