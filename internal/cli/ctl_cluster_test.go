@@ -146,3 +146,28 @@ func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
 		t.Errorf("drained with code %d: %s", code, errs)
 	}
 }
+
+// The sound partitions of a topic can be saved and trimmed while another has no leader.
+func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
+	beside(t)
+	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
+	reach(t, nodes[0].KafkaAddr())
+	must(t, "", "cluster", "balance", "--pause")
+	must(t, "", "topic", "create", "t", "-r", "1", "-p", "2")
+	var topics []struct{ Partitions []struct{ Replicas []int } }
+	if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "t", "-o", "json")), &topics); err != nil {
+		t.Fatal(err)
+	}
+	sound := fmt.Sprint(topics[0].Partitions[0].Replicas[0] - 1) // the partition on node 1
+	must(t, "a\nb\n", "produce", "t", "-p", sound)
+	if err := nodes[1].Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	must(t, "", "topic", "trim", "t", "--partition", sound, "--before", "1", "--execute")
+	if out := must(t, "", "consume", "t", "-e", "-p", sound, "--isolation", "committed", "--from", "1h"); out != "b\n" {
+		t.Errorf("read %q", out)
+	}
+	if code, out, _ := chronik(t, "", "consume", "t", "-e", "-p", "0,1", "--timeout", "1s"); code == 0 {
+		t.Errorf("%q passes for both partitions", out)
+	}
+}

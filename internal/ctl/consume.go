@@ -203,7 +203,7 @@ func (r *reader) assign(ctx context.Context) error {
 		}
 		ends := func(p ops.Place) int64 { return p.Log.End }
 		if c.committed() {
-			stable, err := ops.StableOffsets(limited, s.Admin, topic)
+			stable, err := ops.StableOffsets(limited, s.Admin, topic, c.partitions)
 			if err == nil {
 				err = stable.Error()
 			}

@@ -162,7 +162,7 @@ func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*
 func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
 	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
 	if start, ok := starts.Lookup(tp.Topic, tp.Partition); ok && start.Err == nil && start.Offset > at {
-		at = start.Offset
+		at, err = start.Offset, nil // an error is another partition's
 		r.s.note(fmt.Sprintf("%s-%d: offsets before %d were deleted meanwhile, so the output can lack records", tp.Topic, tp.Partition, at))
 	}
 	return at, err

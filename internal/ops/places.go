@@ -54,21 +54,21 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 	if s.Zone == nil {
 		s.Note(pos.local)
 	}
-	starts, err := offsets(ctx, topic, s.Admin.ListStartOffsets)
+	starts, err := offsets(ctx, topic, only(partitions, s.Admin.ListStartOffsets))
 	if err != nil {
 		return Places{}, err
 	}
 	// Look up the ends before the offsets by time: a record that is written in between then lies
 	// behind the end, and is left alone.
-	ends, err := offsets(ctx, topic, s.Admin.ListEndOffsets)
+	ends, err := offsets(ctx, topic, only(partitions, s.Admin.ListEndOffsets))
 	if err != nil {
 		return Places{}, err
 	}
 	later := ends
 	if pos.kind == atTime {
-		later, err = offsets(ctx, topic, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+		later, err = offsets(ctx, topic, only(partitions, func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
 			return s.Admin.ListOffsetsAfterMilli(ctx, pos.milli, topics...)
-		})
+		}))
 		if err != nil {
 			return Places{}, err
 		}
@@ -108,8 +108,31 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 	return out, errors.Join(errs...)
 }
 
+// lister looks up one kind of offset in all partitions of topics.
+type lister func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error)
+
+// only restricts a lookup in one topic to some partitions, so that the failures of the others do
+// not count. No partitions stand for all.
+func only(partitions []int32, list lister) lister {
+	if len(partitions) == 0 {
+		return list
+	}
+	return func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error) {
+		listed, err := list(ctx, topics...)
+		named := map[int32]kadm.ListedOffset{}
+		for _, p := range partitions {
+			o, ok := listed.Lookup(topics[0], p)
+			if !ok {
+				return listed, err
+			}
+			named[p] = o
+		}
+		return kadm.ListedOffsets{topics[0]: named}, nil
+	}
+}
+
 // offsets returns the offsets of a topic's partitions that list looks up.
-func offsets(ctx context.Context, topic string, list func(context.Context, ...string) (kadm.ListedOffsets, error)) (map[int32]kadm.ListedOffset, error) {
+func offsets(ctx context.Context, topic string, list lister) (map[int32]kadm.ListedOffset, error) {
 	listed, err := settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return list(ctx, topic) })
 	if err != nil {
 		return nil, err
@@ -120,10 +143,11 @@ func offsets(ctx context.Context, topic string, list func(context.Context, ...st
 	return listed[topic], nil
 }
 
-// StableOffsets returns the last stable offsets of a topic's partitions. It waits for elections, as
-// Lookup does.
-func StableOffsets(ctx context.Context, admin *kadm.Client, topic string) (kadm.ListedOffsets, error) {
-	return settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return admin.ListCommittedOffsets(ctx, topic) })
+// StableOffsets returns the last stable offsets of the given partitions of a topic, or of all. It
+// waits for elections, as Lookup does.
+func StableOffsets(ctx context.Context, admin *kadm.Client, topic string, partitions []int32) (kadm.ListedOffsets, error) {
+	list := only(partitions, admin.ListCommittedOffsets)
+	return settled(ctx, leaderWait, func() (kadm.ListedOffsets, error) { return list(ctx, topic) })
 }
 
 // maxNamed is how many partitions an error names at most.
