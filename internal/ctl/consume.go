@@ -35,8 +35,8 @@ type consuming struct {
 	format     string
 	null       bool
 	layout     format // nil without --format
-	// uncommitted has the last printed record, or a marker behind it, of each partition whose offset
-	// is not committed yet. The client's callbacks change it during polls only.
+	// uncommitted has the last printed record, or a marker behind it, of each partition whose
+	// offset is not committed yet. The client's callbacks change it during polls only.
 	uncommitted map[record.TopicPartition]*kgo.Record
 	// member is true while the consumer has an assignment of its group.
 	member atomic.Bool

@@ -204,7 +204,7 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 			}
 		})
 		if err != nil {
-			// The metadata name a dead leader until the election, and the client does not dial again.
+			// The metadata name a dead leader until the election.
 			op, ok := errors.AsType[*net.OpError](err)
 			passes = ok && op.Op == "dial" || errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition)
 		}
