@@ -36,6 +36,7 @@ const (
 type Config struct {
 	FS     vfs.FS
 	Dir    string // the data directory
+	Topics string // the directory of the partitions, which may be a disk of its own
 	Clock  clock.Clock
 	Logger *slog.Logger
 	// Reserve is how many bytes are kept free, and Ballast the size of the file that holds back
@@ -89,7 +90,7 @@ func (g *Guard) Room(bytes int64, canWait bool) error {
 	if canWait {
 		keep += keep / 4
 	}
-	free, err := g.cfg.FS.FreeSpace(g.cfg.Dir)
+	_, free, err := Fuller(g.cfg.FS, g.cfg.Dir, g.cfg.Topics)
 	if err != nil || free >= keep+uint64(bytes) { // if the free space is not known, the write finds out
 		return nil
 	}
@@ -145,18 +146,28 @@ func (g *Guard) look() (free uint64, refusal, own error) {
 		refusal = fmt.Errorf("the disk of %s is full: %w", cfg.Dir, err)
 		own = refusal
 	}
-	free, err := cfg.FS.FreeSpace(cfg.Dir)
+	dir, free, err := Fuller(cfg.FS, cfg.Dir, cfg.Topics)
 	switch {
 	case err != nil:
 		cfg.Logger.Warn("free space of the data directory unknown", "error", err)
 	case free < g.reserve:
 		refusal = fmt.Errorf("the disk of %s is full: %d MiB are free, and %d are kept in reserve; lower the retention of topics, or enlarge the disk",
-			cfg.Dir, free>>20, g.reserve>>20)
+			dir, free>>20, g.reserve>>20)
 		if free < g.reserve/ownShare {
 			own = refusal
 		}
 	}
 	return free, refusal, own
+}
+
+// Fuller returns the one of a data directory and its topics whose disk has less free space, and
+// that space in bytes. topics need not exist yet.
+func Fuller(fsys vfs.FS, data, topics string) (dir string, free uint64, err error) {
+	free, err = fsys.FreeSpace(data)
+	if other, err := fsys.FreeSpace(topics); err == nil && other < free {
+		return topics, other, nil
+	}
+	return data, free, err
 }
 
 func store(to *atomic.Pointer[error], err error) {

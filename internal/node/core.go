@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -178,6 +179,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c.configs.trustsClock = c.balancer.TrustsClock
 	c.space = diskspace.New(diskspace.Config{
 		FS: env.FS, Dir: c.cfg.DataDir, Clock: env.Clock, Logger: c.log, Reserve: c.tune.Reserve, Ballast: c.tune.Ballast,
+		Topics:   filepath.Join(c.cfg.DataDir, topicsName),
 		LogError: func() error { return env.WAL.Stats().SpaceErr },
 		OnFull:   c.balancer.DiskFull,
 	})

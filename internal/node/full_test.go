@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -283,4 +284,37 @@ func TestReplicaThatFoundNoRoomOpensLater(t *testing.T) {
 	if n := strings.Count(n.log.String(), "a partition does not open"); n != 1 {
 		t.Errorf("%d lines say that a partition does not open, one should", n)
 	}
+}
+
+// topicsDisk is a file system whose topics directory is a disk of its own.
+type topicsDisk struct{ crampedFS }
+
+func (d *topicsDisk) FreeSpace(dir string) (uint64, error) {
+	if filepath.Base(dir) == topicsName {
+		return d.crampedFS.FreeSpace(dir)
+	}
+	return 1 << 40, nil
+}
+
+// A node that fills this disk stops at every start, so that nothing can be deleted any more.
+func TestAFullDiskAtTopicsRefusesWrites(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	disk := &topicsDisk{crampedFS{FS: n.fs}}
+	disk.free.Store(1000)
+	n.fs = disk
+	n.start()
+	createTopics(t, client(t, []*testNode{n}), 1, 1, "orders")
+	space := n.core.Load().space
+	if space.Writable() == nil || space.Room(1, false) == nil {
+		t.Errorf("writes: %v, copies: %v", space.Writable(), space.Room(1, false))
+	}
+	if _, text := get(t, "http://"+n.AdminAddr()+"/metrics"); !strings.Contains(text, "chronik_disk_free_bytes 1000\n") {
+		t.Error("the metrics show another disk")
+	}
+	if _, free, err := (dataDir{disk, n.cfg.DataDir}).Space(); free != 1000 {
+		t.Errorf("clients and the balancer see %d free bytes, %v", free, err)
+	}
+	disk.free.Store(1 << 30)
+	eventually(t, space.Writable)
 }

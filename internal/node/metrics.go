@@ -156,17 +156,17 @@ func (c *Core) registerPartitions(m metrics, health func() cluster.Health) {
 
 func (c *Core) registerDisk(m metrics) {
 	m.gauge("disk_writable", "1 unless writes are refused for lack of space.", func() float64 { return truth(c.space.Writable() == nil) })
-	space := func(of func(dir string) (uint64, error)) func() float64 {
+	space := func(pick func(total, free uint64) uint64) func() float64 {
 		return func() float64 {
-			n, err := of(c.cfg.DataDir)
+			total, free, err := dataDir{c.env.FS, c.cfg.DataDir}.Space()
 			if err != nil {
 				return math.NaN()
 			}
-			return float64(n)
+			return float64(pick(total, free))
 		}
 	}
-	m.gauge("disk_free_bytes", "Free space on the disk of the data directory.", space(c.env.FS.FreeSpace))
-	m.gauge("disk_size_bytes", "Size of the disk of the data directory.", space(c.env.FS.TotalSpace))
+	m.gauge("disk_free_bytes", "Free space on the disk of the data directory.", space(func(_, free uint64) uint64 { return free }))
+	m.gauge("disk_size_bytes", "Size of the disk of the data directory.", space(func(total, _ uint64) uint64 { return total }))
 	m.gauge("log_stall_seconds", "Age of the oldest write of the write-ahead log under way. Above 1 the disk is slow or sick.", func() float64 { return c.env.WAL.Stalled().Seconds() })
 	m.gauge("log_bytes", "Size of the write-ahead log.", func() float64 { return float64(c.env.WAL.Stats().Bytes) })
 	syncs := func() float64 { return float64(c.env.WAL.Stats().Syncs) }
