@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -147,6 +148,9 @@ func (o *dumpOptions) dump(path string) error {
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(inner), isTopicDir) // topics may have any name
+	if info.Name() == "topics" && len(others) < len(inner) {
+		others = nil // empty topics and strays do not make it another kind of directory
+	}
 	if slices.ContainsFunc(others, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))
 	}
@@ -154,6 +158,7 @@ func (o *dumpOptions) dump(path string) error {
 		return fmt.Errorf("%s contains neither segments nor a write-ahead log", path)
 	}
 	sift := slices.ContainsFunc(others, isReplicaDir)
+	var failed error // one directory must not hide the records of the later ones
 	for _, e := range entries {
 		if bootstrap.IsOwnerFile(e.Name()) {
 			continue
@@ -161,11 +166,13 @@ func (o *dumpOptions) dump(path string) error {
 		name := filepath.Join(path, e.Name())
 		if !slices.Contains(inner, name) || sift && !isReplicaDir(name) {
 			fmt.Fprintf(o.errs, "%s is left out: name it to print it\n", name)
-		} else if err := o.dump(name); err != nil {
-			return err
+		} else if err := o.dump(name); errors.Is(err, errEnough) {
+			return cmp.Or(failed, err)
+		} else {
+			failed = errors.Join(failed, err)
 		}
 	}
-	return nil
+	return failed
 }
 
 // isTopicDir reports whether a directory holds a partition's directory, and is not one itself.

@@ -110,3 +110,29 @@ func TestDumpPrintsTopicsOfAnyName(t *testing.T) {
 		}
 	}
 }
+
+// A crash or a loss can leave an empty directory. It must not hide the other partitions' records.
+func TestDumpGoesOnBehindAnEmptyDirectory(t *testing.T) {
+	for _, empty := range []string{"a", "a/0.2", "orders/0.3", "1.5", "wal"} {
+		dir := filepath.Join(t.TempDir(), "topics")
+		writeBatches(t, filepath.Join(dir, "orders/1.4/0000000000000000/00000000000000000000.log"), 0, 2, "v")
+		if err := os.MkdirAll(filepath.Join(dir, empty), 0o750); err != nil {
+			t.Fatal(err)
+		}
+		code, out, errs := chronik(t, "", "log", "dump", dir)
+		if code != 1 || strings.Count(out, `value "v"`) != 2 || !strings.Contains(errs, empty+" contains neither") {
+			t.Errorf("%s: code %d\n%s%s", empty, code, out, errs)
+		}
+	}
+}
+
+// An operator's copy of a partition must not make the topics beside it pass for strays.
+func TestDumpPrintsTopicsBesideAStrayPartition(t *testing.T) {
+	const file = "0.4/0000000000000000/00000000000000000000.log"
+	dir := filepath.Join(t.TempDir(), "topics")
+	writeBatches(t, filepath.Join(dir, "orders", file), 0, 1, "v")
+	writeBatches(t, filepath.Join(dir, file), 0, 1, "stray")
+	if code, out, errs := chronik(t, "", "log", "dump", dir); code != 0 || !strings.Contains(out, `value "v"`) {
+		t.Errorf("code %d\n%s%s", code, out, errs)
+	}
+}
