@@ -44,7 +44,8 @@ func (l *Log) CutTail(offset int64) error {
 		return l.fail(err)
 	}
 	probeTail.Reached()
-	if err := l.cutSummaries(s, offset); err != nil {
+	spared, err := cutLaterSummaries(l, s, offset)
+	if err != nil {
 		return l.fail(err)
 	}
 	l.mu.Lock()
@@ -96,6 +97,11 @@ func (l *Log) CutTail(offset int64) error {
 			return l.fail(err)
 		}
 	}
+	if spared {
+		if err := l.forgetSummaries(s.base); err != nil {
+			return l.fail(err)
+		}
+	}
 	// No recovery point may name the next segment before a flush has made the new length durable: a
 	// restart would not cut this one again.
 	if follows { // the name of the new segment tells a restart where the log ends, and must exist before anything is removed
@@ -119,6 +125,21 @@ func (l *Log) CutTail(offset int64) error {
 	}
 	l.logger.Info("removed the data behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
 	return nil
+}
+
+// cutLaterSummaries is cutSummaries, but spares the entry of s on the disk if s has gaps. That is
+// its only sum until the recovery point names s. The caller holds flushMu.
+func cutLaterSummaries(l *Log, s *segment, offset int64) (spared bool, err error) {
+	x := s.summary
+	exact := s.summed && x.batches >= 0 && x.bytes == s.size && s.size >= s.wholeSize
+	if !exact || x.end <= offset || s.base >= min(offset, l.CleanPoint().Holes) {
+		return false, l.cutSummaries(s, offset)
+	}
+	err = l.forgetSummaries(x.end)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.summed = false
+	return true, err
 }
 
 // pointAhead reports whether the recovery point lies behind the log's end, because Open has cut off
