@@ -258,6 +258,11 @@ func (r *recovery) noteShort(s *segment, lost Lost) {
 // reachDurable makes the log continue at the offset durable, if the batches found end below it.
 func (r *recovery) reachDurable() error {
 	l := r.l
+	// The recovery point names a lost file. The one before it must not outgrow its summary, which
+	// has its only sum.
+	if s := l.activeLocked(); s != nil && r.hasPoint() && s.base < l.end && l.end == r.durable {
+		r.seal = r.seal || r.point.base == l.end
+	}
 	if l.end >= r.durable && !r.seal {
 		return nil
 	}
