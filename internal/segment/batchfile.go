@@ -227,8 +227,9 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 	}
 	at, ok = pos, err == nil
 	for {
-		right := ok && h.BaseOffset == after
-		if ok && h.BaseOffset > after && (at > pos || mayFollow(h.BaseOffset, after, f.holes)) {
+		least := f.claimedBefore(pos, at, after)
+		right := ok && h.BaseOffset == least
+		if ok && h.BaseOffset > least && (at > pos || mayFollow(h.BaseOffset, after, f.holes)) {
 			if right, err = f.uncontradicted(h, at); err != nil {
 				return h, at, buf, false, err
 			}
@@ -240,6 +241,21 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 			return h, at, buf, false, err
 		}
 	}
+}
+
+// claimedBefore returns the offset behind the damaged batches in the bytes [pos, end), if their
+// headers continue from the offset after, and agree with their numbers of records. Otherwise it
+// returns after.
+func (f *batchFile) claimedBefore(pos, end, after int64) int64 {
+	next := after
+	for pos < end {
+		h, ok := f.header(pos)
+		if pos += int64(h.Size()); !ok || pos > end || h.BaseOffset != next || h.Count != h.LastOffsetDelta+1 {
+			return after
+		}
+		next = h.LastOffset() + 1
+	}
+	return next
 }
 
 // uncontradicted reports whether the batch behind the one at pos, which has the header h, begins
