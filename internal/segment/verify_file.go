@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -139,9 +140,7 @@ func (f *fileCheck) end() {
 		if f.next < f.flushed {
 			f.lost(f.flushed, "the file ends here, and more had been flushed")
 			r.To = f.flushed
-		} else if x, ok := f.summaries.of(r.Base); ok && x.batches >= 0 && x.bytes == r.Bytes && x.end < f.flushed {
-			f.fileMissing(x.end, f.flushed) // only a changed offset lets this file reach that far
-		} else {
+		} else if !f.lostBehind() {
 			f.comparePoint(f.next)
 		}
 		return
@@ -149,6 +148,7 @@ func (f *fileCheck) end() {
 	switch gapAfter(f.next, r.End, f.flushed, f.holes) {
 	case gapTorn:
 		r.Torn = r.Bytes
+		f.lostBehind()
 	case gapLost:
 		f.lost(r.End, missingAtEnd)
 		if x, ok := f.summaries.of(r.Base); ok {
@@ -156,10 +156,22 @@ func (f *fileCheck) end() {
 			*last = x.blame(*last)
 		}
 	default:
-		if f.compareSummary(); len(r.Lost) == 0 {
+		f.compareSummary()
+		if !slices.ContainsFunc(r.Lost, func(x Lost) bool { return x.To > f.out.Start }) {
 			f.comparePoint(r.End)
 		}
 	}
+}
+
+// lostBehind is for the file in which the log seems to end. It reports the next file as missing if
+// this one was sealed below the offset flushed: only a changed offset lets it reach that far.
+func (f *fileCheck) lostBehind() bool {
+	x, ok := f.summaries.of(f.report.Base)
+	lost := ok && x.batches >= 0 && x.bytes == f.report.Bytes && x.end < f.flushed
+	if lost {
+		f.fileMissing(x.end, f.flushed)
+	}
+	return lost
 }
 
 // comparePoint compares the file with the recovery point, if the point names it. The file ends at

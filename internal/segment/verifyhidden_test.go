@@ -1,0 +1,50 @@
+package segment
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// The last flushed file is lost, and an unflushed one follows. A changed offset lets the file
+// before them reach the checkpoint.
+func TestVerifyDoesNotTakeALostFileForATornTail(t *testing.T) {
+	o, mem := inMemory(t)
+	l := o.open()
+	err := errors.Join(l.AllowHoles(1, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
+	seal(t, l)
+	err = errors.Join(err, l.Append(batchAt(t, 1, 1, 1, 80, record.None)))
+	checkpoint := flush(t, l)
+	for len(l.segs) < 3 {
+		fill(t, l, 1, 1)
+	}
+	mem.Kill()
+	if err = errors.Join(err, mem.Remove(l.segs[1].log.path()), mem.FlipBit(l.segs[0].log.path(), 7, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := VerifyDir(mem, o.dir, 0, checkpoint); err != nil || report.Sound() {
+		t.Errorf("verify finds nothing: %v", err)
+	}
+}
+
+// Damage below the log start is only a note. It must not hide that the file has lost its end.
+func TestVerifyFindsAShortFileWithTrimmedDamage(t *testing.T) {
+	o, mem := inMemory(t)
+	l := o.open()
+	err := l.AllowHoles(100, 0)
+	left := fill(t, l, 2, 1)
+	start := l.EndOffset()
+	fill(t, l, 1, 1)
+	checkpoint := flush(t, l)
+	err = errors.Join(err, l.Advance(100))
+	mem.Kill()
+	left[record.BatchOverhead] ^= 1
+	if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.path(), left)); err != nil {
+		t.Fatal(err)
+	}
+	if report, err := VerifyDir(mem, o.dir, start, checkpoint); err != nil || report.Sound() {
+		t.Errorf("verify finds nothing: %v", err)
+	}
+}
