@@ -17,7 +17,8 @@ type fileCheck struct {
 	read    tally
 	atPoint tally // read as it was at the recovery point's position; untallied before that
 
-	outgrown bool // as in segment
+	outgrown   bool // as in segment
+	disordered bool // two batches below the recovery point's position claim the same offsets
 }
 
 // errTorn ends the scan of a file.
@@ -32,6 +33,7 @@ func (c *dirCheck) file(r *FileReport) error {
 			return errTorn
 		}
 		if bad != nil {
+			f.noteDisorder(pos, b != nil)
 			return f.damage(pos, bad)
 		}
 		f.batch(h, b, pos)
@@ -80,6 +82,14 @@ func (f *fileCheck) header(name string, pos int64) (h record.Header, ok bool) {
 	n, _ := file.ReadAt(b[:], pos)
 	h, err = record.CheckHeader(b[:n])
 	return h, err == nil
+}
+
+// noteDisorder sets disordered for the refused batch at pos. raised says that ScanFile has refused
+// it because it overlaps the next one.
+func (f *fileCheck) noteDisorder(pos int64, raised bool) {
+	h, ok := f.header(f.report.File, pos)
+	lowered := ok && pos > 0 && pos == f.report.Bytes && h.BaseOffset < f.next
+	f.disordered = f.disordered || pos < f.point.pos && (raised || lowered)
 }
 
 // damage notes a damaged place. If nothing there is known to have been on disk, a power cut has
@@ -138,7 +148,9 @@ func (f *fileCheck) end() {
 	}
 	if last {
 		if f.next < f.flushed {
-			f.lost(f.flushed, "the file ends here, and more had been flushed")
+			if !f.endsInGap() {
+				f.lost(f.flushed, "the file ends here, and more had been flushed")
+			}
 			r.To = f.flushed
 		} else if !f.lostBehind() {
 			f.comparePoint(f.next)
@@ -163,6 +175,15 @@ func (f *fileCheck) end() {
 	}
 }
 
+// endsInGap reports whether the file's summary proves that it lacks no batch below the offset
+// flushed. Then a lost file behind it had none either, as in recovery.noteShort. A start has no
+// such proof if it removes the file first (recovery.startAbove).
+func (f *fileCheck) endsInGap() bool {
+	x, ok := f.summaries.of(f.report.Base)
+	whole := ok && x.bytes == f.report.Bytes && x.tally == f.read
+	return whole && f.next >= f.out.Start && x.end >= f.flushed && mayFollow(x.end, f.next, f.holes)
+}
+
 // lostBehind is for the file in which the log seems to end. It reports the next file as missing if
 // this one was sealed below the offset flushed: only a changed offset lets it reach that far.
 func (f *fileCheck) lostBehind() bool {
@@ -182,7 +203,8 @@ func (f *fileCheck) comparePoint(end int64) {
 	case p.base != r.Base:
 	case r.Bytes < p.pos && f.next < end: // compaction does not shorten this file
 		f.lost(end, missingAtEnd)
-	case f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint && (len(r.Lost) == 0 || f.headersRefute(p.tally, p.pos)):
+	case p.batches < 0 && r.Base < f.holes && f.disordered, // see mendFlushed
+		f.atPoint.batches >= 0 && p.batches >= 0 && p.tally != f.atPoint && (len(r.Lost) == 0 || f.headersRefute(p.tally, p.pos)):
 		r.Lost = append(r.Lost, Lost{From: r.Base, To: end, File: r.File, Reason: headerChanged})
 	}
 }
