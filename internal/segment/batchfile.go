@@ -233,6 +233,7 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 			if right, err = f.uncontradicted(h, at); err != nil {
 				return h, at, buf, false, err
 			}
+			right = right && (at == pos || !offsetRaised(f, h, at, least))
 		}
 		if right {
 			return h, at, buf, true, nil
@@ -243,19 +244,49 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 	}
 }
 
-// claimedBefore returns the offset behind the damaged batches in the bytes [pos, end), if their
-// headers continue from the offset after, and agree with their numbers of records. Otherwise it
-// returns after.
+// resume is resync, but skips a batch whose offset the headers beside it refute. Those of batches
+// with damaged records count too.
+func (f *batchFile) resume(pos, next int64) (h record.Header, at, n int64, ok bool, err error) {
+	for at = pos; ; {
+		var searched int64
+		h, at, searched, ok, err = f.resync(at, next, nil)
+		if n += searched; err != nil || !ok {
+			return h, at, n, false, err
+		}
+		switch least := f.claimedBefore(pos, at, next); {
+		case h.BaseOffset < least:
+		case !offsetRaised(f, h, at, least):
+			return h, at, n, true, nil
+		case h.BaseOffset <= f.holes: // the next batch may have been lowered instead: skip both
+			at += int64(h.Size())
+		}
+	}
+}
+
+// claimedBefore returns the lowest offset that can follow the refused batches in the bytes
+// [pos, end), if their headers continue from the offset after. Otherwise it returns after. No
+// single changed field makes the result too high.
 func (f *batchFile) claimedBefore(pos, end, after int64) int64 {
 	next := after
 	for pos < end {
 		h, ok := f.header(pos)
-		if pos += int64(h.Size()); !ok || pos > end || h.BaseOffset != next || h.Count != h.LastOffsetDelta+1 {
+		if !ok || pos+int64(h.Size()) > end || !mayFollow(h.BaseOffset, next, f.holes) {
 			return after
 		}
-		next = h.LastOffset() + 1
+		if h.BaseOffset > next && f.failsCRC(pos) { // otherwise it was refused for its offset
+			next = h.BaseOffset
+		}
+		next += int64(h.Count) // CheckHeader has compared it with the number of offsets
+		pos += int64(h.Size())
 	}
 	return next
+}
+
+// failsCRC reports whether the batch at pos would be damaged at any offset.
+func (f *batchFile) failsCRC(pos int64) bool {
+	anywhere := batchFile{r: f.r, ahead: f.ahead, size: f.size, end: -1}
+	_, _, _, err := anywhere.batch(pos, -1, nil)
+	return damageOf(err) != nil
 }
 
 // uncontradicted reports whether the batch behind the one at pos, which has the header h, begins

@@ -87,7 +87,7 @@ func (r *recovery) stepOver(s *segment, pos, size, next int64, why error) (at, e
 	if f.end < 0 {
 		f.resyncLimit = r.durable // everything below was on disk, and the rest comes from the Raft log
 	}
-	h, at, _, ok, err := f.resync(pos, next, nil)
+	h, at, _, ok, err := f.resume(pos, next)
 	if err != nil {
 		return 0, 0, err
 	}
