@@ -227,7 +227,7 @@ func (f *batchFile) next(pos, after int64, buf []byte) (h record.Header, at int6
 	}
 	at, ok = pos, err == nil
 	for {
-		least := f.claimedBefore(pos, at, after)
+		least := f.leastOffset(h, pos, at, after)
 		right := ok && h.BaseOffset == least
 		if ok && h.BaseOffset > least && (at > pos || mayFollow(h.BaseOffset, after, f.holes)) {
 			if right, err = f.uncontradicted(h, at); err != nil {
@@ -253,7 +253,7 @@ func (f *batchFile) resume(pos, next int64) (h record.Header, at, n int64, ok bo
 		if n += searched; err != nil || !ok {
 			return h, at, n, false, err
 		}
-		switch least := f.claimedBefore(pos, at, next); {
+		switch least := f.leastOffset(h, pos, at, next); {
 		case h.BaseOffset < least:
 		case !offsetRaised(f, h, at, least):
 			return h, at, n, true, nil
@@ -261,6 +261,23 @@ func (f *batchFile) resume(pos, next int64) (h record.Header, at, n int64, ok bo
 			at += int64(h.Size())
 		}
 	}
+}
+
+// leastOffset is claimedBefore for the sound batch h at the position at. A garbled or stale sector
+// changes many fields of a header. So a claim counts against h only if h would fit behind it.
+func (f *batchFile) leastOffset(h record.Header, pos, at, after int64) int64 {
+	least := f.claimedBefore(pos, at, after)
+	if h.BaseOffset >= least || least == after {
+		return least
+	}
+	end := f.end
+	if follower, ok := f.header(at + int64(h.Size())); ok && follower.BaseOffset > h.LastOffset() && (end < 0 || follower.BaseOffset < end) {
+		end = follower.BaseOffset
+	}
+	if end >= 0 && least >= end-int64(h.LastOffsetDelta) || f.resyncLimit > 0 && least > f.resyncLimit {
+		return after
+	}
+	return least
 }
 
 // claimedBefore returns the lowest offset that can follow the refused batches in the bytes

@@ -1,0 +1,66 @@
+package segment
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// openOverwritten writes four batches of one record, lets change overwrite them on the disk, and
+// starts the log at the checkpoint end. It returns the original batches.
+func openOverwritten(t *testing.T, holes, end int64, change func([][]byte)) (l *Log, sound [][]byte) {
+	o, mem := inMemory(t)
+	l = o.open()
+	err := l.AllowHoles(holes, 0)
+	var file [][]byte
+	for at := range int64(4) {
+		b := batchAt(t, at, 1, 1, 80, record.None)
+		sound, file, err = append(sound, b), append(file, bytes.Clone(b)), errors.Join(err, l.Append(b))
+	}
+	change(file)
+	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), slices.Concat(file...)))
+	l = o.reopen(mem, end)
+	t.Cleanup(func() { closeLog(t, l) })
+	if err = errors.Join(err, l.CutTail(end)); err != nil {
+		t.Fatal(err)
+	}
+	return l, sound
+}
+
+// wantLost checks that exactly the batches [from, to) are reported, and can't be read.
+func wantLost(t *testing.T, l *Log, sound [][]byte, from, to int64) {
+	t.Helper()
+	if lost := joinLost(append(scrub(t, l).Lost, l.Lost()...)); len(lost) != 1 || lost[0].From != from || lost[0].To != to {
+		t.Errorf("lost: %v, want [%d, %d)", lost, from, to)
+	}
+	for at := l.EndOffset() - 1; at >= 0; at-- {
+		got, err := l.ReadChecked(at, l.EndOffset(), 1, nil)
+		if (err != nil) != (from <= at && at < to) || err == nil && !bytes.Equal(got, sound[at]) {
+			t.Errorf("offset %d: %d bytes, %v", at, len(got), err)
+		}
+	}
+}
+
+// A garbled sector that begins inside a header can leave it plausible, with any number of records.
+func TestAGarbledHeaderCostsOnlyItsBatch(t *testing.T) {
+	for _, holes := range []int64{0, 4} {
+		for bad := range int64(3) {
+			for end := bad + 1; end <= 4; end++ {
+				t.Run(fmt.Sprintf("holes %d, batch %d, end %d", holes, bad, end), func(t *testing.T) {
+					l, sound := openOverwritten(t, holes, end, func(file [][]byte) {
+						copy(file[bad][crcFrom:], bytes.Repeat([]byte{'B'}, 512))
+					})
+					wantLost(t, l, sound, bad, bad+1)
+					if want := len(slices.Concat(sound[:end]...)); l.Size() != int64(want) {
+						t.Errorf("%d bytes are left, want %d", l.Size(), want)
+					}
+				})
+			}
+		}
+	}
+}
