@@ -317,9 +317,10 @@ func (f *batchFile) uncontradicted(h record.Header, pos int64) (bool, error) {
 }
 
 // mayContinue reports whether a batch behind damage may be where the log continues, when the batch
-// at the damage should have had the offset next.
+// at the damage should have had the offset next. Offset 0 follows nothing: a zeroed sector has
+// ended in that header.
 func (f *batchFile) mayContinue(h record.Header, next int64) bool {
-	return h.BaseOffset >= next && (f.resyncLimit == 0 || h.BaseOffset <= f.resyncLimit)
+	return h.BaseOffset >= max(next, 1) && (f.resyncLimit == 0 || h.BaseOffset <= f.resyncLimit)
 }
 
 // magicAt is the position of the format version in a batch.

@@ -64,3 +64,15 @@ func TestAGarbledHeaderCostsOnlyItsBatch(t *testing.T) {
 		}
 	}
 }
+
+// Zeros that end behind the offset of a batch leave its CRC right.
+func TestABatchBehindAZeroedFirstPageIsNotTakenForTheFirst(t *testing.T) {
+	for _, holes := range []int64{0, 4} {
+		l, sound := openOverwritten(t, holes, 4, func(file [][]byte) {
+			clear(file[0])
+			clear(file[1])
+			clear(file[2][:8])
+		})
+		wantLost(t, l, sound, 0, 3)
+	}
+}
