@@ -152,8 +152,8 @@ func (l *Log) EpochEnd(epoch int32) (int32, int64) {
 // behind the new ones. That epoch may have begun between end and next, with batches that compaction
 // has removed. If that batch is unreadable, after is as firstEpoch says.
 func (e epochs) replace(base, next int64, found epochs, end int64, after epochStart) (epochs, bool) {
-	if after.epoch >= 0 && len(e) > 0 && e[0].start > after.start {
-		return e, false // a crash has undone a trim: no epoch is known up to e[0]
+	if _, known := e.at(after.start); !known && after.start >= next {
+		return e, false // a crash has undone a trim: found would seem to cover the unknown epochs
 	}
 	var out epochs
 	for _, x := range e {

@@ -123,6 +123,12 @@ func TestARebuildBelievesNoEpochThatCannotBeMended(t *testing.T) {
 // A crash has undone a trim, but the log has already forgotten the leader epochs below it. The
 // epochs of a rebuilt segment must not seem to cover the later batches whose epochs are unknown.
 func TestARebuildInFrontOfForgottenEpochsLeavesThemUnknown(t *testing.T) {
+	t.Run("some are known", func(t *testing.T) { rebuildBeforeForgottenEpochs(t, 24, false) })
+	t.Run("none is known", func(t *testing.T) { rebuildBeforeForgottenEpochs(t, 21, false) })
+	t.Run("next batch damaged", func(t *testing.T) { rebuildBeforeForgottenEpochs(t, 24, true) })
+}
+
+func rebuildBeforeForgottenEpochs(t *testing.T, end int64, damageNext bool) {
 	batch := func(i int) []byte { return batchAt(t, int64(3*i), int32(i+1), 3, 150, record.None) }
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: Config{SegmentBytes: 700}}
 	l := o.open()
@@ -135,6 +141,10 @@ func TestARebuildInFrontOfForgottenEpochsLeavesThemUnknown(t *testing.T) {
 	closeLog(t, l)
 	l = o.open()
 	defer closeLog(t, l)
+	err = errors.Join(err, l.CutTail(end))
+	if damageNext {
+		overwrite(t, o.fs, l.file(fileName(9, logExt)), 100, []byte("damage"))
+	}
 	r, refused := l.Rebuild(0, 1)
 	if refused != nil {
 		t.Fatal(refused)
@@ -142,7 +152,9 @@ func TestARebuildInFrontOfForgottenEpochsLeavesThemUnknown(t *testing.T) {
 	if err := errors.Join(err, r.Append(batch(0)), r.Append(batch(1)), r.Append(batch(2)), r.Commit()); err != nil {
 		t.Fatal(err)
 	}
-	if lost := scrub(t, l).Lost; len(lost) > 0 {
-		t.Errorf("sound batches are refused: %+v", lost)
+	for _, lost := range scrub(t, l).Lost {
+		if !damageNext || lost.From != 9 || lost.To != 12 {
+			t.Errorf("sound batches are refused: %+v", lost)
+		}
 	}
 }
