@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -123,7 +124,7 @@ func (f *batchFile) resync(pos, next int64, buf []byte) (h record.Header, at, n 
 		if e != nil && damageOf(e) == nil {
 			return false, e
 		}
-		return e == nil && f.mayContinue(h, next), nil
+		return e == nil && f.mayContinue(h, next) && !f.partlyZeroed(h, p), nil
 	}
 	var head [record.BatchOverhead]byte
 	if f.size-pos >= record.BatchOverhead && f.read(head[:], pos) == nil {
@@ -270,14 +271,40 @@ func (f *batchFile) leastOffset(h record.Header, pos, at, after int64) int64 {
 	if h.BaseOffset >= least || least == after {
 		return least
 	}
-	end := f.end
-	if follower, ok := f.header(at + int64(h.Size())); ok && follower.BaseOffset > h.LastOffset() && (end < 0 || follower.BaseOffset < end) {
-		end = follower.BaseOffset
-	}
+	end := f.nextOffset(h, at)
 	if end >= 0 && least >= end-int64(h.LastOffsetDelta) || f.resyncLimit > 0 && least > f.resyncLimit {
 		return after
 	}
 	return least
+}
+
+// nextOffset returns the offset of the batch behind h, which is at the position at, or else f.end.
+func (f *batchFile) nextOffset(h record.Header, at int64) int64 {
+	end := f.end
+	if follower, ok := f.header(at + int64(h.Size())); ok && follower.BaseOffset > h.LastOffset() && (end < 0 || follower.BaseOffset < end) {
+		end = follower.BaseOffset
+	}
+	return end
+}
+
+// sectorBytes is the smallest unit that a disk loses.
+const sectorBytes = 512
+
+// partlyZeroed reports whether a zeroed sector may end within the offset of the sound batch h at
+// pos: zeros precede the batch, and it would also fit if a leading zero byte of its offset were 1.
+// Behind a lowered offset, the lost batches would pass for a gap of compaction.
+func (f *batchFile) partlyZeroed(h record.Header, pos int64) bool {
+	end := f.nextOffset(h, pos)
+	if end < 0 {
+		end = f.resyncLimit
+	}
+	keptBytes := (bits.Len64(uint64(h.BaseOffset)) + 7) / 8
+	if room := end - h.LastOffset() - 1; room>>(8*keptBytes) <= 0 {
+		return false
+	}
+	var before, zeros [sectorBytes - 8]byte
+	n := min(pos, int64(len(before)))
+	return f.read(before[:n], pos-n) == nil && before == zeros
 }
 
 // claimedBefore returns the lowest offset that can follow the refused batches in the bytes

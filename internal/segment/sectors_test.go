@@ -76,3 +76,22 @@ func TestABatchBehindAZeroedFirstPageIsNotTakenForTheFirst(t *testing.T) {
 		wantLost(t, l, sound, 0, 3)
 	}
 }
+
+// Zeros that end within an offset lower it. No later batch contradicts the last one of a file.
+func TestABatchWhoseOffsetIsPartlyZeroedIsNotServed(t *testing.T) {
+	for _, holes := range []int64{0, 301} {
+		o, mem := inMemory(t)
+		o.cfg.SegmentBytes = 1 << 20
+		l := o.open()
+		first, last := batchAt(t, 0, 1, 300, 1, record.None), batchAt(t, 300, 1, 1, 80, record.None)
+		file := slices.Concat(first, last)
+		clear(file[:len(first)+7])
+		err := errors.Join(l.AllowHoles(holes, 0), l.Append(first), l.Append(last), l.Close())
+		if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.path(), file)); err != nil {
+			t.Fatal(err)
+		}
+		l = o.reopen(mem, 301)
+		wantLost(t, l, make([][]byte, 301), 0, 301)
+		closeLog(t, l)
+	}
+}
