@@ -382,6 +382,10 @@ func (nd *node) changeEpoch(log string, at int64) {
 	if err := nd.fs.Remove(path.Join(path.Dir(log), "leader-epoch-checkpoint")); err != nil {
 		nd.c.t.Fatal(err)
 	}
+	// With the sum, the start would mend the epoch.
+	if err := nd.fs.Remove(path.Join(path.Dir(log), "segment-summaries")); err != nil {
+		nd.c.t.Fatal(err)
+	}
 	nd.open()
 	nd.apply()
 }

@@ -3,7 +3,6 @@ package segment
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -305,31 +304,6 @@ func (r *recovery) grow(chunk []byte, left int64) bool {
 	}
 	r.buf = make([]byte, h.Size())
 	return true
-}
-
-// rebuildEpochs reads the leader epochs of the trusted part of the log from its batches, because
-// leader-epoch-checkpoint can't be used.
-func (r *recovery) rebuildEpochs(from int, pos int64) error {
-	l := r.l
-	l.logger.Warn("the file of leader epochs is missing or damaged; reading them from the batches", "dir", l.dir)
-	for i := 0; i <= from; i++ {
-		s := l.segs[i]
-		r.dropEpochsOfOverlap(s)
-		size := s.size
-		if i == from {
-			size = pos
-		}
-		err := walk(&s.log, 0, size, -1, math.MaxInt64, func(h record.Header, _ int64) (bool, error) {
-			r.noteEpoch(h)
-			return false, nil
-		})
-		if damaged := damageOf(err); damaged != nil {
-			r.noteDamage(damaged.File, damaged.Offset, damaged.Reason)
-		} else if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // dropEpochsOfOverlap forgets the epochs that were read from a restored file behind the base of s.

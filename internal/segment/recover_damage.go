@@ -136,12 +136,7 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 	if s.base >= l.cleaned.Holes {
 		return false, nil
 	}
-	size, end := s.size, s.end
-	if !s.summed || s.summary.batches < 0 {
-		s.size, s.end, s.indexer.bytes, s.indexer.tally = p.pos, p.offset, p.pos, p.tally
-	}
-	found, drift, err := mendOrDrift(l, s)
-	s.size, s.end = size, end
+	found, drift, err := mendByPoint(s, l, p)
 	if err != nil || found != mendUnsure || drift != 0 || last < 0 {
 		return drift != 0, err
 	}
@@ -149,6 +144,17 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 		return false, nil
 	}
 	return refuted, err
+}
+
+// mendByPoint is mendOrDrift for the segment that p names. Without a summary, p has the sum.
+func mendByPoint(s *segment, l *Log, p recoveryPoint) (found mended, drift uint64, err error) {
+	size, end := s.size, s.end
+	if !s.summed || s.summary.batches < 0 {
+		s.size, s.end, s.indexer.bytes, s.indexer.tally = p.pos, p.offset, p.pos, p.tally
+	}
+	found, drift, err = mendOrDrift(l, s)
+	s.size, s.end = size, end
+	return found, drift, err
 }
 
 // mendBySummary mends a changed offset in a segment with gaps before it is read. If its summary
