@@ -81,6 +81,14 @@ func (x *indexer) add(h record.Header, pos int64, interval int32, maxTs int64) {
 	x.tally.add(h)
 }
 
+// checkEpoch voids the tally if a batch that was added from the disk contradicts the known leader
+// epochs. That sum would refute a restored file, or have mend write the changed epoch into it.
+func (x *indexer) checkEpoch(h record.Header, known epochs) {
+	if known.check(h) != nil {
+		x.bytes = -1
+	}
+}
+
 // addLost accounts for damaged batches of s, which may be its youngest.
 func (x *indexer) addLost(l *Log, s *segment, lost Lost) error {
 	ts, err := damagedTime(l, s)

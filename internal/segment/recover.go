@@ -185,6 +185,7 @@ func (r *recovery) take(s *segment, h record.Header, pos, latest int64) {
 	}
 	s.indexer.add(h, pos, r.l.cfg.IndexIntervalBytes, latest)
 	r.noteEpoch(h)
+	s.indexer.checkEpoch(h, r.l.epochs)
 }
 
 // noteEpoch adds a batch's leader epoch to the log's. A changed epoch would make all later ones

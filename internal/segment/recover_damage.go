@@ -148,12 +148,12 @@ func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted 
 
 // mendByPoint is mendOrDrift for the segment that p names. Without a summary, p has the sum.
 func mendByPoint(s *segment, l *Log, p recoveryPoint) (found mended, drift uint64, err error) {
-	size, end := s.size, s.end
+	size, end, indexer := s.size, s.end, s.indexer
 	if !s.summed || s.summary.batches < 0 {
 		s.size, s.end, s.indexer.bytes, s.indexer.tally = p.pos, p.offset, p.pos, p.tally
 	}
 	found, drift, err = mendOrDrift(l, s)
-	s.size, s.end = size, end
+	s.size, s.end, s.indexer = size, end, indexer
 	return found, drift, err
 }
 

@@ -166,7 +166,7 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64, write bool) error 
 func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size int64, err error) {
 	l.mu.RLock()
 	size = s.size
-	end := s.end
+	end, known := s.end, l.epochs
 	holes, interval := l.cleaned.Holes, l.cfg.IndexIntervalBytes
 	l.mu.RUnlock()
 	x = newIndexer(s.base)
@@ -185,6 +185,7 @@ func (l *Log) indexed(s *segment, sealed bool, checkFrom int64) (x indexer, size
 		}
 		if err == nil {
 			x.add(h, pos, interval, latest)
+			x.checkEpoch(h, known)
 		}
 		return false, err
 	})
