@@ -165,10 +165,13 @@ func (r *recovery) mendBySummary(s *segment) error {
 	if !ok || x.bytes != s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
 		return nil
 	}
-	was, summed, end := s.summary, s.summed, s.end
+	was, summed, end, known := s.summary, s.summed, s.end, r.l.epochs
+	if r.epochState == fileExtended { // the known epochs end at the recovery point
+		r.l.epochs = r.allEpochs
+	}
 	s.summary, s.summed, s.end = x, true, x.end
 	_, _, err := mendOrDrift(r.l, s)
-	s.summary, s.summed, s.end = was, summed, end
+	s.summary, s.summed, s.end, r.l.epochs = was, summed, end, known
 	return err
 }
 

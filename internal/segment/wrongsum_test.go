@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -84,5 +85,39 @@ func TestAChangedEpochDoesNotOutliveARestore(t *testing.T) {
 				check(same(backup, content(t, mem, o.dir, logExt)))
 			})
 		}
+	}
+}
+
+// A power cut leaves a recovery point that is older than the last leader epoch. An offset of that
+// epoch has changed to one behind the checkpoint, and the summary tells the right one.
+func TestAnOffsetIsMendedInAnEpochBehindTheRecoveryPoint(t *testing.T) {
+	mem := vfs.NewMem(1)
+	o := opener{t: t, fs: mem, dir: "/t-0", cfg: small}
+	l := o.open()
+	first, last := batchAt(t, 0, 1, 2, 50, record.None), batchAt(t, 4, 2, 2, 50, record.None)
+	if err := errors.Join(l.AllowHoles(100, 0), l.Append(first)); err != nil {
+		t.Fatal(err)
+	}
+	flush(t, l)
+	older := bytes.Clone(l.pointData)
+	if err := l.Append(last); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.roll(); err != nil {
+		t.Fatal(err)
+	}
+	end := flush(t, l)
+	closeLog(t, l)
+	err := mem.FlipBit(l.file(fileName(0, logExt)), int64(len(first))+7, 3)
+	if err := errors.Join(err, writeSynced(mem, l.file(pointFile), older)); err != nil {
+		t.Fatal(err)
+	}
+	l = o.reopen(mem, end)
+	defer closeLog(t, l)
+	if err := l.CutTail(end); err != nil {
+		t.Fatal(err)
+	}
+	if b, err := l.ReadChecked(4, end, 1, nil); !bytes.Equal(b, last) {
+		t.Errorf("read %d bytes: %v; lost %+v", len(b), err, l.Lost())
 	}
 }
