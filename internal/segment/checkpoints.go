@@ -18,7 +18,7 @@ type checkpoints struct {
 	pointState fileState
 
 	epochs     epochs // leader-epoch-checkpoint; if it is extended, the part that the point confirms
-	allEpochs  epochs // the whole file, if it is extended
+	allEpochs  epochs // the whole file, if it is extended or there is no point
 	epochSum   int64  // its CRC-32C
 	epochState fileState
 
@@ -106,6 +106,9 @@ func (c *checkpoints) readEpochs(fsys vfs.FS, dir string) error {
 		}
 	default:
 		c.epochs, c.epochSum, c.epochState = epochs, sum, fileUsable
+		if !c.hasPoint() {
+			c.allEpochs = slices.Clone(epochs)
+		}
 	}
 	return nil
 }

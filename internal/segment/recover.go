@@ -192,8 +192,8 @@ func (r *recovery) take(s *segment, h record.Header, pos, latest int64) {
 // look wrong. So noteEpoch ignores batches that were flushed, if leader-epoch-checkpoint is known
 // to have their epochs, and batches entirely below the log start, for whose epochs no client asks.
 //
-// A power cut may leave a recovery point below the offset durable. The file was written before the
-// checkpoint, so a batch between the two has no higher epoch than the file's last.
+// The recovery point may be lost, or lie below the offset durable. The file was written before the
+// checkpoint, so a batch below that offset has no higher epoch than the file's last.
 func (r *recovery) noteEpoch(h record.Header) {
 	below := r.point.offset
 	if r.epochState == fileUsable {

@@ -121,3 +121,34 @@ func TestAnOffsetIsMendedInAnEpochBehindTheRecoveryPoint(t *testing.T) {
 		t.Errorf("read %d bytes: %v; lost %+v", len(b), err, l.Lost())
 	}
 }
+
+// The recovery point is lost, and a batch's leader epoch has risen. The file of epochs was written
+// before the checkpoint, and shows which batch is wrong.
+func TestARaisedEpochIsNotBelievedWithoutARecoveryPoint(t *testing.T) {
+	for changed := range int64(3) {
+		mem := vfs.NewMem(1)
+		o := opener{t: t, fs: mem, dir: "/t-0", cfg: small}
+		l := o.open()
+		var size int64
+		for range 3 {
+			b := batchAt(t, l.EndOffset(), 1, 2, 50, record.None)
+			if err := l.Append(b); err != nil {
+				t.Fatal(err)
+			}
+			size = int64(len(b))
+		}
+		end := flush(t, l)
+		closeLog(t, l)
+		err := mem.FlipBit(l.file(fileName(0, logExt)), changed*size+15, 2)
+		if err := errors.Join(err, mem.Remove(l.file(pointFile))); err != nil {
+			t.Fatal(err)
+		}
+		l = o.reopen(mem, end)
+		fill(t, l, 3, 1)
+		flush(t, l)
+		if lost := scrub(t, l).Lost; len(lost) != 1 || lost[0].From != 2*changed || lost[0].To != 2*changed+2 {
+			t.Errorf("batch %d has changed: %+v", changed, lost)
+		}
+		closeLog(t, l)
+	}
+}
