@@ -127,12 +127,12 @@ func (l *Log) CutTail(offset int64) error {
 	return nil
 }
 
-// cutLaterSummaries is cutSummaries, but spares the entry of s on the disk if s has gaps. That is
-// its only sum until the recovery point names s. The caller holds flushMu.
+// cutLaterSummaries is cutSummaries, but spares the entry of s on the disk. That is its only sum
+// until the recovery point names s. The caller holds flushMu.
 func cutLaterSummaries(l *Log, s *segment, offset int64) (spared bool, err error) {
 	x := s.summary
 	exact := s.summed && x.batches >= 0 && x.bytes == s.size && s.size >= s.wholeSize
-	if !exact || x.end <= offset || s.base >= min(offset, l.CleanPoint().Holes) {
+	if !exact || x.end <= offset || s.base >= offset {
 		return false, l.cutSummaries(s, offset)
 	}
 	err = l.forgetSummaries(x.end)
