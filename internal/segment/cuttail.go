@@ -84,6 +84,9 @@ func (l *Log) CutTail(offset int64) error {
 	if !countable {
 		s.indexer.bytes = -1
 	}
+	if x := s.summary; s.summed && x.batches >= 0 && x.bytes == pos && x.end == offset {
+		s.indexer.bytes, s.indexer.tally = pos, x.tally // a power cut has undone the same cut
+	}
 	l.mu.Unlock()
 	if stale {
 		probeStale.Reached()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // A start cuts a sealed file, and is killed. Its summary or the recovery point must have the sum at
@@ -47,4 +48,30 @@ func killCuts(t *testing.T, holes int64, bases []int64) {
 		}
 		closeLog(t, l)
 	}
+}
+
+// A start cuts and seals a file with gaps. Compaction writes its summary before any flush, and a
+// power cut brings the tail back.
+func TestARepeatedCutKeepsTheSum(t *testing.T) {
+	o, mem := inMemory(t)
+	l := o.open()
+	err := l.AllowHoles(100, 0)
+	for _, offset := range []int64{0, 5, 6} {
+		err = errors.Join(err, l.Append(batchAt(t, offset, 1, 1, 80, record.None)))
+	}
+	closeLog(t, l)
+	l = o.reopen(mem, 6)
+	err = errors.Join(err, l.CutTail(6), l.writeSummaries())
+	mem.CrashWith(vfs.LoseUnsynced())
+	l = o.reopen(mem, 6)
+	err = errors.Join(err, l.CutTail(6))
+	flush(t, l)
+	if err := errors.Join(err, mem.FlipBit(l.segs[0].log.path(), 7, 1)); err != nil {
+		t.Fatal(err)
+	}
+	scrub(t, l)
+	if got := offsets(t, l); !slices.Equal(got, []int64{0, 5}) {
+		t.Errorf("offsets %v", got)
+	}
+	closeLog(t, l)
 }
