@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"math"
 	"path/filepath"
 	"slices"
@@ -23,7 +24,17 @@ var (
 // point beyond offset must be replaced first, also if no batch is to be removed.
 //
 // Damage in the part that stays is no obstacle: it is found when it is read, like any other.
+//
+// Every error is final, also a full disk, because Close must not flush half a cut.
 func (l *Log) CutTail(offset int64) error {
+	err := cutTail(l, offset)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.failed = cmp.Or(l.failed, err)
+	return err
+}
+
+func cutTail(l *Log, offset int64) error {
 	drift, countable, err := mendBeforeCut(l, offset)
 	if err != nil {
 		return err
@@ -127,7 +138,19 @@ func (l *Log) CutTail(offset int64) error {
 		}
 	}
 	l.logger.Info("removed the data behind the last checkpoint", "dir", filepath.Base(l.dir), "from", offset)
-	return nil
+	return l.fail(noteForgotten(l))
+}
+
+// noteForgotten has the next flush rewrite summaryFile, if a full disk has left entries of removed
+// batches in it (forgetSummaries). A rewrite within the cut would drop the spared entry. The caller
+// holds flushMu.
+func noteForgotten(l *Log) error {
+	all, err := readSummaries(l.files.fs, l.file(summaryFile))
+	forgotten := len(all.list) > 0 && all.list[len(all.list)-1].end == math.MaxInt64
+	if forgotten && all.entries > len(all.encode())/summarySize {
+		l.summaries = staleSummaries
+	}
+	return err
 }
 
 // cutLaterSummaries is cutSummaries, but spares the entry of s on the disk. That is its only sum

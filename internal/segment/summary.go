@@ -262,10 +262,16 @@ func (l *Log) cutSummaries(s *segment, offset int64) error {
 	if err != nil || !slices.ContainsFunc(found.list, func(x summary) bool { return x.end > offset }) {
 		return err
 	}
+	if x := s.summary; s.summed && x.batches >= 0 && x.end == offset {
+		base = offset // a power cut has undone the same cut, and x describes the part that stays
+	}
 	for _, x := range l.kept {
 		if x.end <= offset {
 			base = max(base, x.end)
 		}
+	}
+	if err := l.syncBeforeCut(); err != nil { // the recovery point may have the only other sum of s
+		return err
 	}
 	return l.forgetSummaries(base)
 }
