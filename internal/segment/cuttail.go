@@ -78,6 +78,9 @@ func cutTail(l *Log, offset int64) error {
 	l.epochs, l.epochsDirty = l.epochs.below(offset), true
 	l.newNames, l.pointCurrent = true, false
 	l.mu.Unlock()
+	for _, r := range rest {
+		defer r.forget() // after an error, Close would miss them
+	}
 	l.cursors.clear()
 	s.checked.forget()
 	if txns != nil {

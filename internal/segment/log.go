@@ -215,6 +215,9 @@ func (l *Log) Reset(start int64) error {
 	l.replaced++
 	l.times.uncheckedBelow.Store(0)
 	l.mu.Unlock()
+	for _, s := range segs {
+		defer s.forget() // after an error, Close would miss them
+	}
 	l.cursors.clear()
 	if err := kept.writeOrRemove(l); err != nil {
 		return l.fail(err)
@@ -276,9 +279,9 @@ func (l *Log) Settle() error {
 	return l.flushAll()
 }
 
-// Discard closes a log without flushing it, because its directory is about to be deleted. It
-// returns the .log files without readers. Before the directory is deleted, Files.Reuse may take
-// them.
+// Discard closes a log without flushing it, because its recovery has failed or its directory is
+// about to be deleted. It returns the .log files without readers. Before the directory is deleted,
+// Files.Reuse may take them.
 func (l *Log) Discard() (free []OldFile) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
