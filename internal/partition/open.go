@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -104,7 +105,11 @@ func (p *Partition) openGeneration(st *state, numbers []uint64, isNew, logKnown 
 	if logKnown && !isNew {
 		durable = st.end // a checkpoint is written after the flush of the records that it covers
 	}
-	g, err := p.store.OpenLog(number, p.m.topicConfig(p.topic).Segment, st.start, durable)
+	keepBelow := durable
+	if logKnown && durable == 0 {
+		keepBelow = segment.AllReplayed
+	}
+	g, err := p.store.OpenLog(number, p.m.topicConfig(p.topic).Segment, st.start, keepBelow)
 	if err == nil {
 		if err := integrity.MarkLost(p.m.cfg.FS, g.Log, st.start, durable); err != nil {
 			p.logger.Error("the mark of damaged records can't be written; trying again", "error", err) // the repair does

@@ -225,7 +225,7 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 		}
 		chunk := r.buf[:min(int64(len(r.buf)), size-pos)]
 		err := s.log.readAt(chunk, pos)
-		if badPage(err) && r.durable > 0 { // without a checkpoint the only copy might be cut
+		if badPage(err) && !r.onlyCopy {
 			err = readAround(&s.log, chunk, pos)
 		}
 		if err != nil {
