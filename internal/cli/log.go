@@ -149,7 +149,7 @@ func (o *dumpOptions) dump(path string) error {
 	}
 	others := slices.DeleteFunc(slices.Clone(inner), isTopicDir) // topics may have any name
 	if info.Name() == "topics" && len(others) < len(inner) {
-		others = nil // empty topics and strays do not make it another kind of directory
+		others = nil // it holds topics, so its other directories count as topics too
 	}
 	if slices.ContainsFunc(others, func(s string) bool { return filepath.Base(s) == "topics" || filepath.Base(s) == "wal" }) {
 		return fmt.Errorf("%s is a whole data directory: name one partition (%s) or the write-ahead log (%s)", path, filepath.Join(path, "topics", "TOPIC", "PARTITION.GROUP"), filepath.Join(path, "wal"))

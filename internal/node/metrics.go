@@ -166,7 +166,7 @@ func (c *Core) registerDisk(m metrics) {
 		}
 	}
 	m.gauge("disk_free_bytes", "Free disk space for the data directory or topics/, whichever is less.", space(func(_, free uint64) uint64 { return free }))
-	m.gauge("disk_size_bytes", "Size of that fuller disk.", space(func(total, _ uint64) uint64 { return total }))
+	m.gauge("disk_size_bytes", "Size of the disk that chronik_disk_free_bytes describes.", space(func(total, _ uint64) uint64 { return total }))
 	m.gauge("log_stall_seconds", "Age of the oldest write of the write-ahead log under way. Above 1 the disk is slow or sick.", func() float64 { return c.env.WAL.Stalled().Seconds() })
 	m.gauge("log_bytes", "Size of the write-ahead log.", func() float64 { return float64(c.env.WAL.Stats().Bytes) })
 	syncs := func() float64 { return float64(c.env.WAL.Stats().Syncs) }
