@@ -21,7 +21,6 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/freeport"
 	"github.com/chronik-go/chronik/internal/group"
 )
 
@@ -316,13 +315,7 @@ func TestOffsetsTopic(t *testing.T) {
 // Behind one address a client sends everything to one node, whichever node coordinates its group.
 func TestGroupsBehindOneAddress(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Ports(3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	nodes := newTestCluster(t, 3, quickGroups, func(c *config.Node) {
-		c.OneAddress, c.KafkaAddr = true, fmt.Sprintf("127.0.0.1:%d", ports[c.NodeID-1])
-	})
+	nodes := newTestCluster(t, 3, quickGroups, func(c *config.Node) { c.OneAddress = true })
 	startAll(nodes)
 	only := nodes[:1]
 	c := client(t, only, kgo.RecordPartitioner(kgo.ManualPartitioner()))

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
+	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -146,14 +149,15 @@ func (n *testNode) stop() {
 	}
 }
 
-// newTestCluster returns n nodes that have each other in --peers and are not started yet.
+// newTestCluster returns n nodes that have each other in --peers and are not started yet. They
+// keep their Kafka ports when they restart, because clients remember those.
 func newTestCluster(t *testing.T, n int, change ...func(*config.Node)) []*testNode {
 	t.Helper()
-	peers := freePeers(t, n)
+	peers, kafka := freePeers(t, n), freePeers(t, n)
 	var nodes []*testNode
-	for _, p := range peers {
+	for i, p := range peers {
 		nodes = append(nodes, newTestNode(t, p.ID, append([]func(*config.Node){func(c *config.Node) {
-			c.Peers, c.RaftAddr = slices.Clone(peers), p.Addr
+			c.Peers, c.RaftAddr, c.KafkaAddr = slices.Clone(peers), p.Addr, kafka[i].Addr
 		}}, change...)...))
 	}
 	return nodes
@@ -237,12 +241,26 @@ func client(t *testing.T, nodes []*testNode, opts ...kgo.Opt) *kgo.Client {
 	}
 	opts = append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(bound)}, opts...)
+	if len(nodes) > 1 && nodes[0].cfg.CertsDir == "" { // DialTLSConfig excludes a dialer
+		opts = append(opts, kgo.Dialer(dialRetriably))
+	}
 	c, err := kgo.NewClient(opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
 	return c
+}
+
+// dialRetriably reports a refused connection as a timeout, after which franz-go asks another node.
+// After two refusals in a row it gives up its search for a coordinator. One stopped node can cause
+// both, once as a seed and once as a broker.
+func dialRetriably(ctx context.Context, network, addr string) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: bound}).DialContext(ctx, network, addr)
+	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
+		err = fmt.Errorf("%v: %w", err, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded})
+	}
+	return conn, err
 }
 
 func testContext(t *testing.T) context.Context {

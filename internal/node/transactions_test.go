@@ -77,6 +77,23 @@ func TestTransactionsAreThereWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
+// A client knows addresses at which no node answers at the moment, and has to find its coordinator.
+func TestAProducerFindsItsCoordinatorAfterRestarts(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3)
+	startAll(nodes)
+	c := client(t, []*testNode{nodes[0], nodes[0], nodes[1]}, kgo.TransactionalID("writer"))
+	if _, _, err := client(t, nodes, kgo.TransactionalID("first")).ProducerID(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	nodes[1].stop()
+	nodes[1].start()
+	nodes[0].stop()
+	if _, _, err := c.ProducerID(testContext(t)); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Every record of one topic leads to one of another, although members of the group come and go and
 // nodes stop.
 func TestEveryInputHasOneOutput(t *testing.T) {
@@ -129,7 +146,7 @@ func TestEveryInputHasOneOutput(t *testing.T) {
 // transform copies what it reads to another topic, in transactions, until ctx ends.
 func transform(ctx context.Context, seeds []string, id string) error {
 	s, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(seeds...), kgo.TransactionalID(id), kgo.ConsumerGroup("transform"), kgo.ConsumeTopics("in"),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.Dialer(dialRetriably),
 		kgo.TransactionTimeout(time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.SessionTimeout(10*time.Second))
 	if err != nil {
 		return err
