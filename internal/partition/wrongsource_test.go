@@ -136,3 +136,19 @@ func TestTheRepairOfACutFileDoesNotSpreadWrongRecords(t *testing.T) {
 	nd.apply()
 	c.wantOutvoted(want)
 }
+
+// The link from the leader stalls for a few seconds, and then delivers the answers to a request and
+// to its repetitions. These must not take the place of the other source's answer.
+func TestRepeatedAnswersDoNotSpreadWrongRecords(t *testing.T) {
+	c := withSecondTerm(t)
+	want := c.leader.values()
+	c.leader.recut(8, 12, 4, 4)
+	link := &slowFetches{}
+	c.drop = link.hold
+	c.nodes[2].damageAt(8)
+	c.advance(2 * time.Second)
+	for c.drop, c.net = nil, link.held; len(c.net) > 0; {
+		c.deliver()
+	}
+	c.wantOutvoted(want)
+}
