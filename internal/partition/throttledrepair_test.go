@@ -1,0 +1,56 @@
+package partition
+
+import (
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/throttle"
+)
+
+// advanceThrottled lets time pass while other partitions' moves use all of the leader's throttle
+// that this partition leaves. Its waiting requests have their turn first.
+func (c *cluster) advanceThrottled(d time.Duration) {
+	limit := throttle.NewLimit(func() int64 { return 1 << 20 })
+	c.throttleable = true
+	c.leader.m.catchup.Throttle = &throttle.Replication{
+		Leader:   limit,
+		Replicas: func(string) (leader, follower throttle.Replicas) { return throttle.ParseReplicas("*"), follower },
+	}
+	for range d / time.Millisecond {
+		if limit.Wait(c.clk.Now()) == 0 {
+			limit.Spend(1100 << 10)
+		}
+		c.advance(time.Millisecond)
+	}
+}
+
+func TestARepairWaitsForAThrottledLeaderThatAloneHasTheRecords(t *testing.T) {
+	c := withSecondTerm(t)
+	c.nodes[1].damageAt(8)
+	c.nodes[2].damageAt(8)
+	c.advanceThrottled(time.Minute)
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) > 0 {
+			t.Errorf("node %d: still %+v", nd.id, d)
+		}
+	}
+}
+
+func TestARepairPrefersAFollowerToAThrottledLeader(t *testing.T) {
+	c := withSecondTerm(t)
+	c.nodes[2].damageAt(8)
+	c.advanceThrottled(100 * time.Millisecond)
+	if d := c.nodes[2].p.Damage(); len(d) > 0 {
+		t.Errorf("still %+v", d)
+	}
+}
+
+// A follower has wrong records. The other one must wait for the leader's right ones.
+func TestAThrottleDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withSecondTerm(t)
+	want := c.leader.values()
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.nodes[2].damageAt(8)
+	c.advanceThrottled(10 * time.Second)
+	c.wantOutvoted(want)
+}
