@@ -30,9 +30,10 @@ type Cleaned struct {
 
 	// The leader's.
 	term, round uint64
-	more        int             // rounds to begin
-	lowest      int64           // answer of this round
-	waiting     map[uint64]bool // replicas that have not answered
+	more        int               // rounds to begin
+	lowest      int64             // answer of this round
+	waiting     map[uint64]bool   // replicas that have not answered
+	since       map[uint64]uint64 // by replica: answered.since of its last answer
 }
 
 // answered is a replica's last answer, and which files it was about.
@@ -42,6 +43,10 @@ type answered struct {
 	clean       int64 // up to where the replica had compacted
 	log         *segment.Log
 	replaced    int
+	// since is when, in ns since 1970, the replica began to answer consecutive rounds. After a
+	// restart it may have answered a late copy of the last round's question, so the leader believes
+	// an answer only if the one before had the same time.
+	since uint64
 }
 
 // ByAll returns the offset below which all replicas have removed the deleted and aborted records.
@@ -106,6 +111,9 @@ func (c *Cleaned) receive(m Message, from multiraft.Peer) {
 		if m.Sum == c.term && uint64(m.To) == c.round && c.waiting[from.Replica] {
 			delete(c.waiting, from.Replica)
 			c.lowest = min(c.lowest, m.From)
+			if len(m.Points) > 0 && m.Points[0].Sum != c.since[from.Replica] {
+				c.lowest, c.since[from.Replica] = 0, m.Points[0].Sum
+			}
 			c.endRound()
 		}
 	}
@@ -142,6 +150,7 @@ func (c *Cleaned) step() {
 		saved := len(q.m.Points) == 0 || c.membersSaved(q.m.Points[0].Index)
 		if to, ok := c.answer(q.m.Sum, uint64(q.m.To), saved); ok {
 			m := Message{Kind: CleanedTo, From: to, To: q.m.To, Sum: q.m.Sum}
+			m.Points = []Point{{Sum: c.answered.since}}
 			q.from.Send(transport.KindProof, m.Encode())
 		}
 	}
@@ -154,7 +163,7 @@ func (c *Cleaned) step() {
 		return
 	}
 	if c.term != term {
-		c.term, c.round, c.waiting = term, 0, nil
+		c.term, c.round, c.waiting, c.since = term, 0, nil, map[uint64]uint64{}
 	}
 	c.dropRoundOfRemoved(peers)
 	c.more--
@@ -219,6 +228,9 @@ func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 		return nil
 	})
 	follows := last.term == term && last.round == round-1 && last.log == now.log && last.replaced == now.replaced
+	if now.since = last.since; !follows {
+		now.since = uint64(c.cfg.Node.Clock.Now().UnixNano())
+	}
 	// During a pause a reader may hold records that the last pass has removed since. A repair must
 	// find their tombstones on the other replicas.
 	busy = busy || c.health.Unfit() || c.cfg.Partition.CompactionPaused()
