@@ -54,3 +54,32 @@ func TestAThrottleDoesNotSpreadWrongRecords(t *testing.T) {
 	c.advanceThrottled(10 * time.Second)
 	c.wantOutvoted(want)
 }
+
+// exhaustThrottle lets other partitions' moves use all of the leader's throttle for some time.
+func (c *cluster) exhaustThrottle(d time.Duration) {
+	c.advanceThrottled(time.Millisecond)
+	c.leader.m.catchup.Throttle.Leader.Spend(int(d/time.Second) << 20)
+}
+
+func TestALongWaitForAThrottleDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withSecondTerm(t)
+	want := c.leader.values()
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.nodes[2].damageAt(8)
+	c.exhaustThrottle(20 * time.Second)
+	c.wantOutvoted(want)
+}
+
+func TestALongWaitForAThrottleKeepsNoChangedOffset(t *testing.T) {
+	c, live := withMovedBatch(t, 2)
+	c.exhaustThrottle(20 * time.Second)
+	c.nodes[2].wantRepaired(live)
+}
+
+func TestARepairLeavesAThrottledLeaderWhenAFollowerHasCaughtUp(t *testing.T) {
+	c, live := withMovedBatch(t, 2)
+	c.exhaustThrottle(30 * time.Minute)
+	c.advance(time.Minute)
+	c.nodes[1].apply()
+	c.nodes[2].wantRepaired(live)
+}
