@@ -50,3 +50,34 @@ func TestALateQuestionAfterARestartBringsNoDeletedRecordBack(t *testing.T) {
 		t.Errorf("damage %+v; without any, the deleted record is back", d)
 	}
 }
+
+// A chunk with a deleted record is delayed until the tombstone is gone, and its receiver has
+// restarted and repairs the same offsets again.
+func TestALateChunkAfterARestartBringsNoDeletedRecordBack(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	f, link := c.nodes[1], &slowFetches{}
+	c.deleteKey("gone")
+	c.drop = link.hold
+	f.damageAt(0)
+	c.settle()
+	c.drop = nil
+	c.advance(time.Minute)
+	for range 3 {
+		c.cleanedByAll()
+	}
+	if f.has("gone=old") || f.has("gone=") {
+		t.Fatal("the record or its tombstone is left")
+	}
+	f.crash(1, true)
+	f.apply()
+	c.drop = noChunks
+	f.damageAt(1) // together with the gap in front of it
+	c.settle()
+	c.drop, c.net = nil, link.held
+	c.advance(time.Minute)
+	f.clean()
+	if d := f.p.Damage(); len(d) > 0 || f.has("gone=old") {
+		t.Errorf("damage %+v; without any, the deleted record is back", d)
+	}
+}

@@ -157,6 +157,8 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m.slots = cfg.Limits.Staging
 	m.cond.L = &m.mu
+	// A late answer to a session from before a restart must not match a new one.
+	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))
 	m.integrity.FS, m.integrity.Clock, m.integrity.Sessions = cfg.FS, cfg.Clock, &m.sessions
 	m.integrity.PeerVersion = cfg.PeerVersion
 	m.integrity.ChunkBytes, m.integrity.SourceTimeout = cfg.Limits.DeltaChunkBytes, cfg.Limits.StageTimeout/3
