@@ -80,7 +80,7 @@ func TestClusterComesBackAtOtherAddresses(t *testing.T) {
 	stopAll(nodes)
 	peers := freePeers(t, 3)
 	for i, n := range nodes {
-		n.cfg.Peers, n.cfg.RaftAddr = slices.Clone(peers), peers[i].Addr
+		n.cfg.Peers, n.cfg.RaftAddr, n.cfg.KafkaAddr = slices.Clone(peers), peers[i].Addr, "127.0.0.1:0"
 	}
 	startAll(nodes)
 	produce(t, client(t, nodes), "moved", 0, "after")
