@@ -152,3 +152,23 @@ func TestRepeatedAnswersDoNotSpreadWrongRecords(t *testing.T) {
 	}
 	c.wantOutvoted(want)
 }
+
+// The only replica with the right records has not applied them yet, and refuses them.
+func TestALaggingReplicaDoesNotLetWrongRecordsSpread(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	for range 40 {
+		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+		c.propose(false)
+		c.commit()
+		c.leader.apply()
+		c.nodes[2].apply()
+	}
+	c.advance(10 * time.Second)
+	want := c.leader.values()
+	c.leader.recut(8, 12, 4, 4)
+	c.nodes[2].damageAt(8)
+	c.advance(time.Minute)
+	c.nodes[1].apply()
+	c.wantOutvoted(want)
+}
