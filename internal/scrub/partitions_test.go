@@ -96,7 +96,9 @@ func (*leader) SetUnfit(bool)                                        {}
 func (*leader) MemberIDs() []uint64                                  { return nil }
 func (*leader) Placed(uint64) extent.Place                           { return extent.Place{} }
 func (*leader) CheckpointSynced(uint64, uint64, []byte, func(error)) {}
-func (l *leader) Peers() []multiraft.Peer                            { return l.followers }
+func (l *leader) ID() uint64                                         { return 1 }
+
+func (l *leader) Peers() []multiraft.Peer { return l.followers }
 
 func (l *leader) Enqueue(p multiraft.Proposal) {
 	data, bound, _ := l.p.Prepare(2, []multiraft.Proposal{p}, 1<<20)

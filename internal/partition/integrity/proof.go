@@ -130,18 +130,18 @@ func (c *Config) tellLeader(m Message) {
 	}
 }
 
-// tellAll sends a message to all other replicas and says to how many.
-func (x *Prover) tellAll(m Message) (n int) {
+// tellAll sends a message to all other replicas and returns their ids.
+func (x *Prover) tellAll(m Message) (told []uint64) {
 	r := x.cfg.Partition.Raft()
 	if r == nil {
-		return 0
+		return nil
 	}
 	body := m.Encode()
 	for _, peer := range r.Peers() {
 		peer.Send(transport.KindProof, body)
-		n++
+		told = append(told, peer.Replica)
 	}
-	return n
+	return told
 }
 
 // Receive takes a message from another replica. It runs on the raft shard, so that it reads no

@@ -27,7 +27,8 @@ type stretch struct {
 	from, to int64
 	sum      uint64            // the leader's
 	answers  map[uint64]uint64 // sums by replica id
-	asked    int               // followers that may still answer, or have
+	awaited  []uint64          // replicas that were asked, and have yet to answer
+	others   []uint64          // otherReplicas when they were asked
 	expires  time.Time
 }
 
@@ -56,12 +57,27 @@ func (x *Prover) compareStretch(from, to int64, sum uint64, now time.Time) bool 
 	if len(x.stretches) >= maxStretches {
 		return false
 	}
-	n := x.tellAll(Message{Kind: CompareRange, From: from, To: to, Sum: sum})
-	if n > 0 {
-		x.stretches = append(x.stretches, stretch{from: from, to: to, sum: sum, answers: map[uint64]uint64{}, asked: n, expires: now.Add(stretchLife)})
+	asked := x.tellAll(Message{Kind: CompareRange, From: from, To: to, Sum: sum})
+	if len(asked) > 0 {
+		x.stretches = append(x.stretches, stretch{
+			from: from, to: to, sum: sum, answers: map[uint64]uint64{}, awaited: asked, others: x.otherReplicas(asked), expires: now.Add(stretchLife),
+		})
 		x.cfg.Partition.Schedule(Prove, stretchLife)
 	}
 	return true
+}
+
+// otherReplicas returns the ids in known, in the metadata and in Raft's configuration, each once
+// and without this replica's. A majority is counted among all of them: the metadata may be old, and
+// a replica may be removed after its answer.
+func (x *Prover) otherReplicas(known []uint64) []uint64 {
+	r := x.cfg.Partition.Raft()
+	ids := slices.Concat(known, r.MemberIDs())
+	for _, peer := range r.Peers() {
+		ids = append(ids, peer.Replica)
+	}
+	slices.Sort(ids)
+	return slices.DeleteFunc(slices.Compact(ids), func(id uint64) bool { return id == r.ID() })
 }
 
 // addWaiting queues a range for its comparison. It joins small ranges, because a scrubber reads
@@ -98,19 +114,21 @@ func (x *Prover) crowded() bool {
 	return len(x.waiting) == maxWaiting && x.stretches[0].expires.Sub(now) > stretchLife-scrubPatience
 }
 
-// takeSum notes a follower's sum, and judges the stretch once all have answered. mu is held.
+// takeSum notes a follower's sum, and judges the stretch once all have answered. A follower answers
+// twice if the scrubber and a search ask for the same range. mu is held.
 func (x *Prover) takeSum(m Message, from multiraft.Peer) {
-	i := slices.IndexFunc(x.stretches, func(s stretch) bool { return s.from == m.From && s.to == m.To })
+	i := slices.IndexFunc(x.stretches, func(s stretch) bool {
+		return s.from == m.From && s.to == m.To && slices.Contains(s.awaited, from.Replica)
+	})
 	if i < 0 {
 		return
 	}
 	s := &x.stretches[i]
-	if m.Unable {
-		s.asked--
-	} else {
+	s.awaited = slices.DeleteFunc(s.awaited, func(id uint64) bool { return id == from.Replica })
+	if !m.Unable {
 		s.answers[from.Replica] = m.Sum
 	}
-	if len(s.answers) >= s.asked {
+	if len(s.awaited) == 0 {
 		x.endStretch(i)
 	}
 	x.cfg.Partition.Schedule(Prove, 0)
@@ -130,7 +148,7 @@ func (x *Prover) expireStretches(now time.Time) {
 func (x *Prover) endStretch(i int) {
 	s := x.stretches[i]
 	x.stretches = slices.Delete(x.stretches, i, i+1)
-	peers := x.cfg.Partition.Raft().Peers()
+	others := len(x.otherReplicas(s.others))
 	unequal := 0
 	for _, sum := range s.answers {
 		if sum != s.sum {
@@ -140,8 +158,7 @@ func (x *Prover) endStretch(i int) {
 	x.cfg.Node.Compared.Add(int64(len(s.answers)))
 	x.cfg.Node.Unequal.Add(int64(unequal))
 	if q := x.search; q != nil {
-		missing := s.asked < len(peers) || len(s.answers) < s.asked
-		if s.from < q.to && missing {
+		if s.from < q.to && len(s.answers) < others {
 			q.unsure = true
 		}
 		if unequal > 0 {
@@ -149,30 +166,26 @@ func (x *Prover) endStretch(i int) {
 		}
 	}
 	if unequal > 0 {
-		x.judge(&s, peers)
+		x.judge(&s, others+1)
 	}
 }
 
 // judge decides which replicas hold the wrong records of a stretch whose sums differ: those whose
 // sum is not the one on which a majority of all replicas, learners included, agrees. Of two
 // replicas the leader is believed.
-func (x *Prover) judge(s *stretch, peers []multiraft.Peer) {
-	votes := map[uint64]int{s.sum: 1}
+func (x *Prover) judge(s *stretch, replicas int) {
+	majority, onlyTwo := replicas/2+1, replicas == 2
+	votes, outvoted := map[uint64]int{s.sum: 1}, false
 	for _, sum := range s.answers {
 		votes[sum]++
+		outvoted = outvoted || sum != s.sum && votes[sum] >= majority
 	}
-	majority := (len(peers)+1)/2 + 1
-	onlyTwo := len(peers) == 1
-	outvoted := slices.ContainsFunc(peers, func(peer multiraft.Peer) bool {
-		sum, ok := s.answers[peer.Replica]
-		return ok && sum != s.sum && votes[sum] >= majority
-	})
 	switch {
 	case onlyTwo || votes[s.sum] >= majority:
 		if onlyTwo {
 			x.cfg.Logger.Error("the two replicas differ, and nothing tells which one is right: the leader's records are taken", "from", s.from, "to", s.to)
 		}
-		for _, peer := range peers {
+		for _, peer := range x.cfg.Partition.Raft().Peers() {
 			if sum, ok := s.answers[peer.Replica]; ok && sum != s.sum {
 				x.cfg.Logger.Error("a follower's records differ from the group's: it fetches them again", "node", peer.Node, "from", s.from, "to", s.to)
 				verdict := Message{Kind: RangeDiffers, From: s.from, To: s.to}

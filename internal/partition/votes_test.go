@@ -1,0 +1,91 @@
+package partition
+
+import (
+	"testing"
+	"time"
+)
+
+// withOneFile returns a cluster whose first node leads. One comparison covers all of its records.
+func withOneFile(t *testing.T, replicas int) *cluster {
+	c := newCluster(t, replicas, nil)
+	c.elect(0, false)
+	c.fillAll(10)
+	c.flushAll()
+	c.settle()
+	return c
+}
+
+// heldSums lets the leader scrub, and returns the followers' undelivered answers by node.
+func (c *cluster) heldSums() map[int]message {
+	c.leader.scrub()
+	for len(c.net) > 0 {
+		c.deliver()
+	}
+	for _, nd := range c.nodes {
+		nd.p.prover.Step()
+	}
+	sums := map[int]message{}
+	for _, m := range c.net {
+		sums[m.from] = m
+	}
+	c.net = nil
+	return sums
+}
+
+func (c *cluster) arrive(messages ...message) {
+	c.net = append(c.net, messages...)
+	c.settle()
+}
+
+// A move has copied the leader's wrong records to a fourth replica. It is cancelled after that
+// replica has answered. Two votes of four must not count as two of three.
+func TestARemovedReplicaMakesNoMajority(t *testing.T) {
+	c := withOneFile(t, 4)
+	want := c.leader.values()
+	c.leader.forge(8)
+	c.nodes[3].forge(8)
+	sums := c.heldSums()
+	c.arrive(sums[3], sums[1])
+	c.nodes[3].stop()
+	c.nodes = c.nodes[:3]
+	c.arrive(sums[2])
+	c.wantOutvoted(want)
+}
+
+// Both followers contradict the leader, and one is removed before the other's answer arrives.
+func TestALeaderIsOutvotedWhileThreeReplicasBecomeTwo(t *testing.T) {
+	c := withOneFile(t, 3)
+	want := c.leader.values()
+	c.leader.forge(8)
+	sums := c.heldSums()
+	c.arrive(sums[2])
+	c.nodes[2].stop()
+	c.nodes = c.nodes[:2]
+	c.arrive(sums[1])
+	c.wantOutvoted(want)
+}
+
+// The leader's metadata lacks the third replica. The rule for two replicas must not apply.
+func TestALeaderWithOldMetadataIsNotBelieved(t *testing.T) {
+	c := withOneFile(t, 3)
+	want := c.leader.values()
+	c.leader.forge(8)
+	c.unlisted = c.nodes[2]
+	c.leader.scrub()
+	c.advance(time.Minute)
+	c.unlisted = nil
+	c.wantOutvoted(want)
+}
+
+// A follower says twice that it can't tell its sum. The leader still waits for all others.
+func TestARepeatedAnswerCountsOnce(t *testing.T) {
+	c := withOneFile(t, 5)
+	c.drop = noChunks
+	c.nodes[1].damageAt(3)
+	c.nodes[4].forge(8)
+	sums := c.heldSums()
+	c.arrive(sums[1], sums[1], sums[2], sums[3], sums[4])
+	if !c.nodes[4].p.health.Diverged() {
+		t.Error("the wrong records stay")
+	}
+}
