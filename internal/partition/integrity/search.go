@@ -220,6 +220,9 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 		return true
 	}
 	sum, next, err := x.sumOnDisk(q.next, q.to, stretchBytes)
+	if q.next < x.compactedBelow() { // compacted during the read: the next step skips the range
+		return true
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if err != nil || next <= q.next {
