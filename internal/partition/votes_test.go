@@ -3,6 +3,9 @@ package partition
 import (
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // withOneFile returns a cluster whose first node leads. One comparison covers all of its records.
@@ -87,5 +90,40 @@ func TestARepeatedAnswerCountsOnce(t *testing.T) {
 	c.arrive(sums[1], sums[1], sums[2], sums[3], sums[4])
 	if !c.nodes[4].p.health.Diverged() {
 		t.Error("the wrong records stay")
+	}
+}
+
+// A search can't explain a wrong sum where records were compacted. It is repeated ever more rarely,
+// but at once for a new difference.
+func TestASearchThatDecidesNothingPauses(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true, MinDirtyRatio: 0.1} })
+	c.elect(0, false)
+	c.fillAll(100)
+	c.flushAll()
+	c.settle()
+	c.leader.clean()
+	searches := func(rounds int) (n int) {
+		for range rounds {
+			searched := 0
+			c.drop = func(env transport.Envelope) (copies int) {
+				if m, err := integrity.DecodeMessage(env.Body); env.Kind == transport.KindProof && err == nil && m.Kind == integrity.CompareRange {
+					searched = 1
+				}
+				return 1
+			}
+			c.fill(1)
+			c.flow()
+			c.advance(30 * time.Second)
+			n += searched
+		}
+		return n
+	}
+	c.nodes[1].p.st.sum++
+	if n := searches(50); n < 2 || n > 8 {
+		t.Errorf("%d searches in 50 rounds", n)
+	}
+	c.nodes[1].p.st.sum++
+	if searches(2) == 0 {
+		t.Error("no search for a new difference")
 	}
 }

@@ -49,6 +49,8 @@ type Prover struct {
 	stretches []stretch
 	waiting   []scrubbedRange // for a place in stretches
 	search    *search
+
+	unexplained map[int32]unexplained // by node
 }
 
 type request struct {
@@ -169,11 +171,7 @@ func (x *Prover) receiveAsLeader(m Message, from multiraft.Peer) {
 	defer x.mu.Unlock()
 	switch m.Kind {
 	case PointDiffers:
-		if x.search == nil {
-			p := x.cfg.Partition
-			x.search = &search{replica: from, to: min(m.To, p.HighWatermark()), next: p.LogStart(), lacks: m.Sum, origin: m.From}
-			p.Schedule(Prove, 0)
-		}
+		x.beginSearch(m, from)
 	case RangeSum:
 		x.takeSum(m, from)
 	}
@@ -254,7 +252,7 @@ func (x *Prover) Step() (more bool) {
 		return more
 	}
 	x.mu.Lock()
-	x.stretches, x.waiting, x.search = nil, nil, nil
+	x.stretches, x.waiting, x.search, x.unexplained = nil, nil, nil, nil
 	x.mu.Unlock()
 	return more
 }

@@ -20,6 +20,8 @@ const (
 	// scrubPatience is how long the scrubber then waits for an answer. After that it reads on, and
 	// the ranges that do not fit into the queue are left to the next pass.
 	scrubPatience = 2 * time.Second
+	// maxSearchPause is the longest time between two searches for the same difference.
+	maxSearchPause = time.Hour
 )
 
 // stretch is a range of offsets for which a leader gathers the followers' sums.
@@ -49,6 +51,39 @@ type search struct {
 	lacks   uint64 // the leader's sum minus the follower's
 	unequal int    // stretches that differed
 	unsure  bool   // some could not be compared
+}
+
+// unexplained is a difference of sums for which searches have found no cause, but could not compare
+// all records. The follower keeps reporting it.
+type unexplained struct {
+	lacks        uint64    // as in search
+	since, retry time.Time // the end of the first search, and the earliest start of the next
+}
+
+// beginSearch searches for the difference that a follower reports, unless a search is under way or
+// has just failed to explain it. mu is held.
+func (x *Prover) beginSearch(m Message, from multiraft.Peer) {
+	last := x.unexplained[from.Node]
+	if x.search != nil || last.lacks == m.Sum && x.cfg.Node.Clock.Now().Before(last.retry) {
+		return
+	}
+	p := x.cfg.Partition
+	x.search = &search{replica: from, to: min(m.To, p.HighWatermark()), next: p.LogStart(), lacks: m.Sum, origin: m.From}
+	p.Schedule(Prove, 0)
+}
+
+// putOffSearch doubles the pause before q is repeated. mu is held.
+func (x *Prover) putOffSearch(q *search) {
+	now := x.cfg.Node.Clock.Now()
+	u, ok := x.unexplained[q.replica.Node]
+	if !ok || u.lacks != q.lacks {
+		u = unexplained{lacks: q.lacks, since: now}
+	}
+	u.retry = now.Add(min(now.Sub(u.since), maxSearchPause))
+	if x.unexplained == nil {
+		x.unexplained = map[int32]unexplained{}
+	}
+	x.unexplained[q.replica.Node] = u
 }
 
 // compareStretch asks the followers for their sum of a range that this leader has just read. It
@@ -251,7 +286,11 @@ func (x *Prover) currentSearch() *search {
 		return nil // waits for answers
 	}
 	x.search = nil
-	if q.unequal == 0 && !q.unsure {
+	switch {
+	case q.unequal > 0:
+	case q.unsure:
+		x.putOffSearch(q)
+	default:
 		x.cfg.Logger.Warn("a follower's records are equal to the leader's, its running sum is not: it takes the leader's", "node", q.replica.Node)
 		adopt := Message{Kind: AdoptSum, From: q.origin, To: q.origin, Sum: q.lacks}
 		q.replica.Send(transport.KindProof, adopt.Encode())
