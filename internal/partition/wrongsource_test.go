@@ -153,22 +153,51 @@ func TestRepeatedAnswersDoNotSpreadWrongRecords(t *testing.T) {
 	c.wantOutvoted(want)
 }
 
-// The only replica with the right records has not applied them yet, and refuses them.
-func TestALaggingReplicaDoesNotLetWrongRecordsSpread(t *testing.T) {
-	c := newCluster(t, 3, nil)
+// withReplicas returns a cluster of n replicas. Only the first ones have applied its records.
+func withReplicas(t *testing.T, n, current int) *cluster {
+	c := newCluster(t, n, nil)
 	c.elect(0, false)
 	for range 40 {
 		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
 		c.propose(false)
 		c.commit()
-		c.leader.apply()
-		c.nodes[2].apply()
+		for _, nd := range c.nodes[:current] {
+			nd.apply()
+		}
 	}
 	c.advance(10 * time.Second)
+	return c
+}
+
+// The only replica with the right records has not applied them yet, and refuses them.
+func TestALaggingReplicaDoesNotLetWrongRecordsSpread(t *testing.T) {
+	c := withReplicas(t, 3, 2)
 	want := c.leader.values()
 	c.leader.recut(8, 12, 4, 4)
-	c.nodes[2].damageAt(8)
+	c.nodes[1].damageAt(8)
 	c.advance(time.Minute)
-	c.nodes[1].apply()
+	c.nodes[2].apply()
+	c.wantOutvoted(want)
+}
+
+// Two of five replicas have the same wrong records, and are asked first.
+func TestTwoWrongSourcesDoNotWinAMajority(t *testing.T) {
+	c := withReplicas(t, 5, 5)
+	want := c.leader.values()
+	c.nodes[0].recut(8, 12, 4, 4)
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.nodes[4].damageAt(8)
+	c.nodes[4].wantRepaired(want)
+}
+
+// Both followers doubt the leader, which alone has the batch at offset 20.
+func TestADoubtedSourceSuppliesWhatNoOtherHas(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.leader.recut(8, 16, 4, 4)
+	for i, nd := range c.nodes[1:] {
+		nd.damageAt(20)
+		nd.damageAt(8 + 4*int64(i))
+	}
 	c.wantOutvoted(want)
 }

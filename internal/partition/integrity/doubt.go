@@ -1,0 +1,60 @@
+package integrity
+
+import (
+	"slices"
+	"time"
+)
+
+// attempts describes the rebuilds of one segment in a row whose sums differed from the old file's.
+type attempts struct {
+	count     int
+	refused   bool     // a source was throttled, behind or damaged: it may have the batches later
+	differing []uint64 // sources that supplied such a rebuild alone
+}
+
+// doubt moves a replica to the end of the sources.
+func (r *repair) doubt(replica uint64) { r.doubted = moveToEnd(r.doubted, replica) }
+
+func moveToEnd(ids []uint64, id uint64) []uint64 {
+	return append(slices.DeleteFunc(ids, func(x uint64) bool { return x == id }), id)
+}
+
+// triesOtherSource drops a complete rebuild if the new batches are not those that this replica had,
+// and says whether it did. One of the replicas may have wrong records then, and a copy of a wrong
+// source's could outvote the right ones at the next comparison.
+//
+// The first attempt may have mixed its sources, so each of them gets another one in which it is
+// asked first. Other batches are accepted only if a majority of the replicas has sent such batches,
+// or if all the remaining sources are silent.
+func (r *repair) triesOtherSource(now time.Time) bool {
+	sources, a := len(r.sources(nil)), r.attempts
+	if len(r.suppliers) == 0 || r.health.Diverged() || !r.build.Differs() || sources < 2 {
+		return false
+	}
+	if a.count++; len(r.suppliers) == 1 {
+		a.differing = moveToEnd(a.differing, r.suppliers[0])
+	}
+	if 2*len(a.differing) > sources+1 || a.count > sources && !a.refused {
+		return false
+	}
+	r.doubt(slices.MinFunc(r.suppliers, func(x, y uint64) int {
+		return slices.Index(r.doubted, x) - slices.Index(r.doubted, y)
+	}))
+	if a.count > sources {
+		base, _ := r.build.Range()
+		r.cfg.Logger.Warn("damaged records can't be fetched yet; trying again", "offset", base, "replicas_asked", sources)
+		r.putOff(now, repairPause)
+		return true
+	}
+	r.reset()
+	r.attempts = a
+	return true
+}
+
+// supplier returns the replica that sent the last chunk of this rebuild, or 0.
+func (r *repair) supplier() uint64 {
+	if len(r.suppliers) == 0 {
+		return 0
+	}
+	return r.suppliers[len(r.suppliers)-1]
+}
