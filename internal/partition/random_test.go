@@ -27,7 +27,7 @@ import (
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
 //
 // CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones, or
-// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes a seventh of
+// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes an eighth of
 // these minutes.
 func TestRandomCompactionDamageAndRepair(t *testing.T) { runSeeds(t, runCompacted) }
 
@@ -42,7 +42,7 @@ func runSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 		return
 	}
 	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
-	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/7)
+	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/8)
 	if from, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACTION_FROM"), 10, 64); err == nil {
 		first = from
 	} else if minutes > 0 {
