@@ -23,7 +23,7 @@ func runSources(t *testing.T, seed uint64) {
 	to := from + 4 + 4*rng.Int64N(8)
 	t.Logf("%d of %d replicas are current; %v are wrong in [%d, %d)", current, n, wrong, from, to)
 	for _, i := range wrong {
-		c.nodes[i].recut(from, to, 4, 4)
+		c.nodes[i].recut(from, to, min(1+int64(seed%8), 4), 4)
 	}
 	odds := 2 + rng.IntN(10)
 	for offset := int64(80); offset >= 0; offset -= 4 {

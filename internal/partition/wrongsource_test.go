@@ -201,3 +201,19 @@ func TestADoubtedSourceSuppliesWhatNoOtherHas(t *testing.T) {
 	}
 	c.wantOutvoted(want)
 }
+
+// The leader's wrong batches end within a follower's sound one, which is the last right copy.
+func TestAWrongSourceCostsNoSoundBatch(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.leader.recut(8, 16, 3, 4)
+	c.nodes[1].damageAt(8)
+	c.nodes[2].damageAt(12)
+	for range 100 { // this repair begins first
+		c.nodes[1].m.Step()
+		if c.leader.m.Step(); len(c.net) > 0 {
+			c.deliver()
+		}
+	}
+	c.wantOutvoted(want)
+}
