@@ -1,6 +1,8 @@
 package segment
 
 import (
+	"errors"
+	"io/fs"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -44,6 +46,9 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) (offset, unsure int64) {
 		old, sure := tooBig, true
 		if !tooBig && cfg.RetentionAge >= 0 {
 			old, sure = l.expired(s, now, cfg.RetentionAge)
+			if old && !sure && timeCheckFailed(l, s) {
+				old, sure = l.fileOlder(s, now, cfg.RetentionAge), true
+			}
 			old = old && !hidesLoss(l, s, now.UnixMilli()-cfg.RetentionAge.Milliseconds())
 		}
 		if !old {
@@ -92,9 +97,14 @@ func hidesLoss(l *Log, s *segment, since int64) bool {
 	return !noted && end > holes && EndsInGap(l, s.base, end, since)
 }
 
-// fileOlder reports whether a segment was last written longer ago than age.
+// fileOlder reports whether a segment was last written longer ago than age. A lost file
+// counts as written with the next file that exists.
 func (l *Log) fileOlder(s *segment, now time.Time, age time.Duration) bool {
 	info, err := l.files.fs.Stat(s.log.path())
+	segs := l.segments()
+	for i := segmentAt(segs, s.base) + 1; i < len(segs) && errors.Is(err, fs.ErrNotExist); i++ {
+		info, err = l.files.fs.Stat(segs[i].log.path())
+	}
 	return err == nil && now.Sub(info.ModTime) > age
 }
 

@@ -112,6 +112,20 @@ func (l *Log) finishTimeCheck(s *segment, x indexer, same bool) error {
 	return nil
 }
 
+// failTimeCheck notes that damage has ended the reading of the segment before its times were known.
+func (c *Scrubber) failTimeCheck() {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
+	c.s.checkFailed = c.fixTimes
+}
+
+// timeCheckFailed reports whether CheckTimes can't make the time index of s exact before a repair.
+func timeCheckFailed(l *Log, s *segment) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return s.checkFailed
+}
+
 // exactTimesEnd returns the offset below which all time indexes are exact. The caller holds mu.
 func (l *Log) exactTimesEnd() (end int64) {
 	for _, s := range l.segs {
