@@ -1,6 +1,7 @@
 package integrity
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -21,6 +22,7 @@ type Scrub struct {
 
 	gen      *store.Generation // that segments reads
 	segments *segment.Scrubber
+	failed   error // why the first segment was skipped
 }
 
 // NewScrub begins a pass. One caller at a time may use it.
@@ -30,14 +32,21 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 
 // Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
 // copy, whose batches were checked as they came: one may follow another faster than they are read.
+// An error skips only its segment, because it may last. The last step returns the first error.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	if s.prover.crowded() {
 		return out, ErrAhead
 	}
-	if out, err = s.read(most); err == nil {
-		s.prover.Scrubbed(&out)
+	if out, err = s.read(most); err != nil {
+		s.failed = cmp.Or(s.failed, err)
+		s.segments.Skip()
+		return out, nil
 	}
-	return out, err
+	s.prover.Scrubbed(&out)
+	if out.Done {
+		return out, s.failed
+	}
+	return out, nil
 }
 
 // read is Step without the comparison, which acquires the generation itself.
