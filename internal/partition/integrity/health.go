@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/chronik-go/chronik/internal/segment"
 )
@@ -252,10 +253,13 @@ func (h *Health) Read(offset, limit int64, maxBytes int, exact bool, buf []byte,
 
 // ReportReadError returns the error for clients of a read that failed with err. If err says that
 // the read met damage, it reports that first. offset is where the read began, -1 for a search,
-// which may have met the damage anywhere in the file.
+// which may have met the damage anywhere in the file. A file that the disk refuses to open is not
+// repaired, but counts as damaged until it opens, so that another replica leads.
 func (h *Health) ReportReadError(offset int64, err error) error {
 	var d *segment.DamageError
-	if !errors.As(err, &d) {
+	if e, ok := errors.AsType[*segment.IOError](err); ok && e.Op == "open" && errors.Is(e, syscall.EIO) {
+		d = &segment.DamageError{File: e.File, Reason: "the disk can't open it", Err: e.Err}
+	} else if !errors.As(err, &d) {
 		return err
 	}
 	// The records at offset may be sound, and need a marker that is known to be damaged. A report

@@ -39,6 +39,7 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	}
 	if out, err = s.read(most); err != nil {
 		s.failed = cmp.Or(s.failed, err)
+		_ = s.health.ReportReadError(-1, err)
 		s.segments.Skip()
 		return out, nil
 	}
