@@ -59,3 +59,25 @@ func TestALeaderWhoseFileDoesNotOpenIsUnfit(t *testing.T) {
 	fault.Remove()
 	nd.wantRepaired(want)
 }
+
+// The first file's damage is known exactly, so its rebuild fails, and not an inspection.
+func TestADamagedFileThatDoesNotOpenHoldsUpNoOtherRepair(t *testing.T) {
+	c := withSecondTerm(t)
+	nd, want := c.nodes[1], c.leader.values()
+	c.advance(20 * time.Second)
+	name, _ := nd.position(8)
+	c.drop = nothing
+	nd.damageAt(100)
+	nd.damageAt(8)
+	c.settle()
+	nd.down(1, true)
+	nd.open()
+	fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: name, Count: -1})
+	c.drop = nil
+	c.advance(time.Minute)
+	if d := nd.p.Damage(); len(d) != 1 || d[0].From != 8 {
+		t.Errorf("damage %+v, want only the first file's", d)
+	}
+	fault.Remove()
+	nd.wantRepaired(want)
+}
