@@ -60,3 +60,32 @@ func TestASegmentWhoseTimesCannotBeCheckedExpires(t *testing.T) {
 	nd.open()
 	nd.wantExpiry()
 }
+
+// The leader's wrong records are older than the right ones, and no other replica takes over.
+func TestADivergedLeaderDoesNotExpireYoungRecords(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	c.elect(0, false)
+	for range 2 {
+		c.send(batchSpec{records: 4, ts: c.clk.Now().UnixMilli()})
+		c.flow()
+		c.leap(50 * time.Minute)
+	}
+	c.flushAll()
+	c.leader.recut(4, 8, 4, 4)
+	c.leader.scrub()
+	if c.settle(); !c.leader.p.health.Diverged() {
+		t.Fatal("the leader has not diverged")
+	}
+	c.cfg.Segment.RetentionAge = 90 * time.Minute
+	startAfter := func(d time.Duration) int64 {
+		c.leap(d)
+		c.flow()
+		return c.nodes[1].p.LogStart()
+	}
+	if start := startAfter(10 * time.Minute); start > 4 {
+		t.Errorf("within the retention time a sound replica's log starts at %d", start)
+	}
+	if start := startAfter(2 * time.Hour); start != 8 {
+		t.Errorf("after the retention time the log starts at %d", start)
+	}
+}

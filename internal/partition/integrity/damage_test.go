@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/clock"
 )
 
 // idlePartition is a partition that has no Raft group yet and does no background work.
@@ -15,7 +17,8 @@ func (idlePartition) WakeAll()                     {}
 func (idlePartition) Schedule(Step, time.Duration) {}
 
 func newHealth() *Health {
-	return NewHealth(&Config{Node: &Node{}, Partition: idlePartition{}, Logger: slog.New(slog.DiscardHandler)})
+	node := &Node{Clock: clock.NewSim(time.Unix(0, 0))}
+	return NewHealth(&Config{Node: node, Partition: idlePartition{}, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // The damage that a read met turns out to be one batch, after a leader has found that the records

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/segment"
 )
@@ -31,6 +32,8 @@ type Health struct {
 	// misfits has the damaged offsets at which another replica's batch did not fit between the
 	// batches here.
 	misfits []int64
+	// divergedAt is when diverged records were last reported.
+	divergedAt time.Time
 }
 
 // place is a byte of a file.
@@ -104,6 +107,9 @@ func (h *Health) Report(found ...Damage) {
 		d.Rough = d.Rough && !d.Diverged // a mark of an earlier release may say both
 		if d.From >= d.To || h.damage.covers(d) {
 			continue
+		}
+		if d.Diverged {
+			h.divergedAt = h.cfg.Node.Clock.Now()
 		}
 		added = true
 		h.damage = h.damage.add(d)

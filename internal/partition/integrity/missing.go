@@ -39,8 +39,14 @@ func (h *Health) Aborted(l *segment.Log, from, to, lastAbort int64) ([]segment.A
 }
 
 // RetentionStart is segment.Log.RetentionStart for an offset that all replicas will take. A lost
-// file does not count as deleted, and its records are as young as the file behind it.
+// file does not count as deleted, and its records are as young as the file behind it. The
+// times of diverged records are not those of the right ones, which count as young as the verdict.
 func (h *Health) RetentionStart(l *segment.Log, now time.Time, cfg segment.Config) (offset, unsure int64) {
+	h.mu.Lock()
+	if h.Diverged() && now.Sub(h.divergedAt) <= cfg.RetentionAge {
+		cfg.RetentionAge = -1
+	}
+	h.mu.Unlock()
 	start, first := h.cfg.Partition.LogStart(), l.StartOffset()
 	lost := h.Missing(l, start, now.UnixMilli()-cfg.RetentionAge.Milliseconds())
 	offset, unsure = l.RetentionStart(now, cfg)
