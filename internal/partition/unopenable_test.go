@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"path"
 	"syscall"
 	"testing"
 	"time"
@@ -80,4 +81,82 @@ func TestADamagedFileThatDoesNotOpenHoldsUpNoOtherRepair(t *testing.T) {
 	}
 	fault.Remove()
 	nd.wantRepaired(want)
+}
+
+// withUnopenable returns a leader that has noticed that its first file does not open. whileDown is
+// given the partition's directory before the leader starts.
+func withUnopenable(t *testing.T, replicas int, whileDown func(nd *node, dir string)) (*node, *vfs.Injected) {
+	c := newCluster(t, replicas, nil)
+	c.elect(0, false)
+	for range 60 {
+		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
+		c.flow()
+	}
+	c.advance(20 * time.Second)
+	nd := c.leader
+	name, _ := nd.position(0)
+	if nd.down(1, true); whileDown != nil {
+		whileDown(nd, path.Dir(name))
+	}
+	nd.open()
+	fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: name, Count: -1})
+	c.elect(0, false)
+	c.flow()
+	if nd.serves(0) {
+		t.Fatal("the first file was read")
+	}
+	return nd, fault
+}
+
+func (nd *node) serves(offset int64) bool {
+	_, err := nd.p.Fetch(FetchRequest{Offset: offset, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	return err == nil
+}
+
+// Reads of a later file fail for a while. Its damage stays rough, or an inspection confirms it.
+func TestAFileThatDoesNotOpenHoldsUpNoOtherInspection(t *testing.T) {
+	for _, full := range []bool{false, true} {
+		nd, unopenable := withUnopenable(t, 1, nil)
+		later, _ := nd.position(100)
+		passing := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: later, Count: -1})
+		if nd.serves(100) {
+			t.Fatal("no read has failed")
+		}
+		if full {
+			nd.fs.SetCapacity(nd.fs.Used())
+		} else {
+			nd.c.advance(20 * time.Second)
+		}
+		passing.Remove()
+		if nd.c.advance(5 * time.Minute); !nd.serves(100) {
+			t.Errorf("full disk %v: sound records stay unreadable: %+v", full, nd.p.Damage())
+		}
+		unopenable.Remove()
+		if nd.c.advance(2 * time.Minute); nd.readAll() > 0 {
+			t.Errorf("full disk %v: all files open, and %+v is left", full, nd.p.Damage())
+		}
+	}
+}
+
+// A damaged mark puts the whole log in doubt.
+func TestAnInspectionReadsOnBehindAFileThatDoesNotOpen(t *testing.T) {
+	nd, _ := withUnopenable(t, 1, func(nd *node, dir string) {
+		f, err := nd.fs.Create(path.Join(dir, "damage.mark"))
+		if err != nil || f.Close() != nil {
+			t.Fatal(err)
+		}
+	})
+	if nd.c.advance(time.Minute); !nd.serves(100) || !nd.unfit {
+		t.Errorf("damage %+v, want only the first file's", nd.p.Damage())
+	}
+}
+
+func TestFetchesInAFileThatDoesNotOpenDelayNoRepair(t *testing.T) {
+	nd, _ := withUnopenable(t, 3, nil)
+	later, at := nd.position(100)
+	nd.flip(later, at+90, 1)
+	nd.readAll()
+	if nd.c.advance(20 * time.Second); !nd.serves(100) || len(nd.p.Damage()) != 1 {
+		t.Errorf("%d ranges are damaged, want 1", len(nd.p.Damage()))
+	}
 }

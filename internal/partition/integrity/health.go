@@ -265,6 +265,7 @@ func (h *Health) ReportReadError(offset int64, err error) error {
 	var d *segment.DamageError
 	if e, ok := errors.AsType[*segment.IOError](err); ok && e.Op == "open" && errors.Is(e, syscall.EIO) {
 		d = &segment.DamageError{File: e.File, Reason: "the disk can't open it", Err: e.Err}
+		offset = -1 // one report stands for the whole file
 	} else if !errors.As(err, &d) {
 		return err
 	}
@@ -338,14 +339,15 @@ func (h *Health) forget(from, to int64, except ...Damage) {
 }
 
 // settle replaces the rough damage within d by the damage that reading the segments has found
-// there. Other verdicts stay, and so does rough damage outside d.
-func (h *Health) settle(d Damage, exact []Damage) {
+// there. Other verdicts stay, and so does rough damage outside d or within skipped.
+func (h *Health) settle(d Damage, exact []Damage, skipped ...Damage) {
+	read := damageList(skipped).uncovered(d)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var keep damageList
 	for _, x := range h.damage {
 		if x.Rough {
-			keep = append(keep, damageList{x}.remove(d.From, d.To)...)
+			keep = append(keep, read.uncovered(x)...)
 		} else {
 			keep = append(keep, x)
 		}
@@ -355,7 +357,7 @@ func (h *Health) settle(d Damage, exact []Damage) {
 		h.cfg.Logger.Error("damaged records", "from", x.From, "to", x.To, "file", x.File, "byte", x.Byte, "reason", x.Reason)
 		h.damage = h.damage.add(x)
 	}
-	if p := (place{d.File, d.Byte}); d.Rough && !slices.Contains(h.explained, p) {
+	if p := (place{d.File, d.Byte}); d.Rough && len(read) > 0 && !slices.Contains(h.explained, p) {
 		h.explained = append(h.explained, p)
 	}
 	h.changed()
