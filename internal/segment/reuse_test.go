@@ -125,3 +125,42 @@ func TestFilesThatAnEarlierProcessSentAreNotReused(t *testing.T) {
 		closeLog(t, l)
 	}
 }
+
+// The write-ahead log would meet the same error, which stops the node.
+func TestAFileThatTheDiskHasRefusedIsNotReused(t *testing.T) {
+	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
+		for _, whole := range []bool{false, true} {
+			disk := vfs.NewMem(1)
+			files := NewFiles(disk, 100)
+			var offered []string
+			files.SetReuse(func(path string, _ time.Time) bool {
+				offered = append(offered, path)
+				return false
+			})
+			l, err := Open(files, clock.NewSim(time.UnixMilli(t0)), "/t-0", Config{SegmentBytes: 200_000}, -1, 0, quiet)
+			if err != nil {
+				t.Fatal(err)
+			}
+			fillLarge(t, l, 40)
+			flush(t, l)
+			bad := l.segs[0].log.path()
+			l.segs[0].closeIdle()
+			disk.Inject(vfs.Fault{Ops: op, Match: bad, Count: -1})
+			if _, err := l.ReadRetained(0, l.EndOffset(), 1, nil); err == nil {
+				t.Fatal("the file was read")
+			}
+			if whole {
+				files.Reuse(l.Discard())
+			} else {
+				l.SetStartOffset(l.segs[2].base)
+				if err := l.RemoveOld(); err != nil {
+					t.Fatal(err)
+				}
+				closeLog(t, l)
+			}
+			if len(offered) == 0 || slices.Contains(offered, bad) {
+				t.Errorf("%v, the whole log %v: offered %v", op, whole, offered)
+			}
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -36,6 +37,8 @@ type slot struct {
 	// dirty: bytes were written since the last sync. Only a caller that has acquired the slot sets
 	// it. It is set after the write, because a sync that begins during the write does not cover it.
 	dirty atomic.Bool
+
+	faulty atomic.Bool // an open or a read has failed with EIO
 }
 
 // original is a list of files that were in use when a copy took their place.
@@ -60,6 +63,14 @@ func (f *Files) slot(dir *string, base int64, ext string) slot {
 
 // noteSent notes that a part of the file is being sent.
 func (s *slot) noteSent(now time.Time) { s.sent.Store(&now) }
+
+// noteError notes whether err shows a fault of the disk, and returns err.
+func (s *slot) noteError(err error) error {
+	if errors.Is(err, syscall.EIO) {
+		s.faulty.Store(true)
+	}
+	return err
+}
 
 // path returns the file's path.
 func (s *slot) path() string { return filepath.Join(*s.dir, s.name()) }
@@ -114,7 +125,7 @@ func (s *slot) acquire(create bool) (vfs.File, error) {
 		if errors.Is(err, fs.ErrNotExist) && !s.gone {
 			return nil, &DamageError{File: s.path(), Reason: "file is missing", Err: err}
 		}
-		return nil, ioErr("open", s.path(), err)
+		return nil, ioErr("open", s.path(), s.noteError(err))
 	}
 	s.file, s.refs = file, s.refs+1
 	return file, nil
@@ -212,7 +223,7 @@ func (s *slot) readAt(b []byte, off int64) error {
 	if n == len(b) {
 		return nil
 	}
-	return ioErr("read", s.path(), err)
+	return ioErr("read", s.path(), s.noteError(err))
 }
 
 // write writes b at off. create makes a new, empty file first.
@@ -290,5 +301,6 @@ func (r slotReader) ReadAt(b []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer r.s.release()
-	return f.ReadAt(b, off)
+	n, err := f.ReadAt(b, off)
+	return n, r.s.noteError(err)
 }
