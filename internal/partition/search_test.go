@@ -47,3 +47,26 @@ func TestCompactionDuringASearchCondemnsNoReplica(t *testing.T) {
 		}
 	}
 }
+
+// Each search reads the log up to the leader's damage, and the follower reports the same
+// difference again.
+func TestASearchThatEndsEarlyIsRepeatedEverMoreRarely(t *testing.T) {
+	c := withSecondTerm(t)
+	c.drop = noChunks
+	c.leader.damageAt(200)
+	searches := map[int]bool{}
+	for i := range 32 {
+		c.advance(10 * time.Second)
+		c.leader.fs.SetHook(func(op vfs.Op, _ string, _ time.Duration) {
+			if op == vfs.OpRead {
+				searches[i] = true
+			}
+		})
+		c.beginSearch()
+		c.settle()
+		c.leader.fs.SetHook(nil)
+	}
+	if n := len(searches); n < 2 || n > 8 {
+		t.Errorf("32 reports led to %d searches", n)
+	}
+}

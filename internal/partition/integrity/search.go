@@ -263,6 +263,7 @@ func (x *Prover) advanceSearch(now time.Time) (more bool) {
 	if err != nil || next <= q.next {
 		x.cfg.Logger.Warn("the search for a difference ends early", "offset", q.next, "error", err)
 		x.search = nil
+		x.putOffSearch(q)
 		return false
 	}
 	if x.compareStretch(q.next, next, sum, now) {
