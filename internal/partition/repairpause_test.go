@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // The active file's index is wrong, and a damaged header behind the flushed end keeps the
@@ -33,4 +35,30 @@ func TestAnInspectionThatFailsWithoutADiskErrorPauses(t *testing.T) {
 		}
 	}
 	nd.wantRepaired(want)
+}
+
+// Each report causes a step, which must not begin its own endless series of attempts.
+func TestReportsOnAFullDiskDoNotMultiplyTheAttemptsAtTheMark(t *testing.T) {
+	c, nd := onlyReplica(t, 60, 0)
+	name, _ := nd.position(30)
+	nd.fs.SetCapacity(nd.fs.Used())
+	nd.damageAt(2)
+	for range 20 {
+		passing := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: name, Count: -1})
+		if nd.serves(30) {
+			t.Fatal("no read has failed")
+		}
+		passing.Remove()
+		c.advance(200 * time.Millisecond)
+	}
+	c.advance(time.Minute)
+	attempts := 0
+	nd.fs.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+		if op == vfs.OpWrite && strings.Contains(name, "damage.mark") {
+			attempts++
+		}
+	})
+	if c.advance(time.Minute); attempts != 12 {
+		t.Errorf("%d attempts in a minute, want one every five seconds", attempts)
+	}
 }
