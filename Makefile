@@ -84,7 +84,7 @@ chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repe
 
 compaction: MINUTES = 60
 compaction: FROM =
-compaction: ## random compaction, damage and repair of three replicas for MINUTES, with new seeds or those from FROM on
+compaction: ## random compaction, damage and repair of replicas for MINUTES, with new seeds or those from FROM on
 	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomOffsetsWithinBatches|TestRandomRestoresOfFiles|TestRandomRepairsThatWait|TestRandomEmptiedDirectories|TestRandomLossesOfOpenFiles|TestRandomSourcesOfRepairs' -count=1 -timeout 0
 
 cluster: ## real processes, leaders killed -9 CYCLES times under load

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// attempts describes the rebuilds of one segment in a row whose sums differed from the old file's.
+// attempts describes a segment's consecutive rebuilds that gave another sum than the old file had.
 type attempts struct {
 	count     int
 	refused   bool     // a source was throttled, behind or damaged: it may have the batches later

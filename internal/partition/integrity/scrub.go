@@ -32,7 +32,8 @@ func NewScrub(health *Health, prover *Prover) *Scrub {
 
 // Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
 // copy, whose batches were checked as they came: one may follow another faster than they are read.
-// An error skips only its segment, because it may last. The last step returns the first error.
+// After an error the pass goes on with the next segment, so that one bad file hides no damage in
+// later ones. The pass's last step returns its first error.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	if s.prover.crowded() {
 		return out, ErrAhead
