@@ -217,3 +217,31 @@ func TestAWrongSourceCostsNoSoundBatch(t *testing.T) {
 	}
 	c.wantOutvoted(want)
 }
+
+// A wrong source's batch ends within the only right copy of another batch, and no replica has a
+// batch that begins there. That copy must stay readable.
+func TestAWrongSourceDoesNotMakeASoundBatchCountAsDamaged(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.nodes[1].recut(24, 56, 3, 4)
+	c.nodes[0].damageAt(24)
+	c.nodes[1].damageAt(31)
+	c.nodes[2].damageAt(28)
+	for i := range 1000 {
+		c.nodes[0].m.Step()
+		if i%10 == 0 { // the others repair more slowly
+			c.nodes[1].m.Step()
+			c.nodes[2].m.Step()
+		}
+		if len(c.net) > 0 {
+			c.deliver()
+		}
+		for _, d := range c.nodes[0].p.Damage() {
+			if d.To > 28 {
+				t.Fatalf("sound records count as damaged: %+v", d)
+			}
+		}
+	}
+	c.advance(time.Minute)
+	c.wantOutvoted(want)
+}
