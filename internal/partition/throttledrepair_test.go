@@ -83,3 +83,19 @@ func TestARepairLeavesAThrottledLeaderWhenAFollowerHasCaughtUp(t *testing.T) {
 	c.nodes[1].apply()
 	c.nodes[2].wantRepaired(live)
 }
+
+// A follower has wrong records, and damage in the first of them. Each right batch ends within one
+// of its own, and the throttle holds each answer back for longer than the repair waits for it.
+func TestAThrottledRepairKeepsBatchesThatSplitWrongOnes(t *testing.T) {
+	c := withReplicas(t, 2, 2)
+	want, bad := c.leader.values(), c.nodes[1]
+	bad.recut(8, 20, 1, 4)
+	c.exhaustThrottle(0)
+	c.leader.m.catchup.Throttle.Leader = throttle.NewLimit(func() int64 { return 8 })
+	bad.damageAt(8)
+	for range 10 {
+		c.advance(time.Minute)
+		c.leader.scrub()
+	}
+	bad.wantRepaired(want)
+}
