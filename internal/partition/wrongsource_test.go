@@ -245,3 +245,29 @@ func TestAWrongSourceDoesNotMakeASoundBatchCountAsDamaged(t *testing.T) {
 	c.advance(time.Minute)
 	c.wantOutvoted(want)
 }
+
+// One wrong source's batch ends where no right one begins, and a second wrong source supplies the
+// next batch. The repair must doubt the first source too. No replica is sound and could take over.
+func TestARepairLeavesTwoSourcesWhoseBatchesDoNotFit(t *testing.T) {
+	c := withReplicas(t, 5, 5)
+	want := c.leader.values()
+	c.nodes[0].recut(8, 32, 3, 3)
+	c.nodes[1].recut(8, 32, 3, 3)
+	for i, offsets := range [][]int64{{26, 23, 14, 11}, {26, 14}, {8}, {8}, {20}} {
+		for _, offset := range offsets {
+			c.nodes[i].damageAt(offset)
+		}
+	}
+	for range 3 {
+		c.advance(time.Minute)
+		c.leader.scrub()
+	}
+	for _, nd := range c.nodes[2:] {
+		if d := nd.p.Damage(); len(d) > 0 {
+			t.Errorf("node %d: still %+v", nd.id, d)
+		}
+	}
+	c.elect(2, false)
+	c.flow()
+	c.wantOutvoted(want)
+}

@@ -15,6 +15,13 @@ type attempts struct {
 // doubt moves a replica to the end of the sources.
 func (r *repair) doubt(replica uint64) { r.doubted = moveToEnd(r.doubted, replica) }
 
+// doubtSupplier doubts the least doubted supplier of this rebuild, so that each gets its turn.
+func (r *repair) doubtSupplier() {
+	r.doubt(slices.MinFunc(r.suppliers, func(x, y uint64) int {
+		return slices.Index(r.doubted, x) - slices.Index(r.doubted, y)
+	}))
+}
+
 func moveToEnd(ids []uint64, id uint64) []uint64 {
 	return append(slices.DeleteFunc(ids, func(x uint64) bool { return x == id }), id)
 }
@@ -37,9 +44,7 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 	if 2*len(a.differing) > sources+1 || a.count > sources && !a.refused {
 		return false
 	}
-	r.doubt(slices.MinFunc(r.suppliers, func(x, y uint64) int {
-		return slices.Index(r.doubted, x) - slices.Index(r.doubted, y)
-	}))
+	r.doubtSupplier()
 	if a.count > sources {
 		base, _ := r.build.Range()
 		r.cfg.Logger.Warn("damaged records can't be fetched yet; trying again", "offset", base, "replicas_asked", sources)
