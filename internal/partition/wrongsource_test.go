@@ -271,3 +271,26 @@ func TestARepairLeavesTwoSourcesWhoseBatchesDoNotFit(t *testing.T) {
 	c.flow()
 	c.wantOutvoted(want)
 }
+
+// A replica supplies wrong records, and is removed before the rebuild ends. The only source that
+// is left has the right ones.
+func TestARemovedSupplierDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want, bad := c.leader.values(), c.nodes[1]
+	bad.recut(8, 12, 4, 4)
+	c.leader.damageAt(8)
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaChunk {
+			c.removed = bad
+		}
+		return 1
+	}
+	c.advance(time.Minute)
+	c.leader.scrub()
+	c.advance(time.Minute)
+	for _, nd := range []*node{c.leader, c.nodes[2]} {
+		if got := nd.values(); !maps.Equal(got, want) {
+			t.Errorf("node %d has %q at offset 8", nd.id, got[8])
+		}
+	}
+}

@@ -3,6 +3,8 @@ package integrity
 import (
 	"slices"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 // attempts describes a segment's consecutive rebuilds that gave another sum than the old file had.
@@ -35,7 +37,14 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 // or if all the remaining sources are silent.
 func (r *repair) triesOtherSource(now time.Time) bool {
 	sources, a := len(r.sources(nil)), r.attempts
-	if len(r.suppliers) == 0 || r.health.Diverged() || !r.build.Differs() || sources < 2 {
+	if len(r.suppliers) == 0 || r.health.Diverged() || !r.build.Differs() {
+		return false
+	}
+	if sources > 0 && r.supplierRemoved() { // the attempt says nothing about the remaining sources
+		r.reset()
+		return true
+	}
+	if sources < 2 {
 		return false
 	}
 	if a.count++; len(r.suppliers) == 1 {
@@ -62,4 +71,12 @@ func (r *repair) supplier() uint64 {
 		return 0
 	}
 	return r.suppliers[len(r.suppliers)-1]
+}
+
+// supplierRemoved says whether a supplier of this rebuild is no longer a source.
+func (r *repair) supplierRemoved() bool {
+	sources := r.sources(nil)
+	return slices.ContainsFunc(r.suppliers, func(id uint64) bool {
+		return !slices.ContainsFunc(sources, func(x multiraft.Peer) bool { return x.Replica == id })
+	})
 }
