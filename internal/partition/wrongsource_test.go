@@ -294,3 +294,26 @@ func TestARemovedSupplierDoesNotSpreadWrongRecords(t *testing.T) {
 		}
 	}
 }
+
+// A follower has damage where the leader has wrong records, and is outvoted in another file. The
+// damaged file's sum still shows which source is right.
+func TestAReplicaThatDivergedInAnotherFileDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want, nd := c.leader.values(), c.nodes[2]
+	c.leader.recut(8, 12, 4, 4)
+	nd.recut(120, 124, 4, 4)
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaRequest {
+			return 0
+		}
+		return 1
+	}
+	nd.damageAt(8)
+	c.leader.scrub()
+	c.settle()
+	if !nd.p.health.Diverged() {
+		t.Fatal("the follower was not outvoted")
+	}
+	c.drop = nil
+	c.wantOutvoted(want)
+}

@@ -37,7 +37,7 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 // or if all the remaining sources are silent.
 func (r *repair) triesOtherSource(now time.Time) bool {
 	sources, a := len(r.sources(nil)), r.attempts
-	if len(r.suppliers) == 0 || r.health.Diverged() || !r.build.Differs() {
+	if len(r.suppliers) == 0 || r.replacesDiverged() || !r.build.Differs() {
 		return false
 	}
 	if sources > 0 && r.supplierRemoved() { // the attempt says nothing about the remaining sources
@@ -78,5 +78,13 @@ func (r *repair) supplierRemoved() bool {
 	sources := r.sources(nil)
 	return slices.ContainsFunc(r.suppliers, func(id uint64) bool {
 		return !slices.ContainsFunc(sources, func(x multiraft.Peer) bool { return x.Replica == id })
+	})
+}
+
+// replacesDiverged says whether the rebuild covers diverged records, so that the old sum is wrong.
+func (r *repair) replacesDiverged() bool {
+	base, end := r.build.Range()
+	return slices.ContainsFunc(r.health.Damage(), func(d Damage) bool {
+		return d.Diverged && d.From < end && base < d.To
 	})
 }
