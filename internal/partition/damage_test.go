@@ -535,9 +535,12 @@ func (nd *node) damageAt(offset int64) {
 		nd.c.t.Fatal(err)
 	}
 	nd.scrub()
-	if len(nd.p.Damage()) == 0 {
-		nd.c.t.Fatal("the damage was not found")
+	for _, d := range nd.p.Damage() {
+		if d.From <= offset && offset < d.To {
+			return
+		}
 	}
+	nd.c.t.Fatalf("no damage was found at offset %d; damage a file's later batches first", offset)
 }
 
 // The header of the first batch in the active segment has changed on the disk, and the node is
