@@ -317,3 +317,40 @@ func TestAReplicaThatDivergedInAnotherFileDoesNotSpreadWrongRecords(t *testing.T
 	c.drop = nil
 	c.wantOutvoted(want)
 }
+
+// Each source is wrong at another one of a follower's damaged batches. A copy of either would
+// outvote the last right copy of one batch.
+func TestSourcesThatDifferFromEachOtherAreNoMajority(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	offsets := []int64{24, 8}
+	for i, offset := range offsets {
+		c.nodes[i].recut(offset, offset+4, 4, 4)
+		c.nodes[2].damageAt(offset)
+	}
+	for i := range 4 {
+		c.advance(time.Minute)
+		c.elect(i%2, false)
+		c.flow()
+		c.leader.scrub()
+	}
+	for i, offset := range offsets {
+		if got := c.nodes[1-i].values()[offset]; got != want[offset] {
+			t.Errorf("node %d has %q at offset %d", 1-i, got, offset)
+		}
+	}
+}
+
+// Only the wrong replica has the batch at offset 28. Its later batches do not fit, and must come
+// from another source.
+func TestADoubtedSourceIsLeftAfterTheBatchThatOnlyItHas(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.nodes[2].recut(32, 60, 1, 3)
+	for i, offsets := range [][]int64{{64, 44, 40, 32, 28}, {52, 36, 28}, {54, 42, 39}} {
+		for _, offset := range offsets {
+			c.nodes[i].damageAt(offset)
+		}
+	}
+	c.wantOutvoted(want)
+}

@@ -10,8 +10,24 @@ import (
 // attempts describes a segment's consecutive rebuilds that gave another sum than the old file had.
 type attempts struct {
 	count     int
-	refused   bool     // a source was throttled, behind or damaged: it may have the batches later
-	differing []uint64 // sources that supplied such a rebuild alone
+	refused   bool              // a source was throttled, behind or damaged: it may have the batches later
+	differing map[uint64]uint64 // Rebuild.Difference, by the source that supplied the rebuild alone
+}
+
+// add counts a rebuild, and returns how many sources have supplied the same batches alone.
+func (a *attempts) add(suppliers []uint64, difference uint64) (agreeing int) {
+	if a.count++; a.differing == nil {
+		a.differing = map[uint64]uint64{}
+	}
+	if len(suppliers) == 1 {
+		a.differing[suppliers[0]] = difference
+	}
+	for _, other := range a.differing {
+		if other == difference {
+			agreeing++
+		}
+	}
+	return agreeing
 }
 
 // doubt moves a replica to the end of the sources.
@@ -33,11 +49,11 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 // source's could outvote the right ones at the next comparison.
 //
 // The first attempt may have mixed its sources, so each of them gets another one in which it is
-// asked first. Other batches are accepted only if a majority of the replicas has sent such batches,
-// or if all the remaining sources are silent.
+// asked first. Other batches are accepted only if a majority of the replicas has sent the same
+// ones, or if all the remaining sources are silent.
 func (r *repair) triesOtherSource(now time.Time) bool {
-	sources, a := len(r.sources(nil)), r.attempts
-	if len(r.suppliers) == 0 || r.replacesDiverged() || !r.build.Differs() {
+	sources, a, difference := len(r.sources(nil)), r.attempts, r.build.Difference()
+	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 {
 		return false
 	}
 	if sources > 0 && r.supplierRemoved() { // the attempt says nothing about the remaining sources
@@ -47,10 +63,8 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 	if sources < 2 {
 		return false
 	}
-	if a.count++; len(r.suppliers) == 1 {
-		a.differing = moveToEnd(a.differing, r.suppliers[0])
-	}
-	if 2*len(a.differing) > sources+1 || a.count > sources && !a.refused {
+	agreeing := a.add(r.suppliers, difference)
+	if 2*agreeing > sources+1 || a.count > sources && !a.refused && agreeing == len(a.differing) {
 		return false
 	}
 	r.doubtSupplier()
