@@ -123,8 +123,11 @@ func (s *segment) sound(header []byte, pos int64) bool {
 
 // countHeaders returns the tally of a segment's first size bytes as they are on the disk. It is
 // untallied after an error, or if the headers do not lead to the end.
-func countHeaders(s *segment, size int64) (read tally, err error) {
-	whole, err := eachHeader(s, 0, size, func(b []byte, _ int64) bool {
+func countHeaders(s *segment, size int64) (tally, error) { return addHeaders(tally{}, s, 0, size) }
+
+// addHeaders continues countHeaders at the byte from. read is the tally of the earlier bytes.
+func addHeaders(read tally, s *segment, from, size int64) (tally, error) {
+	whole, err := eachHeader(s, from, size, func(b []byte, _ int64) bool {
 		h, _ := record.ParseHeader(b)
 		read.add(h)
 		return true
