@@ -6,11 +6,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// TestRandomSourcesOfRepairs damages two to five replicas, of which a minority has wrong records.
-// Sources lag, restart and are throttled, but all answer, and each batch keeps one right copy.
-// All replicas must end with the right records.
+// TestRandomSourcesOfRepairs damages two to five replicas, and gives a minority of them wrong
+// records, in one or two regions with separate files. Sources lag, restart and are throttled, but
+// all answer, and each batch keeps one right copy. A wrong one may be removed during a repair.
+// The remaining replicas must end with the right records.
 func TestRandomSourcesOfRepairs(t *testing.T) { runSeeds(t, runSources) }
 
 func runSources(t *testing.T, seed uint64) {
@@ -18,32 +21,31 @@ func runSources(t *testing.T, seed uint64) {
 	n := 2 + rng.IntN(4)
 	current := max(n/2+1, n-rng.IntN(3))
 	c := withReplicas(t, n, current)
-	want, wrong := c.leader.values(), rng.Perm(current)[:(n-1)/2]
-	from := 4 + 4*rng.Int64N(8)
-	to := from + 4 + 4*rng.Int64N(8)
-	t.Logf("%d of %d replicas are current; %v are wrong in [%d, %d)", current, n, wrong, from, to)
-	for _, i := range wrong {
-		c.nodes[i].recut(from, to, min(1+int64(seed%8), 4), 4)
-	}
-	odds := 2 + rng.IntN(10)
-	for offset := int64(80); offset >= 0; offset -= 4 {
-		spared := rng.IntN(n)
-		for from <= offset && offset < to && slices.Contains(wrong, spared) {
-			spared = rng.IntN(n)
-		}
-		for i, nd := range c.nodes[:current] {
-			if i != spared && rng.IntN(odds) == 0 {
-				t.Logf("%d is damaged at %d", i, offset)
-				nd.damageAt(offset)
+	want, bases := c.leader.values(), c.leader.p.current().Bases(0, 160)
+	t.Logf("%d of %d replicas are current", current, n)
+	wrong, leaving := rng.Perm(current)[:(n-1)/2], -1
+	switch kind := rng.IntN(3); {
+	case kind == 0:
+		c.plantFaults(rng, faultyRegion{bases[2], 4, rng.Perm(current)[:len(wrong)], current, leaving})
+	case kind == 1 && len(wrong) > 0 && wrong[0] != c.leader.id:
+		leaving = wrong[0]
+		c.drop = func(env transport.Envelope) (copies int) {
+			if env.Kind == transport.KindDeltaChunk && rng.IntN(4) == 0 {
+				c.removed = c.nodes[leaving]
 			}
+			return 1
 		}
 	}
+	c.plantFaults(rng, faultyRegion{0, 8, wrong, current, leaving})
+	staying := slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd.id == leaving })
 	for range 20 {
 		switch nd := c.nodes[rng.IntN(current)]; rng.IntN(6) {
 		case 0:
 			c.exhaustThrottle(time.Duration(rng.IntN(30)) * time.Second)
 		case 1:
-			c.elect(nd.id, false)
+			if nd.id != leaving {
+				c.elect(nd.id, false)
+			}
 		case 2:
 			if nd != c.leader {
 				nd.crash(rng.Uint64(), rng.IntN(2) == 0)
@@ -61,16 +63,47 @@ func runSources(t *testing.T, seed uint64) {
 		}
 	}
 	for i := range 2 * n {
-		c.elect(i%n, false)
+		c.elect(staying[i%len(staying)].id, false)
 		c.flow()
 		c.leader.scrub()
 		c.advance(time.Minute)
 	}
-	for _, nd := range c.nodes {
+	for _, nd := range staying {
 		if d := nd.p.Damage(); len(d) > 0 {
 			t.Fatalf("node %d: still %+v", nd.id, d)
 		} else if !maps.Equal(nd.values(), want) {
 			t.Errorf("node %d has wrong records", nd.id)
+		}
+	}
+}
+
+// faultyRegion says where plantFaults puts wrong and damaged batches.
+type faultyRegion struct {
+	base    int64 // the first offset
+	most    int64 // bounds the wrong batches, and the right ones in front of them
+	wrong   []int // the replicas that get wrong batches
+	current int   // only this many replicas have applied the records, and get damage
+	leaving int   // a replica that must not hold the last right copy of a batch, or -1
+}
+
+func (c *cluster) plantFaults(rng *rand.Rand, r faultyRegion) {
+	from := r.base + 4 + 4*rng.Int64N(r.most)
+	to := from + 4 + 4*rng.Int64N(r.most)
+	c.t.Logf("%+v: wrong in [%d, %d)", r, from, to)
+	first, odds := min(1+rng.Int64N(8), 4), 2+rng.IntN(10)
+	for _, i := range r.wrong {
+		c.nodes[i].recut(from, to, first, 4)
+	}
+	for offset := r.base + 10*r.most; offset >= r.base; offset -= 4 {
+		spared := r.leaving
+		for spared == r.leaving || from <= offset && offset < to && slices.Contains(r.wrong, spared) {
+			spared = rng.IntN(len(c.nodes))
+		}
+		for i, nd := range c.nodes[:r.current] {
+			if i != spared && rng.IntN(odds) == 0 {
+				c.t.Logf("%d is damaged at %d", i, offset)
+				nd.damageAt(offset)
+			}
 		}
 	}
 }
