@@ -205,3 +205,28 @@ func TestAFailedReadOfARepairKeepsTheOldSum(t *testing.T) {
 		return fault
 	})
 }
+
+// The first page of a compacted file fails twice: for the scrubber, and for a later read of it.
+func TestAnIntermittentPageLeavesTheRestOfItsFileReadable(t *testing.T) {
+	const firstReads = 4 // of the whole file, and then of each page
+	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
+		c := newCluster(t, 1, func(c *cluster) {
+			c.cfg.Compaction, c.cfg.Segment.SegmentBytes = Compaction{Enabled: true}, 3*pageBytes
+		})
+		c.elect(0, false)
+		c.writeKeys("a", "b", "c")
+		c.writeKeys("a", "b", "c")
+		c.writeLasting(100)
+		nd := c.nodes[0]
+		c.applyAndCompact(nd)
+		const inLastPage = 210
+		name, _ := nd.position(inLastPage)
+		nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: name, Count: 2})
+		again := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: name, Skip: firstReads + skip, Count: 2})
+		nd.scrub()
+		if d := nd.p.Damage(); len(d) != 1 || d[0].To > inLastPage {
+			t.Errorf("the damage is %+v", d)
+		}
+		return again
+	})
+}
