@@ -354,3 +354,15 @@ func TestADoubtedSourceIsLeftAfterTheBatchThatOnlyItHas(t *testing.T) {
 	}
 	c.wantOutvoted(want)
 }
+
+// For a minute the metadata lacks the only member that has the right records.
+func TestOutdatedMetadataDoesNotLetWrongRecordsSpread(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.leader.recut(8, 12, 4, 4)
+	c.unlisted = c.nodes[1]
+	c.nodes[2].damageAt(8)
+	c.advance(time.Minute)
+	c.unlisted = nil
+	c.wantOutvoted(want)
+}

@@ -60,6 +60,9 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 		r.reset()
 		return true
 	}
+	if unlisted := r.unlisted(); unlisted > 0 {
+		sources, a.refused = sources+unlisted, true
+	}
 	if sources < 2 {
 		return false
 	}
@@ -101,4 +104,21 @@ func (r *repair) replacesDiverged() bool {
 	return slices.ContainsFunc(r.health.Damage(), func(d Damage) bool {
 		return d.Diverged && d.From < end && base < d.To
 	})
+}
+
+// unlisted counts the Raft group's members that can't be asked, because the metadata is outdated.
+func (r *repair) unlisted() int {
+	raft := r.cfg.Partition.Raft()
+	if raft == nil {
+		return 0
+	}
+	ids := map[uint64]bool{}
+	for _, id := range raft.MemberIDs() {
+		ids[id] = true
+	}
+	for _, peer := range raft.Peers() {
+		delete(ids, peer.Replica)
+	}
+	delete(ids, raft.ID())
+	return len(ids)
 }
