@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -365,4 +366,26 @@ func TestOutdatedMetadataDoesNotLetWrongRecordsSpread(t *testing.T) {
 	c.advance(time.Minute)
 	c.unlisted = nil
 	c.wantOutvoted(want)
+}
+
+// The only source with the right records answers each request, but after the first timeout.
+func TestASlowSourceDoesNotLetWrongRecordsSpread(t *testing.T) {
+	for _, delay := range []time.Duration{6 * time.Second, 45 * time.Second} {
+		c := withReplicas(t, 3, 3)
+		want := c.leader.values()
+		c.leader.recut(8, 12, 4, 4)
+		c.drop = func(env transport.Envelope) (copies int) {
+			if env.Kind != transport.KindDeltaChunk || env.From != 101 {
+				return 1
+			}
+			env.Body = slices.Clone(env.Body)
+			late := message{to: int(env.To - 100), from: 1, env: env}
+			c.clk.AfterFunc(delay, func() { c.net = append(c.net, late) })
+			return 0
+		}
+		c.nodes[2].damageAt(8)
+		c.advance(3 * time.Minute)
+		c.drop = nil
+		c.wantOutvoted(want)
+	}
 }

@@ -30,6 +30,15 @@ func (a *attempts) add(suppliers []uint64, difference uint64) (agreeing int) {
 	return agreeing
 }
 
+// doublings returns how often the waits for a source are doubled. The last attempt waits longest,
+// because it accepts other batches if it takes a slow source for a silent one.
+func (r *repair) doublings() int {
+	if a := r.attempts; a.count > 0 && !a.refused && a.count >= len(r.sources(nil)) {
+		return maxSlow
+	}
+	return r.slow
+}
+
 // doubt moves a replica to the end of the sources.
 func (r *repair) doubt(replica uint64) { r.doubted = moveToEnd(r.doubted, replica) }
 
