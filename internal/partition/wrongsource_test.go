@@ -389,3 +389,53 @@ func TestASlowSourceDoesNotLetWrongRecordsSpread(t *testing.T) {
 		c.wantOutvoted(want)
 	}
 }
+
+// The first node's wrong records have an older epoch than the right ones. The contradiction must
+// not make the last right copy of a batch count as damaged.
+func TestAnOlderEpochCostsNoSoundBatch(t *testing.T) {
+	for name, damage := range map[string][][]int64{
+		"in a source":            {nil, {8}, {16}},
+		"at two damaged batches": {nil, {16, 8}, nil},
+	} {
+		for _, silence := range []time.Duration{0, 7 * time.Second} {
+			t.Run(fmt.Sprint(name, " ", silence), func(t *testing.T) {
+				c := withSecondTerm(t)
+				want := c.leader.values()
+				c.leader.recut(8, 24, 4, 4)
+				for i, offsets := range damage {
+					for _, offset := range offsets {
+						c.nodes[i].damageAt(offset)
+					}
+				}
+				c.drop = func(env transport.Envelope) (copies int) {
+					if env.From == 101 {
+						return 0
+					}
+					return 1
+				}
+				c.advance(silence)
+				c.drop = nil
+				c.wantOutvoted(want)
+			})
+		}
+	}
+}
+
+// The replica with the older epoch repairs first, and alone has the right batch at offset 24.
+func TestAReplicaWithAnOlderEpochStillSuppliesItsLaterBatches(t *testing.T) {
+	c := withSecondTerm(t)
+	want := c.leader.values()
+	c.leader.recut(8, 24, 4, 4)
+	for i, offset := range []int64{8, 24, 24} {
+		c.nodes[i].damageAt(offset)
+	}
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaRequest && env.From != 100 {
+			return 0
+		}
+		return 1
+	}
+	c.advance(time.Second)
+	c.drop = nil
+	c.wantOutvoted(want)
+}

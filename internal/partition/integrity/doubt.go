@@ -84,6 +84,7 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 		base, _ := r.build.Range()
 		r.cfg.Logger.Warn("damaged records can't be fetched yet; trying again", "offset", base, "replicas_asked", sources)
 		r.putOff(now, repairPause)
+		r.inspectAgain(now) // a wrong source's epoch may have made sound records count as damaged
 		return true
 	}
 	r.reset()
@@ -130,4 +131,18 @@ func (r *repair) unlisted() int {
 	}
 	delete(ids, raft.ID())
 	return len(ids)
+}
+
+// olderEpoch is a source's answer whose leader epoch is below that of an earlier batch.
+type olderEpoch struct {
+	replica uint64
+	err     error
+}
+
+// epochsOutvoted says whether a majority of the replicas, or all that answer, have contradicted the
+// leader epochs here. One source may have wrong records of an earlier term, and the batches that it
+// contradicts may be the last right copies.
+func (r *repair) epochsOutvoted() bool {
+	n := len(r.older)
+	return 2*n > len(r.sources(nil))+1 || n > 0 && n == r.answered && r.throttled == 0
 }
