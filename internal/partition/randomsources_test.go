@@ -20,9 +20,13 @@ func runSources(t *testing.T, seed uint64) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	n := 2 + rng.IntN(4)
 	current := max(n/2+1, n-rng.IntN(3))
-	c := withReplicas(t, n, current)
+	var terms []int64
+	for range rng.IntN(3) * rng.IntN(8) {
+		terms = append(terms, 4*rng.Int64N(40))
+	}
+	c := withReplicas(t, n, current, terms...)
 	want, bases := c.leader.values(), c.leader.p.current().Bases(0, 160)
-	t.Logf("%d of %d replicas are current", current, n)
+	t.Logf("%d of %d replicas are current; terms begin at %v", current, n, terms)
 	wrong, leaving := rng.Perm(current)[:(n-1)/2], -1
 	switch kind := rng.IntN(3); {
 	case kind == 0:

@@ -155,10 +155,13 @@ func TestRepeatedAnswersDoNotSpreadWrongRecords(t *testing.T) {
 }
 
 // withReplicas returns a cluster of n replicas. Only the first ones have applied its records.
-func withReplicas(t *testing.T, n, current int) *cluster {
+// New terms begin at the given offsets.
+func withReplicas(t *testing.T, n, current int, terms ...int64) *cluster {
 	c := newCluster(t, n, nil)
-	c.elect(0, false)
-	for range 40 {
+	for offset := int64(0); offset < 160; offset += 4 {
+		if offset == 0 || slices.Contains(terms, offset) {
+			c.elect(0, false)
+		}
 		c.send(batchSpec{records: 4, value: fmt.Sprintf("%050d", 1)})
 		c.propose(false)
 		c.commit()
