@@ -442,3 +442,24 @@ func TestAReplicaWithAnOlderEpochStillSuppliesItsLaterBatches(t *testing.T) {
 	c.drop = nil
 	c.wantOutvoted(want)
 }
+
+// The right source supplies the first of two batches, and then misses one request's timeout. It is
+// doubted for the other source's batch, so the last attempt does not ask it.
+func TestASourceThatSuppliedABatchDoesNotCountAsSilent(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want, chunks := c.leader.values(), 0
+	c.leader.recut(24, 28, 4, 4)
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaChunk && env.From == 101 {
+			if chunks++; chunks > 1 {
+				return 0
+			}
+		}
+		return 1
+	}
+	c.nodes[2].damageAt(24)
+	c.nodes[2].damageAt(8)
+	c.advance(6 * time.Second)
+	c.drop = nil
+	c.wantOutvoted(want)
+}

@@ -11,6 +11,7 @@ import (
 type attempts struct {
 	count     int
 	refused   bool              // a source was throttled, behind or damaged: it may have the batches later
+	mixed     bool              // a rebuild had several suppliers, none of which counts as silent
 	differing map[uint64]uint64 // Rebuild.Difference, by the source that supplied the rebuild alone
 }
 
@@ -21,6 +22,8 @@ func (a *attempts) add(suppliers []uint64, difference uint64) (agreeing int) {
 	}
 	if len(suppliers) == 1 {
 		a.differing[suppliers[0]] = difference
+	} else {
+		a.mixed = true
 	}
 	for _, other := range a.differing {
 		if other == difference {
@@ -76,7 +79,8 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 		return false
 	}
 	agreeing := a.add(r.suppliers, difference)
-	if 2*agreeing > sources+1 || a.count > sources && !a.refused && agreeing == len(a.differing) {
+	othersSilent := a.count > sources && !a.refused && !a.mixed && agreeing == len(a.differing)
+	if 2*agreeing > sources+1 || othersSilent {
 		return false
 	}
 	r.doubtSupplier()
