@@ -463,3 +463,38 @@ func TestASourceThatSuppliedABatchDoesNotCountAsSilent(t *testing.T) {
 	c.drop = nil
 	c.wantOutvoted(want)
 }
+
+// A move has copied a replica's wrong records, and removes that replica between two attempts.
+func TestARemovedSourceDoesNotCountForAMajority(t *testing.T) {
+	c := withReplicas(t, 4, 4)
+	want := c.leader.values()
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.nodes[2].recut(8, 12, 4, 4)
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaRequest && env.To == 102 {
+			c.removed = c.nodes[1]
+		}
+		return 1
+	}
+	c.leader.damageAt(8)
+	c.leader.wantRepaired(want)
+}
+
+// A replica that is down is replaced during the last attempt, which has not asked the new one.
+func TestANewSourceDoesNotCountAsSilent(t *testing.T) {
+	c := withReplicas(t, 4, 4)
+	want, chunks := c.leader.values(), 0
+	c.leader.recut(8, 12, 4, 4)
+	c.removed = c.nodes[3]
+	c.nodes[1].down(1, false)
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaChunk {
+			if chunks++; chunks == 3 {
+				c.removed = c.nodes[1]
+			}
+		}
+		return 1
+	}
+	c.nodes[2].damageAt(8)
+	c.nodes[2].wantRepaired(want)
+}

@@ -10,9 +10,22 @@ import (
 // attempts describes a segment's consecutive rebuilds that gave another sum than the old file had.
 type attempts struct {
 	count     int
+	sources   []uint64          // at the end of each of them, sorted
 	refused   bool              // a source was throttled, behind or damaged: it may have the batches later
 	mixed     bool              // a rebuild had several suppliers, none of which counts as silent
 	differing map[uint64]uint64 // Rebuild.Difference, by the source that supplied the rebuild alone
+}
+
+// restartIfChanged forgets the earlier rebuilds if the sources have changed since. A removed source
+// has no vote, and a new one may not have been asked.
+func (a *attempts) restartIfChanged(sources []multiraft.Peer) {
+	var ids []uint64
+	for _, x := range sources {
+		ids = append(ids, x.Replica)
+	}
+	if slices.Sort(ids); !slices.Equal(ids, a.sources) {
+		*a = attempts{sources: ids, refused: a.refused}
+	}
 }
 
 // add counts a rebuild, and returns how many sources have supplied the same batches alone.
@@ -64,7 +77,8 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 // asked first. Other batches are accepted only if a majority of the replicas has sent the same
 // ones, or if all the remaining sources are silent.
 func (r *repair) triesOtherSource(now time.Time) bool {
-	sources, a, difference := len(r.sources(nil)), r.attempts, r.build.Difference()
+	peers := r.sources(nil)
+	sources, a, difference := len(peers), r.attempts, r.build.Difference()
 	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 {
 		return false
 	}
@@ -78,6 +92,7 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 	if sources < 2 {
 		return false
 	}
+	a.restartIfChanged(peers)
 	agreeing := a.add(r.suppliers, difference)
 	othersSilent := a.count > sources && !a.refused && !a.mixed && agreeing == len(a.differing)
 	if 2*agreeing > sources+1 || othersSilent {
