@@ -498,3 +498,33 @@ func TestANewSourceDoesNotCountAsSilent(t *testing.T) {
 	c.nodes[2].damageAt(8)
 	c.nodes[2].wantRepaired(want)
 }
+
+// A wrong supplier is removed, and the metadata lacks the only other member for a minute.
+func TestARepairWaitsForAnUnlistedMemberAfterItsSupplierWasRemoved(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.nodes[1].recut(8, 12, 4, 4)
+	c.unlisted = c.nodes[2]
+	c.drop = func(env transport.Envelope) (copies int) {
+		if env.Kind == transport.KindDeltaChunk {
+			c.removed = c.nodes[1]
+		}
+		return 1
+	}
+	c.leader.damageAt(8)
+	c.advance(time.Minute)
+	c.unlisted = nil
+	c.leader.wantRepaired(want)
+}
+
+// For a minute a follower has not applied the change that added the member with the right records.
+func TestAnOutdatedRaftConfigurationDoesNotLetWrongRecordsSpread(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want := c.leader.values()
+	c.leader.recut(8, 12, 4, 4)
+	c.addedAt = c.lastIndex() + 1
+	c.nodes[2].damageAt(8)
+	c.advance(time.Minute)
+	c.addedAt = 0
+	c.wantOutvoted(want)
+}

@@ -82,12 +82,12 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 {
 		return false
 	}
+	if unlisted := r.unlisted(peers); unlisted > 0 {
+		sources, a.refused = sources+unlisted, true
+	}
 	if sources > 0 && r.supplierRemoved() { // the attempt says nothing about the remaining sources
 		r.reset()
 		return true
-	}
-	if unlisted := r.unlisted(); unlisted > 0 {
-		sources, a.refused = sources+unlisted, true
 	}
 	if sources < 2 {
 		return false
@@ -135,8 +135,9 @@ func (r *repair) replacesDiverged() bool {
 	})
 }
 
-// unlisted counts the Raft group's members that can't be asked, because the metadata is outdated.
-func (r *repair) unlisted() int {
+// unlisted counts the possible members that are not among the sources. The metadata may be
+// outdated, and so may Raft's configuration unless this replica leads.
+func (r *repair) unlisted(sources []multiraft.Peer) int {
 	raft := r.cfg.Partition.Raft()
 	if raft == nil {
 		return 0
@@ -145,7 +146,12 @@ func (r *repair) unlisted() int {
 	for _, id := range raft.MemberIDs() {
 		ids[id] = true
 	}
-	for _, peer := range raft.Peers() {
+	if r.cfg.Partition.Leading() == 0 {
+		for _, peer := range raft.Peers() {
+			ids[peer.Replica] = true
+		}
+	}
+	for _, peer := range sources {
 		delete(ids, peer.Replica)
 	}
 	delete(ids, raft.ID())
