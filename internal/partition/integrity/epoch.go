@@ -1,0 +1,53 @@
+package integrity
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment"
+)
+
+// Replicas that believe the same raised leader epoch refuse the later batches, so the sound ones
+// may be too few for epochsOutvoted. The repair then probes one of those: it asks for the batch at
+// which the epoch begins here. If only the epoch differs, the source's copy replaces no record.
+
+// startProbe sends that request, once all sources have been asked. It says whether it did.
+func (r *repair) startProbe(now time.Time) bool {
+	if len(r.older) == 0 {
+		return false
+	}
+	older, sources := r.older[0], r.sources(nil)
+	r.older = r.older[1:]
+	i := slices.IndexFunc(sources, func(x multiraft.Peer) bool { return x.Replica == older.replica })
+	epochs, ok := errors.AsType[*segment.EpochError](older.err)
+	if i < 0 || !ok {
+		return false
+	}
+	r.probe = epochs
+	r.openSession(sources[i], epochs.From, now)
+	return true
+}
+
+// takeProbe reports the probed batch as damaged if the source has it with a lower epoch.
+func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bool, err error) {
+	b, _ := r.gen.ReadRetained(c.From, maxOffset, 1, nil) // an unreadable batch proves nothing
+	own, ownErr := record.Check(b)
+	other, otherErr := record.Check(c.Batches)
+	lower := other.LeaderEpoch < own.LeaderEpoch
+	other.LeaderEpoch = own.LeaderEpoch
+	if ownErr != nil || otherErr != nil || !lower || other != own {
+		return r.askNext(next, now)
+	}
+	r.health.Report(Damage{From: c.From, To: own.LastOffset() + 1, File: r.gen.Dir(), Reason: r.probe.Reason})
+	more = r.putOff(now, repairPause)
+	for _, x := range r.sources(nil) {
+		if x.Replica != r.source.Replica { // it may send the raised epoch again
+			r.doubt(x.Replica)
+		}
+	}
+	return more, nil
+}
