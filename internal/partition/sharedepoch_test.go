@@ -10,7 +10,16 @@ import (
 // Two replicas believe a raised epoch, and refuse all later batches, also to each other. Only the
 // third one can contradict them.
 func TestOneSoundReplicaCorrectsAnEpochThatHasSpread(t *testing.T) {
-	c := newCluster(t, 3, func(c *cluster) {
+	correctsSpreadEpoch(t, 3)
+}
+
+// A majority contradicts the epoch, but each of the two replicas can supply it to the other again.
+func TestTwoReplicasDoNotExchangeARaisedEpochForGood(t *testing.T) {
+	correctsSpreadEpoch(t, 5)
+}
+
+func correctsSpreadEpoch(t *testing.T, replicas int) {
+	c := newCluster(t, replicas, func(c *cluster) {
 		c.cfg.Segment.SegmentBytes = 750
 		c.cfg.Compaction = Compaction{Enabled: true, DeleteRetention: 24 * time.Hour}
 	})
@@ -30,6 +39,7 @@ func TestOneSoundReplicaCorrectsAnEpochThatHasSpread(t *testing.T) {
 	c.advance(time.Second)
 	for range 2 {
 		c.nodes[0].scrub()
+		c.advance(time.Second)
 		c.nodes[1].scrub()
 		c.elect(2, false)
 		c.flow()

@@ -17,11 +17,11 @@ import (
 
 // startProbe sends that request, once all sources have been asked. It says whether it did.
 func (r *repair) startProbe(now time.Time) bool {
-	if len(r.older) == 0 {
+	if r.probed == len(r.older) {
 		return false
 	}
-	older, sources := r.older[0], r.sources(nil)
-	r.older = r.older[1:]
+	older, sources := r.older[r.probed], r.sources(nil)
+	r.probed++
 	i := slices.IndexFunc(sources, func(x multiraft.Peer) bool { return x.Replica == older.replica })
 	epochs, ok := errors.AsType[*segment.EpochError](older.err)
 	if i < 0 || !ok {
@@ -34,6 +34,9 @@ func (r *repair) startProbe(now time.Time) bool {
 
 // takeProbe reports the probed batch as damaged if the source has it with a lower epoch.
 func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bool, err error) {
+	if c.Status == catchup.Deferred {
+		return true, nil // the batch follows in this session
+	}
 	b, _ := r.gen.ReadRetained(c.From, maxOffset, 1, nil) // an unreadable batch proves nothing
 	own, ownErr := record.Check(b)
 	other, otherErr := record.Check(c.Batches)
