@@ -11,8 +11,8 @@ import (
 )
 
 // TestRandomSourcesOfRepairs damages two to five replicas, and gives a minority of them wrong
-// records, in one or two regions with separate files. Sources lag, restart and are throttled, but
-// all answer, and each batch keeps one right copy. A wrong one may be removed during a repair.
+// records, in one or two regions with separate files. Sources lag, restart, stay away and are
+// throttled, but each batch keeps one right copy. A wrong one may be removed during a repair.
 // The remaining replicas must end with the right records.
 func TestRandomSourcesOfRepairs(t *testing.T) { runSeeds(t, runSources) }
 
@@ -43,7 +43,7 @@ func runSources(t *testing.T, seed uint64) {
 	c.plantFaults(rng, faultyRegion{0, 8, wrong, current, leaving})
 	staying := slices.DeleteFunc(slices.Clone(c.nodes), func(nd *node) bool { return nd.id == leaving })
 	for range 20 {
-		switch nd := c.nodes[rng.IntN(current)]; rng.IntN(6) {
+		switch nd := c.nodes[rng.IntN(current)]; rng.IntN(7) {
 		case 0:
 			c.exhaustThrottle(time.Duration(rng.IntN(30)) * time.Second)
 		case 1:
@@ -58,6 +58,14 @@ func runSources(t *testing.T, seed uint64) {
 			}
 		case 3:
 			c.advance(time.Duration(rng.IntN(20_000)) * time.Millisecond)
+		case 4:
+			if nd != c.leader {
+				nd.down(rng.Uint64(), false)
+				c.advance(time.Duration(rng.IntN(120)) * time.Second)
+				nd.open()
+				nd.apply()
+				nd.scrub()
+			}
 		default:
 			for range rng.IntN(100) {
 				if c.nodes[rng.IntN(n)].m.Step(); len(c.net) > 0 {

@@ -387,9 +387,27 @@ func TestASlowSourceDoesNotLetWrongRecordsSpread(t *testing.T) {
 			return 0
 		}
 		c.nodes[2].damageAt(8)
-		c.advance(3 * time.Minute)
+		c.advance(10 * time.Minute)
+		c.nodes[2].wantRepaired(want)
 		c.drop = nil
 		c.wantOutvoted(want)
+	}
+}
+
+// One replica is down for long. The others can't tell which of them has the wrong records.
+func TestARepairWithAnotherSumWaitsForAThirdReplica(t *testing.T) {
+	for name, wrong := range map[string]int{"the source": 0, "the damaged replica": 2} {
+		t.Run(name, func(t *testing.T) {
+			c := withReplicas(t, 3, 3)
+			want, absent := c.leader.values(), c.nodes[1]
+			c.nodes[wrong].recut(8, 12, 4, 4)
+			absent.down(1, false)
+			c.nodes[2].damageAt(8)
+			c.advance(10 * time.Minute)
+			absent.open()
+			absent.apply()
+			c.wantOutvoted(want)
+		})
 	}
 }
 

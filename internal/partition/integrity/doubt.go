@@ -12,7 +12,6 @@ type attempts struct {
 	count     int
 	sources   []uint64          // at the end of each of them, sorted
 	refused   bool              // a source was throttled, behind or damaged: it may have the batches later
-	mixed     bool              // a rebuild had several suppliers, none of which counts as silent
 	differing map[uint64]uint64 // Rebuild.Difference, by the source that supplied the rebuild alone
 }
 
@@ -35,8 +34,6 @@ func (a *attempts) add(suppliers []uint64, difference uint64) (agreeing int) {
 	}
 	if len(suppliers) == 1 {
 		a.differing[suppliers[0]] = difference
-	} else {
-		a.mixed = true
 	}
 	for _, other := range a.differing {
 		if other == difference {
@@ -44,15 +41,6 @@ func (a *attempts) add(suppliers []uint64, difference uint64) (agreeing int) {
 		}
 	}
 	return agreeing
-}
-
-// doublings returns how often the waits for a source are doubled. The last attempt waits longest,
-// because it accepts other batches if it takes a slow source for a silent one.
-func (r *repair) doublings() int {
-	if a := r.attempts; a.count > 0 && !a.refused && a.count >= len(r.sources(nil)) {
-		return maxSlow
-	}
-	return r.slow
 }
 
 // doubt moves a replica to the end of the sources.
@@ -75,16 +63,14 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 //
 // The first attempt may have mixed its sources, so each of them gets another one in which it is
 // asked first. Other batches are accepted only if a majority of the replicas has sent the same
-// ones, or if all the remaining sources are silent.
+// ones, or if there is no second source. A silent source may have the last right copy.
 func (r *repair) triesOtherSource(now time.Time) bool {
 	peers := r.sources(nil)
 	sources, a, difference := len(peers), r.attempts, r.build.Difference()
 	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 {
 		return false
 	}
-	if unlisted := r.unlisted(peers); unlisted > 0 {
-		sources, a.refused = sources+unlisted, true
-	}
+	sources += r.unlisted(peers)
 	if sources > 0 && r.supplierRemoved() { // the attempt says nothing about the remaining sources
 		r.reset()
 		return true
@@ -93,9 +79,7 @@ func (r *repair) triesOtherSource(now time.Time) bool {
 		return false
 	}
 	a.restartIfChanged(peers)
-	agreeing := a.add(r.suppliers, difference)
-	othersSilent := a.count > sources && !a.refused && !a.mixed && agreeing == len(a.differing)
-	if 2*agreeing > sources+1 || othersSilent {
+	if agreeing := a.add(r.suppliers, difference); 2*agreeing > sources+1 {
 		return false
 	}
 	r.doubtSupplier()
@@ -156,18 +140,4 @@ func (r *repair) unlisted(sources []multiraft.Peer) int {
 	}
 	delete(ids, raft.ID())
 	return len(ids)
-}
-
-// olderEpoch is a source's answer whose leader epoch is below that of an earlier batch.
-type olderEpoch struct {
-	replica uint64
-	err     error
-}
-
-// epochsOutvoted says whether a majority of the replicas, or all that answer, have contradicted the
-// leader epochs here. One source may have wrong records of an earlier term, and the batches that it
-// contradicts may be the last right copies.
-func (r *repair) epochsOutvoted() bool {
-	n := len(r.older)
-	return 2*n > len(r.sources(nil))+1 || n > 0 && n == r.answered && r.throttled == 0
 }

@@ -11,6 +11,20 @@ import (
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
+// olderEpoch is a source's answer whose leader epoch is below that of an earlier batch.
+type olderEpoch struct {
+	replica uint64
+	err     error
+}
+
+// epochsOutvoted says whether a majority of the replicas, or all that answer, have contradicted the
+// leader epochs here. One source may have wrong records of an earlier term, and the batches that it
+// contradicts may be the last right copies.
+func (r *repair) epochsOutvoted() bool {
+	n := len(r.older)
+	return 2*n > len(r.sources(nil))+1 || n > 0 && n == r.answered && r.throttled == 0
+}
+
 // Replicas that believe the same raised leader epoch refuse the later batches, so the sound ones
 // may be too few for epochsOutvoted. The repair then probes one of those: it asks for the batch at
 // which the epoch begins here. If only the epoch differs, the source's copy replaces no record.
