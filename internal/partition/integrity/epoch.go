@@ -46,17 +46,15 @@ func (r *repair) startProbe(now time.Time) bool {
 	return true
 }
 
-// takeProbe reports the probed batch as damaged if the source has it with a lower epoch.
+// takeProbe reports the probed batch as damaged if the source can correct its epoch.
 func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bool, err error) {
 	if c.Status == catchup.Deferred {
-		return true, nil // the batch follows in this session
+		r.late.Store(true) // the answer before each probe may use up the throttle again
+		return true, nil   // the batch follows in this session
 	}
 	b, _ := r.gen.ReadRetained(c.From, maxOffset, 1, nil) // an unreadable batch proves nothing
-	own, ownErr := record.Check(b)
-	other, otherErr := record.Check(c.Batches)
-	lower := other.LeaderEpoch < own.LeaderEpoch
-	other.LeaderEpoch = own.LeaderEpoch
-	if ownErr != nil || otherErr != nil || !lower || other != own {
+	own, err := record.Check(b)
+	if err != nil || !correctsEpoch(c, own) {
 		return r.askNext(next, now)
 	}
 	r.health.Report(Damage{From: c.From, To: own.LastOffset() + 1, File: r.gen.Dir(), Reason: r.probe.Reason})
@@ -67,4 +65,17 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 		}
 	}
 	return more, nil
+}
+
+// correctsEpoch says whether a chunk begins with the batch own, or with what the source's
+// compaction has left, and has a lower leader epoch.
+func correctsEpoch(c *catchup.Chunk, own record.Header) bool {
+	other, err := record.Check(c.Batches)
+	if err != nil || other.LeaderEpoch >= own.LeaderEpoch {
+		return false
+	}
+	removed := other.BaseOffset > own.LastOffset()
+	reduced := other.BaseOffset == own.BaseOffset && other.LastOffset() == own.LastOffset() && other.Count < own.Count
+	other.LeaderEpoch = own.LeaderEpoch
+	return other == own || c.From < c.Holes && (removed || reduced)
 }
