@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/transport"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // The leader has wrong records, and a follower finds damage at the same offsets before the replicas
@@ -544,5 +545,47 @@ func TestAnOutdatedRaftConfigurationDoesNotLetWrongRecordsSpread(t *testing.T) {
 	c.nodes[2].damageAt(8)
 	c.advance(time.Minute)
 	c.addedAt = 0
+	c.wantOutvoted(want)
+}
+
+// Release e197422 wrote no summaries, so a file may get its sum after later batches were lost. That
+// sum does not contradict the only source that is up.
+func TestASumOfTheRemainingBatchesDoesNotHoldUpARepair(t *testing.T) {
+	for name, keep := range map[string]int64{"lost": -1, "emptied": 0, "cut": 8} {
+		t.Run(name, func(t *testing.T) {
+			c := withReplicas(t, 3, 3)
+			want, nd := c.leader.values(), c.nodes[2]
+			file, at := nd.position(nd.p.current().Bases(1, 200)[0] + max(keep, 0))
+			rest := nd.backUp(file)[:at]
+			c.nodes[1].down(1, false)
+			nd.olderRelease()
+			nd.lose("segment-summaries")
+			nd.down(1, true)
+			err := nd.fs.Remove(file)
+			if err == nil && keep >= 0 {
+				err = vfs.WriteFileAtomic(nd.fs, file, rest)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			nd.wantRepaired(want)
+		})
+	}
+}
+
+// The follower's file has stray bytes at its end. Its summary still says which batches it had.
+func TestTheRepairOfAGrownFileDoesNotSpreadWrongRecords(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want, nd := c.leader.values(), c.nodes[2]
+	c.leader.recut(8, 12, 4, 4)
+	file, at := nd.position(8)
+	nd.flip(file, at+16, 2) // the magic
+	nd.writeInto(file, int64(len(nd.backUp(file))), make([]byte, 100))
+	nd.crash(1, false)
+	nd.apply()
+	nd.scrub()
 	c.wantOutvoted(want)
 }
