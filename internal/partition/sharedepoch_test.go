@@ -2,10 +2,13 @@ package partition
 
 import (
 	"bytes"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/throttle"
 )
 
@@ -85,5 +88,67 @@ func correctsSpreadEpoch(t *testing.T, replicas int, meanwhile func(sound *node,
 		} else if !bytes.Equal(nd.contents(), want) {
 			t.Errorf("node %d has other batches", nd.id)
 		}
+	}
+}
+
+// The leader has wrong records of an earlier term, and has compacted their first batch. The third
+// replica lags. The follower's epoch is right, and its sound batch at offset 8 must stay.
+func TestCompactedWrongRecordsDoNotCorrectAnEpoch(t *testing.T) {
+	for name, key := range map[string]string{"reduced": "a", "removed": "21"} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, func(c *cluster) {
+				c.cfg.Segment.SegmentBytes = 750
+				c.cfg.Compaction = Compaction{Enabled: true, DeleteRetention: 24 * time.Hour}
+			})
+			nd, lagging := c.nodes[1], c.nodes[2]
+			for offset := 0; offset < 48; offset += 2 {
+				if offset == 0 || offset == 8 {
+					c.elect(0, false)
+				}
+				c.writeKeys(fmt.Sprint(offset), fmt.Sprint(offset+1))
+				if nd.apply(); offset <= 8 {
+					lagging.apply()
+				}
+			}
+			c.advance(10 * time.Second)
+			want := nd.values()
+			c.leader.plantOlderBatch(8, "20", key)
+			c.leader.plantOlderBatch(10, "b", "c")
+			c.leader.clean()
+			nd.damageAt(10)
+			c.advance(time.Minute)
+			lagging.apply()
+			nd.wantRepaired(want)
+		})
+	}
+}
+
+// plantOlderBatch replaces the batch at an offset by one with these keys, and with the leader epoch
+// of the batch in front of it.
+func (nd *node) plantOlderBatch(offset int64, keys ...string) {
+	t, log, builder := nd.c.t, nd.p.current(), record.NewBuilder()
+	t.Helper()
+	for _, key := range keys {
+		builder.Add(1_700_000_000_000, []byte(key), []byte("never committed"))
+	}
+	wrong, buildErr := builder.Build()
+	front, readErr := log.ReadRetained(offset-1, offset, 1, nil)
+	r, err := log.Rebuild(offset, offset+1)
+	if err := errors.Join(buildErr, readErr, err); err != nil {
+		t.Fatal(err)
+	}
+	binary.BigEndian.PutUint64(wrong, uint64(offset))
+	copy(wrong[12:16], front[12:])
+	for !r.Full() {
+		b, err := log.ReadRetained(r.Next(), log.EndOffset(), 1, nil)
+		if r.Next() == offset {
+			b = wrong
+		}
+		if err := errors.Join(err, r.Append(b)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := r.Commit(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -54,7 +54,7 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 	}
 	b, _ := r.gen.ReadRetained(c.From, maxOffset, 1, nil) // an unreadable batch proves nothing
 	own, err := record.Check(b)
-	if err != nil || !correctsEpoch(c, own) {
+	if err != nil || !r.correctsEpoch(c, own, next) {
 		return r.askNext(next, now)
 	}
 	r.health.Report(Damage{From: c.From, To: own.LastOffset() + 1, File: r.gen.Dir(), Reason: r.probe.Reason})
@@ -68,8 +68,9 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 }
 
 // correctsEpoch says whether a chunk begins with the batch own, or with what the source's
-// compaction has left, and has a lower leader epoch.
-func correctsEpoch(c *catchup.Chunk, own record.Header) bool {
+// compaction has left, and has a lower leader epoch. A compacted batch can't be compared, and may
+// have been a wrong one. Then this replica's batch at next must contradict the epoch too.
+func (r *repair) correctsEpoch(c *catchup.Chunk, own record.Header, next int64) bool {
 	other, err := record.Check(c.Batches)
 	if err != nil || other.LeaderEpoch >= own.LeaderEpoch {
 		return false
@@ -77,5 +78,12 @@ func correctsEpoch(c *catchup.Chunk, own record.Header) bool {
 	removed := other.BaseOffset > own.LastOffset()
 	reduced := other.BaseOffset == own.BaseOffset && other.LastOffset() == own.LastOffset() && other.Count < own.Count
 	other.LeaderEpoch = own.LeaderEpoch
-	return other == own || c.From < c.Holes && (removed || reduced)
+	return other == own || c.From < c.Holes && (removed || reduced) && r.hasLowerEpoch(next, own.LeaderEpoch)
+}
+
+// hasLowerEpoch says whether the batch at an offset has a right CRC, and a lower leader epoch.
+func (r *repair) hasLowerEpoch(offset int64, epoch int32) bool {
+	b, _ := r.gen.Read(offset, maxOffset, 1, nil) // the other reads refuse such a batch
+	h, err := record.Check(b)
+	return err == nil && h.LeaderEpoch < epoch
 }
