@@ -152,3 +152,25 @@ func (nd *node) plantOlderBatch(offset int64, keys ...string) {
 		t.Fatal(err)
 	}
 }
+
+// A source contradicts the epoch in the first file. While the repair waits for the other source, a
+// trim lets it finish that file. The contradiction says nothing about the next damaged file.
+func TestAContradictedEpochEndsWithItsRebuild(t *testing.T) {
+	c := withSecondTerm(t)
+	nd := c.nodes[2]
+	c.leader.recut(8, 24, 4, 4)
+	c.nodes[1].down(1, false)
+	nd.damageAt(200)
+	nd.damageAt(16)
+	c.advance(time.Second)
+	nd.startsAt(28)
+	c.leader.down(1, false)
+	for range 30 {
+		c.advance(time.Second)
+		for _, d := range nd.p.Damage() {
+			if d.From <= 100 && 100 < d.To {
+				t.Fatalf("sound files count as damaged: %+v", d)
+			}
+		}
+	}
+}
