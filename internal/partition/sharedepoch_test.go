@@ -92,7 +92,7 @@ func correctsSpreadEpoch(t *testing.T, replicas int, meanwhile func(sound *node,
 }
 
 // The leader has wrong records of an earlier term, and has compacted their first batch. The third
-// replica lags. The follower's epoch is right, and its sound batch at offset 8 must stay.
+// replica lags, and then is down. The follower's sound batch at offset 8 must stay.
 func TestCompactedWrongRecordsDoNotCorrectAnEpoch(t *testing.T) {
 	for name, key := range map[string]string{"reduced": "a", "removed": "21"} {
 		t.Run(name, func(t *testing.T) {
@@ -117,6 +117,9 @@ func TestCompactedWrongRecordsDoNotCorrectAnEpoch(t *testing.T) {
 			c.leader.clean()
 			nd.damageAt(10)
 			c.advance(time.Minute)
+			lagging.down(1, false)
+			c.advance(time.Minute)
+			lagging.open()
 			lagging.apply()
 			nd.wantRepaired(want)
 		})

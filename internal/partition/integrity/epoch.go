@@ -17,12 +17,13 @@ type olderEpoch struct {
 	err     error
 }
 
-// epochsOutvoted says whether a majority of the replicas, or all that answer, have contradicted the
+// epochsOutvoted says whether a majority of the replicas, or the only source, has contradicted the
 // leader epochs here. One source may have wrong records of an earlier term, and the batches that it
 // contradicts may be the last right copies.
 func (r *repair) epochsOutvoted() bool {
-	n := len(r.older)
-	return 2*n > len(r.sources(nil))+1 || n > 0 && n == r.answered && r.throttled == 0
+	sources := r.sources(nil)
+	n, others := len(r.older), len(sources)+r.unlisted(sources)
+	return 2*n > others+1 || n == 1 && others == 1
 }
 
 // Replicas that believe the same raised leader epoch refuse the later batches, so the sound ones
