@@ -589,3 +589,42 @@ func TestTheRepairOfAGrownFileDoesNotSpreadWrongRecords(t *testing.T) {
 	nd.scrub()
 	c.wantOutvoted(want)
 }
+
+// A file gets the sum of its remaining batches, and the next file is lost before the repair. The
+// batches that no sum covers then lie in the middle of the rebuild.
+func TestBatchesBetweenTwoSumsDoNotHoldUpARepair(t *testing.T) {
+	for name, cut := range map[string]bool{"lost": false, "cut": true} {
+		t.Run(name, func(t *testing.T) {
+			c := withReplicas(t, 3, 3)
+			want, nd := c.leader.values(), c.nodes[2]
+			bases := nd.p.current().Bases(1, 200)
+			file, at := nd.position(bases[0] + 8)
+			next, _ := nd.position(bases[1])
+			rest := nd.backUp(file)[:at]
+			c.nodes[1].down(1, false)
+			nd.olderRelease()
+			nd.lose("segment-summaries")
+			nd.down(1, true)
+			c.drop = func(transport.Envelope) int { return 0 }
+			err := nd.fs.Remove(file)
+			if err == nil && cut {
+				err = vfs.WriteFileAtomic(nd.fs, file, rest)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			nd.stop()
+			if err := nd.fs.Remove(next); err != nil {
+				t.Fatal(err)
+			}
+			c.drop = nil
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			nd.wantRepaired(want)
+		})
+	}
+}

@@ -79,17 +79,17 @@ func (k keptSummaries) overlap(base, end int64) bool {
 	return slices.ContainsFunc(k, func(x summary) bool { return x.base < end && base < x.end })
 }
 
-// total returns the tally of [base, end), untallied unless the summaries have all of it.
-func (k keptSummaries) total(base, end int64) (t tally) {
+// covering returns a copy of the summaries of [base, end), nil unless their sums cover all of it.
+func (k keptSummaries) covering(base, end int64) (list []summary) {
 	for _, x := range k {
 		if x.base == base && x.end <= end && x.batches >= 0 {
-			base, t.batches, t.sum = x.end, t.batches+x.batches, t.sum+x.sum
+			base, list = x.end, append(list, x)
 		}
 	}
 	if base < end {
-		return untallied
+		return nil
 	}
-	return t
+	return list
 }
 
 // drop removes the summaries that have offsets of [base, end).
