@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"path"
 	"testing"
 	"time"
 
@@ -51,6 +52,42 @@ func TestACompactedReplicaCorrectsAnEpochThatHasSpread(t *testing.T) {
 	}
 }
 
+// The epoch at offset 22 is raised to that of the next term. Only one intact batch contradicts it:
+// the next one, or the one behind a damaged batch.
+func TestOneIntactBatchConfirmsACompactedReplica(t *testing.T) {
+	for damaged := range 2 {
+		c := newCluster(t, 3, func(c *cluster) {
+			c.cfg.Segment.SegmentBytes = 750
+			c.cfg.Compaction = Compaction{Enabled: true, DeleteRetention: 24 * time.Hour}
+		})
+		c.elect(0, false)
+		for i := range 13 + damaged {
+			c.writeKeys(fmt.Sprint(max(2*i, 1)), fmt.Sprint(2*i+1))
+			c.flow()
+		}
+		c.advance(10 * time.Second)
+		c.cleanedByAll()
+		c.flushAll()
+		c.nodes[0].flipLowestEpochBit(22, "segment-summaries", "leader-epoch-checkpoint")
+		c.elect(0, false)
+		c.nodes[1].damageAt(22)
+		c.advance(time.Second)
+		c.writeKeys("22")
+		c.writeLasting(12)
+		c.flow()
+		c.advance(10 * time.Second)
+		c.nodes[2].clean()
+		c.elect(2, false)
+		for _, nd := range c.nodes[:2] {
+			if damaged > 0 {
+				nd.damageAt(24)
+			}
+			nd.scrub()
+		}
+		c.wantOutvoted(c.leader.values())
+	}
+}
+
 // correctsSpreadEpoch calls meanwhile once the batch at raised has a raised epoch on two replicas.
 func correctsSpreadEpoch(t *testing.T, replicas int, meanwhile func(sound *node, raised int64)) {
 	c := newCluster(t, replicas, func(c *cluster) {
@@ -94,6 +131,32 @@ func correctsSpreadEpoch(t *testing.T, replicas int, meanwhile func(sound *node,
 // The leader has wrong records of an earlier term, and has compacted their first batch. The third
 // replica lags, and then is down. The follower's sound batch at offset 8 must stay.
 func TestCompactedWrongRecordsDoNotCorrectAnEpoch(t *testing.T) {
+	keepsSoundBatch(t, (*node).damageAt)
+}
+
+// The damage has lowered the batch's epoch, so it seems to confirm the wrong source.
+func TestALoweredEpochDoesNotConfirmCompactedWrongRecords(t *testing.T) {
+	keepsSoundBatch(t, func(nd *node, offset int64) {
+		nd.flipLowestEpochBit(offset, "segment-summaries")
+		nd.scrub()
+	})
+}
+
+// flipLowestEpochBit changes the leader epoch of a batch, and restarts the node without some files.
+func (nd *node) flipLowestEpochBit(offset int64, lost ...string) {
+	log, at := nd.position(offset)
+	nd.down(1, true)
+	nd.flip(log, at+15, 0)
+	for _, name := range lost {
+		if err := nd.fs.Remove(path.Join(path.Dir(log), name)); err != nil {
+			nd.c.t.Fatal(err)
+		}
+	}
+	nd.open()
+	nd.apply()
+}
+
+func keepsSoundBatch(t *testing.T, damage func(nd *node, offset int64)) {
 	for name, key := range map[string]string{"reduced": "a", "removed": "21"} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, func(c *cluster) {
@@ -115,7 +178,7 @@ func TestCompactedWrongRecordsDoNotCorrectAnEpoch(t *testing.T) {
 			c.leader.plantOlderBatch(8, "20", key)
 			c.leader.plantOlderBatch(10, "b", "c")
 			c.leader.clean()
-			nd.damageAt(10)
+			damage(nd, 10)
 			c.advance(time.Minute)
 			lagging.down(1, false)
 			c.advance(time.Minute)

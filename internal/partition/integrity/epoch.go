@@ -15,6 +15,7 @@ import (
 type olderEpoch struct {
 	replica uint64
 	err     error
+	first   record.Header // of the answer's first batch
 }
 
 // epochsOutvoted says whether a majority of the replicas, or the only source, has contradicted the
@@ -70,7 +71,7 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 
 // correctsEpoch says whether a chunk begins with the batch own, or with what the source's
 // compaction has left, and has a lower leader epoch. A compacted batch can't be compared, and may
-// have been a wrong one. Then this replica's batch at next must contradict the epoch too.
+// have been a wrong one. Then this replica's batches from next on must contradict the epoch too.
 func (r *repair) correctsEpoch(c *catchup.Chunk, own record.Header, next int64) bool {
 	other, err := record.Check(c.Batches)
 	if err != nil || other.LeaderEpoch >= own.LeaderEpoch {
@@ -82,9 +83,23 @@ func (r *repair) correctsEpoch(c *catchup.Chunk, own record.Header, next int64) 
 	return other == own || c.From < c.Holes && (removed || reduced) && r.hasLowerEpoch(next, own.LeaderEpoch)
 }
 
-// hasLowerEpoch says whether the batch at an offset has a right CRC, and a lower leader epoch.
-func (r *repair) hasLowerEpoch(offset int64, epoch int32) bool {
-	b, _ := r.gen.Read(offset, maxOffset, 1, nil) // the other reads refuse such a batch
-	h, err := record.Check(b)
-	return err == nil && h.LeaderEpoch < epoch
+// hasLowerEpoch says whether this replica's batches from next on contradict a leader epoch. The
+// damage may have lowered the epoch at next, so that batch counts only if the probed source has
+// sent the same one. Otherwise the first later batch with a right CRC decides.
+func (r *repair) hasLowerEpoch(next int64, epoch int32) bool {
+	for offset, read := next, 0; read < inspectBytes; {
+		b, _ := r.gen.Read(offset, maxOffset, 1, nil) // the other reads refuse such a batch
+		h, err := record.ParseHeader(b)
+		if err != nil || h.LastOffset() < offset {
+			return false
+		}
+		if _, err := record.Check(b); err == nil && offset > next || h == r.older[r.probed-1].first {
+			return h.LeaderEpoch < epoch
+		}
+		if offset > next { // one large batch must not end the search
+			read += len(b)
+		}
+		offset = h.LastOffset() + 1
+	}
+	return false
 }
