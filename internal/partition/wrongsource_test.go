@@ -628,3 +628,34 @@ func TestBatchesBetweenTwoSumsDoNotHoldUpARepair(t *testing.T) {
 		})
 	}
 }
+
+// A damaged file is rebuilt together with the next one, which is lost. The damaged file's summary
+// still says which batches it had, also if the lost file was active and had none.
+func TestALostFileDoesNotLetWrongRecordsSpreadIntoThePreviousOne(t *testing.T) {
+	for name, x := range map[string]struct{ fromEnd, strayBytes int }{
+		"the active file":     {1, 0},
+		"behind a grown file": {2, 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := withReplicas(t, 3, 3)
+			c.flushAll()
+			want, nd := c.leader.values(), c.nodes[2]
+			bases := nd.p.current().Bases(0, 200)
+			i := len(bases) - x.fromEnd
+			offset := bases[i-1] + 8
+			c.leader.recut(offset, offset+4, 4, 4)
+			file, at := nd.position(offset)
+			lost, _ := nd.position(bases[i])
+			nd.stop()
+			nd.flip(file, at+70, 2) // in the records
+			nd.writeInto(file, int64(len(nd.backUp(file))), make([]byte, x.strayBytes))
+			if err := nd.fs.Remove(lost); err != nil {
+				t.Fatal(err)
+			}
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			c.wantOutvoted(want)
+		})
+	}
+}

@@ -79,17 +79,11 @@ func (k keptSummaries) overlap(base, end int64) bool {
 	return slices.ContainsFunc(k, func(x summary) bool { return x.base < end && base < x.end })
 }
 
-// covering returns a copy of the summaries of [base, end), nil unless their sums cover all of it.
-func (k keptSummaries) covering(base, end int64) (list []summary) {
-	for _, x := range k {
-		if x.base == base && x.end <= end && x.batches >= 0 {
-			base, list = x.end, append(list, x)
-		}
-	}
-	if base < end {
-		return nil
-	}
-	return list
+// tallied returns a copy of the summaries within [base, end) that have a sum.
+func (k keptSummaries) tallied(base, end int64) []summary {
+	return slices.DeleteFunc(slices.Clone(k), func(x summary) bool {
+		return x.base < base || x.end > end || x.batches < 0
+	})
 }
 
 // drop removes the summaries that have offsets of [base, end).
