@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -650,6 +652,35 @@ func TestALostFileDoesNotLetWrongRecordsSpreadIntoThePreviousOne(t *testing.T) {
 			nd.flip(file, at+70, 2) // in the records
 			nd.writeInto(file, int64(len(nd.backUp(file))), make([]byte, x.strayBytes))
 			if err := nd.fs.Remove(lost); err != nil {
+				t.Fatal(err)
+			}
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			c.wantOutvoted(want)
+		})
+	}
+}
+
+// The active file is lost, so a start finds the damaged file last, and seals it again.
+func TestAFileThatIsSealedAgainDoesNotTakeWrongRecords(t *testing.T) {
+	for name, strayBytes := range map[string]int{"before an empty file": 0, "grown": 100} {
+		t.Run(name, func(t *testing.T) {
+			c := withReplicas(t, 3, 3)
+			want, nd := c.leader.values(), c.nodes[2]
+			if strayBytes == 0 {
+				nd.p.current().RollOld(c.clk.Now().Add(time.Hour), segment.Config{SegmentAge: 1})
+			}
+			if _, err := nd.p.current().Flush(); err != nil {
+				t.Fatal(err)
+			}
+			active := slices.Max(nd.p.current().Bases(0, 200))
+			c.leader.recut(active-4, active, 4, 4)
+			file, at := nd.position(active - 4)
+			nd.stop()
+			nd.flip(file, at+70, 2) // in the records
+			nd.writeInto(file, int64(len(nd.backUp(file))), make([]byte, strayBytes))
+			if err := nd.fs.Remove(fmt.Sprintf("%s/%020d.log", path.Dir(file), active)); err != nil {
 				t.Fatal(err)
 			}
 			nd.open()

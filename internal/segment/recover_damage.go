@@ -288,6 +288,21 @@ func (r *recovery) reachDurable() error {
 	l.end, l.pointCurrent = max(l.end, r.durable), false
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	_, err := l.roll()
+	last := l.activeLocked()
+	if _, err := l.roll(); err != nil || last == nil {
+		return err
+	}
+	return r.restoreSummary(last)
+}
+
+// restoreSummary gives a segment that reachDurable has sealed again its earlier summary, which
+// checkSummaries has skipped. A new one would lack the sum if the file is damaged. keepSummaries
+// covers a file that was cut.
+func (r *recovery) restoreSummary(s *segment) (err error) {
+	x, ok := r.summaries.of(s.base)
+	if ok && x.batches >= 0 && x.bytes <= s.size && x.end <= s.end && s.end == r.durable {
+		s.summary = x
+		s.summed, err = r.checkSummary(s, x, s.end)
+	}
 	return err
 }
