@@ -690,3 +690,19 @@ func TestAFileThatIsSealedAgainDoesNotTakeWrongRecords(t *testing.T) {
 		})
 	}
 }
+
+// Zeros begin behind the CRC of a file's last batch, and reach beyond the file. The batch seems to
+// have fewer offsets, but the file is no restored one that has outgrown its summary.
+func TestAFileWithAnOverwrittenEndDoesNotTakeWrongRecords(t *testing.T) {
+	c := withReplicas(t, 3, 3)
+	want, nd := c.leader.values(), c.nodes[2]
+	end := nd.p.current().Bases(1, 200)[0]
+	c.leader.recut(end-4, end, 4, 4)
+	file, at := nd.position(end - 4)
+	nd.stop()
+	nd.writeInto(file, at+21, make([]byte, 512))
+	nd.open()
+	nd.apply()
+	nd.scrub()
+	c.wantOutvoted(want)
+}

@@ -432,7 +432,9 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 		switch {
 		case err != nil || from >= x.end:
 		case s.base >= l.cleaned.Holes: // the file had lost its end before it got its first summary
-			s.outgrown = from > s.base || x.bytes == 0
+			if s.outgrown = x.bytes == 0; from > s.base {
+				s.outgrown, err = continuesAt(s, x.bytes, from)
+			}
 		default:
 			if s.outgrown, err = untrimmed(l.batchFile(s, s.size, x.end).lenient(), x, r.logStart); !s.outgrown {
 				missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
@@ -493,6 +495,16 @@ func summedEnd(s *segment, x summary) (int64, error) {
 		err = nil
 	}
 	return end, err
+}
+
+// continuesAt reports whether a batch with the base offset next begins at pos. That confirms the
+// previous batch's number of offsets, which no sum covers.
+func continuesAt(s *segment, pos, next int64) (bool, error) {
+	h, err := headerAt(&s.log, pos)
+	if damageOf(err) != nil {
+		return false, nil
+	}
+	return err == nil && h.BaseOffset == next, err
 }
 
 // untrimmed reports whether a file has the batches that the summary x describes, and in front of
