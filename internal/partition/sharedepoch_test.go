@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"testing"
 	"time"
@@ -85,6 +86,53 @@ func TestOneIntactBatchConfirmsACompactedReplica(t *testing.T) {
 			nd.scrub()
 		}
 		c.wantOutvoted(c.leader.values())
+	}
+}
+
+// Each replica compacts at its own time, so the sound copy of the batch with the raised epoch may
+// have more records, or another delete horizon.
+func TestDifferentlyCompactedCopiesCorrectAnEpoch(t *testing.T) {
+	for name, write := range map[string]func(*cluster, int64){
+		"reduced":   func(c *cluster, i int64) { c.writeKeys(fmt.Sprint(i), "replaced") },
+		"tombstone": func(c *cluster, i int64) { c.write(fmt.Sprint(i), nil) },
+	} {
+		for _, compacted := range [][]int{{0, 1}, {0, 1, 2}} {
+			t.Run(fmt.Sprint(name, compacted), func(t *testing.T) {
+				c := newCluster(t, 3, func(c *cluster) {
+					c.cfg.Segment.SegmentBytes = 750
+					c.cfg.Compaction = Compaction{Enabled: true, DeleteRetention: 24 * time.Hour}
+				})
+				c.elect(0, false)
+				for i := range int64(36) {
+					write(c, i)
+					c.flow()
+				}
+				for _, i := range compacted {
+					c.advance(10 * time.Second)
+					c.nodes[i].clean()
+				}
+				c.flushAll()
+				first, want := c.nodes[0], c.leader.committedByKey()
+				last := first.p.current().Bases(1, 36)[0] - 1
+				first.changeEpoch(first.position(last))
+				c.elect(0, false)
+				c.nodes[1].damageAt(last)
+				c.advance(time.Second)
+				c.elect(2, false)
+				for range 3 {
+					first.scrub()
+					c.nodes[1].scrub()
+					c.advance(time.Minute)
+				}
+				for _, nd := range c.nodes {
+					if d := nd.p.Damage(); len(d) > 0 {
+						t.Errorf("node %d: still %+v", nd.id, d)
+					} else if !maps.Equal(nd.committedByKey(), want) {
+						t.Errorf("node %d has other records", nd.id)
+					}
+				}
+			})
+		}
 	}
 }
 

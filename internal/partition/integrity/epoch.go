@@ -69,18 +69,27 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 	return more, nil
 }
 
-// correctsEpoch says whether a chunk begins with the batch own, or with what the source's
-// compaction has left, and has a lower leader epoch. A compacted batch can't be compared, and may
-// have been a wrong one. Then this replica's batches from next on must contradict the epoch too.
+// correctsEpoch says whether a chunk begins with the batch own, apart from either replica's
+// compaction, and has a lower leader epoch. Compacted batches can't be compared, and the source's
+// may be a wrong one. Then this replica's batches from next on must contradict the epoch too.
 func (r *repair) correctsEpoch(c *catchup.Chunk, own record.Header, next int64) bool {
 	other, err := record.Check(c.Batches)
 	if err != nil || other.LeaderEpoch >= own.LeaderEpoch {
 		return false
 	}
 	removed := other.BaseOffset > own.LastOffset()
-	reduced := other.BaseOffset == own.BaseOffset && other.LastOffset() == own.LastOffset() && other.Count < own.Count
+	compactedThere := c.From < c.Holes && (removed || mayCompactTo(own, other))
+	compactedHere := c.From < r.gen.CleanPoint().Holes && mayCompactTo(other, own)
 	other.LeaderEpoch = own.LeaderEpoch
-	return other == own || c.From < c.Holes && (removed || reduced) && r.hasLowerEpoch(next, own.LeaderEpoch)
+	return other == own || (compactedThere || compactedHere) && r.hasLowerEpoch(next, own.LeaderEpoch)
+}
+
+// mayCompactTo says whether compaction may have changed one batch into the other. It removes
+// records, and gives tombstones and markers a delete horizon from the replica's own clock.
+func mayCompactTo(before, after record.Header) bool {
+	_, hasHorizon := after.DeleteHorizon()
+	return after.BaseOffset == before.BaseOffset && after.LastOffset() == before.LastOffset() &&
+		(after.Count < before.Count || after.Count == before.Count && hasHorizon)
 }
 
 // hasLowerEpoch says whether this replica's batches from next on contradict a leader epoch. The
