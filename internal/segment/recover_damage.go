@@ -160,18 +160,19 @@ func mendByPoint(s *segment, l *Log, p recoveryPoint) (found mended, drift uint6
 // mendBySummary mends a changed offset in a segment with gaps before it is read. If its summary
 // does not count (checkSummaries), because the recovery point or a later file is lost, this is the
 // last use of its sum. A sum that no single field explains proves nothing: it may be stale.
+// The file may have grown: the sum covers only its first bytes.
 func (r *recovery) mendBySummary(s *segment) error {
 	x, ok := r.summaries.of(s.base)
-	if !ok || x.bytes != s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
+	if !ok || x.bytes > s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
 		return nil
 	}
-	was, summed, end, known := s.summary, s.summed, s.end, r.l.epochs
+	was, summed, size, end, known := s.summary, s.summed, s.size, s.end, r.l.epochs
 	if r.epochState == fileExtended { // the known epochs end at the recovery point
 		r.l.epochs = r.allEpochs
 	}
-	s.summary, s.summed, s.end = x, true, x.end
+	s.summary, s.summed, s.size, s.end = x, true, x.bytes, x.end
 	_, _, err := mendOrDrift(r.l, s)
-	s.summary, s.summed, s.end, r.l.epochs = was, summed, end, known
+	s.summary, s.summed, s.size, s.end, r.l.epochs = was, summed, size, end, known
 	return err
 }
 
