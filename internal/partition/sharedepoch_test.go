@@ -136,6 +136,47 @@ func TestDifferentlyCompactedCopiesCorrectAnEpoch(t *testing.T) {
 	}
 }
 
+// A producer's last batch stays without records. It keeps the largest timestamp of those that were
+// removed last, which depends on when the replica compacted.
+func TestDifferentlyEmptiedCopiesCorrectAnEpoch(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) {
+		c.cfg.Segment.SegmentBytes = 750
+		c.cfg.Compaction = Compaction{Enabled: true, DeleteRetention: 24 * time.Hour}
+	})
+	c.elect(0, false)
+	for i := range int64(24) {
+		b := record.NewBuilder()
+		b.ProducerID, b.ProducerEpoch, b.BaseSequence = i+1, 0, 0
+		b.Add(1_700_000_000_000, fmt.Append(nil, 2*i), []byte("earlier"))
+		batch, err := b.Add(1_700_000_000_001, []byte("replaced"), []byte("later")).Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.leader.p.Produce(batch, nil)
+		c.flow()
+	}
+	c.advance(10 * time.Second)
+	c.nodes[2].clean()
+	first, second := c.nodes[0], c.nodes[1]
+	last := first.p.current().Bases(1, 48)[0] - 2
+	c.writeKeys(fmt.Sprint(last))
+	c.writeLasting(12)
+	c.flow()
+	c.advance(10 * time.Second)
+	c.cleanedByAll()
+	c.flushAll()
+	first.changeEpoch(first.position(last))
+	c.elect(0, false)
+	log, at := second.position(last)
+	second.flip(log, at+30, 0) // the base timestamp
+	second.scrub()
+	c.advance(time.Second)
+	c.elect(2, false)
+	first.scrub()
+	second.scrub()
+	c.wantOutvoted(c.leader.values())
+}
+
 // correctsSpreadEpoch calls meanwhile once the batch at raised has a raised epoch on two replicas.
 func correctsSpreadEpoch(t *testing.T, replicas int, meanwhile func(sound *node, raised int64)) {
 	c := newCluster(t, replicas, func(c *cluster) {

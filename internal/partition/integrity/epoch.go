@@ -86,10 +86,11 @@ func (r *repair) correctsEpoch(c *catchup.Chunk, own record.Header, next int64) 
 
 // mayCompactTo says whether compaction may have changed one batch into the other. It removes
 // records, and gives tombstones and markers a delete horizon from the replica's own clock.
+// An emptied batch keeps the largest timestamp of the records that the replica removed last.
 func mayCompactTo(before, after record.Header) bool {
 	_, hasHorizon := after.DeleteHorizon()
 	return after.BaseOffset == before.BaseOffset && after.LastOffset() == before.LastOffset() &&
-		(after.Count < before.Count || after.Count == before.Count && hasHorizon)
+		(after.Count < before.Count || after.Count == before.Count && (hasHorizon || after.Count == 0))
 }
 
 // hasLowerEpoch says whether this replica's batches from next on contradict a leader epoch. The
