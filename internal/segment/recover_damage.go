@@ -268,10 +268,12 @@ func (r *recovery) noteShort(s *segment, lost Lost) {
 // reachDurable makes the log continue at the offset durable, if the batches found end below it.
 func (r *recovery) reachDurable() error {
 	l := r.l
-	// The recovery point names a lost file. The one before it must not outgrow its summary, which
-	// has its only sum.
-	if s := l.activeLocked(); s != nil && r.hasPoint() && s.base < l.end && l.end == r.durable {
-		r.seal = r.seal || r.point.base == l.end
+	// The last file was sealed if the recovery point names a lost file behind it, or if cut has
+	// left it a summary. It must not outgrow that summary, which may have its only sum.
+	if s := l.activeLocked(); s != nil && l.end == r.durable {
+		sealed := s.summed || r.hasPoint() && r.point.base == l.end
+		r.seal = r.seal || sealed && s.base < l.end
+		s.summed = false // an empty file stays active, and restoreSummary covers the others
 	}
 	if l.end >= r.durable && !r.seal {
 		return nil
