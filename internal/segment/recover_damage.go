@@ -166,6 +166,12 @@ func (r *recovery) mendBySummary(s *segment) error {
 	if !ok || x.bytes > s.size || s.base >= min(r.l.cleaned.Holes, r.durable) {
 		return nil
 	}
+	if x.bytes < s.size && x.batches > 0 { // in a restored file the sum may cover the last bytes
+		restored, err := untrimmed(r.l.batchFile(s, s.size, x.end).lenient(), x, r.logStart)
+		if restored || err != nil && damageOf(err) == nil {
+			return err
+		}
+	}
 	was, summed, size, end, known := s.summary, s.summed, s.size, s.end, r.l.epochs
 	if r.epochState == fileExtended { // the known epochs end at the recovery point
 		r.l.epochs = r.allEpochs
