@@ -104,11 +104,11 @@ func (r *repair) supplier() uint64 {
 }
 
 // supplierRemoved says whether a supplier of this rebuild is no longer a source.
-func (r *repair) supplierRemoved() bool {
-	sources := r.sources(nil)
-	return slices.ContainsFunc(r.suppliers, func(id uint64) bool {
-		return !slices.ContainsFunc(sources, func(x multiraft.Peer) bool { return x.Replica == id })
-	})
+func (r *repair) supplierRemoved() bool { return slices.ContainsFunc(r.suppliers, r.removed) }
+
+// removed says whether a replica is no longer a source.
+func (r *repair) removed(id uint64) bool {
+	return !slices.ContainsFunc(r.sources(nil), func(x multiraft.Peer) bool { return x.Replica == id })
 }
 
 // replacesDiverged says whether the rebuild covers diverged records, so that the old sum is wrong.
