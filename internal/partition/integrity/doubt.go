@@ -67,7 +67,7 @@ func moveToEnd(ids []uint64, id uint64) []uint64 {
 func (r *repair) triesOtherSource(now time.Time) bool {
 	peers := r.sources(nil)
 	sources, a, difference := len(peers), r.attempts, r.build.Difference()
-	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 {
+	if len(r.suppliers) == 0 || r.replacesDiverged() || difference == 0 || difference == r.correction {
 		return false
 	}
 	sources += r.unlisted(peers)

@@ -59,6 +59,7 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 	if err != nil || !r.correctsEpoch(c, own, next) {
 		return r.askNext(next, now)
 	}
+	r.noteCorrection(c, own, next)
 	r.health.Report(Damage{From: c.From, To: own.LastOffset() + 1, File: r.gen.Dir(), Reason: r.probe.Reason})
 	more = r.putOff(now, repairPause)
 	for _, x := range r.sources(nil) {
@@ -67,6 +68,18 @@ func (r *repair) takeProbe(c *catchup.Chunk, next int64, now time.Time) (more bo
 		}
 	}
 	return more, nil
+}
+
+// noteCorrection notes how the source's epoch changes the sum of the batch own, if this replica's
+// later batches contradict the raised one too. The file's sum may include the raised epoch. A
+// rebuild that differs by just this amount has the same records, and needs no second source.
+func (r *repair) noteCorrection(c *catchup.Chunk, own record.Header, next int64) {
+	other, _ := record.ParseHeader(c.Batches) // correctsEpoch has checked it
+	corrected := own
+	corrected.LeaderEpoch = other.LeaderEpoch
+	if r.hasLowerEpoch(next, own.LeaderEpoch) {
+		r.correction = record.Sum(corrected) - record.Sum(own)
+	}
 }
 
 // correctsEpoch says whether a chunk begins with the batch own, apart from either replica's
