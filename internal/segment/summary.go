@@ -488,7 +488,7 @@ func summedEnd(s *segment, x summary) (int64, error) {
 		end = h.LastOffset() + 1
 		return true
 	})
-	if !whole || read != x.tally {
+	if !whole || read != x.tally || end < s.base { // no sum covers a batch's number of offsets
 		end = s.base
 	}
 	if damageOf(err) != nil {
