@@ -40,6 +40,8 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if err != nil || fix == nil || want.batches != read.batches {
 		return mendUnsure, err
 	}
+	l.abortsMu.Lock() // no list is being made from the changed header
+	defer l.abortsMu.Unlock()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
@@ -52,6 +54,11 @@ func (l *Log) mend(s *segment) (mended, error) {
 	l.mu.Unlock()
 	if !own {
 		return mendUnsure, nil
+	}
+	if h, _ := record.ParseHeader(fix); h.IsControl() {
+		if err := forgetAborts(l, s); err != nil { // first, or a crash would leave a wrong list
+			return mendUnsure, l.fail(err)
+		}
 	}
 	beginChange(l, s)
 	err = s.log.write(false, fix, at)

@@ -143,23 +143,6 @@ func ownBatchAt(l *Log, s *segment, pos, size, end int64) (bool, error) {
 	return err == nil, err
 }
 
-// forgetAborts removes a segment's transaction index, durably. It may have been made from a file
-// that had lost its end.
-func forgetAborts(l *Log, s *segment) error {
-	l.mu.Lock()
-	file := s.txns.file
-	s.txns = txnIndex{since: s.end, unread: s.size}
-	l.mu.Unlock()
-	if file == nil {
-		return nil
-	}
-	file.forget()
-	if err := l.removeFile(file.name()); err != nil {
-		return err
-	}
-	return syncDir(l.files.fs, l.dir)
-}
-
 // cutOverlap cuts a sealed segment's file to size bytes, durably.
 func cutOverlap(l *Log, s *segment, size int64) error {
 	if err := s.log.truncateAtStart(size); err != nil {

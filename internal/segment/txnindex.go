@@ -271,3 +271,20 @@ func (l *Log) replaceTxnIndex(s *segment, file *slot, by txnIndex, why error) bo
 	}
 	return !gone
 }
+
+// forgetAborts removes a segment's transaction index, durably. It may have been made from a file
+// that had lost its end, or from a marker's changed offset.
+func forgetAborts(l *Log, s *segment) error {
+	l.mu.Lock()
+	file := s.txns.file
+	s.txns = txnIndex{since: s.end, unread: s.size}
+	l.mu.Unlock()
+	if file == nil {
+		return nil
+	}
+	file.forget()
+	if err := l.removeFile(file.name()); err != nil {
+		return err
+	}
+	return syncDir(l.files.fs, l.dir)
+}
