@@ -3,6 +3,7 @@ package segment
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math/bits"
 
@@ -331,6 +332,32 @@ func (f *batchFile) failsCRC(pos int64) bool {
 	anywhere := batchFile{r: f.r, ahead: f.ahead, size: f.size, end: -1}
 	_, _, _, err := anywhere.batch(pos, -1, nil)
 	return damageOf(err) != nil
+}
+
+// endByCRC returns the position of the first sound batch behind the header h at pos, or the file's
+// size. ok says that h's CRC matches the bytes up to there.
+func (f *batchFile) endByCRC(h record.Header, pos int64) (end int64, ok bool) {
+	_, end, _, ok, err := f.resync(pos, 0, nil)
+	if err != nil {
+		return 0, false
+	}
+	if !ok {
+		end = f.size
+	}
+	crc, from := crc32.New(castagnoli), pos+crcFrom
+	_, err = io.CopyN(crc, io.NewSectionReader(f.r, from, f.size), end-from)
+	return end, err == nil && crc.Sum32() == h.CRC
+}
+
+// hidesBatches reports whether the CRC of the batch at pos proves that its length was raised.
+// Without that proof, a sound batch within its bytes may be the value of a record.
+func (f *batchFile) hidesBatches(pos int64) bool {
+	h, ok := f.header(pos)
+	if !ok {
+		return false
+	}
+	end, ok := f.endByCRC(h, pos)
+	return ok && end < pos+int64(h.Size())
 }
 
 // uncontradicted reports whether the batch behind the one at pos, which has the header h, begins
