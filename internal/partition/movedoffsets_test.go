@@ -1,10 +1,12 @@
 package partition
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // Two offsets have moved into gaps, behind a batch with damaged records. The other replica has
@@ -119,5 +121,37 @@ func (c *cluster) wantKeptOrReported(offset int64, want string) {
 		if len(nd.p.Damage()) == 0 && nd.values()[offset] != want {
 			c.t.Errorf("node %d has lost offset %d, and reports no damage", nd.id, offset)
 		}
+	}
+}
+
+// A compacted file is cut behind the batch at 9, whose offset rises. If the batch then ends with
+// the segment, only the summary shows that batches are missing.
+func TestARaisedOffsetDoesNotHideACut(t *testing.T) {
+	for _, gap := range []int64{-1, 0, 1} { // between the batch and the segment's end
+		t.Run(fmt.Sprint(gap), func(t *testing.T) {
+			c := newCluster(t, 2, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+			c.elect(0, false)
+			c.writeLasting(2)
+			for range 3 {
+				c.writeKeys("a", "b", "c")
+				c.writeLasting(1)
+			}
+			c.writeLasting(60)
+			nd := c.nodes[1]
+			c.applyAndCompact(c.nodes...)
+			want, end := nd.values(), nd.p.current().Bases(1, 255)[0]
+			name, last := nd.position(9)
+			_, size := nd.position(15)
+			nd.down(1, true)
+			b := nd.backUp(name)[:size]
+			b[last+7] = byte(end - gap - 3)
+			if err := vfs.WriteFileAtomic(nd.fs, name, b); err != nil {
+				t.Fatal(err)
+			}
+			nd.open()
+			nd.apply()
+			nd.scrub()
+			nd.wantRepaired(want)
+		})
 	}
 }

@@ -190,33 +190,20 @@ func TestACutDoesNotHideAChangedOffset(t *testing.T) {
 	}
 }
 
-// A shorter file with all offsets up to the segment's end lacks nothing: its summary is that of a
-// file which it has replaced. The file must get a new summary, or its offsets are never checked.
-func TestAFileThatOutlivesAnOldSummaryGetsANewOne(t *testing.T) {
+// A compacted file that is shorter than its summary is damaged, even if it reaches the segment's
+// end: a raised offset may hide a cut. Files and summaries are only replaced together.
+func TestAShortFileThatReachesItsEndIsDamaged(t *testing.T) {
 	mem := vfs.NewMem(1)
 	o, l := compactedRebuild(t, mem, 0, 10, 20, 100)
-	old := mustRead(t, mem, l.file(summaryFile))
-	if err := rebuildWith(t, l, batchesAt(t, 10, 100)...); err != nil {
-		t.Fatal(err)
-	}
 	closeLog(t, l)
-	if err := vfs.WriteFileAtomic(mem, l.file(summaryFile), old); err != nil {
+	short := slices.Concat(batchesAt(t, 0, 100)...)
+	if err := vfs.WriteFileAtomic(mem, l.file(fileName(0, logExt)), short); err != nil {
 		t.Fatal(err)
 	}
-	if all := o.lost(); len(all) > 0 {
-		t.Errorf("%+v", all)
-	}
-	l = o.open()
-	scrub(t, l)
-	flush(t, l)
-	closeLog(t, l)
-	if err := mem.FlipBit(l.file(fileName(0, logExt)), 7, 0); err != nil {
-		t.Fatal(err)
-	}
-	l = o.open()
-	defer closeLog(t, l)
-	if !scrub(t, l).Mended {
-		t.Error("the scrubber has not found the changed offset")
+	for start := range 2 {
+		if all := o.lost(); len(all) != 1 || all[0].From != 0 || all[0].To != 101 {
+			t.Errorf("start %d: lost %+v, want [0, 101)", start, all)
+		}
 	}
 }
 

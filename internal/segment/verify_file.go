@@ -227,6 +227,8 @@ func (f *fileCheck) compareSummary() {
 		} else if r.Bytes == x.bytes && x.end < f.summedBelow {
 			f.fileMissing(x.end, f.summedBelow)
 		}
+	case r.Bytes < x.bytes && f.next == r.End && x.needsAllBytes(f.holes):
+		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: missingAtEnd})
 	case r.Bytes < x.bytes && f.next == r.End:
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
