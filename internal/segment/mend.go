@@ -40,6 +40,10 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if err != nil || fix == nil || want.batches != read.batches {
 		return mendUnsure, err
 	}
+	var offset [8]byte // a header begins with it
+	if err := s.log.readAt(offset[:], at); err != nil {
+		return mendUnsure, shortRead(&s.log, at, err)
+	}
 	l.abortsMu.Lock() // no list is being made from the changed header
 	defer l.abortsMu.Unlock()
 	l.flushMu.Lock()
@@ -55,7 +59,7 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if !own {
 		return mendUnsure, nil
 	}
-	if h, _ := record.ParseHeader(fix); h.IsControl() {
+	if h, _ := record.ParseHeader(fix); h.IsControl() && offset != [8]byte(fix) {
 		if err := forgetAborts(l, s); err != nil { // first, or a crash would leave a wrong list
 			return mendUnsure, l.fail(err)
 		}

@@ -279,11 +279,11 @@ func forgetAborts(l *Log, s *segment) error {
 	file := s.txns.file
 	s.txns = txnIndex{since: s.end, unread: s.size}
 	l.mu.Unlock()
-	if file == nil {
-		return nil
+	if file != nil {
+		file.forget()
 	}
-	file.forget()
-	if err := l.removeFile(file.name()); err != nil {
+	// Also without a slot: an earlier try may have left the file, or its removal unsynced.
+	if err := l.removeFile(fileName(s.base, txnExt)); err != nil {
 		return err
 	}
 	return syncDir(l.files.fs, l.dir)
