@@ -271,9 +271,24 @@ func (r *recovery) noteShort(s *segment, lost Lost) {
 	}
 }
 
+// noteHiddenCut ends the log at the offset durable if a raised offset hides the cut of the last
+// file. The files behind it are lost, so checkSummaries has taken it for the active one.
+func (r *recovery) noteHiddenCut() {
+	l, s := r.l, r.l.activeLocked()
+	if s == nil {
+		return
+	}
+	x, ok := r.summaries.of(s.base)
+	if ok && x.end <= r.durable && x.hidesCut(s.size, l.end, l.cleaned.Holes) {
+		s.end, l.end, l.flushed, r.seal = r.durable, r.durable, min(l.flushed, r.durable), true
+		r.noteShort(s, Lost{From: s.base, To: r.durable, File: s.log.path(), Reason: missingAtEnd})
+	}
+}
+
 // reachDurable makes the log continue at the offset durable, if the batches found end below it.
 func (r *recovery) reachDurable() error {
 	l := r.l
+	r.noteHiddenCut()
 	// The last file was sealed if the recovery point names a lost file behind it, or if cut has
 	// left it a summary. It must not outgrow that summary, which may have its only sum.
 	if s := l.activeLocked(); s != nil && l.end == r.durable {

@@ -48,9 +48,12 @@ func (x summary) blame(lost Lost) Lost {
 	return lost
 }
 
-// needsAllBytes reports whether a shorter file is damaged even if it reaches the segment's end.
-// Below holes a raised offset may hide a cut. Without a sum, the summary may overstate the size.
-func (x summary) needsAllBytes(holes int64) bool { return x.base < holes && x.batches >= 0 }
+// hidesCut reports whether a file of size bytes, whose batches end at the offset next, was cut
+// although it reaches the segment's end. Below holes a raised offset may pass for a gap. Without a
+// sum, the summary may overstate the size.
+func (x summary) hidesCut(size, next, holes int64) bool {
+	return size < x.bytes && next >= x.end && x.base < holes && x.batches >= 0
+}
 
 // tally counts the batches of a segment.
 type tally struct {
@@ -423,7 +426,7 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 	missing := Lost{From: x.end, To: to, File: l.file(fileName(x.end, logExt)), Reason: "file is missing"}
 	if s.size < x.bytes {
 		at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
-		if at.next >= to && x.end <= to && x.needsAllBytes(l.cleaned.Holes) {
+		if x.end <= to && x.hidesCut(s.size, at.next, l.cleaned.Holes) {
 			at = split{next: s.base}
 		}
 		if err != nil || at.next >= to {

@@ -143,7 +143,7 @@ func (f *fileCheck) end() {
 		f.endLost(to)
 		return
 	}
-	if r.Torn >= 0 {
+	if r.Torn >= 0 || f.hiddenCut() {
 		return
 	}
 	if last {
@@ -173,6 +173,20 @@ func (f *fileCheck) end() {
 			f.comparePoint(r.End)
 		}
 	}
+}
+
+// hiddenCut reports the whole file as lost if a raised offset hides its cut.
+func (f *fileCheck) hiddenCut() bool {
+	r, to := f.report, f.flushed
+	if r.End >= 0 {
+		to = min(r.End, f.summedBelow)
+	}
+	x, ok := f.summaries.of(r.Base)
+	cut := ok && x.end <= to && x.hidesCut(r.Bytes, f.next, f.holes)
+	if cut {
+		r.Lost, r.To = append(r.Lost, Lost{From: r.Base, To: to, File: r.File, Reason: missingAtEnd}), to
+	}
+	return cut
 }
 
 // endsInGap reports whether the file's summary proves that it lacks no batch below the offset
@@ -227,8 +241,6 @@ func (f *fileCheck) compareSummary() {
 		} else if r.Bytes == x.bytes && x.end < f.summedBelow {
 			f.fileMissing(x.end, f.summedBelow)
 		}
-	case r.Bytes < x.bytes && f.next == r.End && x.needsAllBytes(f.holes):
-		r.Lost = append(r.Lost, Lost{From: r.Base, To: r.End, File: r.File, Reason: missingAtEnd})
 	case r.Bytes < x.bytes && f.next == r.End:
 		f.note("%s has the summary of a file that it has replaced: the scrubber makes a new one", r.File)
 	case r.Bytes < x.bytes:
