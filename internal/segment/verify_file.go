@@ -56,8 +56,10 @@ func (c *dirCheck) file(r *FileReport) error {
 // overlaps reports whether the sound batches have reached the segment's end, and the file goes on
 // with later ones or with a torn tail, as a restored file may (see AdoptRestored).
 func (f *fileCheck) overlaps() bool {
-	r := f.report
-	if f.next != r.End || r.End > f.flushed {
+	r, p := f.report, f.point
+	// After CutTail the file may end in a gap. Then the recovery point tells where.
+	atCut := p.base == r.Base && p.pos == r.Bytes && p.offset == r.End && r.End == f.flushed
+	if f.next != r.End && !atCut || r.End > f.flushed {
 		return false
 	}
 	h, ok := f.header(r.File, r.Bytes)
