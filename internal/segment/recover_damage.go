@@ -130,14 +130,11 @@ func (r *recovery) flushedBytes(s *segment, size int64) int64 {
 // torn ones. The damage was found at pos, behind the batch at last. last is -1 if no batch was
 // read, or if that batch lies behind the checkpoint.
 //
-// refuted says that no offset in the flushed part can be believed: more has changed, bytes are
-// missing, or two batches overlap and no sum tells which of them is right.
+// refuted says that no offset in the flushed part can be believed: more has changed, or two batches
+// overlap and no sum tells which of them is right.
 func mendFlushed(s *segment, l *Log, p recoveryPoint, last, pos int64) (refuted bool, err error) {
 	if s.base >= l.cleaned.Holes {
 		return false, nil
-	}
-	if h, _, _, err := l.batchFile(s, s.size, -1).batch(pos, -1, nil); err == nil && p.splits(h, pos) {
-		return true, nil
 	}
 	found, drift, err := mendByPoint(s, l, p)
 	if err != nil || found != mendUnsure || drift != 0 || last < 0 {

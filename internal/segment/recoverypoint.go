@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"hash/crc32"
-
-	"github.com/chronik-go/chronik/internal/record"
 )
 
 // pointFile holds the recoveryPoint. Kafka has no such file; it keeps one
@@ -72,10 +70,4 @@ func decodePoint(b []byte) (recoveryPoint, bool) {
 // valid reports whether an extent can be that of a file with entries of the given size.
 func (e indexExtent) valid(entry int64) bool {
 	return e.synced >= 0 && e.size >= e.synced && e.size%entry == 0 && e.synced%entry == 0
-}
-
-// splits reports whether the point lies within a sound batch at pos that was appended after it.
-// Then flushed bytes are missing from the point's file, and the later ones have moved up.
-func (p recoveryPoint) splits(h record.Header, pos int64) bool {
-	return p.batches >= 0 && h.BaseOffset >= p.offset && pos < p.pos && p.pos < pos+int64(h.Size())
 }

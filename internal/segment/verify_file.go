@@ -117,9 +117,6 @@ func (f *fileCheck) batch(h record.Header, b []byte, pos int64) {
 	if r.Bytes = pos + int64(h.Size()); r.Bytes == f.point.pos {
 		f.atPoint = f.read
 	}
-	if p := f.point; p.base == r.Base && r.Base < f.holes && p.splits(h, pos) {
-		r.Lost = append(r.Lost, Lost{From: r.Base, To: p.offset, File: r.File, Reason: headerChanged})
-	}
 	f.next = h.LastOffset() + 1
 	r.To = f.next
 	if h.BaseOffset >= f.savedBelow && f.next > f.out.Start { // see recovery.noteEpoch
