@@ -23,3 +23,27 @@ func TestTheScrubberMendsAnOffsetBeforeAnUnflushedTail(t *testing.T) {
 		t.Errorf("not mended: %+v", out)
 	}
 }
+
+// The file is flushed when the scrubber begins it, and grows between two steps.
+func TestTheScrubberMendsAnOffsetInAFileThatGrowsMeanwhile(t *testing.T) {
+	for _, roll := range []bool{false, true} {
+		g := newGapped(t)
+		g.must(g.AllowHoles(20, 0))
+		pos := g.Size()
+		g.add(10)
+		g.add(20)
+		flush(t, g.Log)
+		g.must(g.disk.FlipBit(g.file(fileName(0, logExt)), pos+7, 2))
+		c := g.Scrub()
+		_, err := c.Step(1)
+		g.must(err)
+		if g.add(22); roll {
+			g.rollNow()
+		}
+		if lost := scrubRest(t, c); len(lost) > 0 {
+			t.Errorf("lost %+v", lost)
+		}
+		wantOffsets(t, g.Log, 0, 1, 2, 3, 4, 5, 10, 11, 20, 21, 22, 23)
+		closeLog(t, g.Log)
+	}
+}
