@@ -40,11 +40,11 @@ func (l *Log) mend(s *segment) (mended, error) {
 	if err != nil || fix == nil || want.batches != read.batches {
 		return mendUnsure, err
 	}
-	var offset [8]byte // a header begins with it
+	var offset [8]byte // the batch's base offset as it is on the disk
 	if err := s.log.readAt(offset[:], at); err != nil {
 		return mendUnsure, shortRead(&s.log, at, err)
 	}
-	l.abortsMu.Lock() // no list is being made from the changed header
+	l.abortsMu.Lock() // keeps readers from listing aborted transactions from the changed header
 	defer l.abortsMu.Unlock()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

@@ -427,7 +427,7 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 	if s.size < x.bytes {
 		at, err := l.batchFile(s, s.size, s.end).lenient().splitAt(s.end)
 		if x.end <= to && x.hidesCut(s.size, at.next, l.cleaned.Holes) {
-			at = split{next: s.base}
+			at = split{next: s.base} // no offset in the file can be trusted
 		}
 		if err != nil || at.next >= to {
 			return false, err
