@@ -265,7 +265,8 @@ func TestATombstoneStaysUntilAllReplicasHaveRemovedTheRecord(t *testing.T) {
 	if g := f.p.current().Number; g != 0 {
 		t.Errorf("the follower has fetched everything again, into generation %d", g)
 	}
-	c.advance(10 * time.Second)
+	c.cfg.Segment.SegmentAge = 7 * 24 * time.Hour
+	c.advance(2 * time.Minute) // ends the segment with the fetched tombstone
 	c.cleanedByAll()
 	if f.has("gone=old") {
 		t.Error("the follower still has the record")

@@ -79,6 +79,7 @@ type node struct {
 	m         *Manager
 	p         *Partition
 	applied   uint64
+	places    map[uint64]extent.Place // by raft index
 	queue     []multiraft.Proposal
 	waiting   []proposedEntry
 	ready     bool
@@ -283,7 +284,7 @@ func (r replicaOf) StepDown() { r.nd.stepsDown = true }
 
 func (r replicaOf) Fence(error) { r.nd.fenced = true }
 
-func (r replicaOf) Placed(uint64) extent.Place { return extent.Place{} }
+func (r replicaOf) Placed(index uint64) extent.Place { return r.nd.places[index] }
 
 func (r replicaOf) Peers() (out []multiraft.Peer) {
 	for _, nd := range r.nd.c.nodes {

@@ -172,6 +172,13 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 		return false, nil
 	}
 	a.verify = false
+	if !a.rolled && min(c.Holes, c.End) > g.EndOffset() {
+		// A gap in the present file could make a changed offset there look right.
+		if err := segment.Roll(g.Log); err != nil {
+			return false, s.inUse("staging into", err)
+		}
+		a.rolled = true
+	}
 	if skip < len(c.Batches) {
 		if a.target.HasLed {
 			probeLed.Reached()

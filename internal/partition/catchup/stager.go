@@ -74,6 +74,7 @@ type attempt struct {
 	// A full copy is fetched into a new generation, a delta into the one in use.
 	full    bool
 	verify  bool  // the next chunk begins with this replica's last batch, to be compared
+	rolled  bool  // without full: a new segment was begun for compacted batches
 	start   int64 // with full: where the new log starts
 	copying bool  // with full: the first chunk has come
 	horizon int64 // with copying: Chunk.Horizon of the first chunk
