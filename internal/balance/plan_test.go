@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // settle carries plans out until there is nothing left to do, and returns all moves.
@@ -84,6 +86,7 @@ func topic(name string, n, factor int, nodes ...int32) (out []Partition) {
 }
 
 func TestNewNodeGetsItsShareAndNoMore(t *testing.T) {
+	long.OneThread(t)
 	s := State{Nodes: up(1, 2, 3, 4), Partitions: append(topic("a", 600, 3, 1, 2, 3), topic("b", 400, 3, 1, 2, 3)...)}
 	copies := 0
 	for _, m := range settle(t, &s) {
@@ -224,6 +227,7 @@ func TestTrafficIsSpread(t *testing.T) {
 
 // Whatever the cluster looks like, plans come to an end, and keep what matters more.
 func TestRandomClustersSettle(t *testing.T) {
+	long.OneThread(t)
 	for seed := range uint64(600) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		var s State

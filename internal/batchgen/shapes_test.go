@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -20,6 +21,7 @@ func content(n int) Content {
 // Package record must read from every sound shape the records that were given. Batches must be the
 // same each time, since simulations are repeated.
 func TestSoundShapesHoldTheirContent(t *testing.T) {
+	long.OneThread(t)
 	names := map[string]bool{}
 	for _, s := range Shapes() {
 		if names[s.Name] {

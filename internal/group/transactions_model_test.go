@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -31,6 +32,7 @@ import (
 //
 // CHRONIK_GROUP_SEEDS sets the number of seeds.
 func TestGroupsAgreeWithTheLogAboutTransactions(t *testing.T) {
+	long.OneThread(t)
 	seen := map[string]int{}
 	for seed := range modelSeeds() {
 		runTxnModel(t, uint64(seed), seen)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
@@ -241,6 +242,7 @@ func (nd *node) has(record string) bool {
 // A follower has a record that the leader has deleted. The tombstone stays until the follower has
 // caught up and removed the record as well, however long that takes.
 func TestATombstoneStaysUntilAllReplicasHaveRemovedTheRecord(t *testing.T) {
+	long.OneThread(t)
 	c := compactedCluster(t)
 	l, f := c.nodes[0], c.nodes[1]
 	c.write("gone", []byte("old"))

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -232,6 +233,7 @@ func TestOneBadBlockCostsNoMoreThanItselfAfterAnUpgrade(t *testing.T) {
 
 // The same, whenever the other replica is lost, also if the disk is full until then.
 func TestASourceThatIsLostDuringARepairCostsNoSoundRecord(t *testing.T) {
+	long.OneThread(t)
 	for _, full := range []string{"", "*.log*", "segment-summaries*"} {
 		for n := 1; ; n++ {
 			c := upgraded(t, false)
@@ -255,6 +257,7 @@ func TestASourceThatIsLostDuringARepairCostsNoSoundRecord(t *testing.T) {
 // A replica answers that it has removed a deleted record, and then fetches this record again from
 // another replica, which has yet to compact and to answer. The two answers must not count together.
 func TestARepairBetweenTwoAnswersHoldsUpTombstones(t *testing.T) {
+	long.OneThread(t)
 	c := newCluster(t, 3, func(c *cluster) {
 		c.cfg.RequireKeys = true
 		c.cfg.Compaction = Compaction{Enabled: true, Only: true, MinDirtyRatio: 0.1}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -106,6 +107,7 @@ func (nd *node) spoilFile(rng *rand.Rand) string {
 // found and repaired, or has no effect. A damaged batch is never served, and the replicas are equal
 // in the end.
 func TestRandomDamageIsFoundAndMendedOrHarmless(t *testing.T) {
+	long.OneThread(t)
 	const perCluster = 25
 	repaired := int64(0)
 	for seed := uint64(0); seed < uint64((damageFlips()+perCluster-1)/perCluster); seed++ {

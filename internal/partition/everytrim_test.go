@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -65,6 +66,7 @@ func trimCases() (all []trimCase) {
 // repair. Sound records become readable, and a lost one never passes for a gap. The test takes a
 // sample. With CHRONIK_TRIM_CASES=A-B/N it takes every Nth case from A up to B.
 func TestEveryLogStartBesideDamage(t *testing.T) {
+	long.OneThread(t)
 	all := trimCases()
 	first, end, stride := 0, len(all), 4621
 	if s := os.Getenv("CHRONIK_TRIM_CASES"); s != "" {

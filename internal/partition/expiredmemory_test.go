@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -39,6 +40,7 @@ func TestExpiredProducersLeaveTheMemoryAfterARestart(t *testing.T) {
 
 // Partitions that once had many producers take no more memory than others.
 func TestExpiredProducersGiveTheirMemoryBack(t *testing.T) {
+	long.OneThread(t)
 	heap := func() int64 {
 		var m runtime.MemStats
 		runtime.GC()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -65,6 +66,7 @@ func TestAFailedSwapLeavesNoFalseDamage(t *testing.T) {
 // One operation of a repair fails, in a partition without writes. The repair must succeed later, or
 // the node must stop, so that a restart completes it.
 func TestAnIOErrorDoesNotEndARepairForGood(t *testing.T) {
+	long.OneThread(t)
 	for skip, fired := 0, true; fired; skip++ {
 		c := overwritten(t, 2)
 		f := c.nodes[1]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -41,6 +42,7 @@ func wideBatch(t *testing.T, n byte) []byte {
 // Compaction compresses the remaining records of a batch again, and may do so far worse than the
 // producer. The batch must still fit into a message between nodes.
 func TestACompactedBatchStillFitsIntoAMessage(t *testing.T) {
+	long.OneThread(t)
 	c := newCluster(t, 2, func(c *cluster) {
 		c.cfg.MaxMessageBytes = 4 << 20
 		c.cfg.Compaction = Compaction{Enabled: true, Only: true}

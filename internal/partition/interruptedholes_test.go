@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -15,6 +16,7 @@ import (
 // The power fails at any operation of a pass, and the next start compacts again. The summaries must
 // repeat the holes afterwards, because docs/backup.md deletes cleaner-checkpoint.
 func TestSummariesRepeatTheHolesAfterAnInterruptedPass(t *testing.T) {
+	long.OneThread(t)
 	for _, first := range []bool{true, false} {
 		c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
 		c.elect(0, false)

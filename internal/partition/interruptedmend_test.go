@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -86,6 +87,7 @@ func (nd *node) wantSoundAfterRestart(records map[int64]string) {
 // A start can't read the page at which it has to cut, and is killed. The next start can read it,
 // and must not append the same offsets behind the batches in it.
 func TestAnInterruptedCutInABadPageDoublesNoBatches(t *testing.T) {
+	long.OneThread(t)
 	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
 		nd, _, records := stoppedWithUnreadableCut(t)
 		stop := nd.fs.Inject(vfs.Fault{Ops: vfs.OpChanges, Skip: skip, Count: -1})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -38,6 +39,7 @@ func eachInterruptedMerge(t *testing.T, test func(nd *node, dir string, keys map
 }
 
 func TestAnOffsetThatChangesAfterAnInterruptedMergeIsMended(t *testing.T) {
+	long.OneThread(t)
 	eachInterruptedMerge(t, func(nd *node, _ string, _ map[string]string) {
 		nd.open()
 		nd.c.elect(0, false)
@@ -49,6 +51,7 @@ func TestAnOffsetThatChangesAfterAnInterruptedMergeIsMended(t *testing.T) {
 }
 
 func TestAFileLostAfterAnInterruptedMergeIsNoticed(t *testing.T) {
+	long.OneThread(t)
 	for lost := range 2 {
 		eachInterruptedMerge(t, func(nd *node, dir string, keys map[string]string) {
 			names, err := nd.fs.List(dir)
@@ -71,6 +74,7 @@ func TestAFileLostAfterAnInterruptedMergeIsNoticed(t *testing.T) {
 // A killed process has given a compacted file its final name, without a sync of the directory. The
 // power fails while the next process compacts another file, and undoes only that rename.
 func TestAnEarlierSwapDoesNotTakeTheSummariesOfTheNext(t *testing.T) {
+	long.OneThread(t)
 	eachFault(t, func(t *testing.T, skip int) *vfs.Injected {
 		c, nd := onlyReplicaWithPages(t)
 		c.writeLarge("abcdefghijklmno" + "ABCDEFGHIJKLMNO" + "aApqrstuvwxyz01" + "2")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -85,6 +86,7 @@ func TestCompactionKeepsTheOldFilesIfItsOutputIsLost(t *testing.T) {
 // Another program removes a file just before its rename, for each rename in turn. The node must go
 // on, and after a restart the replica has all records.
 func TestAFileRemovedBeforeItsRenameDoesNotStopTheNode(t *testing.T) {
+	long.OneThread(t)
 	for skip, removed := 0, "none yet"; removed != ""; skip++ {
 		c := overwritten(t, 2)
 		f, left := c.nodes[1], skip

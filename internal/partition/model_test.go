@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/batchgen"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/record"
 )
@@ -386,6 +387,7 @@ func (r *modelRun) checkLog() {
 }
 
 func TestIdempotentProducersAgainstAModel(t *testing.T) {
+	long.OneThread(t)
 	total := map[string]int{}
 	for seed := range uint64(80) {
 		r := &modelRun{t: t, seed: seed, rng: newRand(seed), plain: map[string]int64{}, unsound: map[string]string{}, counts: total}

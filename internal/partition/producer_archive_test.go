@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -121,6 +122,7 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 // The table with its archive knows the same producers and transactions as a plain map does, after
 // any batches, markers, expiries, sweeps and restarts. Half of the runs have transactions.
 func TestProducerTableAgainstAModel(t *testing.T) {
+	long.OneThread(t)
 	for seed := range uint64(15) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		st := newState()

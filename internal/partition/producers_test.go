@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -63,6 +64,7 @@ func TestARetryIsKnownHoweverManyProducersWroteSince(t *testing.T) {
 // snapshot for a node of the first release holds the most recent ones, as many as such a node
 // accepts.
 func TestProducersComeWithASnapshot(t *testing.T) {
+	long.OneThread(t)
 	for _, version := range []uint32{transport.ManyProducersVersion, 0} {
 		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
 		c.elect(0, false)

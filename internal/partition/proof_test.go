@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -511,6 +512,7 @@ func TestForgedRecordsBehindTrimmedDamageAreFound(t *testing.T) {
 // The scrubber reads more than fits into the queue before the followers answer. It waits for them,
 // but not for long if they stay silent.
 func TestAFastScrubberLeavesNothingOut(t *testing.T) {
+	long.OneThread(t)
 	c := newCluster(t, 3, func(c *cluster) {
 		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 16<<20, 1<<20
 	})

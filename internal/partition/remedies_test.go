@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -114,6 +115,7 @@ func TestADamagedMarkerInALaterFileIsRepaired(t *testing.T) {
 // All replicas have lost the same batch. Each remedy of docs/damage.md must make all of them sound,
 // and cost no other record.
 func TestRemediesForABatchThatAllReplicasHaveLost(t *testing.T) {
+	long.OneThread(t)
 	for _, nodes := range []int{1, 3} {
 		for _, records := range []int{15, 100} {
 			for _, compacted := range []bool{false, true} {

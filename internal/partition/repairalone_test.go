@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -133,6 +134,7 @@ func (c *cluster) step() {
 // The log start moves into a gap after each step of the repair. A second consumer's report is still
 // to be inspected then.
 func TestARepairOfDeletedDamageSurvivesATrim(t *testing.T) {
+	long.OneThread(t)
 	for _, nodes := range []int{1, 3} {
 		for steps, more := 0, true; more; steps++ {
 			t.Run(fmt.Sprint(nodes, steps), func(t *testing.T) {

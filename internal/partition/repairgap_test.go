@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -105,6 +106,7 @@ func (nd *node) committedByKey() map[string]string {
 // Both replicas have damage in different batches, among gaps, tombstones and markers. A repair may
 // wait, but one that ends must leave the same values.
 func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
+	long.OneThread(t)
 	repaired := 0
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // Two files with gaps are damaged, and the busy source needs half a minute to confirm its offsets
 // for either. A repair that gave up would pause for longer than a confirmation lasts.
 func TestARepairOutlastsASlowConfirmation(t *testing.T) {
+	long.OneThread(t)
 	c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 12 << 20 })
 	c.elect(0, false)
 	for i := range 12000 {

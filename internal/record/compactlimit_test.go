@@ -3,9 +3,12 @@ package record
 import (
 	"errors"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 func TestTheLargestRecordIsReadableWithADeleteHorizon(t *testing.T) {
+	long.OneThread(t)
 	const overhead = 10 // bytes of the first record beside its value
 	b := NewBuilder()
 	b.Codec = Zstd

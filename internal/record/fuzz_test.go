@@ -5,6 +5,8 @@ import (
 	"errors"
 	"runtime"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // FuzzRecompress recompresses batches of any codec and any content. The result is an error, or a
@@ -102,6 +104,7 @@ func allocated(fn func()) uint64 {
 // A small batch that becomes large when decompressed is refused at the limit. Until then it takes
 // the memory of the codec's windows, and not that of its content.
 func TestDecompressionBombsTakeTheMemoryOfAWindow(t *testing.T) {
+	long.OneThread(t)
 	const size, limit = 60 << 20, 4 << 20
 	for _, c := range []Codec{Gzip, Snappy, LZ4, Zstd} {
 		b := bomb(t, c, size)

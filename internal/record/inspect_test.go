@@ -46,6 +46,7 @@ func TestInspectFindsWhatTheRecordsSay(t *testing.T) {
 // Records that are larger than the scanner's window are read in pieces, which may end anywhere in a
 // record.
 func TestInspectReadsLongRecords(t *testing.T) {
+	long.OneThread(t)
 	long.TestOrRace(t)
 	rng := rand.New(rand.NewPCG(3, 4))
 	noise := make([]byte, 300<<10)
@@ -159,6 +160,7 @@ func TestRenumberGivesEachRecordItsOffset(t *testing.T) {
 // objects, and some more when the pools of readers are empty, as they often are under the race
 // detector.
 func TestInspectAllocatesNothingForARecord(t *testing.T) {
+	long.OneThread(t)
 	for _, c := range codecs {
 		b := build(t, c, sample(100))
 		var err error

@@ -17,6 +17,8 @@ import (
 
 	"github.com/klauspost/compress/s2"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // anything has no conditions: every record keeps these rules.
@@ -367,6 +369,7 @@ func TestRecompressBetweenAllCodecs(t *testing.T) {
 // Every level that Kafka accepts gives sound batches. The highest level of a codec compresses
 // better than its fastest one. 0 stands for the codec's default.
 func TestRecompressAtEveryLevel(t *testing.T) {
+	long.OneThread(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	var want []kept
 	for i := range 400 {

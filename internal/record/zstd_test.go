@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // level22 is the output of `zstd --ultra -22` for forty records that it has read from a pipe: 100
@@ -46,6 +48,7 @@ func TestLargeZstdWindowsTakeTheMemoryOfTheirContent(t *testing.T) {
 
 // Content that refers far back can be decompressed, whatever the headers of its frames have.
 func TestZstdFramesOfEveryForm(t *testing.T) {
+	long.OneThread(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	far := make([]byte, 12<<20)
 	for i := range far {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -234,6 +235,7 @@ func compactSeeds() uint64 {
 // with memory for few keys only, restarts, power cuts and a clock that advances. The log is checked
 // after each pass, and also as it is after a power cut before each operation of a pass.
 func TestCompactionKeepsTheLastValueOfEachKey(t *testing.T) {
+	long.OneThread(t)
 	seeds, cuts := compactSeeds(), 0
 	for seed := range seeds {
 		rng := rand.New(rand.NewPCG(seed, 44))

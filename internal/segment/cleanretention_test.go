@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -22,6 +23,7 @@ func (w *txnWorld) checkFiles(l *Log, what string) {
 // TestAPassGoesOnAfterDeletions deletes the oldest segments between the steps of passes and during
 // their reads, in random histories with transactions. A power cut is tried before operations.
 func TestAPassGoesOnAfterDeletions(t *testing.T) {
+	long.OneThread(t)
 	deletions := 0
 	for seed := range compactSeeds() {
 		w := newTxnWorld(t, seed)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -231,6 +232,7 @@ func TestWhatWasCutOffACompactedLogDoesNotComeBack(t *testing.T) {
 // checkpoint ends in a gap, and segments without gaps follow. A start cuts off these segments, and
 // the power fails at any moment of that. The next start must not take the gap for lost records.
 func TestAPowerCutWhileATailIsCutOffBehindAGapIsNoDamage(t *testing.T) {
+	long.OneThread(t)
 	for name, first := range map[string]vfs.PowerCut{"old recovery point": vfs.LoseUnsynced(), "new recovery point": vfs.KeepUnsynced()} {
 		t.Run(name, func(t *testing.T) {
 			d := newFilled(t, 0, 0)

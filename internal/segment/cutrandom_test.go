@@ -18,6 +18,7 @@ import (
 // Each start cuts off what lies behind the checkpoint, and applies the entries again. The live
 // batches, which compaction has not removed, must be there.
 func TestInterruptedCatchUpsLoseNothing(t *testing.T) {
+	long.OneThread(t)
 	for seed := range long.Or[uint64](60, 300) {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { interruptedCatchUps(t, seed, false) }) {
 			return
@@ -27,6 +28,7 @@ func TestInterruptedCatchUpsLoseNothing(t *testing.T) {
 
 // The same with small limits, and with starts that a kill or a power cut interrupts.
 func TestInterruptedStartsLoseNothing(t *testing.T) {
+	long.OneThread(t)
 	seeds := []uint64{176, 658} // these need the syncs before recovery cuts the log
 	for seed := range long.Or[uint64](50, 3000) {
 		seeds = append(seeds, seed)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -36,6 +37,7 @@ func killedWithTail(t *testing.T) (*Log, *faulty, opener) {
 
 // After a crash each busy partition has a tail. The start must not read all their last segments.
 func TestCutTailReadsLittle(t *testing.T) {
+	long.OneThread(t)
 	l, disk, _ := killedWithTail(t)
 	disk.readBytes.Store(0)
 	if err := l.CutTail(99); err != nil || l.EndOffset() != 99 {

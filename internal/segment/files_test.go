@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -166,6 +167,7 @@ func within[T any](t *testing.T, c <-chan T) (v T) {
 // Files are closed and opened again all the time, synced or not, and nothing that was flushed is
 // lost.
 func TestPowerCutWithFewOpenFiles(t *testing.T) {
+	long.OneThread(t)
 	const n = 60
 	for seed := range uint64(8) {
 		mem := vfs.NewMem(seed)

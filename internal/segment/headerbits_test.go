@@ -23,6 +23,7 @@ type flipCase struct {
 // lowest bytes of the offset, the length and the last offset delta. The long run changes each bit
 // of the offset and the length, and one of every other byte.
 func TestOneChangedHeaderBitCostsAtMostItsBatch(t *testing.T) {
+	long.OneThread(t)
 	for i := range 32 {
 		c := flipCase{gaps: i&1 != 0, summed: i&2 != 0, killed: i&4 != 0, tail: i&8 != 0, indexed: i&16 != 0}
 		offsets := []int64{0, 2, 4, 6, 8}

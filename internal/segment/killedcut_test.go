@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -148,6 +149,7 @@ func TestACutOnAFullDiskLeavesNoStaleSum(t *testing.T) {
 // A start is killed before it has synced the recovery point with the new sum. The next one must not
 // drop the summary while a power cut can still bring the old point back.
 func TestACutKilledTwiceKeepsTheSum(t *testing.T) {
+	long.OneThread(t)
 	for first, dead := 0, true; dead; first++ {
 		for second, again := 0, true; again; second++ {
 			o, mem, l := cuttable(t, 6)

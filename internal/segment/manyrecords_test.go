@@ -14,6 +14,7 @@ import (
 // Compaction takes the memory of a batch a few times, and less than a byte for each of its records:
 // a batch of 1 MiB may have 20 million.
 func TestABatchOfManyRecordsIsCompactedInLittleMemory(t *testing.T) {
+	long.OneThread(t)
 	long.TestOrRace(t)
 	const records = 1_000_000
 	o := opener{t: t, fs: vfs.NewMem(1), dir: "/data/t-0", cfg: small, start: 0}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -15,6 +16,7 @@ import (
 // row are stopped at every step, by a kill or a power cut. None of the old batches may come back
 // among those that the third process flushes.
 func TestEmptyingANeverFlushedLogMayStopAtEveryStep(t *testing.T) {
+	long.OneThread(t)
 	for name, write := range map[string]func(d *filled){
 		"segments": func(d *filled) {
 			for d.l.Segments() < 3 {

@@ -13,6 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
@@ -98,6 +99,7 @@ var unreadable = []struct {
 // timestamp in its header, the scrubber and the offline check accept it, and compaction keeps it.
 // It is logged once.
 func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
+	long.OneThread(t)
 	for _, kind := range unreadable {
 		t.Run(kind.name, func(t *testing.T) {
 			o := onDisk(t, Config{SegmentBytes: 1 << 10, IndexIntervalBytes: 300})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -17,6 +18,7 @@ import (
 // time is removed, shortened or changed, and then restored or rebuilt. Only that file's batches
 // below the checkpoint may be lost, and only until then. CHRONIK_COMPACT_SEEDS runs more histories.
 func TestRandomStartsBehindDamage(t *testing.T) {
+	long.OneThread(t)
 	for seed := range 35 * compactSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := &startHistory{gapped: gapped{t: t, disk: vfs.NewMem(seed)}, rng: rand.New(rand.NewPCG(seed, 1)), epoch: 1}

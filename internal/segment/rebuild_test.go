@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -58,6 +59,7 @@ func batchesAt(t *testing.T, offsets ...int64) (batches [][]byte) {
 // fails, the log holds all of the old batches or all of the new ones. A mixture could lack
 // tombstones.
 func TestRebuiltSegmentsReplaceTheOldOnesAtOnce(t *testing.T) {
+	long.OneThread(t)
 	mem := vfs.NewMem(1)
 	old := []int64{0, 10, 11, 12, 13, 14, 15, 40, 41, 42, 43, 44, 45, 46, 47, 90, 100}
 	o, l := compactedRebuild(t, mem, old...)

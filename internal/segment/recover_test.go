@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -92,6 +93,7 @@ func drop(m map[string][]byte) map[string][]byte { delete(m, pointFile); return 
 // TestPowerCutKeepsWhatWasFlushed cuts the power at random moments. Some sectors of unsynced writes
 // survive, others do not.
 func TestPowerCutKeepsWhatWasFlushed(t *testing.T) {
+	long.OneThread(t)
 	for seed := uint64(0); seed < 60; seed++ {
 		mem := vfs.NewMem(seed)
 		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small, start: -1}

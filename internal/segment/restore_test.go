@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -77,6 +78,7 @@ func TestARestoredLastFileIsSound(t *testing.T) {
 // The same if the power fails at any step of the first start without the batches, or of the flush
 // that adds the next leader epoch.
 func TestARestoredLastFileIsSoundAfterAPowerCut(t *testing.T) {
+	long.OneThread(t)
 	const batches = 6
 	size := len(batchAt(t, 2, 3, 1, 80, record.None))
 	for _, kept := range []int{-1, 0, size, size + 70} { // bytes. -1: the file is missing

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // On a busy node each of two compacted files takes longer to confirm than a confirmation lasts.
 func TestSlowConfirmationsOfTwoFilesEnd(t *testing.T) {
+	long.OneThread(t)
 	const batches = 6 // per file; a call passes one
 	clk := clock.NewSim(time.UnixMilli(t0))
 	l, err := Open(NewFiles(vfs.NewMem(1), 64), clk, "/data/t-0", Config{SegmentBytes: 1 << 30}, 0, 0, quiet)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -43,6 +44,7 @@ func fillLarge(t testing.TB, l *Log, count int) {
 
 // A span has whole batches within the limits that a read keeps, and the same bytes.
 func TestSpansHoldWhatAReadReturns(t *testing.T) {
+	long.OneThread(t)
 	for name, o := range map[string]opener{
 		"disk":   onDisk(t, Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 4096}),
 		"memory": {t: t, fs: vfs.NewMem(1), dir: "/t-0", cfg: Config{SegmentBytes: 1 << 20, IndexIntervalBytes: 4096}, start: -1},

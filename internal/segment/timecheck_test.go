@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -188,6 +189,7 @@ func checkByTime(t testing.TB, l *Log, recs []rec) (checks int) {
 // the right result. The indexes are rebuilt when the first lookup needs them, and only once. The
 // batches do not change.
 func TestStoredBatchesCountByTheirRecordsTimes(t *testing.T) {
+	long.OneThread(t)
 	for _, who := range liars {
 		t.Run(who.name, func(t *testing.T) {
 			now := time.Now()
@@ -296,6 +298,7 @@ func TestNothingIsDeletedBeforeItsTimesWereRead(t *testing.T) {
 // While a cluster is being upgraded, leaders of the older release still accept batches with wrong
 // headers.
 func TestBatchesThatContradictThemselvesAreLookedInto(t *testing.T) {
+	long.OneThread(t)
 	for _, who := range liars {
 		for _, doubtful := range []bool{false, true} {
 			if who.name == "the first record's" && !doubtful {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -297,6 +298,7 @@ func (w *txnWorld) rebuild(l *Log) {
 // random histories: with transactions that interleave, compaction with little memory, restarts,
 // repairs, and a follower that lags behind. A power cut is tried before operations of all of these.
 func TestClientsSeeCommittedRecordsOnly(t *testing.T) {
+	long.OneThread(t)
 	markers := int64(0)
 	for seed := range compactSeeds() * 2 {
 		w := newTxnWorld(t, seed)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -90,6 +91,7 @@ func TestAnOffsetThatIsMendedDuringAPassCostsNoRecord(t *testing.T) {
 // Whichever field of a header has changed, a lookup by time gives the right answer or reports the
 // damage.
 func TestNoChangedHeaderMisleadsALookupByTime(t *testing.T) {
+	long.OneThread(t)
 	const start, limit = 2, 11
 	var batches [][]byte
 	for i := range int64(4) {

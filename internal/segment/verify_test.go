@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/segment/compact"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -168,6 +169,7 @@ func (w *offlineWorld) predicted(mem *vfs.Mem, what string) (rep *DirReport, l *
 // rolls, flushes, deletions, compactions and repairs. VerifyDir must report exactly what the next
 // start finds and does, and never damage.
 func TestVerifyPredictsTheNextStart(t *testing.T) {
+	long.OneThread(t)
 	seen := map[string]int{}
 	for seed := range 2 * compactSeeds() {
 		w := newOfflineWorld(t, seed)
@@ -239,6 +241,7 @@ func TestVerifyPredictsTheNextStart(t *testing.T) {
 // TestVerifyFindsWhatTheServerFinds damages a directory at random after a power cut. VerifyDir must
 // report damage if and only if the server finds some, at its start or with the scrubber.
 func TestVerifyFindsWhatTheServerFinds(t *testing.T) {
+	long.OneThread(t)
 	verdicts := map[bool]int{}
 	for seed := range 40 * compactSeeds() {
 		w := newOfflineWorld(t, seed)
