@@ -1,4 +1,4 @@
-// Package long decides how much tests do. A plain "go test ./..." takes three minutes. With
+// Package long decides how much tests do. A plain "go test ./..." takes 5 to 10 minutes. With
 // CHRONIK_LONG=1, which "make long" sets, tests that need more run too, and others repeat more.
 package long
 
