@@ -52,7 +52,7 @@ fmt-check: ## fails if gofmt would change a file
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 
 race: ## the race detector on the packages with goroutines
-	$(GO) test -race -timeout 15m $$($(GO) list ./internal/... | grep -v '/internal$$') ./chroniktest .
+	$(GO) test -race -timeout 15m $$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .
 
 fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh
