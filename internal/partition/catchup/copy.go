@@ -173,7 +173,8 @@ func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first in
 	}
 	a.verify = false
 	if !a.rolled && min(c.Holes, c.End) > g.EndOffset() {
-		// A gap in the present file could make a changed offset there look right.
+		// The source's gaps must not go into the active file. If an offset there has risen on the
+		// disk, its batch could fit into such a gap, and readers would get it at the wrong offset.
 		if err := segment.Roll(g.Log); err != nil {
 			return false, s.inUse("staging into", err)
 		}
