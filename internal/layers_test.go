@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// rules is the architecture as a test can check it (docs/architecture.md, "Packages").
+// rules is the architecture as a test can check it (docs/internals/architecture.md, "Packages").
 type rules struct {
 	// level of each package of internal/; a package below it (internal/transport/transportpb)
 	// belongs to it. Imports go to lower levels only.

@@ -263,7 +263,7 @@ func TestProduceWithoutLeaderIsNotLeader(t *testing.T) {
 }
 
 // The node that forwards batches fails those that follow a failed one on their connection
-// (docs/raft.md, rule 21).
+// (docs/internals/raft.md, rule 21).
 func TestProxyFirstFailureFailsWhatFollows(t *testing.T) {
 	f := newFleet(t, 2, stoppedClock)
 	topic := f.topic("t", 2) // led by 1 and 2

@@ -22,7 +22,7 @@ import (
 // pending upload, -6 (KIP-1023) v10 timeout
 //
 // Before the leader answers with the latest offset, a quorum confirms that it still leads
-// (docs/raft.md, rule 17).
+// (docs/internals/raft.md, rule 17).
 //
 // librdkafka does not retry UNKNOWN_TOPIC_OR_PARTITION here, but follows auto.offset.reset, and may
 // skip to the end. So in one-address mode, where any node may be asked, only the latest metadata

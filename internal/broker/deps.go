@@ -118,8 +118,8 @@ type Cluster interface {
 	ImageIndex(node int32) uint64
 	// Leader returns the last known leader of a Raft group and its epoch, which is the Raft term.
 	// It knows them from the local replica, or from the gossip of leaders. node is -1 if no leader
-	// is known. The epoch never goes back and is never the term of a mere candidate (docs/raft.md,
-	// rule 23).
+	// is known. The epoch never goes back and is never the term of a mere candidate
+	// (docs/internals/raft.md, rule 23).
 	Leader(raftGroup uint64) (node int32, epoch int32)
 	// Live says whether this node can reach a node, as far as it knows. It is true for this node.
 	Live(node int32) bool

@@ -372,9 +372,9 @@ func TestFetchNamesTheNewLeader(t *testing.T) {
 	}
 }
 
-// A follower serves what it knows to be committed (rule 22 of docs/raft.md). Above its own high
-// watermark it answers OFFSET_NOT_AVAILABLE, because OFFSET_OUT_OF_RANGE would reset the client.
-// Behind one address the leader is asked.
+// A follower serves what it knows to be committed (rule 22 of docs/internals/raft.md). Above its
+// own high watermark it answers OFFSET_NOT_AVAILABLE, because OFFSET_OUT_OF_RANGE would reset the
+// client. Behind one address the leader is asked.
 func TestFollowerFetchServesCommittedBytesAndNeverResets(t *testing.T) {
 	f := newFleet(t, 2, func(_ int32, c *Config) { c.LeaderChangeAge = time.Hour })
 	topic := f.topic("t", 1, 2)

@@ -29,7 +29,7 @@ type Sender interface {
 // A leadership enters the View when the leader can serve, which is once it has applied the no-op of
 // its term: from this node's own replicas, or from the leader's gossip, sent at that moment. So a
 // client that is sent to a leader finds it serving. A leadership is only replaced by one of a later
-// term, so the epochs that clients see never fall (rule 23 of docs/raft.md).
+// term, so the epochs that clients see never fall (rule 23 of docs/internals/raft.md).
 //
 // While a Raft group has no leader, its last one is named for up to successorWait, because an
 // election is shorter than that. After it, no leader is named, since a Raft group that has lost its

@@ -138,7 +138,7 @@ func status(term uint64, leader int32, ready bool) multiraft.Status {
 }
 
 // In whichever order reports arrive, the leader epoch that clients see never decreases (rule 23 of
-// docs/raft.md), and a term has one leader.
+// docs/internals/raft.md), and a term has one leader.
 func TestEpochsNeverFall(t *testing.T) {
 	rs := replicas(t, 2, 3)
 	for seed := range uint64(200) {

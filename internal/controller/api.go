@@ -224,7 +224,7 @@ func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered,
 }
 
 // Read returns an image that contains everything that was decided before the call, on any node
-// (rule 17 of docs/raft.md). It waits until this node has applied it.
+// (rule 17 of docs/internals/raft.md). It waits until this node has applied it.
 func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()

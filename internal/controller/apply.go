@@ -118,7 +118,7 @@ func applyRegisterNode(b *metadata.Builder, op *controllerpb.RegisterNode) (refu
 }
 
 // sameIdentity refuses a node id that comes with another data directory than before (rule 6 of
-// docs/raft.md). The error is nil or an *Error.
+// docs/internals/raft.md). The error is nil or an *Error.
 func sameIdentity(old, n *metadata.Node) error {
 	if old.Dir == n.Dir {
 		return nil

@@ -36,7 +36,7 @@ var (
 	// ErrUnknownNode: a broker that is not registered.
 	ErrUnknownNode = errors.New("unknown node")
 	// ErrNodeIdentity: the node id belongs to another data directory (rules 5 and 6 of
-	// docs/raft.md).
+	// docs/internals/raft.md).
 	ErrNodeIdentity = errors.New("node id belongs to another data directory")
 	// ErrNoReassignment: NO_REASSIGNMENT_IN_PROGRESS (85).
 	ErrNoReassignment = errors.New("no reassignment in progress")

@@ -310,7 +310,7 @@ func (c *checkpoints) CheckpointSynced(index, term uint64, state []byte, done fu
 }
 
 // Checkpoints let the log be shortened, and a restart from one leads to the same state (rule 7 of
-// docs/raft.md).
+// docs/internals/raft.md).
 func TestCheckpointsBoundTheLog(t *testing.T) {
 	var cps checkpoints
 	m := newMachine(t, MachineConfig{CheckpointEntries: 10, CheckpointBytes: 600}, testImage(1))

@@ -46,7 +46,7 @@ func TestCreateTopicsOnAnyNode(t *testing.T) {
 }
 
 // The ids of Raft groups and replicas are never used again, whatever is deleted (rules 4 and 5 of
-// docs/raft.md).
+// docs/internals/raft.md).
 func TestGroupAndReplicaIDsAreNeverReused(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 1)
 	groups, replicas, ids := map[uint64]bool{metadata.MetadataGroup: true}, map[uint64]bool{1: true, 2: true, 3: true}, map[uuid.UUID]bool{}

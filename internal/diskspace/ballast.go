@@ -15,9 +15,9 @@ import (
 )
 
 // ballast is a file that only takes up space. Another program may fill the disk between two checks
-// of a Guard, and committed entries must be written all the same (rule 11 of docs/raft.md: no entry
-// is ever skipped). The file is deleted for them then. Writes are refused until there is space for
-// the file again.
+// of a Guard, and committed entries must be written all the same (rule 11 of
+// docs/internals/raft.md: no entry is ever skipped). The file is deleted for them then. Writes are
+// refused until there is space for the file again.
 type ballast struct {
 	fs    vfs.FS
 	clk   clock.Clock

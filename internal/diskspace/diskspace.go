@@ -1,8 +1,8 @@
 // Package diskspace refuses writes while a node's disk is nearly full, so that data accepted before
 // can still be written: committed entries must be applied, and the write-ahead log must go on (rule
-// 11 of docs/raft.md). Reads go on, and writes resume once there is space again. Consumer groups
-// and transactions may use most of the reserve meanwhile, so that clients can read, commit their
-// offsets, and end open transactions.
+// 11 of docs/internals/raft.md). Reads go on, and writes resume once there is space again. Consumer
+// groups and transactions may use most of the reserve meanwhile, so that clients can read, commit
+// their offsets, and end open transactions.
 package diskspace
 
 import (

@@ -13,7 +13,7 @@ import (
 
 // A Cacher's replicas may acknowledge entries before they are on disk, and then forget them in a
 // power cut. Raft alone would lose a committed entry if one replica forgets it and votes for a
-// candidate without it. These rules prevent that (rule 24 of docs/raft.md):
+// candidate without it. These rules prevent that (rule 24 of docs/internals/raft.md):
 //
 //  1. A replica knows that it may have forgotten entries of a term, and starts in a later one
 //     (wal.Group.Forgot). So the old leader, which counts on those entries, steps down. It

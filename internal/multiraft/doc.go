@@ -15,7 +15,7 @@
 //   - An unfit replica takes part in everything, but should not lead (package leadership).
 //
 // The raft library leaves these rules to its user. The numbers, here and in other comments, are
-// those of docs/raft.md.
+// those of docs/internals/raft.md.
 //   - Writes to the log and to the state machine happen in order for each replica. A replica's
 //     responses to itself go straight to its shard's inbox, never through the network, and are
 //     never dropped (12).

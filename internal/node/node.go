@@ -234,7 +234,7 @@ func hasLog(fsys vfs.FS, dir string) bool {
 }
 
 // openLog opens the write-ahead log. A member of a cluster whose log is missing has lost its votes,
-// and must not start again under the same id (rule 5 of docs/raft.md).
+// and must not start again under the same id (rule 5 of docs/internals/raft.md).
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	missing := fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+

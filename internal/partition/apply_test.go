@@ -16,7 +16,7 @@ import (
 )
 
 // After a restart entries above the checkpoint are applied again. Batches that the segments hold
-// already are compared and skipped (docs/raft.md, rule 7).
+// already are compared and skipped (docs/internals/raft.md, rule 7).
 func TestRestartReplaysFromTheCheckpoint(t *testing.T) {
 	for seed := range uint64(40) {
 		c := newCluster(t, 2, nil)
@@ -48,7 +48,7 @@ func TestRestartReplaysFromTheCheckpoint(t *testing.T) {
 	}
 }
 
-// The offsets that the leader decided must continue the log (docs/raft.md, rule 1).
+// The offsets that the leader decided must continue the log (docs/internals/raft.md, rule 1).
 func TestApplyFencesOnAnOffsetThatIsNotTheLogEnd(t *testing.T) {
 	for _, base := range []int64{1, 3, 4} {
 		c := newCluster(t, 1, nil)
@@ -70,7 +70,7 @@ func TestApplyFencesOnAnOffsetThatIsNotTheLogEnd(t *testing.T) {
 	}
 }
 
-// A buffer that was reused too early must not reach the segments (docs/raft.md, rule 19).
+// A buffer that was reused too early must not reach the segments (docs/internals/raft.md, rule 19).
 func TestApplyChecksCRCsBeforeAppending(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)
@@ -337,7 +337,7 @@ func TestRetentionWaitsForItsInterval(t *testing.T) {
 	}
 }
 
-// Retention moves the log start by an entry in the raft log (docs/raft.md, rule 2).
+// Retention moves the log start by an entry in the raft log (docs/internals/raft.md, rule 2).
 func TestRetentionIsAnEntryAndFilesGoLater(t *testing.T) {
 	c := newCluster(t, 3, func(c *cluster) { c.cfg.Segment.RetentionBytes = 8 << 10 })
 	c.elect(0, false)
@@ -393,7 +393,7 @@ func TestAChangedSegmentSizeHoldsForTheNextBatch(t *testing.T) {
 	}
 }
 
-// A follower's clock does not decide when producers expire (docs/raft.md, rule 1).
+// A follower's clock does not decide when producers expire (docs/internals/raft.md, rule 1).
 func TestProducersAreForgottenByTheLeadersDecision(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) { c.cfg.ProducerExpiry, c.cfg.ProducerCheck = time.Hour, time.Minute })
 	c.elect(0, false)

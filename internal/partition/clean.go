@@ -11,10 +11,11 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/compact"
 )
 
-// Each replica compacts its log on its own (docs/raft.md, rule 2). Compaction changes files only:
-// not the raft log, the applied state, the high watermark or the sums that replicas compare. It is
-// limited to records that no restart applies again, and that are below the high watermark. A
-// replica that catches up from here is told which offsets may be missing (catchup.Chunk).
+// Each replica compacts its log on its own (docs/internals/raft.md, rule 2). Compaction changes
+// files only: not the raft log, the applied state, the high watermark or the sums that replicas
+// compare. It is limited to records that no restart applies again, and that are below the high
+// watermark. A replica that catches up from here is told which offsets may be missing
+// (catchup.Chunk).
 
 // CleanState describes the pending compaction work in a partition.
 type CleanState struct {

@@ -86,7 +86,7 @@ func (c *cluster) fetched(r *stageResult) {
 }
 
 // The follower fetches what it lacks, over a network that loses, duplicates and damages messages
-// (docs/raft.md, rule 13).
+// (docs/internals/raft.md, rule 13).
 func TestDeltaCatchUp(t *testing.T) {
 	for seed := range uint64(20) {
 		c := newCluster(t, 2, nil)

@@ -42,9 +42,9 @@ func deletable(t *testing.T) (c *cluster, nd *node) {
 	return c, nd
 }
 
-// A file may be removed only once a durable checkpoint no longer needs it (docs/raft.md, rule 7).
-// If it were removed when the checkpoint is given to the log, a power cut could leave a checkpoint
-// that ends before the first file begins, on all replicas at once.
+// A file may be removed only once a durable checkpoint no longer needs it (docs/internals/raft.md,
+// rule 7). If it were removed when the checkpoint is given to the log, a power cut could leave a
+// checkpoint that ends before the first file begins, on all replicas at once.
 func TestFilesGoOnlyOnceTheirCheckpointIsDurable(t *testing.T) {
 	c, nd := deletable(t)
 	files := nd.p.current().Segments()

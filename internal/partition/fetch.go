@@ -24,7 +24,7 @@ type FetchRequest struct {
 	// aborted transactions.
 	Committed bool
 	// Follower allows a replica that does not lead to answer, with the records that it has applied
-	// (docs/raft.md, rule 22).
+	// (docs/internals/raft.md, rule 22).
 	Follower bool
 	// Buf is used for the records if it is large enough.
 	Buf []byte

@@ -114,7 +114,7 @@ func TestFetchChecksEpochsFirst(t *testing.T) {
 	}
 }
 
-// A follower answers fetches with what it has applied (docs/raft.md, rule 22).
+// A follower answers fetches with what it has applied (docs/internals/raft.md, rule 22).
 func TestFollowerFetchServesCommittedBytesAndNeverResetsAClient(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	c.elect(0, false)

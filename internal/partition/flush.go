@@ -34,7 +34,7 @@ type upkeep struct {
 }
 
 // flush makes the segments durable up to the last applied entry. Only then does it give the
-// write-ahead log the checkpoint that says so (docs/raft.md, rule 7).
+// write-ahead log the checkpoint that says so (docs/internals/raft.md, rule 7).
 func (u *upkeep) flush() {
 	p := u.p
 	r := p.raft()
@@ -176,10 +176,10 @@ func (u *upkeep) removeRetired() {
 	}
 }
 
-// stopIfFailed stops the node if background work has made the log fail (docs/raft.md, rule 11). The
-// next append would do that too, but may never come. Until a restart such a log can't be repaired,
-// compacted or trimmed, and its files may disagree with its state in memory. A lost file or
-// directory only fences the replica.
+// stopIfFailed stops the node if background work has made the log fail (docs/internals/raft.md,
+// rule 11). The next append would do that too, but may never come. Until a restart such a log can't
+// be repaired, compacted or trimmed, and its files may disagree with its state in memory. A lost
+// file or directory only fences the replica.
 func (u *upkeep) stopIfFailed(l *segment.Log) {
 	if err := segment.Failure(l); err != nil {
 		_ = u.p.storageFailed("changing the files of", err)

@@ -174,9 +174,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 }
 
 // Open starts this node's replica of a partition. It opens the replica's log and files, or creates
-// them. The replica must be one of those that the image names (docs/raft.md, rules 4 and 6). A
-// *store.UnusableError says that this partition's files can't be trusted; other partitions are not
-// affected.
+// them. The replica must be one of those that the image names (docs/internals/raft.md, rules 4 and
+// 6). A *store.UnusableError says that this partition's files can't be trusted; other partitions
+// are not affected.
 func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self metadata.Replica) error {
 	if have, ok := part.Replica(self.ID); !ok || have.Dir != self.Dir || part.Lost(self.ID) {
 		return fmt.Errorf("partition: replica %d in directory %s is not one of %s-%d", self.ID, self.Dir, topic.Name, part.Index)

@@ -283,7 +283,7 @@ func (r *modelRun) rare() {
 		if r.rng.IntN(3) > 0 && snap.Metadata.Index > f.applied {
 			for len(f.waiting) > 0 && f.waiting[0].entry.Index <= snap.Metadata.Index {
 				for _, p := range f.waiting[0].bound {
-					p.Done(multiraft.ErrUnknownOutcome) // covered by a snapshot: rule 3 of docs/raft.md
+					p.Done(multiraft.ErrUnknownOutcome) // covered by a snapshot: rule 3 of docs/internals/raft.md
 				}
 				f.waiting = f.waiting[1:]
 			}

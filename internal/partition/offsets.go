@@ -25,7 +25,7 @@ const (
 // given one, or the one that a special timestamp means. If there is none, all results are -1,
 // without an error. With committed, the log ends at the last stable offset. If the answer depends
 // on the end of the log, ListOffset first waits, as long as ctx allows, until a quorum confirms
-// that this replica leads (ReadIndex; docs/raft.md, rule 17). Errors: those of Fetch, and
+// that this replica leads (ReadIndex; docs/internals/raft.md, rule 17). Errors: those of Fetch, and
 // ErrUnsupportedTimestamp.
 func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLeaderEpoch int32, committed bool) (offset, ts int64, epoch int32, err error) {
 	if err := p.mayRead(currentLeaderEpoch, false); err != nil {

@@ -311,8 +311,8 @@ func (p *Partition) Close() error {
 
 // storageFailed reports an error of the segments, and returns it wrapped with the operation. A
 // disk's content is unknown after a failure, so the node stops, and its next start applies the log
-// again from the last checkpoint (docs/raft.md, rule 11). Damaged or missing files do not stop the
-// node: only this replica is fenced, until it is replaced or the node restarts.
+// again from the last checkpoint (docs/internals/raft.md, rule 11). Damaged or missing files do not
+// stop the node: only this replica is fenced, until it is replaced or the node restarts.
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError
 	if !errors.As(err, &damaged) && isNotExist(err) {

@@ -35,7 +35,8 @@ type leftovers struct {
 // lacks is removed only after that. Otherwise this could happen:
 //  1. The write-ahead log records the removal, and later recycles the file with that record.
 //  2. The node restarts from an older image, which still has the replica.
-//  3. The node creates the replica again, without its votes and records (rule 4 of docs/raft.md).
+//  3. The node creates the replica again, without its votes and records (rule 4 of
+//     docs/internals/raft.md).
 func (l *leftovers) saveImage(ctx context.Context, img *metadata.Image) error {
 	if l.saved >= img.Index {
 		return nil

@@ -12,7 +12,8 @@ import (
 // group's log. The state of a change depends only on the group's configuration and on the goal. So
 // a new leader continues where the last one stopped, and a changed goal needs no code of its own.
 // The states are the same for a reassigned partition, a replaced replica, a change that is turned
-// back, and a vote on the metadata that moves to another node. docs/raft.md has a diagram of them.
+// back, and a vote on the metadata that moves to another node. docs/internals/raft.md has a diagram
+// of them.
 
 // changeState is how far a change of members has come.
 type changeState uint8

@@ -26,7 +26,8 @@ func inState(t *testing.T, state changeState) (*raftGroup, memberGoal) {
 	return nil, goal
 }
 
-// Each event in each state leads to the state that docs/raft.md names, and from there to the end.
+// Each event in each state leads to the state that docs/internals/raft.md names, and from there to
+// the end.
 func TestStatesOfAChangeOfMembers(t *testing.T) {
 	const asked, filling, joint, settling, agreed = stateAsked, stateFilling, stateJoint, stateSettling, stateAgreed
 	states := []changeState{asked, filling, joint, settling, agreed}

@@ -22,7 +22,8 @@ type CleanPoint struct {
 	// Horizon is an offset above every tombstone that an earlier release removed too early, while
 	// another replica might still hold the deleted record. A replica whose log ends below Horizon
 	// may hold such a record. It can't fetch only its missing records from this log, but must
-	// replace its whole log by this one (rule 13 in docs/raft.md). 0: there is no such tombstone.
+	// replace its whole log by this one (rule 13 in docs/internals/raft.md). 0: there is no such
+	// tombstone.
 	Horizon int64
 	// Clean is Kafka's first dirty offset. Every record below it was compared with all later
 	// records below it.

@@ -5,7 +5,8 @@
 // (.index) and a time index (.timeindex); where transactions were aborted, also a list of them
 // (.txnindex). Committed batches are appended in order. Raft never truncates the log; only recovery
 // does, at the last sound batch. Old segments are deleted from the front, and compaction rewrites
-// segments without the records that newer ones replace. docs/segment-format.md describes the files.
+// segments without the records that newer ones replace. docs/internals/segment-format.md describes
+// the files.
 //
 // Terms:
 //

@@ -57,8 +57,8 @@ func TestOneAppendMaySpanSegments(t *testing.T) {
 	}
 }
 
-// TestApplyRefusesAnOffsetThatIsNotTheEnd tests the log's part of rule 1 in docs/raft.md: batches
-// that do not continue the log are refused completely, so that the replica can be fenced.
+// TestApplyRefusesAnOffsetThatIsNotTheEnd tests the log's part of rule 1 in docs/internals/raft.md:
+// batches that do not continue the log are refused completely, so that the replica can be fenced.
 func TestApplyRefusesAnOffsetThatIsNotTheEnd(t *testing.T) {
 	l := onDisk(t, small).open()
 	defer closeLog(t, l)
@@ -171,7 +171,7 @@ func TestJitterSpreadsTheEndsOfSegments(t *testing.T) {
 	}
 }
 
-// TestRetentionDecidesAndSetStartApplies tests the log's part of rule 2 in docs/raft.md:
+// TestRetentionDecidesAndSetStartApplies tests the log's part of rule 2 in docs/internals/raft.md:
 // RetentionStart only returns what the leader should propose, and files are deleted once the start
 // has moved.
 func TestRetentionDecidesAndSetStartApplies(t *testing.T) {

@@ -119,9 +119,9 @@ func TestReadOutsideTheLog(t *testing.T) {
 	}
 }
 
-// TestReplayComparesAndSkips tests the log's part of rule 7 in docs/raft.md: entries after a
-// checkpoint are applied again, and batches that the log has already are recognised by offset and
-// CRC.
+// TestReplayComparesAndSkips tests the log's part of rule 7 in docs/internals/raft.md: entries
+// after a checkpoint are applied again, and batches that the log has already are recognised by
+// offset and CRC.
 func TestReplayComparesAndSkips(t *testing.T) {
 	o := onDisk(t, small)
 	l := o.open()
@@ -152,9 +152,9 @@ func TestReplayComparesAndSkips(t *testing.T) {
 	}
 }
 
-// TestDeltaByOffsetsMakesIdenticalLogs tests the log's part of rule 13 in docs/raft.md: a follower
-// fetches a range of offsets as whole batches, and continues where it stopped. Its segments end at
-// other offsets than the leader's.
+// TestDeltaByOffsetsMakesIdenticalLogs tests the log's part of rule 13 in docs/internals/raft.md: a
+// follower fetches a range of offsets as whole batches, and continues where it stopped. Its
+// segments end at other offsets than the leader's.
 func TestDeltaByOffsetsMakesIdenticalLogs(t *testing.T) {
 	leader := onDisk(t, small).open()
 	defer closeLog(t, leader)

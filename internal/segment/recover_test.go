@@ -216,7 +216,7 @@ func TestTornTailIsCutAtTheLastSoundBatch(t *testing.T) {
 }
 
 // If something is missing that had been flushed, it must be reported as damage (rules 7 and 8 in
-// docs/raft.md).
+// docs/internals/raft.md).
 func TestLossBelowTheRecoveryPointIsDamage(t *testing.T) {
 	cases := map[string]func(o opener, l *Log){
 		"last segment truncated": func(o opener, l *Log) {

@@ -29,7 +29,7 @@ type recoveryPoint struct {
 	tally                         // of the batches in [0, pos). Older releases do not write it.
 }
 
-// encode returns the file's content. docs/segment-format.md describes it.
+// encode returns the file's content. docs/internals/segment-format.md describes it.
 func (p recoveryPoint) encode() []byte {
 	b := fmt.Appendf(nil, "0 %d %d %d %d %d %d %d %d %d %d %d %d %d %d %d %d", p.base, p.pos, p.offset, p.maxTs, p.maxOff, p.since,
 		p.index.size, p.times.size, p.index.synced, p.times.synced, p.index.crc, p.times.crc, p.epochSum, p.uncheckedBelow, p.exactBelow, p.abortsFrom)

@@ -20,7 +20,7 @@ import (
 // The file begins with summaryMagic, and grows by an entry when a segment is sealed. An
 // entry replaces all earlier ones with overlapping offsets. One entry belongs to no segment: it
 // repeats CleanPoint.Holes (holesSummary). If cleaner-checkpoint is lost, the gaps of a compacted
-// log would look like damage without it. docs/segment-format.md describes the fields.
+// log would look like damage without it. docs/internals/segment-format.md describes the fields.
 const (
 	summaryFile  = "segment-summaries"
 	summaryMagic = "CSUM\x00\x01\x00\x2c" // version 1, entries of 44 bytes

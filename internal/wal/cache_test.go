@@ -147,8 +147,8 @@ func TestTicketsAreBoundedBehindOneThatStays(t *testing.T) {
 	}
 }
 
-// TestEvictedBuffersAreLetGo is rule 19 of docs/raft.md: once entries have left the cache in any
-// way, the log has no reference to their bytes, and returns them from the file.
+// TestEvictedBuffersAreLetGo is rule 19 of docs/internals/raft.md: once entries have left the cache
+// in any way, the log has no reference to their bytes, and returns them from the file.
 func TestEvictedBuffersAreLetGo(t *testing.T) {
 	for _, way := range []string{"evicted", "partly evicted", "truncated", "installed over", "removed"} {
 		t.Run(way, func(t *testing.T) {
@@ -211,8 +211,9 @@ func TestEvictedBuffersAreLetGo(t *testing.T) {
 	}
 }
 
-// TestPrefetchBringsColdEntriesIntoMemory (rule 10 of docs/raft.md): the caller does not wait for
-// the read. The number of windows and the cache are limited, and truncation removes windows.
+// TestPrefetchBringsColdEntriesIntoMemory (rule 10 of docs/internals/raft.md): the caller does not
+// wait for the read. The number of windows and the cache are limited, and truncation removes
+// windows.
 func TestPrefetchBringsColdEntriesIntoMemory(t *testing.T) {
 	l, g, disk := cacheLog(t, 64<<10)
 	want := entries(2, 401, 1, 1000)

@@ -275,8 +275,8 @@ func usedBytes(b []byte) int {
 	return n
 }
 
-// TestDamageBelowDurableIsNeverSilent is the second half of rule 8 of docs/raft.md: after any
-// damage to durable bytes, in any file, the affected groups have Damage, or Open fails.
+// TestDamageBelowDurableIsNeverSilent is the second half of rule 8 of docs/internals/raft.md: after
+// any damage to durable bytes, in any file, the affected groups have Damage, or Open fails.
 func TestDamageBelowDurableIsNeverSilent(t *testing.T) {
 	var refused, quarantined, unharmed int
 	for seed := range uint64(1 + *crashSeeds/5) {

@@ -3,7 +3,8 @@
 //
 // A group commit takes all queued writes, writes them with one vectored write, and makes them
 // durable with one fdatasync. The files are filled with zeros ahead of the writes, and recycled.
-// docs/wal-format.md describes the bytes, and how recovery tells damage from an unfinished write.
+// docs/internals/wal-format.md describes the bytes, and how recovery tells damage from an
+// unfinished write.
 //
 // Two step functions do the work. Step writes. StepBackground prepares the next file, recycles old
 // ones, and reads entries ahead (Prefetch). Start runs each in a goroutine; a simulator calls them

@@ -149,8 +149,8 @@ func TestAFailedDiskFreesWhoeverWaits(t *testing.T) {
 	}
 }
 
-// TestDiskFullIsToldBeforeWritesFail (rule 11 of docs/raft.md): SpaceErr reports a full disk while
-// there still is a reserve for writes. It is nil again when there is space.
+// TestDiskFullIsToldBeforeWritesFail (rule 11 of docs/internals/raft.md): SpaceErr reports a full
+// disk while there still is a reserve for writes. It is nil again when there is space.
 func TestDiskFullIsToldBeforeWritesFail(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, sim := memOptions(disk)
@@ -196,8 +196,8 @@ func TestDiskFullIsToldBeforeWritesFail(t *testing.T) {
 	}
 }
 
-// TestWritesThatAgeShowAsStalled is rule 11 of docs/raft.md: Stalled counts a write in the queue,
-// and one that the disk does not finish.
+// TestWritesThatAgeShowAsStalled is rule 11 of docs/internals/raft.md: Stalled counts a write in
+// the queue, and one that the disk does not finish.
 func TestWritesThatAgeShowAsStalled(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, sim := memOptions(disk)

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// docs/wal-format.md describes the byte layout. Change both together.
+// docs/internals/wal-format.md describes the byte layout. Change both together.
 const (
 	formatVersion = 3 // 1 had no KindPlaced; servers of version 2 trust a segment's records behind the last checkpoint, unless a marker file forbids it
 
@@ -81,7 +81,7 @@ type frame struct {
 	blockLen uint32 // frame, directory and bodies, in bytes, without the padding to the next page
 	dirLen   uint32
 	count    uint32 // records in the directory
-	durable  pos    // X in docs/wal-format.md: everything below was durable when the block was written
+	durable  pos    // X in docs/internals/wal-format.md: everything below was durable when the block was written
 	prev     pos    // where the log ended in the file before; bytes between there and this file do not count
 	first    uint32 // the oldest file that the log needs
 	tag      uint64 // that of the file's header: see Options.Tag

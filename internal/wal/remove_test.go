@@ -28,8 +28,8 @@ func filesWith(t *testing.T, fsys vfs.FS, dir string, group uint64) (files int, 
 	return len(seen), removal
 }
 
-// TestARemovedGroupNeverComesBack is rule 4 of docs/raft.md: the removal record stays until no
-// other file has records of the group, also after restarts and power cuts at any stage.
+// TestARemovedGroupNeverComesBack is rule 4 of docs/internals/raft.md: the removal record stays
+// until no other file has records of the group, also after restarts and power cuts at any stage.
 func TestARemovedGroupNeverComesBack(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o, _ := memOptions(disk)

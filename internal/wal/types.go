@@ -8,7 +8,7 @@ import (
 
 // Checkpoint ties the applied state of a Raft group to a Raft index. Everything up to Index is
 // durable, either elsewhere (in segments that were synced) or in State itself. So a restart begins
-// at Index (rule 7 of docs/raft.md).
+// at Index (rule 7 of docs/internals/raft.md).
 type Checkpoint struct {
 	Index     uint64
 	Term      uint64

@@ -206,7 +206,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 			change(t, name, func(b []byte) []byte {
 				restore[name] = slices.Clone(b)
 				// Magic, version, and the checksum of the page without the checksum itself; see
-				// docs/wal-format.md.
+				// docs/internals/wal-format.md.
 				const page = 4096
 				binary.LittleEndian.PutUint32(b[8:], binary.LittleEndian.Uint32(b[8:])+1)
 				binary.LittleEndian.PutUint32(b[12:], crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:page]))

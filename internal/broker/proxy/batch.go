@@ -80,7 +80,7 @@ func decodeBatch(b []byte) (f Batch, err error) {
 
 // Forward sends a batch to the node that leads its partition: one hop, in the order of the calls.
 // It is never repeated from here, because a batch that is sent again would overtake those behind it
-// (docs/raft.md, rule 21). done is called exactly once and must not block.
+// (docs/internals/raft.md, rule 21). done is called exactly once and must not block.
 func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	to.Forward(node, MethodProduce, batch.encode(), func(body []byte, err error) {
 		if err != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 )
 
-// Routes keeps the produced batches of one connection in order, for each partition (docs/raft.md,
-// rule 21): batches go one way, to one leader of one term, and none overtakes another. It is used
-// by both of the connection's goroutines, and by the goroutine that completes a batch.
+// Routes keeps the produced batches of one connection in order, for each partition
+// (docs/internals/raft.md, rule 21): batches go one way, to one leader of one term, and none
+// overtakes another. It is used by both of the connection's goroutines, and by the goroutine that
+// completes a batch.
 //
 // A batch fails in one of two ways:
 //   - It did not get through, because its leader is gone or has no capacity, and is certainly not

@@ -174,7 +174,7 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 }
 
 // Disks are emptied while the cluster forms. There may be no cluster then, but never two (rule 6 of
-// docs/raft.md).
+// docs/internals/raft.md).
 func TestBootstrapNeverFormsTwoClusters(t *testing.T) {
 	formed, refused := 0, 0
 	for seed := range uint64(250) {

@@ -1,6 +1,6 @@
 // Package bootstrap makes a node a member of a cluster: it keeps the identity of the node's data
 // directory, and lets the nodes that --peers names form a cluster exactly once (rules 5 and 6 of
-// docs/raft.md).
+// docs/internals/raft.md).
 package bootstrap
 
 import (

@@ -7,7 +7,7 @@
 // Tick. Every other decision changes only when an election or a transfer begins. The library still
 // decides each vote, so no rule of this package can make two leaders of one term.
 //
-// The exceptions, with the numbers of docs/raft.md:
+// The exceptions, with the numbers of docs/internals/raft.md:
 //
 //   - An unfit replica should not lead, because its records are damaged or its disk is full (7,
 //     11). It votes and appends like any other. It does not campaign, refuses the leadership, and

@@ -52,7 +52,7 @@ func (s *Stager) openGeneration(a *attempt) error {
 
 // failure wraps an error of the new generation, on which nothing depends yet: the attempt fails,
 // and the node goes on. Only a failed sync stops the node, because the disk's content is unknown
-// after that (docs/raft.md, rule 11).
+// after that (docs/internals/raft.md, rule 11).
 func (s *Stager) failure(op string, err error) error {
 	if err == nil {
 		return nil

@@ -17,8 +17,8 @@ var ErrMalformed = errors.New("partition: malformed delta message")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Two messages bring a follower up to the state that a snapshot describes (docs/raft.md, rule 13),
-// and a damaged replica the records that it lacks. Both are big endian.
+// Two messages bring a follower up to the state that a snapshot describes (docs/internals/raft.md,
+// rule 13), and a damaged replica the records that it lacks. Both are big endian.
 //
 // Request:
 //

@@ -11,7 +11,7 @@ import (
 
 // CheckBatch checks the first batch of b, CRC included. Committed entries and batches from other
 // replicas pass through it, so that neither a buffer that was reused too early nor damage in
-// another node's memory reaches the segments (docs/raft.md, rule 19).
+// another node's memory reaches the segments (docs/internals/raft.md, rule 19).
 func CheckBatch(b []byte) (record.Header, error) { return firstBatch(b, record.Check) }
 
 // CheckHeader is CheckBatch for bytes whose CRC was checked before and that no other code has held
