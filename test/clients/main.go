@@ -98,7 +98,7 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	t := newTable(rows, o.lines)
+	t := newTable(rows)
 	fmt.Print(t.text())
 	if o.docs != "" {
 		if err := t.writeInto(o.docs); err != nil {
@@ -205,8 +205,8 @@ func installAll(ctx context.Context, o options, programs []*program) {
 
 // secondRun runs a program that failed once more by itself. In the first run, the kills of all
 // programs affect each of them, and many clients give up, or reorder records that they send again,
-// when the third node dies within ten seconds. The first failures are printed, and the table notes
-// the second run. A server error that shows in both runs fails the matrix.
+// when the third node dies within ten seconds. The first failures are printed. A server error that
+// shows in both runs fails the matrix.
 func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	for _, r := range first {
 		for _, f := range r.failures {
@@ -215,13 +215,7 @@ func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	}
 	p.round, p.outcome = p.round+"-2", nil
 	c.runAll(o, 1, []*program{p})
-	second := p.rows(c.ctx, o.ci, c)
-	for i := range second {
-		if first[i].failed() && !second[i].failed() {
-			second[i].notes = append(second[i].notes, "failed among the others' kills, passed alone")
-		}
-	}
-	return second
+	return p.rows(c.ctx, o.ci, c)
 }
 
 // inSlots calls do for every program, with as many at a time as their weights allow. Those with the

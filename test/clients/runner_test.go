@@ -145,7 +145,7 @@ func TestSlotsAreNeverOvercommitted(t *testing.T) {
 
 func TestTheTableGoesBetweenItsMarkers(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "doc.md")
-	tab := newTable([]row{{client: "b", version: "2", ok: 1, cases: 2, notes: []string{"admin (none | at all)"}}, {client: "a", skipped: "no java"}}, 1000)
+	tab := newTable([]row{{client: "b", version: "2", ok: 1, cases: 2, notes: []string{"admin (none | at all)"}}, {client: "a", skipped: "no java"}})
 	if err := os.WriteFile(path, []byte("# x\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -172,6 +172,19 @@ func TestTheTableGoesBetweenItsMarkers(t *testing.T) {
 	}
 	if strings.Contains(got, "old") || strings.Index(got, "| a |") > strings.Index(got, "| b |") {
 		t.Errorf("not the table:\n%s", got)
+	}
+}
+
+func TestTheTableNamesEachLimitOnceAndNoCase(t *testing.T) {
+	p := &program{manifest: manifest{Clients: []client{{Name: "a", Cases: []string{"admin", "transactions"}}}}}
+	p.got = []line{
+		{Client: "a", Case: "admin", Result: "ok", Detail: "cannot delete groups"},
+		{Client: "a", Case: "transactions", Result: "unsupported", Detail: "no transactional producer"},
+	}
+	plain, overTLS := p.judge(p.Clients[0], true), p.judge(p.Clients[0], true)
+	got := newTable(withLogins([]row{plain}, []row{overTLS})).markdown()
+	if want := "| cannot delete groups; no transactional producer |\n"; !strings.HasSuffix(got, want) {
+		t.Errorf("the table does not end with %q:\n%s", want, got)
 	}
 }
 

@@ -91,11 +91,11 @@ func (p *program) judge(c client, ci bool) row {
 		case l.Result == "unsupported" && l.Detail == "":
 			r.failures = append(r.failures, l.Case+": unsupported without a reason")
 		case l.Result == "unsupported":
-			r.notes = append(r.notes, l.Case+" unsupported: "+l.Detail)
+			r.addNote(l.Detail)
 		default:
 			r.ok++
 			if l.Detail != "" && l.Case != "records" { // the detail of this case is its speed
-				r.notes = append(r.notes, l.Case+": "+l.Detail)
+				r.addNote(l.Detail)
 			}
 		}
 	}
@@ -109,6 +109,13 @@ func (p *program) judge(c client, ci bool) row {
 		r.failures = append(r.failures, strings.Join(silent, ", ")+": not reported")
 	}
 	return r
+}
+
+// addNote records a limit of the client once, however many cases meet it.
+func (r *row) addNote(limit string) {
+	if !slices.Contains(r.notes, limit) {
+		r.notes = append(r.notes, limit)
+	}
 }
 
 func (r row) failed() bool { return r.result() == "FAILED" }
@@ -142,7 +149,7 @@ func withLogins(rows, logins []row) []row {
 		r := &rows[i]
 		r.login = fmt.Sprintf("%s, %d/%d", l.login, l.ok, l.cases)
 		for _, n := range l.notes {
-			r.notes = append(r.notes, "over TLS: "+n)
+			r.addNote(n)
 		}
 		for _, f := range l.failures {
 			r.failures = append(r.failures, "over TLS, "+f)
@@ -153,12 +160,11 @@ func withLogins(rows, logins []row) []row {
 
 type table struct {
 	rows                    []row
-	lines                   int
 	passed, failed, skipped int
 }
 
-func newTable(rows []row, lines int) *table {
-	t := &table{rows: rows, lines: lines}
+func newTable(rows []row) *table {
+	t := &table{rows: rows}
 	slices.SortStableFunc(t.rows, func(a, b row) int { return strings.Compare(a.client, b.client) })
 	for _, r := range rows {
 		switch r.result() {
@@ -195,7 +201,6 @@ func (t *table) text() string {
 // markdown returns the table for the manual.
 func (t *table) markdown() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d records were checked one by one for each client:\n\n", t.lines)
 	b.WriteString("| client | version | cases ok | over TLS | limits of the client |\n|---|---|---|---|---|\n")
 	for _, r := range t.rows {
 		note := r.note()

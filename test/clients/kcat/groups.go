@@ -189,7 +189,7 @@ func (e env) listOffsets(ctx context.Context) (string, error) {
 	if err == nil && !maps.Equal(got, map[int64]int64{-2: 0, -1: 30}) {
 		err = fmt.Errorf("offsets by time -2 and -1: %v", got)
 	}
-	return "without deleted records", err
+	return "no DeleteRecords", err
 }
 
 func (e env) seekTime(ctx context.Context) (string, error) {
@@ -221,7 +221,7 @@ func (e env) seekTime(ctx context.Context) (string, error) {
 }
 
 func (e env) admin(ctx context.Context) (string, error) {
-	return "nothing but descriptions of the cluster", await(ctx, func() error {
+	return "no admin requests except for describing the cluster", await(ctx, func() error {
 		m, err := e.list(ctx, e.topic("main"))
 		if err == nil && (len(m.Brokers) < 2 || m.Topics[0].Partitions[0].Leader < 1) {
 			err = fmt.Errorf("no brokers or no leader: %+v", m)

@@ -43,7 +43,7 @@ func main() {
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		lacking := ""
 		if codec == "none" { // once is enough
-			lacking = "no times of its own"
+			lacking = "cannot set timestamps"
 		}
 		cases = append(cases, namedCase{"produce-" + codec, func(ctx context.Context) (string, error) { return lacking, e.produce(ctx, codec) }})
 	}
@@ -82,7 +82,7 @@ var errUnsupported = errors.New("unsupported")
 // noTransactions: kcat's manual has an option for them, -X transactional.id, with which it puts all
 // of its input into one.
 func noTransactions(context.Context) (string, error) {
-	return "one transaction for all that it reads, and no offsets in it", errUnsupported
+	return "writes all its input in one transaction, without offsets", errUnsupported
 }
 
 // version returns the versions that kcat -V prints: its own and librdkafka's.
@@ -204,7 +204,7 @@ func (e env) createTopic(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	return "topics are made by writing to them, with one partition", nil
+	return "creates topics only by writing to them", nil
 }
 
 func (e env) produce(ctx context.Context, codec string) error {

@@ -425,7 +425,7 @@ class Suite:
         try:
             self.until("the new beginning", self.is_({0: 0, 1: 0, 2: 7}, lambda: self.d.offsets(topic, EARLIEST)), lambda: self.d.delete_records(topic, 2, 7))
         except Unsupported as e:
-            return "without deleted records: %s" % e
+            return str(e)
         expect(7)
 
     def admin(self):
@@ -500,7 +500,7 @@ class Suite:
             raise Failure("2,000,000 bytes, more than max.message.bytes: %r" % err)
         detail = ""
         if getattr(self.d, "refusal_is_fatal", False):
-            detail = "a producer with idempotence is of no use any more after a refusal"
+            detail = "an idempotent producer must be replaced after a batch is refused as too large"
             if not one(records[0]):
                 raise Failure("the producer goes on after a refusal: the program says otherwise")
             p.close()

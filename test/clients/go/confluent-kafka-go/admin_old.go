@@ -16,7 +16,7 @@ const clientName = "librdkafka-1.9"
 // callMillis bounds the calls of this version that take no context.
 const callMillis = 10_000
 
-const noGroups = matrix.Unsupported("groups can be neither listed nor described nor deleted")
+const noGroups = matrix.Unsupported("cannot list, describe or delete groups")
 
 // describeTopic asks for all topics: to ask for one creates it.
 func (d *driver) describeTopic(_ context.Context, topic string) ([]kafka.PartitionMetadata, error) {

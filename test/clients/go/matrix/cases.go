@@ -270,7 +270,7 @@ func (s *suite) listOffsets(ctx context.Context) (string, error) {
 	})
 	var un Unsupported
 	if errors.As(err, &un) {
-		return "without deleted records: " + un.Error(), nil
+		return un.Error(), nil
 	}
 	if err != nil {
 		return "", err

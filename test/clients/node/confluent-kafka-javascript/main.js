@@ -175,7 +175,7 @@ class Driver {
   client = 'confluent-kafka-javascript'
   version = `${require('@confluentinc/kafka-javascript/package.json').version} (librdkafka ${librdkafkaVersion})`
   a = kafka.admin()
-  lacksInTransactions = 'its errors do not say whether to repeat a call or to abort'
+  lacksInTransactions = 'errors in a transaction do not say whether to retry or to abort'
 
   async producer(codec, maxBytes) {
     const p = new Producer(codec, maxBytes)
@@ -244,15 +244,15 @@ class Driver {
   }
 
   addPartitions() {
-    throw new Unsupported('no addition of partitions')
+    throw new Unsupported('cannot add partitions')
   }
 
   nodes() {
-    throw new Unsupported('no description of the cluster')
+    throw new Unsupported('cannot describe the cluster')
   }
 
   topicConfig() {
-    throw new Unsupported('no configurations but at creation')
+    throw new Unsupported('cannot read or change configs')
   }
 
   brokerConfig() {

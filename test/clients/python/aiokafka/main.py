@@ -268,7 +268,7 @@ class Driver:
                 return g["state"], len(g["members"])
 
     def delete_group(self, group):
-        raise matrix.Unsupported("no deletion of groups")
+        raise matrix.Unsupported("cannot delete groups")
 
     def partitions(self, topic):
         return [TopicPartition(topic, p) for p in range(self.describe_topic(topic)[0])]

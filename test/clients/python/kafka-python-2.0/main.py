@@ -98,7 +98,7 @@ class Driver:
             KafkaAdminClient(**{**COMMON, **secured(login), "api_version_auto_timeout_ms": 5000}).close()
         except kafka.errors.NoBrokersAvailable as e:
             if login.ca == matrix.LOGIN.ca:
-                raise matrix.Unsupported("a wrong password looks like a node that cannot be reached: the answer to it is newer than the client") from e
+                raise matrix.Unsupported("reports a wrong password as an unreachable node") from e
             return e
         except Exception as e:
             return e

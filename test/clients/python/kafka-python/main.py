@@ -126,7 +126,7 @@ class Driver:
     client, idempotent, version = "kafka-python", True, kafka.__version__
     # Its transaction manager takes every error that cannot be retried for fatal (classify_batch_error), whatever the broker.
     refusal_is_fatal = True
-    lacks_in_transactions = "a call may wait for ever after the coordinator has died"
+    lacks_in_transactions = "a transaction may hang after its coordinator has died"
 
     def __init__(self):
         self.a = kafka.KafkaAdminClient(**COMMON)
