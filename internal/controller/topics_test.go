@@ -236,8 +236,8 @@ func TestCreatePartitions(t *testing.T) {
 }
 
 // A request for 2,000 topics is one decision, takes bounded memory, and reaches every node
-// completely (bug 25 in docs/reliability.md). On a machine so slow that the request times out and
-// is repeated, the test tries again.
+// completely. On a machine so slow that the request times out and is repeated, the test tries
+// again.
 func TestTwoThousandTopicsInOneRequest(t *testing.T) {
 	for attempt := 1; !twoThousandTopics(t, attempt == 3); attempt++ {
 	}

@@ -7,8 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
-// These tests are about known bugs of earlier Raft log servers that no other test here covers
-// (docs/reliability.md).
+// These tests are about known bugs of earlier Raft log servers that no other test here covers.
 
 // A slow state machine must not delay heartbeats, which would cause elections. Here nothing is
 // applied at all, and the Raft groups keep their leaders and replicate.

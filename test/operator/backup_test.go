@@ -77,7 +77,7 @@ func TestBackupIsRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.run(c.Nodes[0], c.Nodes[1], fresh)
-	c.must(section(t, "backup.md", "### If a copy is missing")[0])
+	c.retire("3")
 	c.read().compare(t, "restored from two copies", want)
 }
 
@@ -208,13 +208,19 @@ func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.run(fresh)
-	for _, command := range inline(t, "operations.md", "## Replace a lost disk") {
-		c.must(strings.ReplaceAll(command, "OLD", "3"))
-	}
+	c.retire("3")
 	if out := c.must("chronik cluster status"); !strings.Contains(out, "0 without a leader, 0 lack a replica") {
 		t.Errorf("with a new node:\n%s", out)
 	}
 	c.read().compare(t, "after the disk was replaced", want)
+}
+
+// retire takes a node whose disk is lost out of the cluster, as the manual says.
+func (c *cluster) retire(id string) {
+	c.t.Helper()
+	for _, command := range inline(c.t, "operations.md", "## Replace a lost disk") {
+		c.must(strings.ReplaceAll(command, "OLD", id))
+	}
 }
 
 // refused starts a node with an old copy, and waits until it has stopped for that reason.
