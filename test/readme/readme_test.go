@@ -100,7 +100,7 @@ const shim = `#!/bin/sh
 case "$*" in
 "run ./cmd/chronik-server") exec "$BUILT/chronik-server" ;;
 "run ./cmd/chronik cluster up "*) shift 2; exec "$BUILT/chronik" "$@" --kafka-port $KAFKA --raft-port $RAFT --admin-port $ADMIN ;;
-"build -o bin/ ./cmd/chronik") mkdir bin && cp "$BUILT/chronik" bin/ ;;
+"install ./cmd/...") ln -s "$BUILT"/* "$(dirname "$0")" ;; # this directory is on the PATH
 "test ./...") ;; # the test that runs this is one of them
 *) echo "README says go $*, which $0 does not know" >&2; exit 1 ;;
 esac
