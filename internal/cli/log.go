@@ -21,7 +21,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/ops"
-	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -133,7 +132,7 @@ func (o *dumpOptions) dump(path string) error {
 	generation := isGeneration(info.Name())
 	if generation || !slices.ContainsFunc(inner, isReplicaDir) {
 		for _, e := range entries {
-			if name := filepath.Join(path, e.Name()); !generation && filepath.Ext(name) == ".wal" && !slices.Contains(inner, name) {
+			if name := filepath.Join(path, e.Name()); !generation && wal.IsFile(e.Name()) && !slices.Contains(inner, name) {
 				return o.wal(path, "")
 			}
 		}
@@ -143,7 +142,7 @@ func (o *dumpOptions) dump(path string) error {
 		}
 		// A generation's directory may be empty. A topic may be named like it, or like a segment.
 		isFile := func(s segment.SegmentFile) bool { return !slices.Contains(inner, s.File) }
-		if generation && len(inner) == 0 || slices.ContainsFunc(plan.Segments, isFile) {
+		if generation && !slices.ContainsFunc(inner, isReplicaDir) || slices.ContainsFunc(plan.Segments, isFile) {
 			return o.segments(path, plan)
 		}
 	}
@@ -164,7 +163,7 @@ func (o *dumpOptions) dump(path string) error {
 			continue
 		}
 		name := filepath.Join(path, e.Name())
-		if !slices.Contains(inner, name) || sift && !isReplicaDir(name) {
+		if !slices.Contains(inner, name) || sift && !isReplicaDir(name) || info.Name() == "topics" && isForeignDir(name) {
 			fmt.Fprintf(o.errs, "%s is left out: name it to print it\n", name)
 		} else if err := o.dump(name); errors.Is(err, errEnough) {
 			return cmp.Or(failed, err)
@@ -173,29 +172,6 @@ func (o *dumpOptions) dump(path string) error {
 		}
 	}
 	return failed
-}
-
-// isTopicDir reports whether a directory holds a partition's directory, and is not one itself.
-func isTopicDir(dir string) bool {
-	inner, _ := subdirs(dir) // dump reports the error when it reads dir
-	return slices.ContainsFunc(inner, hasGeneration) && !hasGeneration(dir)
-}
-
-func hasGeneration(dir string) bool {
-	inner, _ := subdirs(dir)
-	return slices.ContainsFunc(inner, func(s string) bool { return isGeneration(filepath.Base(s)) })
-}
-
-// isReplicaDir reports whether a directory is named like that of a partition, or of a generation.
-func isReplicaDir(dir string) bool {
-	_, _, ok := partition.ParseDirName(filepath.Base(dir))
-	return ok || isGeneration(filepath.Base(dir))
-}
-
-// isGeneration reports whether a directory is named like a generation of a partition's segments.
-func isGeneration(name string) bool {
-	_, err := strconv.ParseUint(name, 16, 64)
-	return err == nil && len(name) == 16
 }
 
 // segments prints a directory of segments as the next start of the server will see it: with a

@@ -53,17 +53,11 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 		return aside
 	}
 
-	t.Run("a foreign file keeps the partition from opening", func(t *testing.T) {
-		stray := filepath.Join(full, ".DS_Store")
-		check(t, os.WriteFile(stray, nil, 0o600))
-		defer os.Remove(stray)
-		expect(t, 1, ".DS_Store", "verify", dir)
-	})
-	t.Run("so does a directory that is named like a leftover", func(t *testing.T) {
-		stray := filepath.Join(full, "0000000000000000", "old.tmp")
+	t.Run("a directory that is named like a leftover keeps the partition from opening", func(t *testing.T) {
+		stray := filepath.Join(full, "0000000000000000", "recovery-point.tmp")
 		check(t, os.MkdirAll(filepath.Join(stray, "x"), 0o750))
 		defer os.RemoveAll(stray)
-		expect(t, 1, "old.tmp does not belong", "verify", dir)
+		expect(t, 1, "recovery-point.tmp does not belong", "verify", dir)
 	})
 	t.Run("an empty partition does not end the dump", func(t *testing.T) {
 		expect(t, 0, `"first"`, "dump", topic)

@@ -60,7 +60,7 @@ func TestDumpNotesSkippedAndRepeatedOffsets(t *testing.T) {
 	}
 }
 
-// A stray file fences the replica, and the operator may delete the topic after the dump.
+// The operator may delete the topic after the dump.
 func TestDumpIsNotMisledByStrayFiles(t *testing.T) {
 	const first = "00000000000000000000.log"
 	for _, stray := range []string{

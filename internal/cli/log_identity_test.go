@@ -64,6 +64,7 @@ func TestAStartRefusesALogWithoutAnIdentity(t *testing.T) {
 func TestANewNodeTakesOnlyEmptyDisks(t *testing.T) {
 	for sub, want := range map[string]error{
 		"wal/lost+found": nil, "topics": nil, "topics/lost+found": nil, "topics/orders/0.5": bootstrap.ErrForeignDir,
+		"topics/.orders/0.5": bootstrap.ErrForeignDir, "topics/photos": bootstrap.ErrForeignDir, "pg_wal": bootstrap.ErrForeignDir,
 	} {
 		dir := t.TempDir()
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o750); err != nil {

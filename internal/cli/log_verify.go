@@ -3,10 +3,8 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"math"
 	"os"
@@ -157,7 +155,7 @@ func (v *verifier) topics(dir string) error {
 	}
 	for _, topic := range topics {
 		partitions, err := subdirs(topic)
-		if err != nil {
+		if err != nil && v.mayBeTopic(filepath.Base(topic)) {
 			return err
 		}
 		for _, p := range partitions {
@@ -167,6 +165,16 @@ func (v *verifier) topics(dir string) error {
 		}
 	}
 	return nil
+}
+
+// mayBeTopic reports whether the metadata have a topic of this name, or name no replicas at all.
+func (v *verifier) mayBeTopic(name string) bool {
+	for _, replica := range v.names {
+		if filepath.Dir(replica) == name {
+			return true
+		}
+	}
+	return len(v.names) == 0
 }
 
 // missingPartitions reports the groups whose checkpoints have records, and that have no directory.
@@ -185,29 +193,6 @@ func (v *verifier) missingPartitions(dir string) {
 			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d%s", group, dir, s.Start, s.End-1, where)
 		}
 	}
-}
-
-// subdirs lists the directories in dir. It follows symbolic links, as the server does. It leaves
-// out the lost+found of a mounted file system, which only root can read.
-func subdirs(dir string) (out []string, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		name, isDir := filepath.Join(dir, e.Name()), e.IsDir()
-		if e.Type()&fs.ModeSymlink != 0 {
-			target, err := os.Stat(name)
-			if err != nil {
-				return nil, fmt.Errorf("following a symbolic link: %w", err)
-			}
-			isDir = target.IsDir()
-		}
-		if isDir && e.Name() != "lost+found" {
-			out = append(out, name)
-		}
-	}
-	return out, nil
 }
 
 func (v *verifier) note(format string, args ...any) {
@@ -229,10 +214,7 @@ func (v *verifier) partition(topic, dir string) error {
 	}
 	disk := store.New(store.Config{FS: vfs.OS{}, Dir: dir})
 	numbers, err := disk.Numbers()
-	if unusable := (*store.UnusableError)(nil); errors.As(err, &unusable) {
-		v.bad("%s: the server can't open %s: %s", name, dir, unusable.Reason)
-		return nil
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 	if !known || g.Damage != nil { // already reported; without a checkpoint only the segments themselves can be checked

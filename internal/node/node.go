@@ -32,6 +32,7 @@ import (
 	"github.com/chronik-go/chronik/internal/diskspace"
 	"github.com/chronik-go/chronik/internal/loglines"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -41,8 +42,8 @@ import (
 // Names in a data directory.
 const (
 	lockName   = "LOCK"
-	walName    = "wal"
-	topicsName = "topics"
+	walName    = bootstrap.WALName
+	topicsName = bootstrap.TopicsName
 )
 
 // Options configure Open. Only Config is required.
@@ -194,7 +195,7 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 		o.Ignore = append(o.Ignore, walName)
 	}
 	// An empty disk may be mounted for the topics.
-	if names, err := n.fs.List(filepath.Join(o.Dir, topicsName)); err == nil && (len(names) == 0 || slices.Equal(names, []string{"lost+found"})) {
+	if holdsNoData(n.fs, filepath.Join(o.Dir, topicsName)) {
 		o.Ignore = append(o.Ignore, topicsName)
 	}
 	if auditsInDataDir(n.cfg) {
@@ -204,6 +205,18 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 		o.Earlier = config.DefaultNodeID // for releases up to e197422, id 0 stood for no id
 	}
 	return o
+}
+
+// holdsNoData reports whether a directory for topics exists, and has only incidental names.
+func holdsNoData(fsys vfs.FS, dir string) bool {
+	names, err := fsys.List(dir)
+	return err == nil && !slices.ContainsFunc(names, func(name string) bool {
+		if !vfs.Incidental(name) || bootstrap.IsOwnerFile(name) {
+			return true
+		}
+		inner, _ := fsys.List(filepath.Join(dir, name)) // a hidden directory may be a topic's
+		return slices.ContainsFunc(inner, partition.IsDirName)
+	})
 }
 
 // foreignDir returns an error if a directory has files that are not a node's. It runs before the
@@ -217,10 +230,7 @@ func (n *Node) foreignDir(dir string) error {
 		return nil // it does not exist, or can't be read: the next steps have the better error
 	}
 	o := n.identityOptions()
-	known := func(name string) bool {
-		return slices.Contains(o.Ignore, name) || name == "lost+found" || name == bootstrap.FileName+".tmp"
-	}
-	if !slices.ContainsFunc(names, func(name string) bool { return !known(name) }) {
+	if others, _ := bootstrap.Occupants(o); len(others) == 0 && !slices.Contains(names, bootstrap.FileName) {
 		return nil
 	}
 	_, err = bootstrap.Open(o)

@@ -17,5 +17,11 @@ func ParseDirName(name string) (index int32, log uint64, ok bool) {
 	first, second, _ := strings.Cut(name, ".")
 	i, err := strconv.ParseUint(first, 10, 31)
 	log, logErr := strconv.ParseUint(second, 10, 64)
-	return int32(i), log, err == nil && logErr == nil
+	return int32(i), log, err == nil && logErr == nil && name == DirName("", int32(i), log)
+}
+
+// IsDirName reports whether a replica's directory can have this name.
+func IsDirName(name string) bool {
+	_, _, ok := ParseDirName(name)
+	return ok
 }

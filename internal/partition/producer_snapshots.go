@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -205,9 +204,9 @@ func segmentNames(p *Partition, l *segment.Log) (logs, snapshots []int64, err er
 		return nil, nil, err
 	}
 	for _, n := range names {
-		digits, ext, _ := strings.Cut(n, ".")
-		base, err := strconv.ParseInt(digits, 10, 64)
-		if err != nil || base < 0 {
+		_, ext, _ := strings.Cut(n, ".")
+		base, ok := segment.BaseOffset(n)
+		if !ok {
 			continue
 		}
 		switch ext {

@@ -26,6 +26,9 @@ const (
 	linkExt = ".link" + tmpExt
 )
 
+// MarkFile is the file in a log's directory in which the log's owner records damage.
+const MarkFile = "damage.mark"
+
 // segmentExts are the extensions of the files that make up a segment.
 var segmentExts = [...]string{logExt, indexExt, timeExt, txnExt}
 
@@ -90,4 +93,17 @@ func parseBatchFile(name string) (base int64, ok bool) {
 	}
 	base, ext, ok := parseName(name)
 	return base, ok && (ext == logExt || ext == logExt+cleanedExt || ext == logExt+tmpExt)
+}
+
+// isUnfinished reports whether a name is that of one of a log's files with suffix, which is tmpExt
+// or cleanedExt. The files of other programs may have these suffixes too.
+func isUnfinished(name, suffix string) bool {
+	final, found := strings.CutSuffix(name, suffix)
+	if !found {
+		return false
+	}
+	if _, ext, ok := parseName(final); ok {
+		return slices.Contains(segmentExts[:], ext) || ext == snapshotExt || ext+suffix == linkExt || ext+suffix == copyExt
+	}
+	return name == nextSummaryFile || slices.Contains([]string{cleanFile, epochFile, pointFile, summaryFile, tailMark, MarkFile}, final)
 }

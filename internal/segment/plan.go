@@ -96,7 +96,9 @@ func planOpening(dir string, names []string, logStart int64) Plan {
 // replacesSegments says whether a file with this name takes the place of segments. The name must be
 // durable before these segments are removed.
 func replacesSegments(name string) bool {
-	return strings.HasSuffix(name, swapExt) || strings.HasSuffix(name, repairedExt)
+	_, _, swap := parseRange(name, swapExt)
+	_, _, repaired := parseRange(name, repairedExt)
+	return swap || repaired
 }
 
 // planner builds a Plan.
@@ -143,7 +145,7 @@ func (p *planner) gone(name, why string, args ...any) {
 // read are still in use.
 func (p *planner) dropUnfinishedCompactions() {
 	for _, name := range p.names() {
-		if strings.HasSuffix(name, cleanedExt) {
+		if isUnfinished(name, cleanedExt) {
 			p.remove(name, "a compaction had not finished it, and the segments that it was to replace are in use")
 		}
 	}
@@ -238,7 +240,7 @@ func (p *planner) dropUnfinishedFiles() {
 		base, ext, ok := parseSegmentFile(name)
 		_, hasLog := p.current[fileName(base, logExt)]
 		switch {
-		case strings.HasSuffix(name, tmpExt):
+		case isUnfinished(name, tmpExt):
 			p.remove(name, "it was to replace a file, and was not finished")
 		case ok && ext != logExt && !hasLog:
 			p.remove(name, "its segment is gone")

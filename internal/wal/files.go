@@ -176,7 +176,7 @@ func (l *Log) nextFile() (*file, error) {
 // file has the name of one log file and the header of another. prep must be held.
 func (s *fileSet) makeFile() (*file, error) {
 	s.mu.Lock()
-	spare := filepath.Join(s.dir, "new"+spareSuffix)
+	spare := filepath.Join(s.dir, newSpare)
 	reuse := len(s.spares) > 0
 	if reuse {
 		spare = s.spares[len(s.spares)-1]

@@ -32,6 +32,7 @@ const (
 
 	fileSuffix  = ".wal"
 	spareSuffix = ".spare"
+	newSpare    = "new" + spareSuffix
 	lockName    = "LOCK"
 )
 
@@ -125,6 +126,12 @@ func parseName(name string) (seq uint32, ok bool) {
 	}
 	n, err := strconv.ParseUint(digits, 10, 32)
 	return uint32(n), err == nil && n > 0
+}
+
+// isSpare reports whether the log gives this name to a file that is to be reused.
+func isSpare(name string) bool {
+	number, found := strings.CutSuffix(name, spareSuffix)
+	return name == newSpare || found && IsFile(number+fileSuffix)
 }
 
 // encodeHeader returns the first page of a file.

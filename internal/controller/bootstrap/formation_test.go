@@ -598,6 +598,8 @@ func TestOpenForeignDirectories(t *testing.T) {
 		{"this node", map[string]string{FileName: fresh(1, nil)}, nil, ""},
 		{"this node, member", map[string]string{FileName: member, "wal": "x"}, nil, ""},
 		{"no member, but data", map[string]string{FileName: fresh(1, nil), "wal": "x"}, ErrDamaged, "wal"},
+		{"no member, and a foreign file", map[string]string{FileName: fresh(1, nil), "node.json.bak": "x"}, nil, ""},
+		{"Kafka's files", map[string]string{".lock": "", "meta.properties": "x"}, ErrForeignDir, "(meta.properties)"},
 		{"another node", map[string]string{FileName: fresh(2, nil)}, ErrForeignDir, "--node-id 2"},
 		{"newer", map[string]string{FileName: fresh(1, func(id *Identity) { id.Format = 2 })}, ErrNewerFormat, "format 2"},
 		{"flipped", map[string]string{FileName: strings.Replace(fresh(1, nil), `"node":1`, `"node":3`, 1)}, ErrDamaged, "checksum"},

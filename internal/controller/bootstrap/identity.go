@@ -24,6 +24,15 @@ import (
 // FileName is the file in the data directory that holds its identity.
 const FileName = "node.json"
 
+// The subdirectories of a data directory.
+const (
+	WALName    = "wal"
+	TopicsName = "topics"
+)
+
+// memberNames are the names under which a member of a cluster keeps its data.
+var memberNames = []string{WALName, TopicsName, marksName}
+
 // FormatVersion is the newest format of the data directory that this release reads.
 const FormatVersion = 1
 
@@ -134,7 +143,9 @@ func Open(o OpenOptions) (*Identity, error) {
 	}
 	if !id.Member() {
 		// Nothing but the identity is written before a node belongs to a cluster.
-		if names, err := strangers(o); err != nil || len(names) > 0 {
+		names, err := Occupants(o)
+		names = slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(memberNames, n) })
+		if err != nil || len(names) > 0 {
 			return nil, cmp.Or(err, fmt.Errorf("%w: according to its %[3]s, %[2]s belongs to no cluster, but it is not empty (%[4]s): restore its %[3]s, or use an empty --data-dir",
 				ErrDamaged, o.Dir, FileName, listed(names)))
 		}
@@ -151,14 +162,15 @@ func ReadIdentity(fsys vfs.FS, dir string) (*Identity, error) {
 	return decodeIdentity(b)
 }
 
-// strangers lists the files in the directory that do not belong into a new one.
-func strangers(o OpenOptions) ([]string, error) {
+// Occupants lists the names, other than the identity's, that keep the directory from counting as
+// empty. The error is the file system's.
+func Occupants(o OpenOptions) ([]string, error) {
 	names, err := o.FS.List(o.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
 	}
-	ignore := append([]string{"lost+found", FileName, FileName + ".tmp"}, o.Ignore...)
-	return slices.DeleteFunc(names, func(n string) bool { return slices.Contains(ignore, n) }), nil
+	ignore := append([]string{FileName, FileName + ".tmp"}, o.Ignore...)
+	return slices.DeleteFunc(names, func(n string) bool { return vfs.Incidental(n) || slices.Contains(ignore, n) }), nil
 }
 
 func listed(names []string) string {
@@ -169,7 +181,7 @@ func listed(names []string) string {
 }
 
 func create(o OpenOptions, name string) (*Identity, error) {
-	names, err := strangers(o)
+	names, err := Occupants(o)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
 			err = fmt.Errorf("data directory %s: %w", o.Dir, err)

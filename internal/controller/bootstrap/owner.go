@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -14,10 +15,10 @@ const ownerPrefix = "owner@"
 
 func (id Identity) ownerName() string { return fmt.Sprintf("%s%d.%s", ownerPrefix, id.Node, id.Dir) }
 
+var ownerFile = regexp.MustCompile(`^\.?` + ownerPrefix + `\d+\.[0-9a-f-]{36}$`)
+
 // IsOwnerFile reports whether Claim creates files with such a name.
-func IsOwnerFile(name string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(name, "."), ownerPrefix)
-}
+func IsOwnerFile(name string) bool { return ownerFile.MatchString(name) }
 
 // Claim names this node as the owner of a subdirectory, which may be a disk of its own. With hide
 // the file's name begins with a dot.

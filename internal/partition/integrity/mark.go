@@ -20,7 +20,7 @@ import (
 // The mark is a file beside the segments that lists the known damage, so that it is known after a
 // restart. It holds JSON, a newline, and the CRC-32C of the JSON in hex.
 const (
-	markName     = "damage.mark"
+	markName     = segment.MarkFile
 	maxMarkBytes = 16 << 20
 )
 

@@ -158,7 +158,14 @@ func (s *Store) syncTopic() error {
 	return nil
 }
 
-// Numbers lists the generations on disk, ascending.
+// ParseName returns the number of the generation whose directory has this name. ok is false for
+// any other name.
+func ParseName(name string) (number uint64, ok bool) {
+	number, err := strconv.ParseUint(name, 16, 64)
+	return number, err == nil && name == fmt.Sprintf("%016x", number)
+}
+
+// Numbers lists the generations on disk, ascending. It passes over foreign names.
 func (s *Store) Numbers() ([]uint64, error) {
 	if _, err := s.cfg.FS.Stat(s.cfg.Dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -169,11 +176,9 @@ func (s *Store) Numbers() ([]uint64, error) {
 	}
 	var numbers []uint64
 	for _, name := range names {
-		n, err := strconv.ParseUint(name, 16, 64)
-		if err != nil || len(name) != 16 {
-			return nil, &UnusableError{Dir: s.cfg.Dir, Reason: fmt.Sprintf("%q does not belong here", name)}
+		if n, ok := ParseName(name); ok {
+			numbers = append(numbers, n)
 		}
-		numbers = append(numbers, n)
 	}
 	return numbers, nil
 }
