@@ -310,11 +310,11 @@ func (c *classicGroup) readSubscriptions(room int) {
 	}
 	topics := map[string]bool{}
 	for _, m := range c.order {
-		_, err := consumer.ReadSubscription(m.metadata(c.protocol), func(name string) {
+		err := consumer.ReadTopics(m.metadata(c.protocol), func(name string) {
 			if len(topics) <= consumer.MaxTopics && !topics[name] {
 				topics[strings.Clone(name)] = true
 			}
-		}, nil)
+		})
 		if err != nil || len(topics) > consumer.MaxTopics {
 			return // These members use the protocol type "consumer" with metadata of their own.
 		}

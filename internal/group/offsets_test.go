@@ -240,6 +240,21 @@ func TestDeleteOffsets(t *testing.T) {
 	w2.deleteOffsets(record.TopicPartition{Topic: "t", Partition: 0}).is(ErrNonEmptyGroup)
 }
 
+// @platformatic/kafka names version 1, and writes only the fields of version 0.
+func TestDeleteOffsetsBesideAShortSubscription(t *testing.T) {
+	for _, rest := range []string{"", "\x00"} {
+		w := newWorld(t, 1)
+		w.commit(outside(append(at("t", 0, 1), at("u", 0, 1)...))).ok()
+		w.stable(1, func(r *JoinRequest) {
+			r.Protocols[0].Metadata = append([]byte{0, 1, 0, 0, 0, 1, 0, 1, 'u', 0, 0, 0, 0}, rest...)
+		})
+		each := w.deleteOffsets(record.TopicPartition{Topic: "t"}, record.TopicPartition{Topic: "u"}).ok()
+		if each[0] != nil || !errors.Is(each[1], ErrSubscribed) {
+			t.Errorf("followed by %q: %v", rest, each)
+		}
+	}
+}
+
 func TestDeleteGroup(t *testing.T) {
 	w := newWorld(t, 2)
 	w.delete("").is(ErrGroupNotFound)

@@ -26,27 +26,44 @@ const (
 // ConsumerProtocolSubscription. It calls topic for each topic to which the member subscribes, and
 // owned for each partition that it has. Both may be nil. A name is valid during the call only.
 //
+// A subscription may end where one of an earlier version ends, because some clients name a later
+// version than they write.
+//
 // The layers that decode requests do not interpret these bytes, so nothing has checked the lengths
 // in them. ReadSubscription therefore allocates no memory by these lengths.
 func ReadSubscription(b []byte, topic func(name string), owned func(name string, partition int32)) (rack *string, err error) {
 	r := kbin.Reader{Src: b}
-	version := r.Int16()
+	version := readTopics(&r, topic)
+	if version >= 1 && len(r.Src) > 0 {
+		readNamed(&r, owned)
+	}
+	if version >= 2 && len(r.Src) > 0 {
+		r.Int32() // generation
+	}
+	if version >= 3 && len(r.Src) > 0 {
+		rack = r.NullableString()
+	}
+	return rack, r.Complete()
+}
+
+// ReadTopics is ReadSubscription for the topics alone. Like Kafka, it reads only the fields of
+// version 0, whichever version the subscription names.
+func ReadTopics(b []byte, topic func(name string)) error {
+	r := kbin.Reader{Src: b}
+	readTopics(&r, topic)
+	return r.Complete()
+}
+
+// readTopics reads the fields that all versions of a subscription have.
+func readTopics(r *kbin.Reader, topic func(name string)) (version int16) {
+	version = r.Int16()
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
 		if name := r.UnsafeString(); r.Ok() && topic != nil {
 			topic(name)
 		}
 	}
 	r.NullableBytes()
-	if version >= 1 {
-		readNamed(&r, owned)
-	}
-	if version >= 2 {
-		r.Int32() // generation
-	}
-	if version >= 3 {
-		rack = r.NullableString()
-	}
-	return rack, r.Complete()
+	return version
 }
 
 // readAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's
