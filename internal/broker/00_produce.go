@@ -61,7 +61,6 @@ type produceCall struct {
 	rc    *RequestContext
 	req   *kmsg.ProduceRequest
 	img   *metadata.Image
-	early bool          // the client must wait for its quota first (owes)
 	done  chan struct{} // closed when left is 0
 	slots []produceSlot
 	// unsealed points to this call until seal. A batch that is still under way then must not keep
@@ -113,15 +112,22 @@ func produce(p Partition, epoch int32, t *partition.Transaction, records []byte,
 
 func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (func(context.Context) (kmsg.Response, error), error) {
 	req := r.(*kmsg.ProduceRequest)
-	n := 0
+	n, size := 0, 0
 	for i := range req.Topics {
 		n += len(req.Topics[i].Partitions)
+		for p := range req.Topics[i].Partitions {
+			size += len(req.Topics[i].Partitions[p].Records)
+		}
 	}
 	call := &produceCall{
 		b: b, rc: rc, req: req, done: make(chan struct{}), slots: make([]produceSlot, n), left: n,
 		unsealed: new(atomic.Pointer[produceCall]),
 	}
 	call.unsealed.Store(call)
+	if !rc.conn.produced {
+		rc.conn.produced = true
+		call.awaitQuota(ctx)
+	}
 	var outdated bool
 	if call.img, outdated = b.imageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
 		// An error of the first stage would drop the answers to earlier requests.
@@ -130,13 +136,10 @@ func startProduce(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Req
 	if n == 0 {
 		close(call.done)
 	}
-	call.early = !rc.conn.produced && rc.owes(quota.ProduceRate) > 0
-	rc.conn.produced = true
-	i, size := 0, 0
+	i := 0
 	for t := range req.Topics {
 		topic := &req.Topics[t]
 		for p := range topic.Partitions {
-			size += len(topic.Partitions[p].Records)
 			call.enqueue(ctx, i, topic, &topic.Partitions[p])
 			i++
 		}
@@ -195,8 +198,6 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 	switch {
 	case blocked != "":
 		c.complete(i, final(c.notLeader(p, blocked)))
-	case c.early: // this is the error after which every client waits and tries again
-		c.complete(i, final(c.notLeader(p, "the client has used up its quota (producer_byte_rate) on other connections, and must wait")))
 	case !ok:
 		c.complete(i, c.notLeader(p, "an earlier batch on this connection failed or went to another leader"))
 	case c.redirects(s):
@@ -477,9 +478,6 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.leaveRoutes()
 	if c.req.Acks != 0 {
 		return c.response(), nil
-	}
-	if c.early { // This connection now waits for the quota. A new one would be refused again.
-		return nil, nil
 	}
 	for i := range c.slots {
 		if o := &c.slots[i].outcome; o.Err != nil {

@@ -92,9 +92,8 @@ const (
 	minFetchBytes = fetchBuffer
 	// fetchShare is the part of all memory that one fetch may hold: a quarter.
 	fetchShare = 4
-	// memoryTimeout is how long a request waits for memory. A fetch is then answered without
-	// records, and other requests are refused.
-	memoryTimeout = 5 * time.Second
+	// fetchMemoryTimeout is how long a fetch waits for memory. It is then answered without records.
+	fetchMemoryTimeout = 5 * time.Second
 )
 
 // readCommitted is the isolation level of clients that read committed records only.
@@ -251,7 +250,7 @@ func (op *fetchOp) reserve(ctx context.Context) int64 {
 	switch {
 	case op.holdsRemote():
 		held.Add(minFetchBytes)
-	case op.starved, op.spent, !held.Acquire(ctx, minFetchBytes, memoryTimeout, op.b.draining.ch):
+	case op.starved, op.spent, !held.Acquire(ctx, minFetchBytes, fetchMemoryTimeout, op.b.draining.ch):
 		op.starved = true
 		return 0
 	}

@@ -3,17 +3,13 @@ package broker
 import (
 	"io"
 	"net"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/quota"
 )
 
 // A client with acks=0 closes its connection behind its last request. The node reads that end while
@@ -58,42 +54,6 @@ func TestAcks0IsForwardedAfterTheLeaderChangeIsOld(t *testing.T) {
 	d := f.part("t", 0)
 	if d.written() != 2 {
 		t.Errorf("%d records are written", d.written())
-	}
-}
-
-// The first request of a connection is refused while its quota is used up. If that closed the
-// connection, the client's next connection would be refused as well, and would use up more of the
-// quota: no record would be written any more.
-func TestAcks0WaitsForItsQuotaOnTheSameConnection(t *testing.T) {
-	f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
-	topic := f.topic("t", 1)
-	large := batch(t, strings.Repeat("x", 12_000), 1)
-	ask[*kmsg.ProduceResponse](f.nodes[1].dial(t), 9, produceReq(topic, 0, large, 1))
-	_, begin, hold, _ := f.nodes[1].b.Connect(auth.Connection{Listener: "PLAINTEXT"})
-	produce := func() {
-		t.Helper()
-		req := produceReq(topic, 0, batch(t, "a", 1), 0)
-		req.SetVersion(8)
-		finish, _, err := begin(t.Context(), 0, 8, req.AppendTo([]byte{0, 4, 't', 'e', 's', 't'}))
-		if err == nil {
-			_, _, err = finish(t.Context())
-		}
-		if err != nil {
-			t.Fatalf("the connection is closed: %v", err)
-		}
-	}
-	d := f.part("t", 0)
-	if produce(); d.written() != 1 {
-		t.Fatalf("%d records are written above the quota", d.written()-1)
-	}
-	var held sync.WaitGroup
-	pending := clk.Pending()
-	held.Go(func() { hold(t.Context()) })
-	until(t, "the connection is held", func() bool { return clk.Pending() > pending })
-	clk.Advance(time.Minute)
-	held.Wait()
-	if produce(); d.written() != 2 {
-		t.Error("the record after the wait is not written")
 	}
 }
 

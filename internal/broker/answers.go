@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,6 +13,10 @@ import (
 
 // An answer may be much larger than its request, even without records. Its memory is reserved
 // before it is built, and released when it has been sent.
+
+// memoryTimeout is how long a request waits for memory, or for its turn. It is refused only when
+// its client is about to give up: request.timeout.ms is 30 s by default.
+const memoryTimeout = 25 * time.Second
 
 // answerLimits bound the memory of answers other than records.
 type answerLimits struct {

@@ -19,7 +19,6 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/group"
-	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -146,9 +145,10 @@ type RequestContext struct {
 	conn       *conn  // the client's connection to this node; nil if another node asks
 	held       int64  // bytes of answerMemory that the answer holds
 
-	timed bool          // the client has a quota for the time of its requests
-	busy  time.Duration // the request's processor time, if timed
-	wait  time.Duration // how long the client must wait, because it has used up a quota
+	memory int64         // the bytes that the request holds, with its frame
+	timed  bool          // the client has a quota for the time of its requests
+	busy   time.Duration // the request's processor time, if timed
+	wait   time.Duration // how long the client must wait, because it has used up a quota
 
 	unanswered bool // the connection ends without an answer (leaveUnanswered)
 }
@@ -169,7 +169,7 @@ type Broker struct {
 	front       perImage[int32]    // see frontNode
 	topicNames  perImage[[]string] // see sortedTopics
 	audit       *auth.Audit
-	budgets     quota.Budgets // of clients with quotas
+	budgets     budgets // of clients with quotas
 	current     *recency
 	// passwordChecks has a turn for each password that may be checked at a time.
 	passwordChecks chan struct{}

@@ -40,7 +40,7 @@ type conn struct {
 	refused         error       // why the client, which has been answered, may make no further request
 
 	unheard  unheard // of produced batches without a route
-	produced bool    // a Produce request was begun, so the quota refuses no further one
+	produced bool    // a Produce request was begun, so further ones wait for a quota in hold
 
 	routes proxy.Routes // of produced batches
 	pause  pause        // because of quotas
@@ -137,6 +137,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		rc: RequestContext{
 			Key: key, Version: version, ClientID: r.clientID, Listener: c.Listener, Mode: c.mode,
 			Local: c.Local, Remote: c.Remote, Received: c.b.cfg.Clock.Now(), conn: c, who: c.who, policy: policy,
+			memory: int64(len(rest)) + r.size,
 		},
 		req: r.req, handle: a.handle, size: r.size,
 	}

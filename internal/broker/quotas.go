@@ -18,6 +18,12 @@ import (
 //
 // Quotas hold for each node, and a request counts on the one that the client is connected to.
 
+// budgets count what clients with quotas use of this node.
+type budgets struct {
+	quota.Budgets
+	waiting atomic.Int64 // the bytes of the requests in awaitQuota
+}
+
 // pause is the time until which a connection is not read. It has the reading of the monotonic
 // clock: an operator may set the wall clock back by an hour.
 type pause struct{ until atomic.Pointer[time.Time] }
@@ -97,15 +103,38 @@ func (rc *RequestContext) spend(k quota.Kind, n float64) {
 	}
 }
 
-// owes returns how long the client of a new connection must wait, because requests on other
-// connections have used up a quota. A connection that has waited before may go on. Otherwise a
-// client would escape its quota with a new connection for each request.
-func (rc *RequestContext) owes(k quota.Kind) time.Duration {
-	l := rc.limit(k)
-	if l.Rate <= 0 || rc.conn.pause.until.Load() != nil {
-		return 0
+const (
+	// mostFirstDelay bounds the wait of a connection's first Produce request. It is well below the
+	// time in which the server still takes the requests of a client that has closed its connection.
+	mostFirstDelay = 15 * time.Second
+	// waitingShare is the part of Config.DecodedBytes that such requests may hold: a quarter.
+	waitingShare = 4
+)
+
+// awaitQuota delays the first Produce request of a connection while other connections have used up
+// its quota. Otherwise a client with a new connection for each request would never wait.
+//
+// The request is then carried out in any case, as in Kafka. It waits for half of its timeout at
+// most, because its client would give up and send the records again. It does not wait if that would
+// keep much memory from other clients.
+func (c *produceCall) awaitQuota(ctx context.Context) {
+	b, rc, clk := c.b, c.rc, c.b.cfg.Clock
+	l := rc.limit(quota.ProduceRate)
+	if l.Rate <= 0 {
+		return
 	}
-	return rc.conn.b.budgets.Wait(rc.conn.b.cfg.Clock.Now(), k, l)
+	wait := min(b.budgets.Wait(clk.Now(), quota.ProduceRate, l), c.remaining()/2, mostFirstDelay)
+	if wait <= 0 {
+		return
+	}
+	defer b.budgets.waiting.Add(-rc.memory)
+	if b.budgets.waiting.Add(rc.memory) > int64(b.cfg.DecodedBytes/waitingShare) {
+		return
+	}
+	defer rc.rest(rc.begin())
+	over, stop := clock.After(clk, wait)
+	defer stop()
+	clock.Select(clk, over, b.draining.ch, ctx.Done())
 }
 
 // mostRequestDelay bounds how long a client waits because of the time that its requests have taken,

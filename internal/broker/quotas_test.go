@@ -68,7 +68,7 @@ func TestAProducerAboveItsQuotaWaits(t *testing.T) {
 
 // Two producers share a quota, and one of them uses it up. The other has been writing before, and
 // must wait instead of being refused: a refusal drops a batch with acks=0, and reorders pipelined
-// batches. Only a new connection is refused.
+// batches.
 func TestAProducerIsNotRefusedForTheBytesOfAnother(t *testing.T) {
 	for name, acks := range map[string]int16{"acks=0": 0, "acks=all": -1} {
 		t.Run(name, func(t *testing.T) {
@@ -81,9 +81,6 @@ func TestAProducerIsNotRefusedForTheBytesOfAnother(t *testing.T) {
 			modest := n.dial(t)
 			produce(modest, "a")
 			produce(n.dial(t), strings.Repeat("x", 12_000))
-			if code := produce(n.dial(t), "new"); code != kerr.NotLeaderForPartition.Code {
-				t.Errorf("a new connection: error %d", code)
-			}
 			req := produceReq(topic, 0, batch(t, "b", 1), acks)
 			if id := modest.send(9, req); acks != 0 {
 				if resp := recv[*kmsg.ProduceResponse](modest, id, req); resp.ThrottleMillis == 0 {
@@ -96,6 +93,51 @@ func TestAProducerIsNotRefusedForTheBytesOfAnother(t *testing.T) {
 			_, _ = io.Copy(io.Discard, modest.nc) // until the node closes the connection
 			if got := f.part("t", 0).written(); got != 3 {
 				t.Errorf("%d of 3 records are written", got)
+			}
+		})
+	}
+}
+
+func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
+	for name, x := range map[string]struct {
+		acks         int16
+		timeout      int32
+		used, others int64 // bytes of the quota, and of the requests that wait already
+		want         time.Duration
+	}{
+		"acks=0":               {0, 30_000, 12_000, 0, 2 * time.Second},
+		"acks=all":             {-1, 30_000, 12_000, 0, 2 * time.Second},
+		"a short timeout":      {1, 2000, 100_000, 0, time.Second},
+		"a long debt":          {0, 60_000, 100_000, 0, mostFirstDelay},
+		"no memory to wait in": {1, 30_000, 12_000, 1 << 30, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
+			topic, n := f.topic("t", 1), f.nodes[1]
+			ask[*kmsg.ProduceResponse](n.dial(t), 9, produceReq(topic, 0, batch(t, strings.Repeat("x", int(x.used)), 1), 1))
+			n.b.budgets.waiting.Add(x.others)
+			c, req, pending := n.dial(t), produceReq(topic, 0, batch(t, "a", 1), x.acks), clk.Pending()
+			req.TimeoutMillis = x.timeout
+			id := c.send(9, req)
+			if x.acks == 0 {
+				c.nc.Close()
+			}
+			if x.want > 0 {
+				until(t, "the request waits", func() bool { return clk.Pending() > pending })
+				at, _ := clk.NextDeadline()
+				if wait, got := at.Sub(clk.Now()), f.part("t", 0).written(); wait.Round(time.Second) != x.want || got != 1 {
+					t.Errorf("it waits for %s, and %d records are written", wait, got)
+				}
+				clk.RunUntil(at)
+			}
+			until(t, "the record is written", func() bool { return f.part("t", 0).written() == 2 })
+			if x.acks != 0 {
+				if resp := recv[*kmsg.ProduceResponse](c, id, req); firstProduced(resp).ErrorCode != 0 || resp.ThrottleMillis == 0 {
+					t.Errorf("%+v", resp)
+				}
+			}
+			if left := n.b.budgets.waiting.Load() - x.others; left != 0 {
+				t.Errorf("%d bytes still count as waiting", left)
 			}
 		})
 	}
