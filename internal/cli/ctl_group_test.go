@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"strings"
 	"testing"
@@ -50,11 +51,41 @@ func TestConsumerGroupsFromTheCommandLine(t *testing.T) {
 	if err := json.Unmarshal([]byte(must(t, "", "group", "describe", "app", "-o", "json")), &described); err != nil {
 		t.Fatal(err)
 	}
-	if d := described[0]; d.State != "Stable" || d.Protocol != "uniform" || len(d.Members) != 1 || d.Members[0].Assigned != 2 || d.TotalLag != 3 ||
-		len(d.Partitions) != 2 || d.Partitions[1].Lag != 3 || d.Partitions[1].Committed != -1 || d.Partitions[1].Member != "me" {
+	if d := described[0]; d.State != "Stable" || d.Protocol != "uniform" || len(d.Members) != 1 || d.Members[0].Assigned != 2 || d.TotalLag != -1 ||
+		len(d.Partitions) != 2 || d.Partitions[0].Lag != 0 || d.Partitions[1].Lag != -1 || d.Partitions[1].Committed != -1 || d.Partitions[1].Member != "me" {
 		t.Errorf("%+v", d)
 	}
 	if code, _, errs := chronik(t, "", "group", "describe", "none"); code == 0 || !strings.Contains(errs, "GROUP_ID_NOT_FOUND") {
 		t.Errorf("code %d: %s", code, errs)
+	}
+}
+
+func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
+	single(t)
+	must(t, "", "topic", "create", "a", "-p", "2") // partition 0 stays empty
+	must(t, "one\ntwo\nthree\n", "produce", "a", "-p", "1")
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("a"),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.DisableAutoCommit())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	shows := func(lag string) {
+		t.Helper()
+		eventually(t, func() error {
+			_, described, _ := chronik(t, "", "group", "describe", "app")
+			_, listed, _ := chronik(t, "", "group", "lag")
+			if !strings.Contains(described, "lag "+lag+"\n") || !strings.HasSuffix(listed, " "+lag+"\n") {
+				return errors.New(described + listed)
+			}
+			return nil
+		})
+	}
+	shows("unknown")
+	for offset, lag := range []string{"2", "1", "0"} {
+		eventually(t, func() error {
+			return c.CommitRecords(t.Context(), &kgo.Record{Topic: "a", Partition: 1, Offset: int64(offset), LeaderEpoch: -1})
+		})
+		shows(lag)
 	}
 }

@@ -36,6 +36,15 @@ func functions(zone *time.Location) template.FuncMap {
 			}
 			return "1 " + one
 		},
+		"lag": func(sum int64, unknown int) string {
+			switch {
+			case sum < 0:
+				return "unknown"
+			case unknown > 0:
+				return "at least " + count(sum)
+			}
+			return count(sum)
+		},
 		"percent": func(part, whole int64) int64 {
 			if whole <= 0 {
 				return 0

@@ -323,9 +323,15 @@ func TestLagIsTheSameOnAllPages(t *testing.T) {
 	s.topic("t", 2)
 	s.write(&kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t", Partition: 1})
 	s.commit("g", "t", 1)
+	s.commit("h", "t", 2) // neither group has a commit in partition 1
 	for _, path := range []string{"/groups", "/topic/groups?name=t"} {
-		if body := s.page(path); !strings.Contains(body, `data-l="behind">2<`) {
+		if body := s.page(path); !strings.Contains(body, `"behind">at least 1<`) || !strings.Contains(body, `"behind">unknown<`) {
 			t.Errorf("%s:\n%s", path, body)
+		}
+	}
+	for name, want := range map[string]string{"g": "at least 1 record behind", "h": "lag unknown"} {
+		if body := s.page("/group?name=" + name); !strings.Contains(body, want) {
+			t.Errorf("%s:\n%s", name, body)
 		}
 	}
 }

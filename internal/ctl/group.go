@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +56,9 @@ func groupDescribe(o *options) *cobra.Command {
 
 func (s *session) showGroup(d ops.GroupDetail) {
 	lag := fmt.Sprint(d.TotalLag)
-	if slices.ContainsFunc(d.Partitions, func(p ops.PartitionLag) bool { return p.Lag < 0 }) {
+	if d.TotalLag < 0 {
+		lag = "unknown"
+	} else if d.Unknown > 0 {
 		lag = "unknown, at least " + lag
 	}
 	fmt.Fprintf(s.out, "group %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)

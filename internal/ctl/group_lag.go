@@ -45,7 +45,9 @@ func lagLines(g ops.GroupLag) (lines [][]string) {
 	}
 	for _, t := range g.Topics {
 		lag := fmt.Sprint(t.Lag)
-		if t.Unknown > 0 {
+		if t.Lag < 0 {
+			lag = "unknown"
+		} else if t.Unknown > 0 {
 			lag = fmt.Sprintf("%d, unknown in %d", t.Lag, t.Unknown)
 		}
 		lines = append(lines, append(head[:3:3], t.Topic, fmt.Sprint(t.Partitions), lag))

@@ -12,7 +12,7 @@ import (
 func TestAGroupWithAnUnknownLagDoesNotShowLagZero(t *testing.T) {
 	var out strings.Builder
 	s := &session{options: &options{}, out: &out}
-	s.showGroup(ops.GroupDetail{Group: "shop", Partitions: []ops.PartitionLag{
+	s.showGroup(ops.GroupDetail{Group: "shop", TotalLag: -1, Unknown: 1, Partitions: []ops.PartitionLag{
 		{Topic: "orders", Committed: 5, End: 5},
 		{Topic: "orders", Partition: 1, Committed: 3, End: -1, Lag: -1, Error: "LEADER_NOT_AVAILABLE"},
 	}})

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/record"
 )
 
 const (
@@ -51,14 +52,14 @@ func (c *Core) findLags() groupLags {
 	defer cancel()
 	c.broker.FindEnds(ctx, ends)
 	for i, o := range committed {
-		end := ends[i]
-		if end.End < 0 {
+		lag := record.Lag(o.Offset, ends[i].Start, ends[i].End)
+		if lag == record.UnknownLag {
 			continue
 		}
 		if n := len(lags); n == 0 || lags[n-1].group != o.Group || lags[n-1].topic != o.Topic {
 			lags = append(lags, groupLag{group: o.Group, topic: o.Topic})
 		}
-		lag, of := max(end.End-max(o.Offset, end.Start), 0), &lags[len(lags)-1]
+		of := &lags[len(lags)-1]
 		of.sum, of.most = of.sum+lag, max(of.most, lag)
 	}
 	slices.SortStableFunc(lags, func(a, b groupLag) int { return cmp.Compare(b.sum, a.sum) })

@@ -61,7 +61,9 @@ type GroupDetail struct {
 	Coordinator int32          `json:"coordinator"`
 	Members     []Member       `json:"members"`
 	Partitions  []PartitionLag `json:"partitions"`
-	TotalLag    int64          `json:"total_lag"`
+	TotalLag    int64          `json:"total_lag"` // see addLag
+	// Unknown counts the partitions whose lag is not known, and is not in TotalLag.
+	Unknown int `json:"unknown,omitempty"`
 }
 
 type Member struct {
@@ -82,20 +84,46 @@ type PartitionLag struct {
 	Error     string `json:"error,omitempty"`
 }
 
+// addLag adds a partition's lag to a sum, or counts it as unknown. The sum is that of the known
+// lags. But it is record.UnknownLag instead of 0 if any is unknown: 0 says that all is read.
+func addLag(sum *int64, unknown *int, lag int64) {
+	if lag == record.UnknownLag {
+		*unknown++
+	}
+	if *sum = max(*sum, 0) + max(lag, 0); *sum == 0 && *unknown > 0 {
+		*sum = record.UnknownLag
+	}
+}
+
+func (d *GroupDetail) add(p PartitionLag) {
+	d.Partitions = append(d.Partitions, p)
+	addLag(&d.TotalLag, &d.Unknown, p.Lag)
+}
+
+// offsetOf returns a listed offset, -1 if it was not found.
+func offsetOf(o kadm.ListedOffset, found bool) int64 {
+	if !found || o.Err != nil {
+		return -1
+	}
+	return o.Offset
+}
+
 func describedGroup(l kadm.DescribedGroupLag) GroupDetail {
-	d := GroupDetail{Group: l.Group, State: l.State, Protocol: l.Protocol, Coordinator: l.Coordinator.NodeID, TotalLag: l.Lag.Total(),
+	d := GroupDetail{Group: l.Group, State: l.State, Protocol: l.Protocol, Coordinator: l.Coordinator.NodeID,
 		Members: []Member{}, Partitions: []PartitionLag{}}
 	owned := map[string]int{}
 	for _, p := range l.Lag.Sorted() {
-		row := PartitionLag{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, End: p.End.Offset, Lag: p.Lag}
+		row := PartitionLag{Topic: p.Topic, Partition: p.Partition, Committed: p.Commit.At, End: offsetOf(p.End, true), Lag: record.UnknownLag}
 		if p.Member != nil {
 			row.Member = p.Member.MemberID
 			owned[row.Member]++
 		}
 		if p.Err != nil {
 			row.Error = p.Err.Error()
+		} else {
+			row.Lag = record.Lag(row.Committed, offsetOf(p.Start, true), row.End)
 		}
-		d.Partitions = append(d.Partitions, row)
+		d.add(row)
 	}
 	for _, m := range l.Members {
 		row := Member{Member: m.MemberID, Client: m.ClientID, Host: m.ClientHost, Assigned: owned[m.MemberID]}
@@ -218,9 +246,16 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 		}
 		d.Members = append(d.Members, row)
 	}
+	for topic := range all { // as for a classic group, every partition of its topics counts
+		for p := range ends[topic] {
+			if p >= 0 {
+				all.Add(topic, p)
+			}
+		}
+	}
 	for _, t := range all.Sorted() {
 		for _, p := range t.Partitions {
-			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: -1, Member: owner[record.TopicPartition{Topic: t.Topic, Partition: p}]}
+			row := PartitionLag{Topic: t.Topic, Partition: p, Committed: -1, End: -1, Lag: record.UnknownLag, Member: owner[record.TopicPartition{Topic: t.Topic, Partition: p}]}
 			if o, ok := committed.Lookup(t.Topic, p); ok {
 				row.Committed = o.At
 			}
@@ -231,14 +266,9 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 			case end.Err != nil:
 				row.Error = end.Err.Error()
 			default:
-				from := row.Committed
-				if start, ok := starts.Lookup(t.Topic, p); ok && start.Err == nil && from < 0 {
-					from = start.Offset // deleted records do not count
-				}
-				row.End, row.Lag = end.Offset, max(end.Offset-max(from, 0), 0)
-				d.TotalLag += row.Lag
+				row.End, row.Lag = end.Offset, record.Lag(row.Committed, offsetOf(starts.Lookup(t.Topic, p)), end.Offset)
 			}
-			d.Partitions = append(d.Partitions, row)
+			d.add(row)
 		}
 	}
 	return d
@@ -251,6 +281,7 @@ type GroupLag struct {
 	Members int        `json:"members"`
 	Lag     int64      `json:"lag"`
 	Topics  []TopicLag `json:"topics"`
+	Unknown int        `json:"unknown,omitempty"` // as in GroupDetail
 }
 
 type TopicLag struct {
@@ -263,18 +294,14 @@ type TopicLag struct {
 
 // LagOf sums up the partitions of each topic, which come in order.
 func LagOf(g GroupDetail) GroupLag {
-	row := GroupLag{Group: g.Group, State: g.State, Members: len(g.Members), Lag: g.TotalLag, Topics: []TopicLag{}}
+	row := GroupLag{Group: g.Group, State: g.State, Members: len(g.Members), Lag: g.TotalLag, Unknown: g.Unknown, Topics: []TopicLag{}}
 	for _, p := range g.Partitions {
 		if n := len(row.Topics); n == 0 || row.Topics[n-1].Topic != p.Topic {
 			row.Topics = append(row.Topics, TopicLag{Topic: p.Topic})
 		}
 		t := &row.Topics[len(row.Topics)-1]
 		t.Partitions++
-		if p.Lag < 0 {
-			t.Unknown++
-		} else {
-			t.Lag += p.Lag
-		}
+		addLag(&t.Lag, &t.Unknown, p.Lag)
 	}
 	return row
 }
@@ -283,10 +310,10 @@ func LagOf(g GroupDetail) GroupLag {
 type Reader struct {
 	Group string `json:"group"`
 	State string `json:"state"`
-	// Partitions counts those with a committed offset, and Lag the records that the group has not
-	// read. As in a group's own lag, a partition without an offset counts with all its records.
+	// Partitions counts those with a committed offset. Lag and Unknown are as in TopicLag.
 	Partitions int   `json:"partitions"`
 	Lag        int64 `json:"lag"`
+	Unknown    int   `json:"unknown,omitempty"`
 }
 
 // readersAtOnce is how many groups one request asks for.
@@ -337,13 +364,15 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 				r := Reader{Group: g.Group, State: states[g.Group]}
 				for _, topic := range g.Topics {
 					for _, p := range topic.Partitions {
-						switch end, ok := ends[p.Partition]; {
-						case !ok || p.ErrorCode != 0:
-						case p.Offset >= 0:
-							r.Partitions, r.Lag = r.Partitions+1, r.Lag+max(end.Offset-p.Offset, 0)
-						case starts[p.Partition].Err == nil:
-							r.Lag += max(end.Offset-starts[p.Partition].Offset, 0)
+						if p.ErrorCode != 0 {
+							continue
 						}
+						if p.Offset >= 0 {
+							r.Partitions++
+						}
+						start, hasStart := starts[p.Partition]
+						end, hasEnd := ends[p.Partition]
+						addLag(&r.Lag, &r.Unknown, record.Lag(p.Offset, offsetOf(start, hasStart), offsetOf(end, hasEnd)))
 					}
 				}
 				if r.Partitions > 0 {

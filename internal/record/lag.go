@@ -1,0 +1,22 @@
+package record
+
+// UnknownLag stands for a lag that can't be told.
+const UnknownLag = -1
+
+// Lag returns how many offsets a consumer group is behind in a partition that has the offsets
+// [start, end). A negative argument is not known. Commands, the console and metrics all use it.
+//
+// As in Kafka's tools, the lag is the distance from the committed offset to the end. Without a
+// commit it is UnknownLag, because the consumer may begin at either end, unless the partition is
+// empty.
+func Lag(committed, start, end int64) int64 {
+	switch {
+	case end < 0:
+		return UnknownLag
+	case committed >= 0:
+		return max(end-committed, 0)
+	case start == end:
+		return 0
+	}
+	return UnknownLag
+}
