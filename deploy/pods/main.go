@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -178,7 +179,7 @@ func newPod(set *appsv1.StatefulSet, id int) *pod {
 		"metadata.labels['topology.kubernetes.io/zone']":  "zone-" + strconv.Itoa(id),
 	}
 	// The image sets the first three.
-	p.env = []string{"CHRONIK_KAFKA_ADDR=" + p.ip + ":9092", "CHRONIK_ADMIN_ADDR=" + p.ip + ":9644", "CHRONIK_DATA_DIR=/data/" + p.name}
+	p.env = []string{"CHRONIK_KAFKA_ADDR=" + net.JoinHostPort(p.ip, "9092"), "CHRONIK_ADMIN_ADDR=" + net.JoinHostPort(p.ip, "9644"), "CHRONIK_DATA_DIR=/data/" + p.name}
 	for _, e := range p.spec.Env {
 		value := strings.ReplaceAll(e.Value, "$(POD_NAME)", p.name)
 		if e.ValueFrom != nil {
@@ -221,7 +222,7 @@ func (p *pod) await() error {
 			return fmt.Errorf("%s: the startup probe fails: %w", p.name, err)
 		}
 	}
-	res, err := http.Get("http://" + p.ip + ":9644" + p.spec.ReadinessProbe.HTTPGet.Path)
+	res, err := http.Get("http://" + net.JoinHostPort(p.ip, "9644") + p.spec.ReadinessProbe.HTTPGet.Path)
 	if err != nil {
 		return err
 	}

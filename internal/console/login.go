@@ -126,7 +126,7 @@ func (c *Console) askLogin(w http.ResponseWriter, r *http.Request, v *admin.Visi
 }
 
 func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *admin.Visitor, status int, l login) {
-	host, _, _ := strings.Cut(r.Host, ":")
+	host := (&url.URL{Host: r.Host}).Hostname()
 	switch {
 	case c.node.Reaches(c.node.ID()) != nil:
 		l.Closed = "The node is still starting. Try again in a moment."

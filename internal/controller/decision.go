@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"net"
 	"slices"
 
 	"github.com/google/uuid"
@@ -379,7 +380,7 @@ func checkNode(n *metadata.Node) *Error {
 	seen := map[string]bool{}
 	for _, e := range n.Endpoints {
 		if e.Listener == "" || len(e.Listener) > 100 || seen[e.Listener] || e.Host == "" || len(e.Host) > 253 || e.Port < 1 || e.Port > 65535 {
-			return refuse(ErrInvalidRequest, "node %d: clients can't connect to listener %q at %s:%d, or its name is there twice", n.ID, e.Listener, e.Host, e.Port)
+			return refuse(ErrInvalidRequest, "node %d: clients can't connect to listener %q at %s, or its name is there twice", n.ID, e.Listener, net.JoinHostPort(e.Host, fmt.Sprint(e.Port)))
 		}
 		seen[e.Listener] = true
 	}

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,6 +29,27 @@ import (
 const answersWithin = 2 * time.Second
 
 var errSilent = errors.New("it accepts connections, but does not answer")
+
+// A node at its limit of connections closes a new one at once. A node that expects TLS, or does not
+// expect it, closes the connection only after the client's first bytes. So a connection that sends
+// nothing tells the two apart.
+
+// turnedAwayWithin is how long such a connection must stay open to count as accepted.
+const turnedAwayWithin = 300 * time.Millisecond
+
+var errTurnedAway = errors.New("it closes new connections at once: the node has reached --max-connections or --max-connections-per-addr, or a proxy can't reach it")
+
+// turnsAway reports whether addr closes a connection on which nothing was sent.
+func turnsAway(addr string) bool {
+	conn, err := net.DialTimeout("tcp", addr, answersWithin)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	_ = conn.SetReadDeadline(time.Now().Add(turnedAwayWithin)) // fails only if conn is closed
+	_, err = conn.Read(make([]byte, 1))
+	return errors.Is(err, io.EOF)
+}
 
 // dialer connects to brokers. The zero value does so without TLS. It is safe for concurrent use.
 type dialer struct {
@@ -217,6 +239,10 @@ func (c *firstAnswer) Read(b []byte) (int, error) {
 			t = time.Unix(0, at)
 		}
 		return n, errors.Join(err, c.Conn.SetReadDeadline(t))
+	}
+	if (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) && turnsAway(c.RemoteAddr().String()) {
+		c.d.fail(c.addr, errTurnedAway)
+		return n, &net.OpError{Op: "dial", Net: "tcp", Err: errTurnedAway} // so that the client tries again
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(c.limit) {
 		c.d.note(c.addr)

@@ -25,6 +25,8 @@ func reason(err error) string {
 	var errno syscall.Errno
 	var dns *net.DNSError
 	switch {
+	case errors.Is(err, errTurnedAway):
+		return errTurnedAway.Error()
 	case errors.As(err, &errno):
 		return errno.Error()
 	case errors.As(err, &dns):
@@ -38,6 +40,9 @@ func reason(err error) string {
 func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.Writer) error {
 	for began, said := time.Now(), false; ; {
 		err := ping(ctx, cl)
+		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
+			err = ping(ctx, cl) // the node may have been at its limit of connections until just now
+		}
 		if err == nil || ctx.Err() == nil && !passes(err) {
 			return err
 		}

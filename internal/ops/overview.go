@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -272,7 +273,7 @@ func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 		if _, at, ok := strings.Cut(host, "@"); ok { // the console's connections see nodes as ID@HOST
 			host = at
 		}
-		n := &Node{ID: b.NodeID, Up: !b.IsFenced, Address: fmt.Sprintf("%s:%d", host, b.Port)}
+		n := &Node{ID: b.NodeID, Up: !b.IsFenced, Address: net.JoinHostPort(host, fmt.Sprint(b.Port))}
 		if b.Rack != nil {
 			n.Rack = *b.Rack
 		}
