@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -207,11 +208,14 @@ func TestDecodedRequestsAreBounded(t *testing.T) {
 		t.Fatalf("%d bytes counted", b.decoded.InUse())
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	refused := make(chan error, 1)
+	refused, clk := make(chan error, 1), b.cfg.Clock.(*clock.Sim)
 	go func() { _, _, err := begin(ctx, 3, 1, rest); refused <- err }()
 	until(t, "it waits", func() bool {
-		return b.decoded.Waiting() == 1
+		return b.decoded.Waiting() == 1 && clk.Pending() > 0
 	})
+	if at, _ := clk.NextDeadline(); at.Sub(clk.Now()) < 20*time.Second {
+		t.Errorf("it is refused after %s, long before its client gives up", at.Sub(clk.Now()))
+	}
 	if _, _, err := begin(t.Context(), 3, 1, []byte{0xff, 0xff, 0, 0, 0, 0}); err != nil {
 		t.Errorf("a small one: %v", err)
 	}

@@ -145,29 +145,24 @@ func askConsole(t *testing.T, b *Broker, node int32, user string, version int16,
 	return resp
 }
 
-// A client that opens a connection for each request gets no more than its quota.
+// A client that opens a connection for each request waits as it would on one connection.
 func TestNewConnectionsDoNotEscapeTheProduceQuota(t *testing.T) {
 	f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
 	topic := f.topic("t", 1)
 	records := batch(t, strings.Repeat("x", 12_000), 1)
-	produce := func(c *client) (int16, time.Duration) {
-		resp := ask[*kmsg.ProduceResponse](c, 9, produceReq(topic, 0, records, 1))
-		return resp.Topics[0].Partitions[0].ErrorCode, time.Duration(resp.ThrottleMillis) * time.Millisecond
-	}
-	_, wait := produce(f.nodes[1].dial(t))
-	next := f.nodes[1].dial(t)
-	for _, c := range []*client{f.nodes[1].dial(t), next} {
-		code, longer := produce(c)
-		if code != kerr.NotLeaderForPartition.Code || longer <= wait {
-			t.Errorf("on a new connection: error %d, and a wait of %s after one of %s", code, longer, wait)
+	resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t), 9, produceReq(topic, 0, records, 1))
+	for range 3 {
+		c, req := f.nodes[1].dial(t), produceReq(topic, 0, records, 1)
+		req.TimeoutMillis = 30_000
+		corr := c.send(9, req)
+		until(t, "the request waits", func() bool { return clk.Pending() > 0 })
+		at, _ := clk.NextDeadline()
+		if wait, told := at.Sub(clk.Now()), time.Duration(resp.ThrottleMillis)*time.Millisecond; (wait - told).Abs() > time.Millisecond {
+			t.Errorf("a new connection waits for %s, and the one before was told %s", wait, told)
 		}
-		wait = longer
-	}
-	req := produceReq(topic, 0, records, 1)
-	corr := next.send(9, req)
-	until(t, "the connection is held", func() bool { return clk.Pending() > 0 })
-	clk.Advance(wait)
-	if code := recv[*kmsg.ProduceResponse](next, corr, req).Topics[0].Partitions[0].ErrorCode; code != 0 {
-		t.Errorf("after the wait: error %d", code)
+		clk.RunUntil(at)
+		if resp = recv[*kmsg.ProduceResponse](c, corr, req); firstProduced(resp).ErrorCode != 0 {
+			t.Errorf("after the wait: %+v", resp)
+		}
 	}
 }
