@@ -37,7 +37,16 @@ var errSilent = errors.New("it accepts connections, but does not answer")
 // turnedAwayWithin is how long such a connection must stay open to count as accepted.
 const turnedAwayWithin = 300 * time.Millisecond
 
-var errTurnedAway = errors.New("it closes new connections at once: the node has reached --max-connections or --max-connections-per-addr, or a proxy can't reach it")
+var errTurnedAway error = turnedAwayError{}
+
+type turnedAwayError struct{}
+
+func (turnedAwayError) Error() string {
+	return "it closes new connections at once: the node has reached --max-connections or --max-connections-per-addr, or a proxy can't reach it"
+}
+
+// Temporary has the client repeat its request.
+func (turnedAwayError) Temporary() bool { return true }
 
 // turnsAway reports whether addr closes a connection on which nothing was sent.
 func turnsAway(addr string) bool {
@@ -242,7 +251,7 @@ func (c *firstAnswer) Read(b []byte) (int, error) {
 	}
 	if (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) && turnsAway(c.RemoteAddr().String()) {
 		c.d.fail(c.addr, errTurnedAway)
-		return n, &net.OpError{Op: "dial", Net: "tcp", Err: errTurnedAway} // so that the client tries again
+		return n, &net.OpError{Op: "dial", Net: "tcp", Err: errTurnedAway}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) && !time.Now().Before(c.limit) {
 		c.d.note(c.addr)

@@ -194,6 +194,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 		s.note(w.howFar())
 	}
 	if stalled := (stallError{}); errors.As(context.Cause(ctx), &stalled) {
+		s.note(s.dialer.String())
 		return cmp.Or(s.FullDisks(context.WithoutCancel(ctx)), error(stalled))
 	}
 	if ctx.Err() != nil && w.failure() == nil {

@@ -206,8 +206,8 @@ func (o *options) run(work func(ctx context.Context, s *session, args []string) 
 		if err = work(ctx, s, args); err == nil {
 			err = out.failed
 		}
-		if cause := context.Cause(ctx); err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && cause != nil {
-			return cause
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return o.unreachable(s.dialer.String())
 		}
 		return s.withFullDisks(ctx, err)
 	}
