@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -25,7 +26,14 @@ func TestAnAuditLogInANewDataDirectory(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "other"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := n.open(); err != nil {
+		t.Fatalf("with a foreign file in its own directory: %v", err)
+	}
+	n.stop()
+	if err := os.Remove(filepath.Join(dir, bootstrap.FileName)); err != nil {
+		t.Fatal(err)
+	}
 	if n.open() == nil {
-		t.Error("the node starts among foreign files")
+		t.Error("a first start succeeds among foreign files")
 	}
 }
