@@ -55,6 +55,7 @@ func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(c.Kafka)) {
 		cfg.SetKafka(name, c.Kafka[name])
 	}
+	config.ExpandPaths(cfg)
 	// The memory and the descriptors belong to the whole program. Only a memory-limit of the
 	// broker's own bounds its use of them.
 	notes = append(cfg.Fit(config.Machine{}), cfg.Sizes()...)

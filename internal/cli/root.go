@@ -9,7 +9,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ctl"
 )
 
@@ -37,11 +39,12 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 // its exit code.
 func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
-		Use:           "chronik",
-		Short:         "Chronik: a streaming server that Kafka clients use unchanged",
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Version:       Version(),
+		Use:              "chronik",
+		Short:            "Chronik: a streaming server that Kafka clients use unchanged",
+		SilenceUsage:     true,
+		SilenceErrors:    true,
+		Version:          Version(),
+		PersistentPreRun: expandPaths,
 	}
 	root.AddCommand(certCommand(), readyCommand(), versionCommand())
 	root.AddCommand(ctl.Commands()...)
@@ -49,6 +52,26 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 	addNodeCommands(root, code)
 	strict(root)
 	return root
+}
+
+// expandPaths lets ~ mean the home directory in the flags that name a file or a directory, and in
+// the variables that give them their defaults.
+func expandPaths(cmd *cobra.Command, _ []string) {
+	for _, name := range []string{"ca-dir", "certs-dir", "dir", "file", "from", "out", "password-file", "plan"} {
+		f := cmd.Flags().Lookup(name)
+		if f == nil {
+			continue
+		}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			paths := list.GetSlice()
+			for i, path := range paths {
+				paths[i] = config.ExpandHome(path)
+			}
+			_ = list.Replace(paths) // strings take any value
+		} else if path := config.ExpandHome(f.Value.String()); path != f.Value.String() {
+			_ = f.Value.Set(path)
+		}
+	}
 }
 
 // strict makes commands that only have subcommands refuse unknown ones. By default, cobra prints

@@ -2,7 +2,6 @@ package config
 
 import (
 	"math"
-	"strconv"
 	"strings"
 )
 
@@ -45,8 +44,8 @@ func accessDefs() []*Def {
 			Doc: "The ports of the node, with their names, addresses, clients and use of TLS. It follows from the node's flags, and can't be set."},
 		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer, OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},
 			Doc: "How clients may log in on SASL listeners. PLAIN and " + OAuthBearer + " expose the password or the token to eavesdroppers, so without TLS they work only if this config is set and names them. " + OAuthBearer + " needs " + OAuthKeys + "."},
-		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true, check: reauthentication,
-			Doc: "How long a client may use a connection before it has to log in again, in milliseconds. 0 means without limit."},
+		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true,
+			Doc: "How long a client may use a connection before it has to log in again, in milliseconds. 0 means without limit. Some clients need at least 30000 to log in again in time."},
 	}
 }
 
@@ -62,11 +61,4 @@ var principals = &rule{accepts: "principals such as User:admin, with semicolons 
 		}
 	}
 	return true
-}}
-
-// reauthentication refuses sessions that are too short for clients to log in again in time: kafkajs
-// begins ten seconds before the end.
-var reauthentication = &rule{accepts: "0, or at least 30000", why: "clients begin to log in again some seconds before the end", holds: func(value string) bool {
-	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
-	return err != nil || n == 0 || n >= 30_000
 }}

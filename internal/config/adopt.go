@@ -32,25 +32,19 @@ func (n *Node) adopt(hostname func() (string, error)) {
 			value = ""
 		case name == "broker.id" && value == "-1", strings.HasPrefix(name, "max.connections") && value == fmt.Sprint(unlimited):
 			value = "" // the same as unset
-		case name == "connections.max.idle.ms" && strings.HasPrefix(value, "-"):
-			value = foreverIdle
-		case name == "connections.max.idle.ms":
-			value += "ms"
 		}
-		d, known := Brokers.Lookup(name)
-		ignored := value == "" && !(known && d.Type == Boolean) // An empty boolean is an error, as in Kafka.
-		for _, s := range settings() {
-			if s.name != flag || ignored {
-				continue
+		value, caveat := asFlagValue(name, value)
+		switch s, origin := settingNamed(flag), cmp.Or(n.written[name], name); {
+		case value == "" && Brokers.index[name].Type != Boolean: // An empty boolean is an error, as in Kafka.
+		case !n.given[flag]:
+			n.apply(s, value, origin)
+			if caveat != "" {
+				n.note("%s", caveat)
 			}
-			if !n.given[flag] {
-				n.apply(s, value, cmp.Or(n.written[name], name))
-				continue
-			}
-			other := Default() // compares values, not texts: 100MiB is 104857600
-			if err := s.set(other, value); (err != nil || s.get(other) != s.get(n)) && !n.fromFile[name] {
-				n.problem(kafkaSetting, "%s=%s contradicts --%s=%s: remove one of them", name, clip(value), flag, s.get(n))
-			}
+		case n.fromFile[name]:
+			overridden(n, s, value, origin)
+		case !sameValue(n, s, value):
+			n.problem(kafkaSetting, "%s=%s contradicts --%s=%s: remove one of them", name, clip(value), flag, s.get(n))
 		}
 		delete(n.Kafka, name)
 	}
@@ -61,6 +55,9 @@ func (n *Node) adopt(hostname func() (string, error)) {
 func (n *Node) takeName(from, to string) {
 	value, ok := n.Kafka[from]
 	if delete(n.Kafka, from); ok && strings.TrimSpace(value) != "" {
+		if other := n.Kafka[to]; other != "" && other != value {
+			n.note("%s=%s is not used: %s=%s overrides it", to, other, from, value)
+		}
 		n.Kafka[to], n.fromFile[to] = value, n.fromFile[from]
 		if n.written == nil {
 			n.written = map[string]string{}
@@ -69,15 +66,14 @@ func (n *Node) takeName(from, to string) {
 	}
 }
 
-// foreverIdle is --idle-timeout for connections that are never closed for being idle.
-const foreverIdle = "876000h"
-
 func (n *Node) note(format string, args ...any) {
 	n.notes = append(n.notes, fmt.Sprintf(format, args...))
 }
 
 // Notes returns lines for the log about settings that were given and are not used as given.
-func (n *Node) Notes() []string { return n.notes }
+func (n *Node) Notes() []string {
+	return slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), unusedConfigs(n.Kafka))
+}
 
 // requirePeers refuses to start a node without --peers if Kafka's configs say that it forms a
 // cluster with others: each node would found a cluster of its own.
@@ -94,7 +90,9 @@ func (n *Node) requirePeers() {
 // listener is an element of Kafka's listeners: NAME://host:port.
 type listener struct{ name, host, port string }
 
-func (l listener) String() string { return l.name + "://" + net.JoinHostPort(l.host, l.port) }
+func (l listener) String() string { return l.name + "://" + l.addr() }
+
+func (l listener) addr() string { return net.JoinHostPort(l.host, l.port) }
 
 func parseListeners(value string) (out []listener, err error) {
 	for _, part := range SplitList(value) {
@@ -118,7 +116,7 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 	}
 	controllers := SplitList(strings.ToUpper(n.Kafka["controller.listener.names"]))
 	read := func(config string) (clients []listener) {
-		value, ok := n.Kafka[config]
+		value := n.Kafka[config]
 		delete(n.Kafka, config)
 		all, err := parseListeners(value)
 		if err != nil {
@@ -134,19 +132,18 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 				n.problem(kafkaSetting, "%s: %s %s", config, l, refusedProtocol(protocol))
 			case !slices.Contains(controllers, l.name):
 				clients = append(clients, l)
+			default:
+				n.note("%s: %s is not used: nodes reach each other at --raft-addr", config, l)
 			}
-		}
-		if ok && len(clients) > 1 {
-			var rest []string
-			for _, l := range clients[1:] {
-				rest = append(rest, l.String())
-			}
-			n.note("%s: a node has one listener for clients, %s; these are not used: %s (see --kafka-addr, --advertised-kafka-addr)", config, clients[0], strings.Join(rest, ", "))
 		}
 		return clients
 	}
 	listeners, advertised := read("listeners"), read("advertised.listeners")
-	if n.given["kafka-addr"] || len(listeners)+len(advertised) == 0 {
+	if n.given["kafka-addr"] {
+		overriddenListeners(n, listeners, advertised)
+		return
+	}
+	if len(listeners)+len(advertised) == 0 {
 		return
 	}
 	at := listener{"", "", "9092"} // Kafka's default, where only advertised.listeners is set
@@ -157,10 +154,7 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 	if len(listeners) == 0 {
 		from = "advertised.listeners"
 	}
-	n.adoptAs("kafka-addr", net.JoinHostPort(at.host, at.port), from)
-	if n.given["advertised-kafka-addr"] {
-		return
-	}
+	n.adoptAs("kafka-addr", at.addr(), from)
 	advertise := at
 	if len(advertised) > 0 {
 		from = "advertised.listeners"
@@ -170,6 +164,13 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 	} else if len(advertised) > 0 {
 		advertise = advertised[0]
 	}
+	furtherListeners(n, listeners, advertised, advertise)
+	if n.given["advertised-kafka-addr"] {
+		if len(advertised) > 0 {
+			overridden(n, settingNamed("advertised-kafka-addr"), advertise.addr(), from)
+		}
+		return
+	}
 	if advertise.host == "" { // Kafka advertises the machine's name then
 		name, err := hostname()
 		if err != nil || name == "" {
@@ -178,13 +179,12 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 		advertise.host = name
 		n.note("clients are told to connect to %s; set --advertised-kafka-addr if they reach this node elsewhere", net.JoinHostPort(name, advertise.port))
 	}
-	n.adoptAs("advertised-kafka-addr", net.JoinHostPort(advertise.host, advertise.port), from)
+	n.adoptAs("advertised-kafka-addr", advertise.addr(), from)
 }
 
 // adoptAs sets a setting from one of Kafka's configs.
 func (n *Node) adoptAs(flag, value, from string) {
-	all := settings()
-	n.apply(all[slices.IndexFunc(all, func(s setting) bool { return s.name == flag })], value, from)
+	n.apply(settingNamed(flag), value, from)
 }
 
 // refusedProtocol says why a listener in a file of Kafka's is not taken.

@@ -67,7 +67,7 @@ func TestKafkasOwnFileIsTaken(t *testing.T) {
 		if n.ID() != 1 || n.Listeners()[0].Addr != ":9092" || host != "localhost" || port != 9092 || n.NumPartitions != 4 || n.DataDir != "/data" || n.Kafka["log.retention.hours"] != "100" {
 			t.Errorf("%s: id %d, listens on %s, tells %s:%d, %+v", name, n.ID(), n.Listeners()[0].Addr, host, port, n)
 		}
-		if len(n.Notes()) != 0 {
+		if len(n.Notes()) != 3 { // of log.dirs, and of the two addresses of the controller
 			t.Errorf("%s: %q", name, n.Notes())
 		}
 	}
@@ -163,7 +163,7 @@ func TestListeners(t *testing.T) {
 	}{
 		{"listeners=PLAINTEXT://127.0.0.1:9095", "127.0.0.1:9095", "127.0.0.1:9095", 0},
 		{"advertised.listeners=PLAINTEXT://b1:9092", ":9092", "b1:9092", 0},
-		{"listeners=IN://:29092,OUT://:9092\nadvertised.listeners=IN://kafka:29092,OUT://localhost:9092\nlistener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", ":29092", "kafka:29092", 2},
+		{"listeners=IN://:29092,OUT://:9092\nadvertised.listeners=IN://kafka:29092,OUT://localhost:9092\nlistener.security.protocol.map=IN:PLAINTEXT,OUT:PLAINTEXT", ":29092", "kafka:29092", 1},
 		{"listeners=PLAINTEXT://[::1]:9092", "[::1]:9092", "[::1]:9092", 0},
 		{"num.io.threads=3", "localhost:9092", "", 0},
 	} {
@@ -202,7 +202,7 @@ func TestMembersOfAClusterNeedPeers(t *testing.T) {
 }
 
 func TestProperties(t *testing.T) {
-	got, err := parseProperties("a=1\n  b : two \n! c=3\nd=x,\\\n   y\ne\\=f=g=h\nu=\\u0041\\\\\nempty=\nalone\na=2\nlast=\\")
+	got, _, err := parseProperties("a=1\n  b : two \n! c=3\nd=x,\\\n   y\ne\\=f=g=h\nu=\\u0041\\\\\nempty=\nalone\na=2\nlast=\\")
 	want := map[string]string{"a": "2", "b": "two", "d": "x,y", "e=f": "g=h", "u": `A\`, "empty": "", "alone": "", "last": ""}
 	if err != nil || len(got) != len(want) {
 		t.Fatalf("%q, %v", got, err)
@@ -213,23 +213,23 @@ func TestProperties(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"a=\\u00", "a=\\uwxyz", "a=1\\n2"} {
-		if _, err := parseProperties("ok=1\n" + bad); err == nil || !strings.Contains(err.Error(), "line 2") {
+		if _, _, err := parseProperties("ok=1\n" + bad); err == nil || !strings.Contains(err.Error(), "line 2") {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	if _, _, err := parseConfig("x.toml", []byte("rack = '\xe4'")); err == nil || !strings.Contains(err.Error(), "UTF-8") {
+	if _, err := parseConfig("x.toml", []byte("rack = '\xe4'")); err == nil || !strings.Contains(err.Error(), "UTF-8") {
 		t.Errorf("TOML in Latin-1: %v", err)
 	}
-	for _, raw := range []string{"\xff\xfea\x00=\x00\xe4\x00", "\xfe\xff\x00a\x00=\x00\xe4"} {
-		if _, kafka, err := parseConfig("x.properties", []byte(raw)); err != nil || kafka["a"] != "ä" {
-			t.Errorf("UTF-16: %q, %v", kafka, err)
+	for _, raw := range []string{"\xff\xfep\x00o\x00r\x00t\x00=\x00\xe4\x00", "\xfe\xff\x00p\x00o\x00r\x00t\x00=\x00\xe4"} {
+		if f, err := parseConfig("x.properties", []byte(raw)); err != nil || f.kafka["port"] != "ä" {
+			t.Errorf("UTF-16: %q, %v", f.kafka, err)
 		}
 	}
-	if _, kafka, err := parseConfig("X.PROPERTIES", []byte("# f\xfcr uns\na=\xe4")); err != nil || kafka["a"] != "ä" {
-		t.Errorf("Latin-1: %q, %v", kafka, err)
+	if f, err := parseConfig("X.PROPERTIES", []byte("# f\xfcr uns\nport=\xe4")); err != nil || f.kafka["port"] != "ä" {
+		t.Errorf("Latin-1: %q, %v", f.kafka, err)
 	}
-	if file, _, err := parseConfig("x.toml", []byte("\ufeffrack = 'r'\r\n")); err != nil || file["rack"] != "r" {
-		t.Errorf("a byte-order mark: %q, %v", file, err)
+	if f, err := parseConfig("x.toml", []byte("\ufeffrack = 'r'\r\n")); err != nil || f.flags["rack"] != "r" {
+		t.Errorf("a byte-order mark: %q, %v", f.flags, err)
 	}
 }
 
@@ -237,7 +237,7 @@ func FuzzProperties(f *testing.F) {
 	f.Add(kraft)
 	f.Add("a\\:b c\\\n=d")
 	f.Fuzz(func(t *testing.T, s string) {
-		got, err := parseProperties(s)
+		got, _, err := parseProperties(s)
 		for name, value := range got {
 			if err == nil && strings.ContainsAny(value, "\r\n") {
 				t.Errorf("%q has several lines", name)

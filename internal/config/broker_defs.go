@@ -41,7 +41,7 @@ const (
 // Brokers is the table of broker configs: the defaults of topic configs, under Kafka's names for
 // brokers, and the broker's own. A change of one that is not ReadOnly takes effect at once. Inert
 // ones can be changed where Kafka allows it, so that its tools work, and change nothing.
-var Brokers = newTable("broker", brokerDefs())
+var Brokers = widen(newTable("broker", brokerDefs()))
 
 // ReplicaSelector is the broker config that says which replica consumers read from. Its values are
 // the names of Kafka's own classes (KIP-392).
@@ -168,7 +168,7 @@ func brokerOwnDefs() []*Def {
 		ranged(ro("transaction.max.timeout.ms", Int, "900000", "The longest time that a producer may give its transactions, in milliseconds. Readers of committed records wait for the end of a transaction."), 1, maxInt),
 		ranged(ro("transactional.id.expiration.ms", Int, "604800000", "How long a transactional id is remembered after its last transaction, in milliseconds."), 1, maxInt),
 		ranged(ro("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", "How often the coordinator looks for expired transactional ids, in milliseconds."), 1, maxInt),
-		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(defaultMaxFrameBytes), "The largest request, in bytes (--max-request-bytes)."), 1<<10, maxInt),
+		ranged(ro("socket.request.max.bytes", Int, strconv.Itoa(defaultMaxFrameBytes), "The largest request, in bytes (--max-request-bytes)."), leastRequestBytes, mostRequestBytes),
 		ranged(ro("max.connections", Int, strconv.Itoa(defaultMaxConnections), "The most connections of Kafka clients at a time (--max-connections)."), 1, maxInt),
 		ranged(ro("max.connections.per.ip", Int, strconv.Itoa(defaultMaxConnectionsPerAddr), "The most connections of Kafka clients from one IP address (--max-connections-per-addr)."), 1, maxInt),
 		null(among(ro(ReplicaSelector, String, "", "Which replica consumers read from. With "+RackAwareSelector+" the leader sends a consumer that names its rack (client.rack) to an up-to-date replica in that rack; otherwise all consumers read from the leader."), RackAwareSelector, LeaderSelector)),
@@ -179,7 +179,7 @@ func brokerOwnDefs() []*Def {
 		ranged(ro(RetentionCheck, Long, "60000", "How often partitions look for records that retention.ms and retention.bytes remove, in milliseconds. Less than a second counts as a second."), 1, maxLong),
 		ro("log.cleaner.enable", Boolean, "true", "Whether this node compacts logs. Without compaction, topics with cleanup.policy=compact grow without limit."),
 		inert(ranged(ro("log.cleaner.threads", Int, "1", "Without effect: a node compacts one log at a time."), 0, maxInt)),
-		dynamic(ranged(ro(CleanerRate, Double, "1.7976931348623157E308", "How many bytes a second compaction reads and writes on this node in all."), 0, math.MaxFloat64)),
+		dynamic(ranged(ro(CleanerRate, Double, "1.7976931348623157E308", "How many bytes a second compaction reads and writes on this node in all. A negative number sets no limit."), 0, math.MaxFloat64)),
 		dynamic(ranged(ro(CleanerMapBytes, Long, strconv.Itoa(DefaultCleanerMemory), "The memory for keys during a compaction, in bytes. A key takes up to 32 bytes; a log with more keys takes several passes. The default is lower if --memory-limit requires it."), 1<<10, maxLong)),
 		dynamic(ranged(ro(CleanerStepBytes, Int, "524288", "About how many bytes compaction reads or writes before it checks its rate again."), 0, maxInt)),
 		inert(ranged(ro("log.cleaner.io.buffer.load.factor", Double, "0.9", "Without effect: the memory for keys is filled to three quarters."), 0, 1)),
@@ -189,6 +189,6 @@ func brokerOwnDefs() []*Def {
 		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "How many bytes a second this node sends to replicas that are catching up, for the partitions in leader.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "How many bytes a second this node receives for its replicas that are catching up, for the partitions in follower.replication.throttled.replicas of their topics. Acknowledgements never wait for it."), 0, maxLong)),
 		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", "Without effect: a node has one data directory."), 0, maxLong)),
-		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(defaultIdleTimeout.Milliseconds(), 10), "How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."), 1, maxLong),
+		ranged(ro("connections.max.idle.ms", Long, strconv.FormatInt(defaultIdleTimeout.Milliseconds(), 10), "How long a connection may go without a request before it is closed, in milliseconds (--idle-timeout)."), float64(leastIdleTimeout.Milliseconds()), maxLong),
 	}
 }

@@ -36,7 +36,7 @@ func (n *Node) Ineffective() (lines []string) {
 // from.
 func (n *Node) Given() (lines []string) {
 	for _, s := range settings() {
-		if !n.given[s.name] || s.name == kafkaSetting {
+		if _, given := n.origins[s.name]; !given || s.name == kafkaSetting {
 			continue
 		}
 		line := fmt.Sprintf("--%s=%s", s.name, s.get(n))

@@ -92,6 +92,8 @@ type Def struct {
 	Doc string
 	// Min and Max bound numbers, both inclusive.
 	Min, Max float64
+	// obeyed, if set, is narrower than Min and Max: see InForce.
+	obeyed *bounds
 	// OneOf, if set, lists all accepted values of a String or of the elements of a List.
 	OneOf []string
 	// anyCase accepts a String's values in upper and lower case.

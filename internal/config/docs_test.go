@@ -16,7 +16,7 @@ import (
 // CHRONIK_WRITE_DOCS it writes the pages.
 func TestDocs(t *testing.T) {
 	for name, tables := range map[string]map[string]string{
-		"configuration.md": {"Topics": topicsTable(), "Flags": flagNames(), "Brokers": brokersTable(), "Inert": inertTable(t), "Groups": groupsTable()},
+		"configuration.md": {"Own": ownNames(), "Topics": topicsTable(), "Flags": flagNames(), "Brokers": brokersTable(), "Inert": inertTable(t), "Groups": groupsTable()},
 		"settings.md":      {"Flags": flagsTable()},
 	} {
 		page, err := template.ParseFiles("testdata/" + name)
@@ -61,7 +61,27 @@ func accepts(d *Def) string {
 	if d.Type == Boolean && d.check == nil {
 		return ""
 	}
+	if d.obeyed != nil && d.Name != CleanerRate {
+		obeyed := Def{Type: d.Type, Min: d.obeyed.least, Max: d.obeyed.most}
+		return obeyed.Valid() + " [or beyond](#numbers-beyond-the-bounds)"
+	}
 	return d.Valid()
+}
+
+// ownNames lists the configs that Kafka does not have.
+func ownNames() string {
+	// Kafka defines these outside of the tables that kafkaDefs has.
+	kafka := append(strings.Fields(removedNames), SuperUsers, AllowWithoutACL, LeaderThrottledRate, FollowerThrottledRate)
+	for _, k := range kafkaDefs() {
+		kafka = append(kafka, k.Name)
+	}
+	var own []string
+	for _, d := range slices.Concat(Topics.Defs(), Brokers.Defs(), Groups.Defs()) {
+		if !d.Inert && !slices.Contains(kafka, d.Name) {
+			own = append(own, code(d.Name))
+		}
+	}
+	return strings.Join(own, ", ")
 }
 
 func flagsTable() string {

@@ -53,6 +53,7 @@ const (
 // the process. Where the given limits do not fit, it adds a problem, which Validate reports: call
 // Validate after it. Each of the notes is a line for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
+	yieldKafkaLimits(n, m)
 	return append(n.fitMemory(m.Memory), n.fitFiles(m.Files)...)
 }
 

@@ -9,33 +9,26 @@ import (
 // dynamic.
 var differs = map[string]map[string]string{
 	"topic": {
-		"max.message.bytes":      "values", // a batch is one raft entry
-		"internal.segment.bytes": "values", // for tests
+		"internal.segment.bytes": "values", // for Kafka's own tests; a segment can't have no bytes
 	},
 	"broker": {
-		"message.max.bytes": "values", // as max.message.bytes
 		// Chronik's defaults for the directory and the listener need no administrator.
 		"log.dir": "default", "log.dirs": "default", "listeners": "default dynamic",
-		// Ids begin at 1.
+		// Validate checks the id.
 		"node.id": "values",
 		// 0 means three replicas, or one on each node if there are fewer.
-		"default.replication.factor": "default values",
+		"default.replication.factor": "default",
 		// Retention runs more often.
 		RetentionCheck: "default",
-		// Chronik has limits by default.
-		"max.connections": "default values dynamic", "max.connections.per.ip": "default values dynamic", "socket.request.max.bytes": "values",
-		"num.partitions": "values", "offsets.topic.num.partitions": "values", "offsets.topic.segment.bytes": "values",
-		"transaction.state.log.num.partitions": "values", "transaction.state.log.segment.bytes": "values", "log.cleaner.dedupe.buffer.size": "values",
-		// Kafka accepts numbers without a meaning here, or refuses them outside of its definitions.
-		"log.cleaner.io.max.bytes.per.second": "values", "log.roll.jitter.ms": "values", "log.roll.ms": "values", "offset.metadata.max.bytes": "values",
-		"group.initial.rebalance.delay.ms": "values", "group.max.session.timeout.ms": "values", "group.min.session.timeout.ms": "values",
-		"connections.max.idle.ms": "values", // negative values are accepted in files and flags (adopt)
+		// Chronik has limits by default. With 0 Kafka admits only the clients that other configs
+		// name, so no other number may stand for it.
+		"max.connections": "default values dynamic", "max.connections.per.ip": "default values dynamic",
+		// Kafka refuses the other numbers too, outside of its definitions.
+		CleanerMapBytes: "values", "log.roll.jitter.ms": "values", "log.roll.ms": "values",
 		// Chronik accepts the names of built-in classes only.
 		"group.consumer.assignors": "values", ReplicaSelector: "values",
-		// The mechanisms that Chronik has, and a least time that clients can keep to.
-		SASLMechanisms: "default values", MaxReauthenticated: "values",
-		// Times that would do harm.
-		OAuthSkew: "values", OAuthRefresh: "values", OAuthBackoff: "values", OAuthMaxBackoff: "values",
+		// The mechanisms that Chronik has.
+		SASLMechanisms: "default values",
 		// Kafka lists these values in capitals. Both accept any case.
 		"group.consumer.migration.policy": "values",
 	},

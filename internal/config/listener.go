@@ -146,16 +146,18 @@ func parseListener(text string) (l Listener, err error) {
 
 // addListeners adds listeners to those that were given before. One with the same name replaces the
 // earlier one, as the last --kafka-addr always did.
-func addListeners(before, value string) string {
+func addListeners(n *Node, value string) string {
 	names := map[string]bool{}
 	for _, text := range strings.Split(value, ",") {
 		l, _ := parseListener(strings.TrimSpace(text))
 		names[l.Name] = true
 	}
 	var all []string
-	for _, text := range strings.Split(before, ",") {
+	for _, text := range strings.Split(n.KafkaAddr, ",") {
 		if l, _ := parseListener(strings.TrimSpace(text)); !names[l.Name] {
 			all = append(all, text)
+		} else if text = strings.TrimSpace(text); !slices.Contains(SplitList(value), text) {
+			n.unserved = append(n.unserved, unserved{text, fmt.Sprintf("--kafka-addr %s is not used, because a later listener has the same name, %s", text, l.Name)})
 		}
 	}
 	return strings.Join(append(all, value), ",")
@@ -187,7 +189,7 @@ func (l *Listener) option(name, value string) error {
 			return fmt.Errorf("option %s needs TLS: ssl://%s", name, l.Addr)
 		}
 		if name == "certs" {
-			l.CertsDir = value
+			l.CertsDir = ExpandHome(value)
 			return nil
 		}
 		if !slices.Contains([]string{ClientAuthNone, ClientAuthRequested, ClientAuthRequired}, value) {

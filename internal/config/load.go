@@ -1,15 +1,12 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"os"
-	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/pflag"
 )
 
@@ -22,13 +19,39 @@ func Flags(fs *pflag.FlagSet, n *Node) {
 			f.NoOptDefVal = "true"
 		}
 	}
-	fs.String(configFlag, "", configUsage+" ("+envPrefix+"CONFIG)")
+	fs.Var(&configPaths{}, configFlag, configUsage+" ("+envPrefix+"CONFIG)")
 }
 
 const (
 	configFlag  = "config"
 	configUsage = "a file with these settings: TOML whose keys are the flags' names, or a server.properties of Kafka's"
 )
+
+// configPaths has the value of each --config.
+type configPaths []string
+
+func (p *configPaths) String() string { return strings.Join(*p, ",") }
+func (p *configPaths) Type() string   { return "string" }
+
+func (p *configPaths) Set(path string) error {
+	*p = append(*p, path)
+	return nil
+}
+
+// configPath returns the file to read: the last one that a flag names, else that of the variable.
+func configPath(n *Node, fs *pflag.FlagSet, variable string) string {
+	paths := []string{variable}
+	if f := fs.Lookup(configFlag); f != nil {
+		paths = append(paths, *f.Value.(*configPaths)...)
+	}
+	last := paths[len(paths)-1]
+	for _, path := range paths {
+		if path != "" && path != last {
+			n.note("the file %s is not used: a node reads one file, and --config names %q", path, last)
+		}
+	}
+	return last
+}
 
 type flagValue struct {
 	n     *Node
@@ -44,11 +67,15 @@ func (f *flagValue) String() string {
 }
 
 func (f *flagValue) Set(v string) error {
-	if f.given && f.s.join != nil {
-		v = f.s.join(f.s.get(f.n), v)
+	again, before := f.given, f.s.get(f.n)
+	if again && f.s.join != nil {
+		v = f.s.join(f.n, v)
 	}
 	f.given = true
 	f.n.apply(f.s, v, "")
+	if again && f.s.join == nil && before != f.s.get(f.n) {
+		f.n.note("--%s=%s is not used: the flag is given again, as %q", f.s.name, before, v)
+	}
 	return nil
 }
 
@@ -113,10 +140,10 @@ var asFlags = []string{"num.partitions", "default.replication.factor", "auto.cre
 // A config in asFlags has the effect of its flag. Validate reports bad names and values.
 func (n *Node) SetKafka(name, value string) {
 	if slices.Contains(asFlags, name) {
-		for _, s := range settings() {
-			if s.name == ownFlags[name] {
-				n.apply(s, value, "")
-			}
+		value, caveat := asFlagValue(name, value)
+		n.apply(settingNamed(ownFlags[name]), value, "")
+		if n.origins[ownFlags[name]] = name; caveat != "" {
+			n.note("%s", caveat)
 		}
 		return
 	}
@@ -129,8 +156,8 @@ func (n *Node) SetKafka(name, value string) {
 //
 // The error says why the file can't be read or understood; the rest has been read then, for Unread.
 // Validate reports bad values and unknown keys. The warnings are for the log: they name variables
-// that begin with CHRONIK_ and are not settings. These are not errors, because Kubernetes sets such
-// variables for a service named chronik.
+// that look like settings and are none. These are not errors, because Kubernetes sets such
+// variables for a service named chronik. Notes names the values that have lost against others.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	env := make(map[string]string)
 	for _, e := range environ {
@@ -138,37 +165,30 @@ func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([
 			env[k] = v
 		}
 	}
-	path := env[envPrefix+"CONFIG"]
-	if f := fs.Lookup(configFlag); f != nil && f.Changed {
-		path = f.Value.String()
-	}
+	path := configPath(n, fs, env[envPrefix+"CONFIG"])
 	delete(env, envPrefix+"CONFIG")
 	for _, name := range []string{"BROKERS", "CLIENT_CERTS_DIR", "USER", "PASSWORD_FILE"} { // the chronik commands read them
 		delete(env, envPrefix+name)
 	}
-	file, kafka := map[string]string{}, map[string]string{}
+	var file configFile
 	if path != "" {
-		if raw, failed := readFile(path); failed != nil {
+		if raw, failed := readFile(ExpandHome(path)); failed != nil {
 			err = fmt.Errorf("--config: %w", failed)
-		} else if file, kafka, failed = parseConfig(path, raw); failed != nil {
-			var keys *keyErrors
-			if !errors.As(failed, &keys) {
-				err = fmt.Errorf("--config %s: %w", path, failed)
-			} else {
-				for _, text := range keys.texts {
-					n.problem(configFlag, "%s: %s", path, text)
-				}
-			}
+		} else if file, failed = parseConfig(path, raw); failed != nil {
+			err = fmt.Errorf("--config %s: %w", path, failed)
 		}
-		if isProperties(path) {
-			n.dropUnknown(kafka)
+		for _, text := range file.problems {
+			n.problem(configFlag, "%s: %s", path, text)
+		}
+		for _, text := range file.notes {
+			n.note("%s: %s", path, text)
 		}
 	}
 	for _, s := range settings() {
 		if s.name == kafkaSetting {
-			n.completeKafka(s, env, kafka)
+			n.completeKafka(s, env, file.kafka, path)
 		} else {
-			n.complete(s, fs, env, file, path)
+			n.complete(s, fs, env, file.flags, path)
 		}
 		delete(env, s.env())
 	}
@@ -179,10 +199,11 @@ func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([
 		n.setBroker(name, n.Kafka[name])
 	}
 	n.adopt(os.Hostname)
+	ExpandPaths(n)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		warnings = append(warnings, "the environment variable "+name+" is ignored: Chronik has no such setting")
 	}
-	return warnings, nil
+	return append(warnings, kafkaVariables(environ)...), nil
 }
 
 func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]string, path string) {
@@ -197,11 +218,17 @@ func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]strin
 	case inFile:
 		n.apply(s, fromFile, path)
 	}
+	if inEnv && given {
+		overridden(n, s, fromEnv, s.env())
+	}
+	if inFile && (given || inEnv) {
+		overridden(n, s, fromFile, path)
+	}
 }
 
 // completeKafka merges the broker configs of flags, environment and file. For each name, a flag
 // wins over the environment, and that over the file.
-func (n *Node) completeKafka(s setting, env, file map[string]string) {
+func (n *Node) completeKafka(s setting, env, file map[string]string, path string) {
 	flags := maps.Clone(n.Kafka)
 	n.Kafka = maps.Clone(file)
 	if n.Kafka == nil {
@@ -214,167 +241,21 @@ func (n *Node) completeKafka(s setting, env, file map[string]string) {
 	environment := &Node{}
 	if value, ok := env[s.env()]; ok {
 		environment.apply(s, value, s.env())
-		n.problems = append(n.problems, environment.problems...)
+		n.problems, n.notes = append(n.problems, environment.problems...), append(n.notes, environment.notes...)
 	}
-	for _, m := range []map[string]string{environment.Kafka, flags} {
-		for name, value := range m {
-			n.Kafka[name] = value
+	override := func(by string, set map[string]string) {
+		for _, name := range slices.Sorted(maps.Keys(set)) {
+			if before, ok := n.Kafka[name]; ok && before != set[name] {
+				from := s.env()
+				if n.fromFile[name] {
+					from = path
+				}
+				n.note("%s (from %s) is not used: %s sets it too", name, from, by)
+			}
+			n.Kafka[name] = set[name]
 			delete(n.fromFile, name)
 		}
 	}
-}
-
-// isProperties reports whether a file has the format of Kafka's server.properties.
-func isProperties(path string) bool { return strings.HasSuffix(strings.ToLower(path), ".properties") }
-
-// parseConfig reads the file of --config: the settings, by their flags' names, and Kafka's broker
-// configs.
-func parseConfig(path string, raw []byte) (file, kafka map[string]string, err error) {
-	text, err := plainText(raw, isProperties(path))
-	if err != nil {
-		return nil, nil, err
-	}
-	if isProperties(path) {
-		kafka, err = parseProperties(text)
-		return nil, kafka, err
-	}
-	return parseFile(text)
-}
-
-// dropUnknown removes names that Kafka does not know either and ignores: configs of other vendors'
-// plugins, and misspelt ones.
-func (n *Node) dropUnknown(kafka map[string]string) {
-	for _, name := range slices.Sorted(maps.Keys(kafka)) {
-		if _, known := Brokers.Lookup(name); !known && !ofSecurity(name) {
-			n.note("%s is ignored: Kafka has no such broker config", clip(name))
-			delete(kafka, name)
-		}
-	}
-}
-
-// keyErrors is the error for a file whose keys can't all be used. Those that can are returned with
-// it.
-type keyErrors struct{ texts []string }
-
-func (e *keyErrors) Error() string { return strings.Join(e.texts, "; ") }
-
-// parseFile reads the TOML into one string for each setting. Keys are the flags' names;
-// [kafka-config] is a table of broker configs, by Kafka's names with or without quotes.
-func parseFile(raw string) (out, kafka map[string]string, err error) {
-	var fields []reflect.StructField
-	list := settings()
-	for i, s := range list {
-		fields = append(fields, reflect.StructField{Name: fmt.Sprintf("F%d", i), Type: reflect.TypeFor[any](), Tag: reflect.StructTag(`toml:"` + s.name + `"`)})
-	}
-	doc := reflect.New(reflect.StructOf(fields))
-	bad := &keyErrors{}
-	if err := toml.NewDecoder(strings.NewReader(raw)).DisallowUnknownFields().Decode(doc.Interface()); err != nil {
-		if bad.texts = unknownKeys(err); bad.texts == nil {
-			return nil, nil, tomlError(err)
-		}
-	}
-	out, kafka = make(map[string]string), map[string]string{}
-	for i, s := range list {
-		v := doc.Elem().Field(i).Interface()
-		if v == nil {
-			continue
-		}
-		if s.name == kafkaSetting {
-			if err := flatten("", v, kafka); err != nil {
-				bad.texts = append(bad.texts, s.name+": "+err.Error())
-			}
-			continue
-		}
-		text, err := scalar(v)
-		if err != nil {
-			bad.texts = append(bad.texts, s.name+": "+err.Error())
-			continue
-		}
-		out[s.name] = text
-	}
-	if len(bad.texts) > 0 {
-		return out, kafka, bad
-	}
-	return out, kafka, nil
-}
-
-// unknownKeys returns a line for each key that is not a setting, if err is go-toml's error for such
-// keys.
-func unknownKeys(err error) (texts []string) {
-	var strict *toml.StrictMissingError
-	if errors.As(err, &strict) {
-		for _, e := range strict.Errors {
-			row, _ := e.Position()
-			texts = append(texts, fmt.Sprintf("line %d: unknown key %q%s", row, strings.Join(e.Key(), "."), meantKey(e.Key()[0])))
-		}
-	}
-	return texts
-}
-
-// meantKey suggests the setting that differs from a key in case, - and _ alone.
-func meantKey(key string) string {
-	plain := func(s string) string { return strings.NewReplacer("-", "", "_", "").Replace(strings.ToLower(s)) }
-	for _, s := range settings() {
-		if plain(s.name) == plain(key) {
-			return fmt.Sprintf(" (did you mean %s?)", s.name)
-		}
-	}
-	return ""
-}
-
-// tomlError adds the line to an error of go-toml, whose text does not contain it.
-func tomlError(err error) error {
-	var bad *toml.DecodeError
-	if errors.As(err, &bad) {
-		row, col := bad.Position()
-		return fmt.Errorf("line %d, column %d: %w (a text needs quotes: log-level = \"warn\")", row, col, err)
-	}
-	return err
-}
-
-// flatten turns nested tables into dotted names: to TOML, log.retention.ms without quotes is a
-// value in nested tables.
-func flatten(prefix string, v any, out map[string]string) error {
-	m, ok := v.(map[string]any)
-	if !ok {
-		if prefix == "" {
-			return errors.New("must be a table: [kafka-config]")
-		}
-		s, err := scalar(v)
-		out[prefix] = s
-		return err
-	}
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		name := k
-		if prefix != "" {
-			name = prefix + "." + k
-		}
-		if err := flatten(name, m[k], out); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return nil
-}
-
-func scalar(v any) (string, error) {
-	switch v := v.(type) {
-	case string:
-		if strings.ContainsAny(v, "\n\r") {
-			return "", errors.New("must be one line")
-		}
-		return v, nil
-	case int64, float64, bool:
-		return fmt.Sprint(v), nil
-	case []any:
-		parts := make([]string, len(v))
-		for i, e := range v {
-			s, err := scalar(e)
-			if err != nil {
-				return "", err
-			}
-			parts[i] = s
-		}
-		return strings.Join(parts, ","), nil
-	}
-	return "", fmt.Errorf("can't have a value of this kind (%T)", v)
+	override(s.env(), environment.Kafka)
+	override("the command line", flags)
 }

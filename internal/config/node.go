@@ -201,6 +201,7 @@ type Node struct {
 
 	problems []Problem         // found while flags, environment and file were read; for Validate
 	notes    []string          // found then too; for the log
+	unserved []unserved        // for Notes
 	sizes    []string          // for Sizes
 	given    map[string]bool   // the settings that were given, by name
 	origins  map[string]string // of the settings in given: a variable, a file, a config of Kafka's, or "" for a flag

@@ -269,5 +269,5 @@ func FuzzParsePeers(f *testing.F) {
 
 func FuzzFile(f *testing.F) {
 	f.Add("node-id = 1\n[kafka-config]\nlog.retention.ms = 5\n")
-	f.Fuzz(func(_ *testing.T, s string) { _, _, _ = parseConfig("x.toml", []byte(s)) })
+	f.Fuzz(func(_ *testing.T, s string) { _, _ = parseConfig("x.toml", []byte(s)) })
 }

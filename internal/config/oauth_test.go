@@ -23,7 +23,7 @@ func TestOAuthIsSetUpWhole(t *testing.T) {
 		{[]string{OAuthKeys + "=http://login.example.com/keys", issuer, audience}, "must be an address such as https://"},
 		{[]string{OAuthKeys + "=file://keys.json", issuer, audience}, "must be an address such as https://"},
 		{[]string{url, issuer, audience, OAuthUserClaim + "="}, "must be the name of a claim"},
-		{[]string{url, issuer, audience, OAuthSkew + "=86400"}, "must be 0 to 300"},
+		{[]string{url, issuer, audience, OAuthSkew + "=86400"}, ""},
 	} {
 		n := Default()
 		for _, s := range c.settings {

@@ -9,9 +9,10 @@ import (
 
 // parseProperties reads the format of Java's properties, which Kafka's server.properties has:
 // name=value or name:value, comments after # or !, and a backslash before a literal character or
-// before the end of a line that continues. Errors name a line and never show a value.
-func parseProperties(text string) (map[string]string, error) {
-	out := map[string]string{}
+// before the end of a line that continues. Errors name a line and never show a value. The last
+// value of a name counts, and at has all lines that set it.
+func parseProperties(text string) (out map[string]string, at map[string][]int, err error) {
+	out, at = map[string]string{}, map[string][]int{}
 	lines := strings.Split(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n"), "\n")
 	for i := 0; i < len(lines); i++ {
 		first := i + 1
@@ -31,14 +32,14 @@ func parseProperties(text string) (map[string]string, error) {
 		name, errs[0] = unescape(name)
 		value, errs[1] = unescape(value)
 		if err := errors.Join(errs[:]...); err != nil {
-			return nil, fmt.Errorf("line %d: %w", first, err)
+			return nil, nil, fmt.Errorf("line %d: %w", first, err)
 		}
 		if strings.ContainsAny(value, "\n\r") {
-			return nil, fmt.Errorf("line %d: the value of %s must be one line", first, clip(name))
+			return nil, nil, fmt.Errorf("line %d: the value of %s must be one line", first, clip(name))
 		}
-		out[name] = strings.TrimSpace(value)
+		out[name], at[name] = strings.TrimSpace(value), append(at[name], first)
 	}
-	return out, nil
+	return out, at, nil
 }
 
 // continued reports whether a line ends with a backslash that is not escaped itself.

@@ -19,7 +19,7 @@ type setting struct {
 	set    func(n *Node, value string) error
 	get    func(n *Node) string
 	// join returns the value of a flag that is given again; nil if the last one counts.
-	join  func(before, value string) string
+	join  func(n *Node, value string) string
 	check func(n *Node) string // returns the problem with the value in force, or ""; nil accepts every value that set can read
 }
 
@@ -35,6 +35,12 @@ const kafkaSetting = "kafka-config"
 
 func settings() []setting {
 	return append(clusterSettings(), limitSettings()...)
+}
+
+// settingNamed returns a setting that exists.
+func settingNamed(name string) setting {
+	all := settings()
+	return all[slices.IndexFunc(all, func(s setting) bool { return s.name == name })]
 }
 
 func clusterSettings() []setting {
@@ -72,13 +78,19 @@ func clusterSettings() []setting {
 	}
 }
 
+// The bounds of flags that Kafka's configs stand for.
+const (
+	leastRequestBytes, mostRequestBytes = 1 << 20, 1 << 30
+	leastIdleTimeout                    = time.Second
+)
+
 func limitSettings() []setting {
 	return []setting{
 		// A request must have room for the largest batch.
-		size("max-request-bytes", "the largest Kafka request", 1<<20, 1<<30, func(n *Node) *int64 { return &n.Limits.MaxFrameBytes }),
+		size("max-request-bytes", "the largest Kafka request", leastRequestBytes, mostRequestBytes, func(n *Node) *int64 { return &n.Limits.MaxFrameBytes }),
 		integer("max-connections", "the most connections of Kafka clients", 1, 0, func(n *Node) *int { return &n.Limits.MaxConnections }),
 		integer("max-connections-per-addr", "the most connections of Kafka clients from one IP address", 1, 0, func(n *Node) *int { return &n.Limits.MaxConnectionsPerAddr }),
-		duration("idle-timeout", "close a Kafka connection after this long without a request; a connection that waits for a response is not idle", time.Second,
+		duration("idle-timeout", "close a Kafka connection after this long without a request; a connection that waits for a response is not idle", leastIdleTimeout,
 			func(n *Node) *time.Duration { return &n.Limits.IdleTimeout }),
 		{name: "memory-limit", kind: "bytes", limits: span(MinMemory, 0, FormatBytes), usage: "the memory that the process may use; limits that are not set are reduced to fit into it; if unset, the memory of the machine or its control group" + unitsUsage,
 			set: func(n *Node, v string) (err error) { n.Limits.MemoryLimit, err = ParseBytes(v); return err },
@@ -110,7 +122,7 @@ func checkElectionTimeout(n *Node) string {
 }
 
 // joined returns the setting with another join.
-func (s setting) joined(join func(before, value string) string) setting {
+func (s setting) joined(join func(n *Node, value string) string) setting {
 	s.join = join
 	return s
 }
@@ -259,6 +271,9 @@ func setKafka(n *Node, v string) error {
 			n.Kafka = make(map[string]string)
 		}
 		last = strings.TrimSpace(name)
+		if before, ok := n.Kafka[last]; ok && before != strings.TrimSpace(value) {
+			n.note("--%s: %s is given more than once, and only its last value is used", kafkaSetting, last)
+		}
 		n.Kafka[last] = strings.TrimSpace(value)
 	}
 	return nil

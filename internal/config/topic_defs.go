@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// MaxBatchBytes is the largest value of max.message.bytes. A batch is one raft entry, so it must
-// fit into one write of the log, into one message between nodes, and into a Raft group's limit on
-// uncommitted bytes.
+// MaxBatchBytes is the size of the largest batch, whatever max.message.bytes says. A batch is one
+// raft entry, so it must fit into one write of the log, into one message between nodes, and into a
+// Raft group's limit on uncommitted bytes.
 const MaxBatchBytes = 16 << 20
 
 // DiskReserve is how many bytes of its disk a node keeps free: it refuses clients' writes while
@@ -31,7 +31,7 @@ const (
 )
 
 // Topics is the table of topic configs. It has all those of Apache Kafka 4.x (LogConfig).
-var Topics = newTable("topic", topicDefs())
+var Topics = widen(newTable("topic", topicDefs()))
 
 func topicDefs() []*Def {
 	var defs []*Def

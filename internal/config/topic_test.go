@@ -82,7 +82,7 @@ func TestTopicConfigValues(t *testing.T) {
 		{"internal.segment.bytes", "4096", nil},
 		{"internal.segment.bytes", "0", ErrInvalidValue},
 		{"max.message.bytes", strconv.Itoa(MaxBatchBytes), nil},
-		{"max.message.bytes", strconv.Itoa(MaxBatchBytes + 1), ErrInvalidValue},
+		{"max.message.bytes", strconv.Itoa(MaxBatchBytes + 1), nil},
 		{"cleanup.policy", "delete", nil},
 		{"cleanup.policy", "", nil},
 		{"cleanup.policy", "compact", nil},

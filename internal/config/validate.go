@@ -255,16 +255,21 @@ func (v *validator) clashes() {
 	listeners = append(listeners, address{"raft-addr", n.RaftAddr}, address{"admin-addr", n.AdminAddr})
 	for i, a := range listeners {
 		for _, b := range listeners[:i] {
-			ha, pa, errA := splitAddr(a.addr)
-			hb, pb, errB := splitAddr(b.addr)
-			if a.addr == "" || b.addr == "" || errA != nil || errB != nil || pa != pb || pa == 0 {
-				continue
-			}
-			if ha == hb || wildcard(ha) || wildcard(hb) || loopback(ha) && loopback(hb) && (ha == "localhost" || hb == "localhost") {
+			if samePort(a.addr, b.addr) {
 				v.bad(a.flag, "%s and --%s %s use the same port: choose another one", a.addr, b.flag, b.addr)
 			}
 		}
 	}
+}
+
+// samePort reports whether two addresses can't both be listened on.
+func samePort(a, b string) bool {
+	ha, pa, errA := splitAddr(a)
+	hb, pb, errB := splitAddr(b)
+	if errA != nil || errB != nil || pa != pb || pa == 0 {
+		return false
+	}
+	return ha == hb || wildcard(ha) || wildcard(hb) || loopback(ha) && loopback(hb) && (ha == "localhost" || hb == "localhost")
 }
 
 func (v *validator) kafkaConfigs() {
@@ -277,7 +282,7 @@ func (v *validator) kafkaConfigs() {
 		}
 		switch flag, own := ownFlags[name]; {
 		case err != nil:
-			v.bad("kafka-config", "%v", err)
+			v.bad("kafka-config", "%v%s", err, meantConfig(name))
 		case own:
 			v.bad("kafka-config", "%s is set by --%s", name, flag)
 		default:

@@ -35,7 +35,7 @@ func (v Values) String(name string) string {
 	}
 	for _, c := range v.layers.resolve(d, v.set) {
 		if value := d.convert(c); d.Validate(value) == nil {
-			return strings.TrimSpace(value)
+			return strings.TrimSpace(d.InForce(value))
 		}
 	}
 	return ""

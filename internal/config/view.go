@@ -27,7 +27,7 @@ type Candidate struct {
 // Entry is a config with its value in force.
 type Entry struct {
 	Def *Def
-	// Value is the value in force; with Null there is none.
+	// Value is the value in force as it was set (see Def.InForce); with Null there is none.
 	Value  string
 	Null   bool
 	Source Source
@@ -152,7 +152,7 @@ func (l Layers) BrokerValue(name string) string {
 	if !ok {
 		return ""
 	}
-	return strings.TrimSpace(l.entry(d, nil).Value)
+	return strings.TrimSpace(d.InForce(l.entry(d, nil).Value))
 }
 
 // IsSet reports whether a broker config was set, and has not just its default.

@@ -1,0 +1,39 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// AccessConfigs are the broker configs that decide which clients a node admits, and with which
+// permissions. If nodes differ in them, a client fails or succeeds by the node that it reaches.
+var AccessConfigs = []string{AuthorizerMode, AllowWithoutACL, SASLMechanisms, OAuthIssuer, OAuthAudience, OAuthUserClaim}
+
+// SharedConfigs returns the other broker configs that should be the same on all nodes. If they
+// differ, topics, groups and transactions change their behaviour with the node that leads them.
+func SharedConfigs() []string {
+	names := []string{"auto.create.topics.enable", "delete.topic.enable", "num.partitions", "log.cleaner.enable", ProducerExpiry, ReplicaSelector}
+	for _, d := range Brokers.defs {
+		begins := func(prefix string) bool { return strings.HasPrefix(d.Name, prefix) }
+		if !d.Inert && (defaultOf(d.Name) != nil || slices.ContainsFunc([]string{"group.", "offset", "transaction"}, begins)) {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}
+
+// Canonical returns the same text for values of the config that mean the same.
+func (d *Def) Canonical(value string) string {
+	value = strings.TrimSpace(d.InForce(value))
+	switch {
+	case d.Type == Boolean || d.anyCase:
+		return strings.ToLower(value)
+	case d.Type == List:
+		list := SplitList(value)
+		if d.Name != "group.consumer.assignors" { // the first assignor is the default
+			slices.Sort(list)
+		}
+		return strings.Join(list, ",")
+	}
+	return value
+}

@@ -1,0 +1,139 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// This file has the configs for which Kafka takes numbers that Chronik can't obey. Files and
+// programs made for Kafka set such numbers, so they are accepted, and the nearest number that
+// Chronik obeys is in force.
+
+// widened names these configs. Their definitions give the numbers that are obeyed.
+var widened = []string{
+	"max.message.bytes", "message.max.bytes", CleanerRate,
+	"num.partitions", "default.replication.factor", "socket.request.max.bytes", "connections.max.idle.ms",
+	"offsets.topic.num.partitions", "offsets.topic.segment.bytes", "offset.metadata.max.bytes",
+	"transaction.state.log.num.partitions", "transaction.state.log.segment.bytes",
+	"group.initial.rebalance.delay.ms", "group.min.session.timeout.ms", "group.max.session.timeout.ms",
+	MaxReauthenticated, OAuthSkew, OAuthRefresh, OAuthBackoff, OAuthMaxBackoff,
+}
+
+// bounds are the least and the most number, both inclusive.
+type bounds struct{ least, most float64 }
+
+// widen makes the configs in widened accept all numbers that Kafka accepts.
+func widen(t *Table) *Table {
+	for _, k := range kafkaDefs() {
+		if k.kind == t.kind && slices.Contains(widened, k.Name) {
+			d := t.index[k.Name]
+			d.obeyed = &bounds{d.Min, d.Max}
+			d.Min, d.Max = k.Min, k.Max
+		}
+	}
+	return t
+}
+
+// InForce returns the value that counts if the config is set to this one. It differs only for a
+// valid number that Chronik can't obey.
+func (d *Def) InForce(value string) string {
+	if d.obeyed == nil {
+		return value
+	}
+	f, _ := strconv.ParseFloat(strings.TrimSpace(value), 64)
+	switch {
+	case f >= d.obeyed.least && f <= d.obeyed.most, d.Validate(value) != nil:
+		return value
+	case f > d.obeyed.most, d.Name == CleanerRate: // a negative rate sets no limit
+		return number(d.obeyed.most)
+	}
+	return number(d.obeyed.least)
+}
+
+// InForce returns a copy of set with each value replaced by the one that counts.
+func (t *Table) InForce(set map[string]string) map[string]string {
+	out := maps.Clone(set)
+	for name, value := range set {
+		if d, ok := t.index[name]; ok {
+			out[name] = d.InForce(value)
+		}
+	}
+	return out
+}
+
+// shortSession is the connections.max.reauth.ms below which clients may fail to log in again in
+// time. kafkajs begins ten seconds before the end.
+const shortSession = 30_000
+
+// Caveat returns a warning if a valid value does not have the effect that its user expects,
+// otherwise "".
+func (t *Table) Caveat(name, value string) string {
+	d, ok := t.index[name]
+	if !ok {
+		return ""
+	}
+	value = strings.TrimSpace(value)
+	n, _ := strconv.ParseInt(value, 10, 64)
+	switch used := d.InForce(value); {
+	case used != value && (name == "max.message.bytes" || name == "message.max.bytes"):
+		return fmt.Sprintf("%s=%d counts as %s: a batch of more than %s is refused", name, n, used, FormatBytes(MaxBatchBytes))
+	case used != value && name == CleanerRate:
+		return fmt.Sprintf("%s=%.32s sets no limit", name, value)
+	case used != value:
+		return fmt.Sprintf("%s=%d counts as %s, the nearest value that Chronik supports", name, n, used)
+	case name == MaxReauthenticated && n > 0 && n < shortSession:
+		return fmt.Sprintf("%s=%d is in force, but some clients need at least %d to log in again in time", name, n, shortSession)
+	case d.lenient() && !d.Inert && n < 0:
+		return fmt.Sprintf("%s=%d is not used, because it is negative", name, n)
+	}
+	return ""
+}
+
+// foreverIdle is --idle-timeout for connections that are never closed for being idle.
+const foreverIdle = 876000 * time.Hour
+
+// asFlagValue returns the value of the flag that one of Kafka's configs stands for, and the Caveat
+// about it.
+func asFlagValue(name, value string) (used, caveat string) {
+	used, caveat = Brokers.index[name].InForce(value), Brokers.Caveat(name, value)
+	if name != "connections.max.idle.ms" {
+		return used, caveat
+	}
+	if ms, _ := strconv.ParseInt(value, 10, 64); strings.HasPrefix(value, "-") || Milliseconds(ms) == math.MaxInt64 {
+		return foreverIdle.String(), ""
+	}
+	return used + "ms", caveat
+}
+
+// yieldKafkaLimits gives up the limits that were set by Kafka's names if the node fits into the
+// machine only without them. Kafka sets nothing aside for these limits, so its files often have
+// generous ones. Fit then reduces them like the defaults.
+func yieldKafkaLimits(n *Node, m Machine) {
+	const requests, connections = "max-request-bytes", "max-connections"
+	for _, flags := range [][]string{nil, {requests}, {connections}, {requests, connections}} {
+		if slices.ContainsFunc(flags, func(flag string) bool { return n.origins[flag] != KafkaName(flag) }) {
+			continue
+		}
+		trial := *n
+		trial.given, trial.problems = maps.Clone(n.given), nil
+		for _, flag := range flags {
+			delete(trial.given, flag)
+		}
+		trial.fitMemory(m.Memory)
+		trial.fitFiles(m.Files)
+		if len(trial.problems) > 0 {
+			continue
+		}
+		for _, flag := range flags {
+			s := settingNamed(flag)
+			n.note("%s=%s counts as %s, to fit into the node's memory and file descriptors", KafkaName(flag), s.get(n), s.get(&trial))
+		}
+		n.given = trial.given
+		return
+	}
+}

@@ -1,0 +1,228 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+	"github.com/pelletier/go-toml/v2/unstable"
+)
+
+// configFile is the content of the file that --config names.
+type configFile struct {
+	flags map[string]string // the settings, by their flags' names
+	kafka map[string]string // the broker configs
+	lines map[string][]int  // the lines that set each broker config, from 1
+	// problems describe the keys that can't be used, and notes those that are passed over.
+	problems, notes []string
+}
+
+// isProperties reports whether a file has the format of Kafka's server.properties.
+func isProperties(path string) bool { return strings.HasSuffix(strings.ToLower(path), ".properties") }
+
+// parseConfig reads the file of --config.
+func parseConfig(path string, raw []byte) (f configFile, err error) {
+	text, err := plainText(raw, isProperties(path))
+	if err != nil {
+		return f, err
+	}
+	if isProperties(path) {
+		f.kafka, f.lines, err = parseProperties(text)
+	} else {
+		f, err = parseFile(text)
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.kafka)) {
+		f.checkName(name, isProperties(path))
+	}
+	return f, err
+}
+
+// checkName reports a broker config that is set twice, and removes one that does not exist. That is
+// no problem in Kafka's own format: Kafka ignores unknown names, such as those of plugins.
+func (f *configFile) checkName(name string, properties bool) {
+	at, lines := "", f.lines[name]
+	if len(lines) > 0 {
+		at = fmt.Sprintf("line %d: ", lines[len(lines)-1])
+	}
+	_, err := Brokers.Find(name)
+	if err == nil || ofSecurity(name) {
+		if len(lines) > 1 {
+			f.notes = append(f.notes, fmt.Sprintf("%s%s is set in line %d too, and only one value is used", at, name, lines[0]))
+		}
+		return
+	}
+	delete(f.kafka, name)
+	switch flag := meantFlag(name); {
+	case properties:
+		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: Kafka has no such broker config%s", at, clip(name), meantConfig(name)))
+	case flag != "":
+		f.problems = append(f.problems, fmt.Sprintf("%s%s is not a broker config: write %s above the line [%s], because all keys below it belong to that table", at, clip(name), flag, kafkaSetting))
+	default:
+		f.problems = append(f.problems, at+err.Error()+meantConfig(name))
+	}
+}
+
+// kafkaLines returns the lines of the keys of the table kafka-config in a valid TOML text.
+func kafkaLines(text string) map[string][]int {
+	lines := map[string][]int{}
+	var p unstable.Parser
+	p.Reset([]byte(text))
+	for table := ""; p.NextExpression(); {
+		e := p.Expression()
+		key, line := "", 0
+		for parts := e.Key(); parts.Next(); {
+			key, line = key+"."+string(parts.Node().Data), p.Shape(parts.Node().Raw).Start.Line
+		}
+		if e.Kind != unstable.KeyValue {
+			table = key
+		} else if name, ok := strings.CutPrefix(table+key, "."+kafkaSetting+"."); ok {
+			lines[name] = append(lines[name], line)
+		}
+	}
+	return lines
+}
+
+// parseFile reads the TOML into one string for each setting. Keys are the flags' names;
+// [kafka-config] is a table of broker configs, by Kafka's names with or without quotes.
+func parseFile(raw string) (f configFile, err error) {
+	var fields []reflect.StructField
+	list := settings()
+	for i, s := range list {
+		fields = append(fields, reflect.StructField{Name: fmt.Sprintf("F%d", i), Type: reflect.TypeFor[any](), Tag: reflect.StructTag(`toml:"` + s.name + `"`)})
+	}
+	doc := reflect.New(reflect.StructOf(fields))
+	if err := toml.NewDecoder(strings.NewReader(raw)).DisallowUnknownFields().Decode(doc.Interface()); err != nil {
+		if f.problems = unknownKeys(err); f.problems == nil {
+			return f, tomlError(err)
+		}
+	}
+	f.flags, f.kafka, f.lines = map[string]string{}, map[string]string{}, kafkaLines(raw)
+	for i, s := range list {
+		v := doc.Elem().Field(i).Interface()
+		if v == nil {
+			continue
+		}
+		if s.name == kafkaSetting {
+			if err := flatten("", v, f.kafka); err != nil {
+				f.problems = append(f.problems, s.name+": "+err.Error())
+			}
+			continue
+		}
+		text, err := scalar(v)
+		if err != nil {
+			f.problems = append(f.problems, s.name+": "+err.Error())
+			continue
+		}
+		f.flags[s.name] = text
+	}
+	return f, nil
+}
+
+// unknownKeys returns a line for each key that is not a setting, if err is go-toml's error for such
+// keys.
+func unknownKeys(err error) (texts []string) {
+	var strict *toml.StrictMissingError
+	if errors.As(err, &strict) {
+		for _, e := range strict.Errors {
+			row, _ := e.Position()
+			key := strings.Join(e.Key(), ".")
+			texts = append(texts, fmt.Sprintf("line %d: unknown key %q%s", row, key, cmp.Or(meantKey(key), meantKey(e.Key()[0]))))
+		}
+	}
+	return texts
+}
+
+// meantFlag returns the setting that differs from a name in case and punctuation alone, or "".
+func meantFlag(name string) string {
+	plain := strings.NewReplacer("-", "", "_", "", ".", "")
+	for _, s := range settings() {
+		if plain.Replace(s.name) == plain.Replace(strings.ToLower(name)) {
+			return s.name
+		}
+	}
+	return ""
+}
+
+// meantKey returns a hint for an unknown key at the top of a TOML file, or "".
+func meantKey(key string) string {
+	if flag := meantFlag(key); flag != "" {
+		return fmt.Sprintf(" (did you mean %s?)", flag)
+	}
+	if _, ok := Brokers.Lookup(key); ok {
+		return fmt.Sprintf(" (a broker config belongs below the line [%s])", kafkaSetting)
+	}
+	return ""
+}
+
+// meantConfig returns a hint for an unknown broker config, or "".
+func meantConfig(name string) string {
+	if flag := meantFlag(name); flag != "" {
+		return fmt.Sprintf(" (did you mean --%s?)", flag)
+	}
+	if d, ok := Topics.Lookup(name); ok && len(d.Synonyms) > 0 {
+		return fmt.Sprintf(" (it is a topic config, whose default is set by %s)", d.Synonyms[0].Name)
+	}
+	return ""
+}
+
+// tomlError adds the line to an error of go-toml, whose text does not contain it.
+func tomlError(err error) error {
+	var bad *toml.DecodeError
+	if errors.As(err, &bad) {
+		row, col := bad.Position()
+		return fmt.Errorf("line %d, column %d: %w (a text needs quotes: log-level = \"warn\")", row, col, err)
+	}
+	return err
+}
+
+// flatten turns nested tables into dotted names: to TOML, log.retention.ms without quotes is a
+// value in nested tables.
+func flatten(prefix string, v any, out map[string]string) error {
+	m, ok := v.(map[string]any)
+	if !ok {
+		if prefix == "" {
+			return errors.New("must be a table: [kafka-config]")
+		}
+		s, err := scalar(v)
+		out[prefix] = s
+		return err
+	}
+	for _, k := range slices.Sorted(maps.Keys(m)) {
+		name := k
+		if prefix != "" {
+			name = prefix + "." + k
+		}
+		if err := flatten(name, m[k], out); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func scalar(v any) (string, error) {
+	switch v := v.(type) {
+	case string:
+		if strings.ContainsAny(v, "\n\r") {
+			return "", errors.New("must be one line")
+		}
+		return v, nil
+	case int64, float64, bool:
+		return fmt.Sprint(v), nil
+	case []any:
+		parts := make([]string, len(v))
+		for i, e := range v {
+			s, err := scalar(e)
+			if err != nil {
+				return "", err
+			}
+			parts[i] = s
+		}
+		return strings.Join(parts, ","), nil
+	}
+	return "", fmt.Errorf("can't have a value of this kind (%T)", v)
+}

@@ -1,0 +1,128 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// This file finds the settings that were given and are not used, so that the log can name them. Its
+// lines show no value of a broker config that may be a secret.
+
+// overridden notes that a value of a setting has lost against the one in force, unless both mean
+// the same. source says where the losing value was given.
+func overridden(n *Node, s setting, value, source string) {
+	if sameValue(n, s, value) {
+		return
+	}
+	winner := "the command line"
+	if origin := n.origins[s.name]; origin != "" {
+		winner = origin
+	}
+	n.note("--%s=%s (from %s) is not used: %s sets it to %q", s.name, value, source, winner, s.get(n))
+}
+
+// sameValue reports whether value is the one in force. It compares values, not texts: 100MiB is
+// 104857600.
+func sameValue(n *Node, s setting, value string) bool {
+	other := Default()
+	return s.set(other, value) == nil && s.get(other) == s.get(n)
+}
+
+// unusedFlags returns a line for each setting that has no effect beside the others.
+func unusedFlags(n *Node) (lines []string) {
+	tls := n.SecuresAnything()
+	for _, c := range []struct {
+		flag, needs string
+		has         bool
+	}{
+		{"metrics-access", "--admin-addr", n.AdminAddr != ""},
+		{"console-access", "--admin-addr", n.AdminAddr != "" || n.ConsoleAccess == ConsoleOff},
+		{"peer-tls", "--raft-addr", n.RaftAddr != "" || n.PeerTLS == PeerTLSOff},
+		{"peer-names", "--certs-dir", tls},
+		{"certificate-names", "--certs-dir", tls},
+	} {
+		if !c.has && settingNamed(c.flag).get(n) != "" {
+			lines = append(lines, fmt.Sprintf("--%s is not used without %s", c.flag, c.needs))
+		}
+	}
+	return lines
+}
+
+// unusedConfigs returns a line for each of a node's broker configs that is not used as given.
+// Ineffective has those that never have an effect.
+func unusedConfigs(set map[string]string) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		if caveat := Brokers.Caveat(name, set[name]); caveat != "" {
+			lines = append(lines, caveat)
+		}
+		switch name {
+		case NodePorts, NodeVersion:
+			lines = append(lines, name+" is not used: the node sets it by itself")
+		case Drain:
+			lines = append(lines, name+" is not used at a start: run chronik cluster drain")
+		}
+	}
+	return append(lines, Layers{Static: set}.overridden(func(s Source) bool { return s == SourceStatic })...)
+}
+
+// OverriddenAtRunTime returns a line for each config in Static that is not used, because another
+// value was set while the cluster ran.
+func (l Layers) OverriddenAtRunTime() []string {
+	return l.overridden(func(s Source) bool { return s < SourceStatic })
+}
+
+// overridden returns a line for each config in Static that loses against another value, if by
+// accepts the source of that value.
+func (l Layers) overridden(by func(Source) bool) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(l.Static)) {
+		d, ok := Brokers.Lookup(name)
+		if !ok || d.Inert || name == SuperUsers { // super users add up
+			continue
+		}
+		if t := defaultOf(name); t != nil {
+			d = t
+		}
+		best := l.resolve(d, nil)[0]
+		if !by(best.Source) || d.convert(best) == d.convert(Candidate{Name: name, Value: l.Static[name]}) {
+			continue
+		}
+		line := fmt.Sprintf("%s=%s is not used: %s=%s overrides it", name, l.Static[name], best.Name, best.Value)
+		if best.Source != SourceStatic {
+			line += ", which was set at run time (chronik config alter takes it back)"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// defaultOf returns the topic config whose default a broker config gives, or nil.
+func defaultOf(name string) *Def {
+	for _, t := range Topics.defs {
+		if slices.ContainsFunc(t.Synonyms, func(s Synonym) bool { return s.Name == name }) {
+			return t
+		}
+	}
+	return nil
+}
+
+// kafkaVariables returns a warning for each variable by which Kafka's container images set a broker
+// config, such as KAFKA_NUM_PARTITIONS.
+func kafkaVariables(environ []string) (warnings []string) {
+	for _, e := range slices.Sorted(slices.Values(environ)) {
+		variable, _, _ := strings.Cut(e, "=")
+		rest, ok := strings.CutPrefix(variable, "KAFKA_")
+		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(rest, "CFG_"), "_", "."))
+		// Kubernetes sets KAFKA_PORT for a service named kafka.
+		if _, known := Brokers.Lookup(name); !ok || !known || name == "port" {
+			continue
+		}
+		instead := name + " in " + settingNamed(kafkaSetting).env()
+		if flag, own := ownFlags[name]; own {
+			instead = settingNamed(flag).env()
+		}
+		warnings = append(warnings, fmt.Sprintf("the environment variable %s is ignored: set %s", variable, instead))
+	}
+	return warnings
+}
