@@ -36,6 +36,9 @@ type Node struct {
 	Leaving bool
 	// Absent says that it leaves only because it has been away for long. It may return.
 	Absent bool
+	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further
+	// replica or leadership.
+	Avoided bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
 	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
@@ -116,6 +119,9 @@ type Plan struct {
 // help with internal topics, because the controller adds replicas to these.
 const StuckAdvice = "Start the nodes that are down, drain those that are lost, or add a node. " +
 	"Your own topics can also get fewer replicas (chronik reassign plan TOPIC -r N)."
+
+// receives says whether replicas and leaderships may move to a node.
+func (n *Node) receives() bool { return n.Up && !n.Leaving && !n.Avoided }
 
 // Full returns how full a node's disk is, in percent, or -1 if that is not known.
 func (n *Node) Full() int {

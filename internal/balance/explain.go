@@ -59,6 +59,8 @@ func (p *planner) against(part *Partition, n *load) string {
 		return "it can't be reached"
 	case n.Leaving:
 		return "it is to hold nothing"
+	case n.Avoided:
+		return "it lacks a listener of the other nodes"
 	case part.Changing:
 		return "the partition's replicas are being changed"
 	case p.away() != nil:

@@ -27,7 +27,7 @@ func (p *planner) evenLeaders(slack int) bool {
 			if from.leaders-to.leaders <= slack {
 				break
 			}
-			if !to.Up || to.Leaving {
+			if !to.receives() {
 				continue
 			}
 			for k := range p.parts {
@@ -46,10 +46,10 @@ func (p *planner) evenLeaders(slack int) bool {
 // to most to another, if that halves the difference or does better. So nodes still lead equally
 // many partitions.
 func (p *planner) evenRates() bool {
-	if len(p.nodes) < 2 {
+	byRate := slices.DeleteFunc(slices.Clone(p.nodes), func(n *load) bool { return n.Avoided })
+	if len(byRate) < 2 {
 		return false
 	}
-	byRate := slices.Clone(p.nodes)
 	slices.SortStableFunc(byRate, func(a, b *load) int { return cmp.Compare(b.rate, a.rate) })
 	from := byRate[0]
 	for _, to := range slices.Backward(byRate) {
@@ -57,7 +57,7 @@ func (p *planner) evenRates() bool {
 		if gap < max(minRate, from.rate/4) {
 			break
 		}
-		if !to.Up || to.Leaving {
+		if !to.receives() {
 			continue
 		}
 		var give, take *Partition

@@ -160,7 +160,7 @@ func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 // afterwards.
 func (n *load) takes(bytes int64, mark int64) bool {
 	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
-	return n.Up && !n.Leaving && memory && n.fits(bytes, mark)
+	return n.receives() && memory && n.fits(bytes, mark)
 }
 
 // fits says whether a disk is at most at mark with its incoming replicas and so many more bytes.
@@ -380,7 +380,7 @@ func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 			best = j
 		}
 	}
-	if n := p.node(nodes[best]); n == nil || n.Leaving || n.leaders > p.node(nodes[0]).leaders+p.slack(func(n *load) int { return n.leaders }) {
+	if n := p.node(nodes[best]); n == nil || n.Leaving || n.Avoided || n.leaders > p.node(nodes[0]).leaders+p.slack(func(n *load) int { return n.leaders }) {
 		return nodes
 	}
 	nodes[0], nodes[best] = nodes[best], nodes[0]
@@ -388,7 +388,7 @@ func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 }
 
 func (n *load) leads() int {
-	if n == nil || n.Leaving {
+	if n == nil || n.Leaving || n.Avoided {
 		return 1 << 30
 	}
 	return n.leaders
@@ -481,7 +481,7 @@ func (p *planner) evenOnce(slack int) bool {
 			if from.replicas-to.replicas <= slack {
 				break
 			}
-			if !to.Up || to.Leaving {
+			if !to.receives() {
 				continue
 			}
 			if pairs++; pairs > maxPairs {

@@ -343,3 +343,18 @@ func TestChangeToALostNodeReturnsToAWellFilledDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestNothingMovesToAnAvoidedNode(t *testing.T) {
+	s := State{Nodes: up(1, 2, 3, 4), Partitions: topic("t", 12, 3, 1, 2, 3)}
+	s.node(4).Avoided, s.node(4).Rack = true, "other"
+	s.Partitions = append(s.Partitions, Partition{Topic: "u", Nodes: []int32{1, 2, 4}})
+	for _, leaving := range []bool{false, true} {
+		s.node(3).Leaving = leaving
+		if moves := Make(s, 100).Moves; len(moves) > 0 {
+			t.Errorf("node 3 leaves: %v; moves %+v", leaving, moves)
+		}
+	}
+	if s.node(4).Avoided = false; len(Make(s, 100).Moves) == 0 {
+		t.Error("nothing moves once the node is no longer avoided")
+	}
+}

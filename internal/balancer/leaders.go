@@ -83,10 +83,10 @@ const (
 // PreferLeaders gives this node's leaderships back to the preferred leaders, once in each interval.
 func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	for clock.Sleep(ctx, b.Clock, interval) == nil {
-		n := 0
+		n, avoided := 0, b.Image().Avoided()
 		for _, r := range b.RaftGroups.Replicas() {
 			to := b.preferredOther(r.GroupID())
-			if to < 0 || !r.Status().Ready {
+			if to < 0 || slices.Contains(avoided, to) || !r.Status().Ready {
 				continue
 			}
 			r.TransferLeadership(to)

@@ -21,6 +21,7 @@ const (
 	diskFull reason = 1 << iota
 	drained
 	wrongClock
+	avoided
 )
 
 // reasons are those that apply to this node.
@@ -45,9 +46,24 @@ func (b *Balancer) setUnfit(why reason, applies bool) (changed bool) {
 // DiskFull has this node lead nothing while its disk is full.
 func (b *Balancer) DiskFull(full bool) { b.setUnfit(diskFull, full) }
 
-// ImageChanged has this node lead nothing while the metadata say that it is drained.
+// ImageChanged has this node lead nothing while the metadata say that it is drained, or that it
+// lacks a listener of the other nodes.
 func (b *Balancer) ImageChanged() {
 	b.setUnfit(drained, controller.Drains(b.Image().BrokerConfigs[b.Node]))
+	gaps := metadata.ListenerGaps(b.Image().Nodes)
+	applies := slices.Contains(metadata.Avoided(gaps), b.Node)
+	switch {
+	case !b.setUnfit(avoided, applies):
+	case applies:
+		for _, g := range gaps {
+			if g.Common() && !slices.Contains(g.Serving, b.Node) {
+				b.Logger.Warn("the node is registered without a listener of the others, so it gets no partitions, and leads none while others can: add the listener with --kafka-addr",
+					"listener", g.Listener, "protocol", g.Protocol, "nodes", g.Serving)
+			}
+		}
+	default:
+		b.Logger.Info("the node's listeners no longer keep it from getting and leading partitions")
+	}
 }
 
 // clockInterval is the time between two comparisons of this node's clock with the others', and

@@ -82,6 +82,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 	results := b.cfg.Controller.CreateTopics(ctx, ask, req.ValidateOnly)
 	var index uint64
 	var created []string
+	warned := caveats{}
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := resultAt(results, i)
@@ -96,6 +97,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *RequestContext, r km
 		}
 		if !req.ValidateOnly {
 			rc.spend(quota.MutationRate, float64(res.Partitions))
+			warned.of(b.log, out.Topic, nil, ask[i].Configs)
 		}
 		index = max(index, res.Index)
 		created = append(created, out.Topic)

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -155,6 +156,8 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img 
 		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case !b.cfg.Cluster.Live(preferred):
 		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
+	case slices.Contains(img.Avoided(), preferred):
+		return coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, lacks a listener of the others.", preferred))
 	case leader < 0:
 		return coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader that could hand over. Try again when one is elected.")
 	}

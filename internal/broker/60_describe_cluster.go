@@ -2,11 +2,14 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // DescribeCluster (key 60), 0–2. KIP-700.
@@ -14,7 +17,8 @@ import (
 // v1  endpoint type (KIP-919): 1 for brokers, 2 for controllers, which have no endpoint here
 // v2  fenced brokers if the client asks for them (KIP-1073)
 //
-// In one-address mode there is one broker, as in Metadata.
+// In one-address mode there is one broker, as in Metadata. Chronik's own tools also ask for the
+// listeners that some nodes lack (metadata.ListenerGapsTag).
 
 func init() {
 	serve(api{
@@ -42,6 +46,12 @@ func handleDescribeCluster(b *Broker, _ context.Context, rc *RequestContext, r k
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
 	}
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == metadata.ListenerGapsTag && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+			gaps, _ := json.Marshal(metadata.ListenerGaps(img.Nodes)) // texts and numbers can't fail
+			resp.UnknownTags.Set(tag, gaps)
+		}
+	})
 	if rc.Mode.OneAddress {
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port

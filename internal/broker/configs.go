@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -134,6 +137,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 	var index uint64
 	log := changeLog{b: b, rc: rc}
 	defer log.end()
+	warned := caveats{}
 	for i, slot := range at {
 		if i >= len(results) {
 			errs[slot] = errShortResult
@@ -146,6 +150,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *RequestContext, changes [
 				before := currentConfigs(img, changes[slot])
 				if after, err := b.altered(img, changes[slot]); err == nil {
 					log.configs(changes[slot], before, after)
+					warned.of(b.log, changes[slot].name, before, after)
 				}
 			}
 		}
@@ -163,6 +168,20 @@ func (b *Broker) warnInert(a alteration) {
 	for _, e := range a.edits {
 		if d, ok := config.Brokers.Lookup(e.Name); ok && d.Inert && e.Value != nil && a.kind == kmsg.ConfigResourceTypeBroker {
 			b.log.Warn("a Kafka config that is set has no effect", "name", e.Name, "why", d.Doc)
+		}
+	}
+}
+
+// caveats are the warnings about values of configs that one request has logged.
+type caveats map[string]bool
+
+// of warns about the new values of a topic or a broker that are not obeyed as they are.
+func (warned caveats) of(log *slog.Logger, resource string, before, after map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		caveat := cmp.Or(config.Topics.Caveat(name, after[name]), config.Brokers.Caveat(name, after[name]))
+		if caveat != "" && after[name] != before[name] && !warned[caveat] {
+			warned[caveat] = true
+			log.Warn("a config is not used as it was set", "resource", resource, "why", caveat)
 		}
 	}
 }

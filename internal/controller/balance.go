@@ -191,11 +191,12 @@ func Drains(configs map[string]string) bool { return strings.EqualFold(configs[c
 // BalanceState describes the cluster to package balance.
 func BalanceState(img *metadata.Image, live []int32, use Usage) balance.State {
 	s := balance.State{Partitions: make([]balance.Partition, 0, img.Groups.Len())}
+	avoided := img.Avoided()
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		disk := use.Disks[id]
 		up := slices.Contains(live, id) && !slices.Contains(use.hanging, id)
 		s.Nodes = append(s.Nodes, balance.Node{ID: id, Rack: img.Nodes[id].Rack, Up: up, Leaving: Drains(img.BrokerConfigs[id]),
-			DiskSize: disk.Size, DiskFree: disk.Free})
+			Avoided: slices.Contains(avoided, id), DiskSize: disk.Size, DiskFree: disk.Free})
 	}
 	incoming, staying := map[int32]int64{}, map[int32]int64{}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {

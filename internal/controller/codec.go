@@ -286,13 +286,9 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 }
 
 func nodeProto(n *metadata.Node) *controllerpb.Node {
-	var endpoints []*controllerpb.Endpoint
-	for _, e := range n.Endpoints {
-		endpoints = append(endpoints, &controllerpb.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
-	}
 	return &controllerpb.Node{
 		Id: n.ID, Dir: n.Dir[:], KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpoints,
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpointsProto(n.Endpoints),
 	}
 }
 
@@ -304,13 +300,9 @@ func nodeFromProto(n *controllerpb.Node) (*metadata.Node, error) {
 	if err != nil || dir == uuid.Nil || n.Id < 0 {
 		return nil, fmt.Errorf("node %d has data directory %x: %w", n.Id, n.Dir, cmp.Or(err, fmt.Errorf("not an identity")))
 	}
-	var endpoints []metadata.Endpoint
-	for _, e := range n.Endpoints {
-		endpoints = append(endpoints, metadata.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
-	}
 	return &metadata.Node{
 		ID: n.Id, Dir: dir, KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpoints,
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpointsFromProto(n.Endpoints),
 	}, nil
 }
 

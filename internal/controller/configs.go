@@ -91,6 +91,14 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	if err != nil {
 		return nil, err
 	}
+	if r.narrowBounds() {
+		inForce := config.Topics.InForce(config.Brokers.InForce(want))
+		for name, value := range want {
+			if value != have[name] {
+				want[name] = inForce[name]
+			}
+		}
+	}
 	free := configBytes(have)
 	if res.Type == ResourceBroker {
 		if err := r.checkBrokerConfigs(u.Node, ch); err != nil {
@@ -121,6 +129,11 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	}
 	return u, checkItemSize(u)
 }
+
+// narrowBounds reports whether the value in force must be stored in place of a number beyond a
+// config's bounds. A node of an earlier release would use the default for such a number, and refuse
+// further changes to its topic.
+func (r *round) narrowBounds() bool { return r.c.cfg.WideBounds != nil && !r.c.cfg.WideBounds() }
 
 // freeBrokerConfigBytes is the size up to which a broker's configs grow in a full image too, so
 // that an operator can still drain a node or name a super user.

@@ -373,8 +373,8 @@ func (r *round) checkEndpoints(n *metadata.Node) *Error {
 	return nil
 }
 
-// maxEndpoints is how many listeners a node may have.
-const maxEndpoints = 16
+// MaxEndpoints is how many listeners a node may have.
+const MaxEndpoints = 16
 
 func checkNode(n *metadata.Node) *Error {
 	seen := map[string]bool{}
@@ -385,8 +385,8 @@ func checkNode(n *metadata.Node) *Error {
 		seen[e.Listener] = true
 	}
 	switch {
-	case len(n.Endpoints) > maxEndpoints:
-		return refuse(ErrInvalidRequest, "node %d has %d listeners, at most %d are taken", n.ID, len(n.Endpoints), maxEndpoints)
+	case len(n.Endpoints) > MaxEndpoints:
+		return refuse(ErrInvalidRequest, "node %d has %d listeners, at most %d are taken", n.ID, len(n.Endpoints), MaxEndpoints)
 	case n.KafkaHost == "" || len(n.KafkaHost) > 253:
 		return refuse(ErrInvalidRequest, "node %d: %q is no host for clients to connect to", n.ID, n.KafkaHost)
 	case n.KafkaPort < 1 || n.KafkaPort > 65535:

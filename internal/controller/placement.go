@@ -29,6 +29,8 @@ type spot struct {
 	live bool // it can be reached
 	// drains says that the node is to hold nothing, and gets a replica only if there is no other.
 	drains bool
+	// avoided says the same of a node that some clients can't use (metadata.Avoided).
+	avoided bool
 	// The node's replicas and leaderships in all, and of the topic that is being placed.
 	replicas, leaders           int
 	topicReplicas, topicLeaders int
@@ -38,13 +40,17 @@ func (r *round) placer() *placer {
 	if r.places != nil {
 		return r.places
 	}
-	p := &placer{}
+	p, nodes := &placer{}, map[int32]*metadata.Node{}
 	r.b.EachNode(func(n *metadata.Node) {
+		nodes[n.ID] = n
 		load := r.b.Load(n.ID)
 		p.nodes = append(p.nodes, &spot{id: n.ID, rack: n.Rack, live: r.c.cfg.Live == nil, drains: Drains(r.b.BrokerConfigs(n.ID)),
 			replicas: load.Replicas, leaders: load.Leaders})
 	})
 	slices.SortFunc(p.nodes, func(a, b *spot) int { return int(a.id) - int(b.id) })
+	for _, id := range metadata.Avoided(metadata.ListenerGaps(nodes)) {
+		p.spot(id).avoided = true
+	}
 	if r.c.cfg.Live != nil {
 		for _, id := range r.c.cfg.Live() {
 			if s := p.spot(id); s != nil {
@@ -183,7 +189,7 @@ func (p *placer) extend(nodes []int32, factor, rotate int) []int32 {
 	}
 	for len(nodes) < factor {
 		s := p.best(nodes, racks, false, rotate)
-		if s == nil || !s.live || s.drains {
+		if s == nil || !s.live || s.drains || s.avoided {
 			break
 		}
 		racks[s.rack]++
@@ -211,7 +217,7 @@ func (p *placer) levelOnce(ps []*controllerpb.Placement) (moved bool) {
 	for _, part := range ps {
 		var lo *spot
 		for _, s := range p.nodes {
-			if s.live && !s.drains && !slices.Contains(part.Nodes, s.id) && (lo == nil || s.topicReplicas < lo.topicReplicas) {
+			if s.live && !s.drains && !s.avoided && !slices.Contains(part.Nodes, s.id) && (lo == nil || s.topicReplicas < lo.topicReplicas) {
 				lo = s
 			}
 		}
@@ -245,7 +251,7 @@ func (p *placer) best(taken []int32, racks map[string]int, leader bool, rotate i
 			continue
 		}
 		dead := 0
-		if s.drains {
+		if s.drains || s.avoided {
 			dead = 1
 		}
 		if !s.live {

@@ -114,6 +114,9 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		return nil, err
 	}
 	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs}
+	if r.narrowBounds() {
+		made.Configs = configsProto(config.Topics.InForce(configsFromProto(t.Configs)))
+	}
 	if err := checkItemSize(made); err != nil {
 		return nil, err
 	}

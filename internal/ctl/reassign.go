@@ -69,6 +69,11 @@ func reassignPlan(o *options) *cobra.Command {
 					return err
 				}
 			}
+			if !named {
+				if brokers, err = withoutAvoided(ctx, s, brokers, parts, replication); err != nil {
+					return err
+				}
+			}
 			p, err := spread(parts, brokers, replication)
 			if err != nil {
 				return err
@@ -414,4 +419,20 @@ func reassignCancel(o *options) *cobra.Command {
 		})}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: every partition that is moving")
 	return cmd
+}
+
+// withoutAvoided leaves out the nodes that lack a listener of the others, unless the partitions
+// need them for their replicas.
+func withoutAvoided(ctx context.Context, s *session, nodes []int32, parts []kadm.PartitionDetail, replication int) ([]int32, error) {
+	var o ops.Overview
+	if err := s.ListNodes(ctx, &o); err != nil {
+		return nil, err
+	}
+	rest := slices.DeleteFunc(slices.Clone(nodes), o.Avoids)
+	needsMore := func(p kadm.PartitionDetail) bool { return replication <= 0 && len(p.Replicas) > len(rest) }
+	if len(rest) == len(nodes) || replication > len(rest) || slices.ContainsFunc(parts, needsMore) {
+		return nodes, nil
+	}
+	s.Note("the plan uses only nodes " + ops.List(rest) + ", because the others lack a listener (chronik cluster status)")
+	return rest, nil
 }

@@ -72,6 +72,9 @@ type Endpoint struct {
 	Listener string
 	Host     string
 	Port     int32
+	// Kind is the listener's protocol by Kafka's name, or OneAddress. It is empty if it is unknown,
+	// as for nodes of releases up to ca231d9d.
+	Kind string
 }
 
 // PlaintextListener is the name of a node's listener if it has only one and gives it no name.

@@ -93,6 +93,9 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	if err != nil {
 		return err
 	}
+	for _, line := range layers(c.cfg, c.cfg.Kafka, c.metadata.Image()).OverriddenAtRunTime() {
+		c.log.Warn(line)
+	}
 	c.configs.outdated.Store(false)
 	c.reconciler.Registered(self)
 	if c.env.Registered != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/server"
 )
@@ -41,6 +42,13 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 	out := make([]metadata.Endpoint, len(listeners))
 	for i, l := range listeners {
 		out[i] = metadata.Endpoint{Listener: l.Name, Host: l.Host, Port: l.Port}
+		switch {
+		case len(listeners) >= controller.MaxEndpoints: // the kinds take the place of an endpoint
+		case l.OneAddress:
+			out[i].Kind = metadata.OneAddress
+		default:
+			out[i].Kind = string(l.Protocol)
+		}
 		if l.Port == 0 {
 			out[i].Port = port(l)
 		}

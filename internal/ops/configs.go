@@ -159,6 +159,7 @@ func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) erro
 			values[name] = &value
 			s.Note(config.SayBytes(typed))
 		}
+		s.Note(table.Caveat(name, value))
 	}
 	return errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -58,6 +59,7 @@ type Overview struct {
 	silent []int32
 	// noConfigs has the nodes that are up and have failed to describe their configs.
 	noConfigs []int32
+	agreement agreement
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -165,6 +167,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	s.listDisks(ctx, o)
 	o.countAbandoned()
 	s.listNodeConfigs(ctx, o)
+	o.agreement.findGaps(ctx, s.Client)
 	if err := o.findHidden(ctx, s.Client); err != nil {
 		return nil, err
 	}
@@ -258,9 +261,7 @@ func (s *Cluster) Nodes(ctx context.Context) ([]*Node, error) {
 }
 
 func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.EndpointType, req.IncludeFencedBrokers = 1, true
-	resp, err := req.RequestWith(ctx, s.Client)
+	resp, err := describeCluster().RequestWith(ctx, s.Client)
 	if err == nil {
 		err = Answer(resp.ErrorCode, resp.ErrorMessage)
 	}
@@ -268,6 +269,7 @@ func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 		return err
 	}
 	o.cluster = resp.ClusterID
+	o.agreement.addGaps(resp)
 	for _, b := range resp.Brokers {
 		host := b.Host
 		if _, at, ok := strings.Cut(host, "@"); ok { // the console's connections see nodes as ID@HOST
@@ -420,7 +422,7 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	for _, n := range o.nodes {
 		if n.Up {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
-				ConfigNames: []string{config.Drain, config.PartitionBalance, config.NodeVersion}})
+				ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass}, compared...)})
 		}
 	}
 	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))
@@ -436,6 +438,9 @@ func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 		}
 		for _, r := range resp.Resources {
 			answered[r.ResourceName] = !kerr.IsRetriable(kerr.ErrorForCode(r.ErrorCode))
+			if id, err := strconv.ParseInt(r.ResourceName, 10, 32); err == nil {
+				o.agreement.addConfigs(int32(id), r.Configs)
+			}
 			for _, c := range r.Configs {
 				if c.Value == nil {
 					continue

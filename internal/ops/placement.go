@@ -284,7 +284,7 @@ func (o *Overview) missing(t *kmsg.MetadataResponseTopic, p *kmsg.MetadataRespon
 func (o *Overview) BalanceState() balance.State {
 	var s balance.State
 	for _, n := range o.nodes {
-		s.Nodes = append(s.Nodes, balance.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining, DiskSize: n.DiskSize, DiskFree: n.DiskFree})
+		s.Nodes = append(s.Nodes, balance.Node{ID: n.ID, Rack: n.Rack, Up: n.Up, Leaving: n.Draining, Avoided: o.Avoids(n.ID), DiskSize: n.DiskSize, DiskFree: n.DiskFree})
 	}
 	moves := map[record.TopicPartition]Move{}
 	for _, m := range o.Moving {

@@ -32,7 +32,7 @@ func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) 
 		}
 		for len(to) < 3 {
 			free := slices.DeleteFunc(slices.Clone(o.nodes), func(n *Node) bool {
-				return !n.Up || n.Draining || slices.Contains(to, n.ID)
+				return !n.Up || n.Draining || o.Avoids(n.ID) || slices.Contains(to, n.ID)
 			})
 			if len(free) == 0 {
 				break

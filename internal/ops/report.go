@@ -189,6 +189,8 @@ func (o *Overview) Report() *Report {
 	o.judgeDisks(j)
 	o.judgeVersions(j)
 	o.judgeRacks(j)
+	o.agreement.judgeListeners(j)
+	o.agreement.judgeConfigs(j, o.nodes)
 	if n := len(o.quorum); n == 2 || n > 0 && n < min(3, up) {
 		j.note(remedy{advice: "Add nodes: the third one makes it three by itself."}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
 	}

@@ -17,7 +17,7 @@ import (
 const (
 	// ProtocolVersion is the newest version of the peer protocol that this code supports,
 	// minProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
-	ProtocolVersion    = 3
+	ProtocolVersion    = 4
 	minProtocolVersion = 1
 	// KafkaGroupsVersion is the first version whose nodes assign consumer groups to partitions as
 	// Kafka does. Clusters formed by such nodes need it.
@@ -58,6 +58,9 @@ const (
 	// CachingVersion is the first version whose nodes know the votes of replicas that may have
 	// lost cached entries.
 	CachingVersion = 3
+	// WideBoundsVersion is the first version whose nodes take a config's number beyond their bounds
+	// for the nearest bound. Earlier ones pass it over, and use the default.
+	WideBoundsVersion = 4
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20
