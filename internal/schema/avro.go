@@ -5,9 +5,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"math/big"
@@ -16,33 +14,30 @@ import (
 	"time"
 
 	"github.com/twmb/avro"
-	"github.com/twmb/avro/ocf"
 )
 
 func parseAvro(text string, imports []Import) (*Schema, error) {
 	var known avro.SchemaCache
 	for _, i := range imports {
-		if _, err := known.Parse(i.Text); err != nil {
+		if _, err := parseBounded(&known, i.Text); err != nil {
 			return nil, fmt.Errorf("%s: %w", i.Name, err)
 		}
 	}
-	s, err := known.Parse(text)
+	s, err := parseBounded(&known, text)
 	if err != nil {
 		return nil, err
 	}
 	w := newAvroWriter(s)
-	most := w.mostBytes()
 	return &Schema{decode: func(value []byte, _ []int) ([]byte, error) {
-		if len(value) > most {
-			return nil, errTooLarge
+		body, decode := value, s.Decode
+		if _, rest, err := avro.SingleObjectFingerprint(value); err == nil {
+			body, decode = rest, s.DecodeSingleObject
+		}
+		if err := w.check(body); err != nil {
+			return nil, err
 		}
 		var v any
-		rest, err := value, error(nil)
-		if _, _, framed := avro.SingleObjectFingerprint(value); framed == nil {
-			rest, err = s.DecodeSingleObject(value, &v, avro.TaggedUnions())
-		} else {
-			rest, err = s.Decode(value, &v, avro.TaggedUnions())
-		}
+		rest, err := decode(value, &v, avro.TaggedUnions())
 		if err == nil && len(rest) > 0 {
 			err = fmt.Errorf("%d bytes are left over, so it was written with another schema", len(rest))
 		}
@@ -54,53 +49,6 @@ func parseAvro(text string, imports []Import) (*Schema, error) {
 		}
 		return nil, errTooLarge
 	}}, nil
-}
-
-// maxContained bounds how many objects of a container are shown.
-const maxContained = 1000
-
-// Contained returns the objects in a value that is one of Avro's object container files, which have
-// their schema with them, as JSON. ok is false for other values.
-func Contained(value []byte) (out []byte, ok bool, err error) {
-	if !bytes.HasPrefix(value, []byte("Obj\x01")) {
-		return nil, false, nil
-	}
-	decoding.Lock()
-	defer decoding.Unlock()
-	head, err := ocf.NewReader(bytes.NewReader(value))
-	if err != nil {
-		return nil, true, err
-	}
-	defer head.Close()
-	w := newAvroWriter(head.Schema())
-	most := int64(w.mostBytes())
-	if most <= 0 {
-		return nil, true, errTooLarge
-	}
-	r, err := ocf.NewReader(bytes.NewReader(value), ocf.WithDecodeOpts(avro.TaggedUnions()),
-		ocf.WithMaxBlockBytes(most), ocf.WithMaxDecompressedBlockBytes(most))
-	if err != nil {
-		return nil, true, err
-	}
-	defer r.Close()
-	out = []byte{'['}
-	for n := 0; n < maxContained; n++ {
-		var v any
-		err := r.Decode(&v)
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return nil, true, err
-		}
-		if n > 0 {
-			out = append(out, ',')
-		}
-		if out = w.append(out, w.root, "", v); len(out) > maxJSON {
-			return nil, true, errTooLarge
-		}
-	}
-	return append(out, ']'), true, nil
 }
 
 // avroWriter writes decoded values as JSON: fields in the order of the schema, numbers exactly,
@@ -145,65 +93,15 @@ func (w *avroWriter) name(n *avro.SchemaNode) {
 // of returns the definition of a node that only names a type. space is the namespace of the type
 // around it, which a short name is of.
 func (w *avroWriter) of(n *avro.SchemaNode, space string) *avro.SchemaNode {
+	switch n.Type { // a named type may be called like one of these, and does not hide it
+	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
+		return n
+	case "record", "error", "enum", "fixed", "array", "map", "union":
+		if n.Name != "" || n.Items != nil || n.Values != nil || len(n.Branches) > 0 {
+			return n
+		}
+	}
 	return cmp.Or(w.named[space+"."+n.Type], w.named[n.Type], n)
-}
-
-// maxEmptyItems is how many items without bytes package avro accepts in one array.
-const maxEmptyItems = 4096
-
-// mostBytes returns the size up to which a value has about maxParts parts at most. It is negative
-// if even an empty value may have more: nulls and records take no bytes of their own.
-func (w *avroWriter) mostBytes() int {
-	type least struct{ parts, bytes int64 } // of a value without its items and branches
-	known := map[*avro.SchemaNode]least{}
-	perByte := int64(1)
-	var measure func(n *avro.SchemaNode, space string) least
-	// repeated takes a type whose values may occur a number of times for one byte.
-	repeated := func(l least, times int64) {
-		if l.bytes == 0 {
-			perByte = max(perByte, l.parts*times)
-		} else {
-			perByte = max(perByte, (l.parts+l.bytes-1)/l.bytes)
-		}
-	}
-	measure = func(n *avro.SchemaNode, space string) least {
-		if n = w.of(n, space); n.Name != "" {
-			space = n.Namespace
-		}
-		l, ok := known[n]
-		if ok {
-			return l
-		}
-		l = least{1, 1}
-		known[n] = l // a type contains itself only behind a union, an array or a map
-		switch {
-		case n.Type == "null", n.Type == "fixed" && n.Size == 0:
-			l.bytes = 0
-		case n.Type == "record", n.Type == "error":
-			l.bytes = 0
-			for i := range n.Fields {
-				f := measure(&n.Fields[i].Type, space)
-				l = least{min(l.parts+f.parts, maxParts+1), min(l.bytes+f.bytes, maxValue)}
-			}
-		case n.Items != nil:
-			repeated(measure(n.Items, space), maxEmptyItems)
-		case n.Values != nil:
-			repeated(measure(n.Values, space), 1)
-		}
-		for i := range n.Branches {
-			repeated(measure(&n.Branches[i], space), 1)
-		}
-		known[n] = l
-		return l
-	}
-	repeated(measure(w.root, ""), 1)
-	for _, l := range known { // a type that contains itself was not yet measured at that place
-		repeated(l, 1)
-	}
-	if perByte > maxParts {
-		return -1
-	}
-	return int(min(maxParts/perByte, maxValue))
 }
 
 // append appends a value as JSON. It leaves out the rest once b has more than maxJSON bytes.

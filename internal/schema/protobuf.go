@@ -8,7 +8,6 @@ import (
 
 	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
@@ -55,16 +54,20 @@ func parseProtobuf(text, message string, imports []Import) (*Schema, error) {
 				return nil, errors.New("it was written with another schema, which has more messages")
 			}
 		}
-		m := dynamicpb.NewMessage(of)
-		if err := (proto.UnmarshalOptions{AllowPartial: true, Resolver: types}).Unmarshal(value, m); err != nil {
-			return nil, fmt.Errorf("it is no message %s", of.FullName())
+		m, bounds := dynamicpb.NewMessage(of), &protoBounds{types: types}
+		if err := bounds.unmarshal(value, m, 0); err != nil {
+			return nil, err
 		}
 		fields := 0
 		m.Range(func(protoreflect.FieldDescriptor, protoreflect.Value) bool { fields++; return true })
 		if fields == 0 && len(m.GetUnknown()) > 0 {
 			return nil, fmt.Errorf("it has no field of the message %s", of.FullName())
 		}
-		return protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, Resolver: types}.Marshal(m)
+		out, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, Resolver: types}.Marshal(m)
+		if len(out) > maxJSON {
+			return nil, errTooLarge
+		}
+		return out, err
 	}}, nil
 }
 

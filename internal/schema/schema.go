@@ -19,14 +19,21 @@ const (
 	// maxValue bounds a value that is decoded. One byte of it can take a hundred in memory.
 	maxValue = 1 << 20
 	// maxParts bounds the records, fields and items of a decoded value of Avro, and maxJSON the
-	// bytes of its JSON.
+	// bytes of any value's JSON.
 	maxParts, maxJSON = 2 * maxValue, 16 << 20
 	// Each element of a .proto file has the names of those around it in its own. So their depth and
 	// their length are bounded.
 	maxDepth, maxName = 16, 200
+	// maxNesting bounds the levels of a value, as Protobuf does for Java and C++.
+	maxNesting = 100
+	// maxImported bounds the texts that a schema imports, in bytes and together.
+	maxImported = 4 * MaxText
 )
 
-var errTooLarge = errors.New("the value is too large to be shown as JSON")
+var (
+	errTooLarge = errors.New("the value is too large to be shown as JSON")
+	errTooDeep  = fmt.Errorf("the value is nested deeper than %d levels", maxNesting)
+)
 
 // decoding lets one value be decoded at a time, because of the memory that it takes.
 var decoding sync.Mutex
@@ -49,7 +56,13 @@ type Import struct{ Name, Text string }
 // value says that, or it is the first one. An import stands behind those that it needs itself.
 func Parse(text, message string, imports ...Import) (*Schema, error) {
 	text = strings.TrimSpace(text)
+	imported := 0
+	for _, i := range imports {
+		imported += len(i.Text)
+	}
 	switch {
+	case imported > maxImported:
+		return nil, fmt.Errorf("the schema imports %d bytes, and %d at most are taken", imported, maxImported)
 	case text == "":
 		return nil, errors.New("the schema is empty")
 	case len(text) > MaxText:
@@ -68,20 +81,24 @@ var unsaid = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:
 // tooComplex says whether a .proto file could take much more memory than its text has.
 func tooComplex(text string) bool {
 	if strings.ContainsAny(text[:min(len(text), 1)], `{["`) {
-		return false // package avro has its own bounds
+		return false // see parseBounded
 	}
-	depth, name := 0, 0
+	depth, inOption, name := 0, 0, 0
 	for _, c := range unsaid.ReplaceAllString(text, " ") {
 		switch {
 		case c == '{':
 			depth++
 		case c == '}':
 			depth--
+		case c == '<': // an option's value may have these in place of braces
+			inOption++
+		case c == '>':
+			inOption--
 		}
 		if name++; c != '_' && c != '.' && !unicode.IsLetter(c) && !unicode.IsDigit(c) {
 			name = 0
 		}
-		if depth > maxDepth || name > maxName {
+		if max(depth, inOption) > maxDepth || name > maxName {
 			return true
 		}
 	}
