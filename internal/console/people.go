@@ -205,6 +205,9 @@ func (p *people) serve(conn net.Conn, node int32, as auth.Connection) {
 	})
 	for request := range requests {
 		answer, err := p.node.Answer(ctx, node, as, request)
+		if err == nil {
+			answer, err = inflate(request, answer)
+		}
 		if err == nil && answer != nil { // producers may want no answer
 			_, err = conn.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(answer)), uint32(len(answer))), answer...))
 		}

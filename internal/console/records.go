@@ -36,8 +36,9 @@ const (
 	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of
 	// each.
 	maxHeaders, maxHeader = 100, 4096
-	// maxAnswer bounds the records in an answer to a program.
-	maxAnswer = 64 << 20
+	// maxAnswer bounds the records in an answer to a program, in bytes after decoding. headerJSON
+	// is about the size of an empty header there.
+	maxAnswer, headerJSON = 64 << 20, 20
 )
 
 type recordsPage struct {
@@ -80,7 +81,7 @@ func (r row) KeyText() string {
 	if r.Key == nil {
 		return ""
 	}
-	t, _ := preview(r.Key, false)
+	t, _ := preview(r.Key, len(r.Key) >= clipped)
 	return t
 }
 
@@ -162,15 +163,18 @@ func records(r *request) (view, error) {
 		out := []ops.Record{}
 		size := 0
 		for _, rec := range found.Records {
-			if size += rec.Size; size > maxAnswer {
-				return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", ops.Size(maxAnswer))}
-			}
 			whole := rec.Record
-			if rec.Cut {
+			if rec.Partial {
 				if whole, err = r.Record(r.ctx, t.Name, rec.Partition, rec.Offset); err != nil {
 					return view{}, err
 				}
 				whole.Value = d.value(whole.Value)
+			}
+			for _, h := range whole.Headers {
+				size += headerJSON + len(h.Key) + len(h.Value)
+			}
+			if size += len(whole.Key) + len(whole.Value); size > maxAnswer {
+				return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", ops.Size(maxAnswer))}
 			}
 			out = append(out, ops.NewRecord(whole))
 		}
@@ -492,7 +496,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 			_, err = w.Write([]byte("\n"))
 		}
 		for it := fetches.RecordIter(); err == nil && !it.Done(); {
-			rec := it.Next()
+			rec := new(*it.Next()) // a copy, or fetches would keep all decoded values in memory
 			size := len(rec.Key) + len(rec.Value)
 			rec.Value = d.value(rec.Value)
 			if match != nil && !match(rec) {
@@ -515,9 +519,10 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 }
 
 // final says whether a topic can't be followed any more after an error: the person may not read it,
-// or it was deleted.
+// it was deleted, or its next record is too large.
 func final(err error) bool {
-	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID)
+	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
+		errors.Is(err, kerr.MessageTooLarge)
 }
 
 // still reports whether the person behind a request is still logged in, or has a certificate that

@@ -3,6 +3,7 @@ package ops
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strconv"
 	"strings"
 
@@ -110,6 +111,10 @@ func scalar(t json.Token) string {
 	return "null"
 }
 
+// maxSkipped bounds the levels of a value that skip reads, as json.Unmarshal does. Each level takes
+// memory.
+const maxSkipped = 10_000
+
 // skip reads one value.
 func skip(d *json.Decoder) error {
 	for depth := 0; ; {
@@ -119,7 +124,9 @@ func skip(d *json.Decoder) error {
 		}
 		switch t {
 		case json.Delim('{'), json.Delim('['):
-			depth++
+			if depth++; depth > maxSkipped {
+				return errors.New("the value is nested too deeply")
+			}
 		case json.Delim('}'), json.Delim(']'):
 			depth--
 		}

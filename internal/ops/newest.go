@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ type Newest struct {
 	Most   int
 	Within time.Duration
 	Bytes  int64
-	// Clip is how many bytes of a value are kept; 0 keeps all.
+	// Clip is how many bytes of a key, a value and headers are kept; 0 keeps all.
 	Clip int
 }
 
@@ -57,11 +58,12 @@ type Found struct {
 	Spent bool
 }
 
-// Clipped is a record whose value may be cut. Size is that of the whole record's key and value.
+// Clipped is a record that may be cut. Size is that of the whole record's key and value.
 type Clipped struct {
 	*kgo.Record
 	Size int
-	Cut  bool
+	// Cut says that the value is cut, and Partial that the value, the key or the headers are.
+	Cut, Partial bool
 	// at is the record's time, or that of a later record of the partition if that is lower. So it
 	// never grows towards older records.
 	at int64
@@ -241,7 +243,9 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 			n := len(r.Key) + len(r.Value)
 			size += int64(n)
 			if q.Decode != nil {
-				r.Value = q.Decode(r.Value)
+				decoded := *r // a copy, or records would keep all decoded values in memory
+				decoded.Value = q.Decode(r.Value)
+				r = &decoded
 			}
 			if q.Match == nil || q.Match(r) {
 				found = append(found, ClipRecord(r, n, q.Clip))
@@ -266,16 +270,22 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 	return found, searched, size, nil
 }
 
-// ClipRecord copies a record with the beginning of its value, so that the batch that it came in is
-// freed.
+// ClipRecord copies a record with the beginnings of its key, value and headers, so that the batch
+// that it came in is freed. If most is 0, it copies all.
 func ClipRecord(r *kgo.Record, size, most int) Clipped {
+	most = cmp.Or(most, math.MaxInt)
 	c := *r
-	cut := most > 0 && len(r.Value) > most
-	if cut {
-		c.Value = r.Value[:most]
+	c.Key, c.Value = bytes.Clone(r.Key[:min(len(r.Key), most)]), bytes.Clone(r.Value[:min(len(r.Value), most)])
+	c.Headers = nil
+	left := most
+	for _, h := range r.Headers {
+		if left -= 1 + len(h.Key) + len(h.Value); left < 0 {
+			break
+		}
+		c.Headers = append(c.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
 	}
-	c.Key, c.Value = bytes.Clone(c.Key), bytes.Clone(c.Value)
-	return Clipped{Record: &c, Size: size, Cut: cut}
+	cut := len(r.Value) > most
+	return Clipped{Record: &c, Size: size, Cut: cut, Partial: cut || len(r.Key) > most || left < 0}
 }
 
 // fetch returns records from an offset on, and the offset that follows them. Both are as far as one
