@@ -64,6 +64,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 		}
 	}
 	if len(ask) > 0 {
+		before := b.cfg.Cluster.Image().Users
 		results := b.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.cfg.Controller.ChangeUsers(ctx, ask) })
 		log := changeLog{b: b, rc: rc}
 		defer log.end()
@@ -73,6 +74,11 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *Request
 				// them if it adds one.
 				others := slices.DeleteFunc(b.cfg.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
 				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
+				for _, m := range before.Mechanisms(c.User) {
+					if c.Credential != nil && m != c.Mechanism && !slices.Contains(others, m) {
+						log.Also("a new password has deleted the user's credential for the other mechanism", "user", c.User, "mechanism", m)
+					}
+				}
 			}
 		}
 	}

@@ -103,7 +103,13 @@ type changeLog struct {
 }
 
 func (l *changeLog) Info(message string, args ...any) {
-	if l.changes++; l.changes <= loggedNames || l.b.audit.Own() {
+	l.changes++
+	l.Also(message, args...)
+}
+
+// Also logs another line about the last change, if that change has a line.
+func (l *changeLog) Also(message string, args ...any) {
+	if l.changes <= loggedNames || l.b.audit.Own() {
 		l.b.audit.Changed(message, append(args, l.by()...)...)
 	}
 }

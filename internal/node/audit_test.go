@@ -115,3 +115,21 @@ func TestCertificatesEnd(t *testing.T) {
 		return nil
 	})
 }
+
+// Clients of the other mechanism can't log in after a new password, and the log says why.
+func TestAPasswordThatDeletesAMechanismIsLogged(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1)
+	n.start()
+	admin := kadm.NewClient(client(t, []*testNode{n}))
+	const line = `deleted the user's credential for the other mechanism" user=billing mechanism=SCRAM-SHA-256`
+	for i, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512, kadm.ScramSha512, kadm.ScramSha512} {
+		change := kadm.UpsertSCRAM{User: "billing", Mechanism: m, Iterations: 4096, Password: "correct horse"}
+		if _, err := admin.AlterUserSCRAMs(testContext(t), nil, []kadm.UpsertSCRAM{change}); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := strings.Count(n.log.String(), line), []int{0, 0, 1, 1}[i]; got != want {
+			t.Errorf("after change %d the log has %d such lines, want %d", i+1, got, want)
+		}
+	}
+}
