@@ -42,6 +42,9 @@ type Config struct {
 	TLS *tls.Config
 	// Metrics and Profiles say which clients may read them. Health and readiness are open to all.
 	Metrics, Profiles Access
+	// MetricsTokenFile names a file with a bearer token that reads the metrics, whatever Metrics
+	// says. It may be empty.
+	MetricsTokenFile string
 	// Console serves all other paths, nil for none. ConsoleAccess has the clients that may use it:
 	// Everyone, Users, or AdminsOrLocal for users and programs on the node's machine.
 	Console       Console
@@ -69,6 +72,11 @@ type Server struct {
 
 // Start listens and serves until Close.
 func Start(cfg Config) (*Server, error) {
+	if cfg.MetricsTokenFile != "" {
+		if _, err := ReadToken(cfg.MetricsTokenFile); err != nil {
+			return nil, fmt.Errorf("--metrics-token-file: %w", err)
+		}
+	}
 	inner, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("admin address %s: %w (another --admin-addr, or an empty one to do without)", cfg.Addr, err)
@@ -92,7 +100,8 @@ func Start(cfg Config) (*Server, error) {
 	for path, profile := range map[string]http.HandlerFunc{"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile, "/debug/pprof/trace": pprof.Trace} {
 		mux.Handle("GET "+path, g.only(cfg.Profiles, profile))
 	}
-	mux.Handle("GET /metrics", g.only(cfg.Metrics, promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})))
+	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
+	mux.Handle("GET /metrics", g.byToken(cfg.MetricsTokenFile, metrics, g.only(cfg.Metrics, metrics)))
 	if cfg.Console != nil {
 		// Browsers keep connections open. Probes of health must find one free.
 		crowded := func() bool { return ln.Open() > most/2 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -99,7 +98,7 @@ var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node
 // their tokens, and has a certificate of its own.
 func (g *guard) proven(v *Visitor, r *http.Request, refuses Proofs) error {
 	how, secure := "certificate", secureOf(r)
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok {
+	if token, ok := bearer(r); ok {
 		if secure == nil && !overLoopback(r) {
 			return errPlain
 		}

@@ -14,7 +14,8 @@ import (
 var errHost = &refusal{http.StatusMisdirectedRequest, "this node does not know the host name of this address as its own: use localhost, an IP address, or the name that the node advertises"}
 
 // isLocal reports whether a program on the node's own machine makes a request. Such a program needs
-// no login for some pages. So a request that a proxy on this machine passes on is not local.
+// no login for some pages. A request that is seen to come through a proxy is not local. But a
+// proxy's requests can look like any program's, so --trust-local=false gives local ones no access.
 func isLocal(r *http.Request) bool {
 	return overLoopback(r) && !forwarded(r) && namesLoopback(r.Host)
 }
@@ -27,7 +28,7 @@ func overLoopback(r *http.Request) bool {
 }
 
 // forwarded says whether a proxy passes a request on: it has a header that only proxies add, or is
-// of HTTP/1.0, which nginx speaks unless it is told otherwise.
+// of HTTP/1.0, which nginx before 1.29.7 speaks by default.
 func forwarded(r *http.Request) bool {
 	if !r.ProtoAtLeast(1, 1) {
 		return true

@@ -137,15 +137,17 @@ func TestTheConsoleTakesTokens(t *testing.T) {
 		status    int
 		body, log string
 	}{
-		"alices": {200, "alice", "a client has logged in"},
-		"wrong":  {401, "the token is refused\n", "it is of no key"},
-		"":       {200, "", ""},
+		"Bearer alices":  {200, "alice", "a client has logged in"},
+		"bearer alices":  {200, "alice", ""},
+		"BEARER  alices": {200, "alice", ""},
+		"Bearer wrong":   {401, "the token is refused\n", "it is of no key"},
+		"Bearer ":        {200, "", ""},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		req.Header.Set("Authorization", "Bearer "+token)
+		req.Header.Set("Authorization", token)
 		res, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do(req)
 		if err != nil {
 			t.Fatal(err)

@@ -131,7 +131,7 @@ func guarded(t *testing.T, log io.Writer, edit func(*Config)) *Server {
 // certificate or by a password.
 func TestWhoMayReadWhat(t *testing.T) {
 	ca, foreign := certstest.New(t, "ca"), certstest.New(t, "foreign")
-	store, err := certs.Open(ca.Dir(1), slog.New(slog.DiscardHandler))
+	store, err := certs.Open(ca.Dir(1), certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

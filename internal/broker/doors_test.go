@@ -55,7 +55,7 @@ func (f *fleet) openDoors(t *testing.T) (doors []*door) {
 	f.set(config.SASLMechanisms, "PLAIN")
 	alice := ca.ClientConfig("alice", time.Hour)
 	for _, n := range f.nodes {
-		store, err := certs.Open(ca.Dir(n.id), slog.New(slog.DiscardHandler))
+		store, err := certs.Open(ca.Dir(n.id), certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func TestCertificateCommands(t *testing.T) {
 	}
 	open := func(authorities int) {
 		t.Helper()
-		s, err := certs.Open("node-1", slog.New(slog.DiscardHandler))
+		s, err := certs.Open("node-1", certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ctl"
 )
 
-// The steps of docs/permissions.md, from a node with its first administrator to enforced ACLs.
+// The commands that lead from a node with its first administrator to enforced ACLs.
 func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {

@@ -158,12 +158,27 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 		s.line()
 	}
 	p.must(p.next(heading, "export"))
-	p.must(p.next(heading, "chronik acl"))
+	p.must(p.next(heading, "chronik acl mode trial"))
+	p.must(p.next(heading, "chronik acl mode enforce"))
 	p.must(p.next("### Grow from a single node", "chronik reassign"))
 	if got := p.must("chronik consume numbers --until-end\nchronik topic list\n"); !regexp.MustCompile(`^1\n2\n3\n(?s:.*)numbers +1 +3 (?s:.*)orders +6 +3 `).MatchString(got) {
 		t.Errorf("the cluster has\n%s", got)
 	}
 	if got := p.must("chronik cert client bob\nchronik topic list --certs-dir ./bob\n"); strings.Contains(got, "numbers") {
 		t.Errorf("bob, who may do nothing, sees\n%s", got)
+	}
+}
+
+// The commands of docs/permissions.md give a node its first users.
+func TestCommandsThatCreateTheFirstAdministrator(t *testing.T) {
+	addr := fmt.Sprint("localhost:", freePorts(t, 1))
+	p := newPage(t, "permissions.md", strings.NewReplacer("localhost:9092", addr).Replace)
+	t.Setenv("CHRONIK_BROKERS", addr)
+	p.must("chronik cert ca\nchronik cert node 1 localhost --out ./certs\n")
+	const heading = "## The first administrator"
+	p.server(p.next(heading, "echo 'admin:")).line()
+	p.must(p.next(heading, "echo"))
+	if got := p.must("chronik user list\n"); !strings.Contains(got, "billing") {
+		t.Errorf("the users are\n%s", got)
 	}
 }

@@ -7,14 +7,17 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/node"
 )
 
 // serverFlags is the command line of a server.
@@ -104,21 +107,19 @@ func (f serverFlags) report(warnings, notes []string, stdout, stderr io.Writer) 
 	}
 }
 
-// checkCertificates reads the certificates as a node does when it starts.
+// checkCertificates reads the certificates and the metrics' token as a node does when it starts.
 func (f serverFlags) checkCertificates(log *slog.Logger) {
 	if _, err := certs.ParseRules(f.cfg.CertificateNames); err != nil {
 		f.cfg.Reject("certificate-names", err.Error())
 	}
-	dirs := []string{f.cfg.CertsDir}
-	for _, l := range f.cfg.Listeners() {
-		dirs = append(dirs, l.CertsDir)
-	}
-	slices.Sort(dirs)
-	for _, dir := range slices.Compact(dirs) {
-		if dir == "" {
-			continue
+	if path := f.cfg.MetricsTokenFile; path != "" {
+		if _, err := admin.ReadToken(path); err != nil {
+			f.cfg.Reject("metrics-token-file", err.Error())
 		}
-		if _, err := certs.Open(dir, log); err != nil {
+	}
+	uses := node.CertificateUses(f.cfg)
+	for _, dir := range slices.Sorted(maps.Keys(uses)) {
+		if _, err := certs.Open(dir, uses[dir], log); err != nil {
 			f.cfg.Reject("certs-dir", err.Error())
 		}
 	}

@@ -254,16 +254,24 @@ const (
 	ForLocal = "local"
 )
 
-// MetricsFor returns the value of MetricsAccess in force: with certificates, metrics are for users
-// unless only programs on this machine reach them.
+// MetricsFor returns the value of MetricsAccess in force. Without a setting, a node that protects
+// any port does not take a loopback address for protection, because a proxy may forward to it.
 func (n *Node) MetricsFor() string {
+	protected := n.CertsDir != "" || n.MetricsTokenFile != "" ||
+		slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol != Plaintext })
+	who := ForEveryone
 	switch {
 	case n.MetricsAccess != "":
-		return n.MetricsAccess
-	case n.CertsDir != "" && !n.AdminIsLocal():
+		who = n.MetricsAccess
+	case n.AdminIsLocal() && (protected || !n.TrustLocal):
+		who = ForLocal
+	case n.CertsDir != "":
+		who = ForUsers
+	}
+	if who == ForLocal && !n.TrustLocal {
 		return ForUsers
 	}
-	return ForEveryone
+	return who
 }
 
 // ConsoleOff is the value of ConsoleAccess that turns the console off.
@@ -276,7 +284,7 @@ func (n *Node) ConsoleFor() string {
 	switch {
 	case n.ConsoleAccess != "":
 		return n.ConsoleAccess
-	case n.AdminIsLocal() && slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return !l.Protocol.TLS() && !l.Protocol.SASL() }):
+	case n.adminIsPrivate() && slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return !l.Protocol.TLS() && !l.Protocol.SASL() }):
 		return ForEveryone
 	}
 	return ForUsers
@@ -305,7 +313,7 @@ func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets 
 	}
 	for _, l := range n.Listeners() {
 		switch {
-		case l.Local() && !n.AdminIsLocal() && n.CertsDir != "": // without TLS, passwords are local
+		case l.Local() && !n.adminIsPrivate() && n.CertsDir != "": // without TLS, passwords are local
 		case l.Protocol.SASL():
 			secrets = secrets || offered(l.Protocol) && l.ClientAuth != ClientAuthRequired
 		case l.ClientAuth == ClientAuthRequired:
@@ -316,6 +324,9 @@ func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets 
 	}
 	return certificates, secrets
 }
+
+// adminIsPrivate reports whether the clients of AdminAddr are taken to be on this machine.
+func (n *Node) adminIsPrivate() bool { return n.TrustLocal && n.AdminIsLocal() }
 
 // AdminIsLocal reports whether only programs on this machine reach AdminAddr.
 func (n *Node) AdminIsLocal() bool {

@@ -70,7 +70,7 @@ func TestWhoMayReadMetrics(t *testing.T) {
 		addr, certs, access string
 		want                string // "" if the settings are refused
 	}{
-		{"localhost:9644", "", "", ForEveryone}, {"0.0.0.0:9644", "", "", ForEveryone}, {"localhost:9644", "certs", "", ForEveryone}, {"0.0.0.0:9644", "certs", "", ForUsers},
+		{"localhost:9644", "", "", ForEveryone}, {"0.0.0.0:9644", "", "", ForEveryone}, {"localhost:9644", "certs", "", ForLocal}, {"0.0.0.0:9644", "certs", "", ForUsers},
 		{"0.0.0.0:9644", "certs", "everyone", ForEveryone}, {"localhost:9644", "", "admins", ForAdmins}, {"0.0.0.0:9644", "", "users", ""}, {"localhost:9644", "", "root", ""}, {"0.0.0.0:9644", "", "local", ForLocal},
 	} {
 		n := Default()

@@ -161,6 +161,9 @@ type Node struct {
 	// CertsDir is the directory of the node's certificates (package certs). If empty, connections
 	// are not encrypted.
 	CertsDir string
+	// ClientCA names a file with the authorities of clients' certificates. If empty, they are those
+	// in CertsDir. A listener with another directory uses the authorities there.
+	ClientCA string
 	// PeerTLS protects the connections between nodes. PeerSecurity resolves an empty value.
 	PeerTLS string
 	// PeerNames are the names in nodes' certificates, for authorities that can't put the node's id
@@ -174,6 +177,10 @@ type Node struct {
 	AdminAddr string
 	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
+	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.
+	MetricsTokenFile string
+	// TrustLocal lets programs on the node's machine use parts of AdminAddr without a login.
+	TrustLocal bool
 	// ConsoleAccess names the clients that may use the console. ConsoleFor returns the default.
 	ConsoleAccess string
 	// DataDir is the directory that holds the node's data.
@@ -213,7 +220,7 @@ type Node struct {
 // is in ./data, and localhost:9644 serves health and metrics.
 func Default() *Node {
 	return &Node{
-		KafkaAddr: defaultKafkaAddr, AdminAddr: defaultAdminAddr, DataDir: defaultDataDir,
+		KafkaAddr: defaultKafkaAddr, AdminAddr: defaultAdminAddr, TrustLocal: true, DataDir: defaultDataDir,
 		AutoCreateTopics: true, NumPartitions: 1, LogLevel: "info", LogFormat: "text",
 		Limits: Limits{
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,

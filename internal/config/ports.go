@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -17,7 +18,12 @@ type Port struct {
 	Who string
 	// TLS reports that connections to the port are encrypted.
 	TLS bool
+	// NoLocalTrust is set for the AdminPort of a node without Node.TrustLocal.
+	NoLocalTrust bool
 }
+
+// noLocalTrust is the fifth word of a Port with NoLocalTrust. Earlier releases read four.
+const noLocalTrust = "no-local-trust"
 
 // The names of ports that are not for Kafka clients, in lower case unlike those of listeners.
 const (
@@ -38,8 +44,22 @@ func (p Port) Local() bool {
 	return err == nil && loopback(host)
 }
 
+// TrustsLocal reports whether this is an AdminPort that serves profiles, or more, to programs on
+// the node's machine because they are there.
+func (p Port) TrustsLocal() bool {
+	host, _, err := splitAddr(p.Addr)
+	return err == nil && p.Name == AdminPort && !p.NoLocalTrust &&
+		(loopback(host) || wildcard(host) && (!p.TLS || p.Who == ForLocal))
+}
+
 // String is the form that ParsePorts reads.
-func (p Port) String() string { return fmt.Sprintf("%s %s %s %t", p.Name, p.Addr, p.Who, p.TLS) }
+func (p Port) String() string {
+	text := fmt.Sprintf("%s %s %s %t", p.Name, p.Addr, p.Who, p.TLS)
+	if p.NoLocalTrust {
+		text += " " + noLocalTrust
+	}
+	return text
+}
 
 // Ports returns all ports of the node.
 func (n *Node) Ports() (ports []Port) {
@@ -61,7 +81,7 @@ func (n *Node) Ports() (ports []Port) {
 		ports = append(ports, p)
 	}
 	if n.AdminAddr != "" {
-		ports = append(ports, Port{Name: AdminPort, Addr: n.AdminAddr, Who: n.MetricsFor(), TLS: n.CertsDir != ""})
+		ports = append(ports, Port{Name: AdminPort, Addr: n.AdminAddr, Who: n.MetricsFor(), TLS: n.CertsDir != "", NoLocalTrust: !n.TrustLocal})
 		if who := n.ConsoleFor(); who != ConsoleOff {
 			ports = append(ports, Port{Name: ConsolePort, Addr: n.AdminAddr, Who: who, TLS: n.CertsDir != ""})
 		}
@@ -99,7 +119,7 @@ func ParsePorts(value string) (ports []Port) {
 	for _, text := range SplitList(value) {
 		if f := strings.Fields(text); len(f) >= 4 {
 			secure, _ := strconv.ParseBool(f[3])
-			ports = append(ports, Port{f[0], f[1], f[2], secure})
+			ports = append(ports, Port{f[0], f[1], f[2], secure, slices.Contains(f[4:], noLocalTrust)})
 		}
 	}
 	return ports

@@ -210,6 +210,9 @@ func (v *validator) certificates() {
 	case n.PeerSecurity() != PeerTLSOff && n.CertsDir == "":
 		v.bad("certs-dir", "missing: --peer-tls %s needs certificates (chronik cert makes them)", n.PeerTLS)
 	}
+	if n.ClientCA != "" && n.CertsDir == "" {
+		v.bad("certs-dir", "missing: --client-ca replaces its ca.crt for clients; a listener with certs=DIR uses ca.crt in DIR")
+	}
 	names := map[string]int32{}
 	for _, p := range n.PeerNames {
 		if other, ok := names[p.Addr]; p.ID < 0 || p.Addr == "" || ok && other != p.ID {
@@ -239,8 +242,10 @@ func (v *validator) admin() {
 	switch {
 	case !slices.Contains([]string{"", ForEveryone, ForUsers, ForAdmins, ForLocal}, v.n.MetricsAccess):
 		v.bad("metrics-access", "%s is not everyone, users, admins or local", clip(v.n.MetricsAccess))
-	case !slices.Contains([]string{ForEveryone, ForLocal}, v.n.MetricsFor()) && v.n.CertsDir == "" && !v.n.AdminIsLocal():
+	case slices.Contains([]string{ForUsers, ForAdmins}, v.n.MetricsAccess) && v.n.CertsDir == "" && !v.n.AdminIsLocal():
 		v.bad("certs-dir", "missing: --metrics-access %s needs certificates (chronik cert makes them), because passwords are not accepted without TLS", v.n.MetricsAccess)
+	case v.n.MetricsTokenFile != "" && v.n.CertsDir == "" && !v.n.AdminIsLocal():
+		v.bad("certs-dir", "missing: --metrics-token-file needs certificates (chronik cert makes them), because tokens are not accepted without TLS")
 	}
 }
 

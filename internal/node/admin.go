@@ -22,7 +22,7 @@ func (n *Node) openAdmin() (err error) {
 	cfg := admin.Config{
 		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log, MaxConnections: config.AdminConnections,
 		Metrics:  map[string]admin.Access{config.ForEveryone: admin.Everyone, config.ForUsers: admin.Users, config.ForAdmins: admin.Admins, config.ForLocal: admin.UsersOrLocal}[n.cfg.MetricsFor()],
-		Profiles: admin.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(),
+		Profiles: admin.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
 	if n.console != nil {
 		cfg.Console = n.console
@@ -41,7 +41,7 @@ func (n *Node) openAdmin() (err error) {
 	if n.cfg.CertsDir != "" {
 		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
 	}
-	if n.cfg.CertsDir == "" || n.cfg.AdminIsLocal() {
+	if n.cfg.TrustLocal && (n.cfg.CertsDir == "" || n.cfg.AdminIsLocal()) {
 		cfg.Profiles = admin.AdminsOrLocal
 	}
 	if n.admin, err = admin.Start(cfg); err == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -24,21 +25,36 @@ type certificates struct {
 	peers  *transport.Security // nil if the connections between nodes are in plaintext
 }
 
+// CertificateUses returns a node's directories of certificates, and what it needs each for.
+func CertificateUses(cfg *config.Node) map[string]certs.Use {
+	uses := map[string]certs.Use{}
+	if cfg.CertsDir != "" {
+		peers := cfg.RaftAddr != "" && cfg.PeerSecurity() != config.PeerTLSOff
+		uses[cfg.CertsDir] = certs.Use{Peers: peers, ClientCA: cfg.ClientCA}
+	}
+	for _, l := range cfg.Listeners() {
+		if l.CertsDir == "" {
+			continue
+		}
+		use := uses[l.CertsDir]
+		use.Clients = use.Clients || l.ClientAuth != config.ClientAuthNone
+		if cfg.CertsDir != "" && filepath.Clean(l.CertsDir) == filepath.Clean(cfg.CertsDir) {
+			use.ClientCA = cfg.ClientCA
+		}
+		uses[l.CertsDir] = use
+	}
+	return uses
+}
+
 func (n *Node) openCertificates() (err error) {
 	c := &n.certs
 	c.stores = map[string]*certs.Store{}
 	if c.rules, err = certs.ParseRules(n.cfg.CertificateNames); err != nil {
 		return fmt.Errorf("--certificate-names: %w", err)
 	}
-	dirs := []string{n.cfg.CertsDir}
-	for _, l := range n.cfg.Listeners() {
-		dirs = append(dirs, l.CertsDir)
-	}
-	for _, dir := range dirs {
-		if dir == "" || c.stores[dir] != nil {
-			continue
-		}
-		if c.stores[dir], err = certs.Open(dir, n.log); err != nil {
+	uses := CertificateUses(n.cfg)
+	for _, dir := range slices.Sorted(maps.Keys(uses)) {
+		if c.stores[dir], err = certs.Open(dir, uses[dir], n.log); err != nil {
 			return fmt.Errorf("certificates: %w", err)
 		}
 	}
@@ -96,9 +112,11 @@ func (n *Node) securePeers(s *certs.Store) error {
 	for _, p := range n.cfg.PeerNames {
 		names[p.Addr] = p.ID
 	}
-	if id, err := names.Node(s.Current().Leaf()); err != nil {
+	switch id, err := names.Node(s.Current().Leaf()); {
+	case n.cfg.RaftAddr == "": // no other node can join, so the certificate need not name this one
+	case err != nil:
 		return fmt.Errorf("certificates: %w", err)
-	} else if id != n.cfg.ID() {
+	case id != n.cfg.ID():
 		return fmt.Errorf("certificates: %s has the certificate of node %d, and this is node %d: each node needs its own --certs-dir", n.cfg.CertsDir, id, n.cfg.ID())
 	}
 	optional := n.cfg.PeerSecurity() == config.PeerTLSOptional

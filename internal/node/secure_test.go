@@ -140,7 +140,9 @@ func TestCertificatesAloneCloseTheNode(t *testing.T) {
 // A node with another node's certificate does not start.
 func TestEachNodeNeedsItsOwnCertificate(t *testing.T) {
 	ca := certstest.New(t, "ca")
-	n := newTestNode(t, 1, func(c *config.Node) { c.CertsDir, c.KafkaAddr = ca.Dir(2), "ssl://127.0.0.1:0" })
+	n := newTestNode(t, 1, func(c *config.Node) {
+		c.CertsDir, c.KafkaAddr, c.RaftAddr = ca.Dir(2), "ssl://127.0.0.1:0", freePeers(t, 1)[0].Addr
+	})
 	wantError(t, n.open(), "has the certificate of node 2, and this is node 1")
 	n = newTestNode(t, 1, func(c *config.Node) { c.CertsDir = t.TempDir() })
 	wantError(t, n.open(), fmt.Sprintf("open %s", n.cfg.CertsDir), "chronik cert")

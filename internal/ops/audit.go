@@ -118,6 +118,10 @@ func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]s
 func (a *Audit) port(node int32, p config.Port) {
 	what := fmt.Sprintf("node %d: any program that reaches %s", node, p.Addr)
 	const login = "Use a listener with a login and TLS: sasl_ssl:// or ssl:// before the address in --kafka-addr. docs/security.md has the steps."
+	if p.TrustsLocal() {
+		a.Note("Start the node with --trust-local=false.",
+			"node %d: %s (--admin-addr) trusts programs on the node's machine, and so the clients of a proxy there", node, p.Addr)
+	}
 	switch {
 	case p.Name == config.PeerPort && p.Who == config.ForEveryone:
 		a.Bad("Start every node with --certs-dir, and without --peer-tls=optional.", "%s (--raft-addr) can join the cluster as a node, and read everything", what)
@@ -140,7 +144,7 @@ func (a *Audit) port(node int32, p config.Port) {
 // mode.
 func (a *Audit) permissions(modes map[string][]int32) {
 	if nodes := modes[config.AuthorizerOff]; len(nodes) > 0 {
-		a.Bad("Write ACLs, and enforce them: docs/permissions.md has the steps.", "ACLs are off: every client that may connect may do everything")
+		a.Bad("Write ACLs, and enforce them: docs/security.md has the steps.", "ACLs are off: every client that may connect may do everything")
 	}
 	if nodes := modes[config.AuthorizerTrial]; len(nodes) > 0 {
 		a.Bad("chronik acl mode enforce", "ACLs are on trial: refusals are only logged")

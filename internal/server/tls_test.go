@@ -41,7 +41,7 @@ func (n *named) Connect(c auth.Connection) (Login, Begin, func(context.Context),
 // startTLS starts a server whose listener k speaks TLS, with the certificates in dir.
 func startTLS(t testing.TB, dir string, who certs.ClientAuth, h Handler, edit func(*Config)) (*Server, *certs.Store, *lines) {
 	t.Helper()
-	store, err := certs.Open(dir, slog.New(slog.DiscardHandler))
+	store, err := certs.Open(dir, certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestRefusedCertificates(t *testing.T) {
 		{"none", ca.ClientConfig("", 0), "didn't provide a certificate"},
 		{"expired", ca.ClientConfig("alice", -time.Minute), "renew it, or set this machine's clock"},
 		{"foreign", stranger, `which "theirs" has issued, is of none of the authorities in ca.crt`},
-		{"untrusting", foreign.ClientConfig("", 0), "does it trust the authority in ca.crt"},
+		{"untrusting", foreign.ClientConfig("", 0), "does it trust the issuer of node.crt"},
 		{"without a name", ca.ClientConfig("refused", time.Hour), "no rule matches the certificate's subject: CN=refused"},
 	} {
 		until(t, c.name+" is logged", func() bool { // which happens once a second at most

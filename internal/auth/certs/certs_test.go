@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"encoding/pem"
 	"errors"
 	"log/slog"
 	"net"
@@ -102,7 +103,7 @@ func TestNodesAreKnownByTheirNames(t *testing.T) {
 		if err := certs.Replace(dir, "node", p, ca.PEM); err != nil {
 			t.Fatal(err)
 		}
-		s, err := certs.Open(dir, slog.New(slog.DiscardHandler))
+		s, err := certs.Open(dir, certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +147,7 @@ func TestUnusableFiles(t *testing.T) {
 		}, "is no authority's"},
 	} {
 		dir := ca.Dir(1)
-		s, err := certs.Open(dir, log)
+		s, err := certs.Open(dir, certs.Use{Peers: true}, log)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +156,7 @@ func TestUnusableFiles(t *testing.T) {
 		if err := s.Reload(); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), dir) || s.Current() != before {
 			t.Errorf("%s, while it runs: %v", name, err)
 		}
-		if _, err := certs.Open(dir, log); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := certs.Open(dir, certs.Use{Peers: true}, log); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s, at the start: %v", name, err)
 		}
 	}
@@ -178,7 +179,7 @@ func (c *likeOpenSSL) Write(b []byte) (int, error) {
 
 func TestRefusalsByClientsAreExplained(t *testing.T) {
 	ca, other := certstest.New(t, "ca"), certstest.New(t, "other")
-	s, err := certs.Open(ca.Dir(1), slog.New(slog.DiscardHandler))
+	s, err := certs.Open(ca.Dir(1), certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,5 +211,34 @@ func TestRefusalsByClientsAreExplained(t *testing.T) {
 		if err := <-refused; err == nil {
 			t.Error("the client takes a certificate of an unknown authority")
 		}
+	}
+}
+
+func TestAnEncryptedKeyIsCalledThat(t *testing.T) {
+	ca := certstest.New(t, "ca")
+	for _, block := range []*pem.Block{
+		{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("secret")},
+		{Type: "EC PRIVATE KEY", Headers: map[string]string{"Proc-Type": "4,ENCRYPTED"}, Bytes: []byte("secret")},
+	} {
+		dir, key := ca.Dir(1), pem.EncodeToMemory(block)
+		if err := os.WriteFile(filepath.Join(dir, certs.KeyFile), key, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, node := certs.Open(dir, certs.Use{}, slog.New(slog.DiscardHandler))
+		_, client := certs.Client(dir)
+		_, authority := certs.ReadAuthority(certs.PEM{Certificate: ca.PEM, Key: key})
+		for _, err := range []error{node, client, authority} {
+			if err == nil || !strings.Contains(err.Error(), "key is encrypted") {
+				t.Errorf("%s: %v", block.Type, err)
+			}
+		}
+	}
+}
+
+func TestAnExpiredCertificateIsRefusedWithoutPeers(t *testing.T) {
+	ca, dir := certstest.New(t, "ca"), t.TempDir()
+	ca.Renew(dir, 1, -time.Minute, ca)
+	if _, err := certs.Open(dir, certs.Use{}, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "renew it") {
+		t.Error(err)
 	}
 }

@@ -6,6 +6,9 @@
 //	node.crt  the node's own certificate, followed by intermediate ones if there are any
 //	node.key  its private key
 //
+// Only other nodes require that an authority in ca.crt has issued node.crt. Towards clients the two
+// are independent (Use).
+//
 // A Store reads them, and again when they change. Every handshake uses the Store's current
 // certificates, so a replaced certificate needs no restart.
 //

@@ -52,6 +52,9 @@ func ReadAuthority(p PEM) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	if encrypted(p.Key) {
+		return nil, errEncrypted
+	}
 	b, _ := pem.Decode(p.Key)
 	if b == nil {
 		return nil, errors.New("there is no private key in PEM in the file")

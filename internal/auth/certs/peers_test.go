@@ -50,7 +50,7 @@ func startPeer(t *testing.T, id int32, dir string, optional bool) *peerNode {
 	n := &peerNode{t: t, id: id}
 	if dir != "" {
 		var err error
-		if n.store, err = certs.Open(dir, slog.New(slog.DiscardHandler)); err != nil {
+		if n.store, err = certs.Open(dir, certs.Use{Peers: true}, slog.New(slog.DiscardHandler)); err != nil {
 			t.Fatal(err)
 		}
 		n.secure = &transport.Security{

@@ -36,7 +36,7 @@ func TestTheLogAsksForANewCertificateEveryDay(t *testing.T) {
 			t.Fatal(err)
 		}
 		var log bytes.Buffer
-		s, err := certs.Open(dir, slog.New(slog.NewTextHandler(&log, nil)))
+		s, err := certs.Open(dir, certs.Use{Peers: true}, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +109,7 @@ func TestNodesOfAnotherClusterAreRefused(t *testing.T) {
 func TestABadListOfRevokedCertificatesIsRefused(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	dir := ca.Dir(1)
-	s, err := certs.Open(dir, slog.New(slog.DiscardHandler))
+	s, err := certs.Open(dir, certs.Use{Peers: true}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,6 +2,7 @@ package certs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -38,7 +40,9 @@ const (
 // accepts.
 type Pair struct {
 	Certificate tls.Certificate
-	Roots       *x509.CertPool
+	// peers and clients have the authorities for each. They are never nil, which would stand for
+	// the authorities of the operating system.
+	peers, clients *x509.CertPool
 	// Expires is when the node's certificate becomes invalid.
 	Expires time.Time
 	revoked Revocations
@@ -50,21 +54,37 @@ type Pair struct {
 // Leaf is the node's own certificate.
 func (p *Pair) Leaf() *x509.Certificate { return p.Certificate.Leaf }
 
+// Use says what a directory's certificates are needed for. With the zero value the node only shows
+// its certificate to clients: any authority may have issued it, and CAFile may be missing.
+type Use struct {
+	// Peers says that other nodes verify the certificate, so CAFile must have its issuer.
+	Peers bool
+	// Clients says that a listener verifies clients' certificates, and needs authorities for that.
+	Clients bool
+	// ClientCA is the path of a file with the authorities for clients. If it is empty, CAFile has
+	// them.
+	ClientCA string
+}
+
+// contents has the contents of a Store's files by their paths. A missing file has no entry.
+type contents map[string][]byte
+
 // Store has the certificates of a directory. It is safe for concurrent use.
 type Store struct {
 	dir     string
+	use     Use
 	log     *slog.Logger
 	current atomic.Pointer[Pair]
 
 	mu      sync.Mutex
-	read    [4][]byte // the content that was last read, used or not
+	read    contents  // the content that was last read, used or not
 	warned  time.Time // when the expiry of the certificate in use was last warned about
 	changes []func()
 }
 
 // Open reads the certificates of a directory. The error says which file can't be used, and why.
-func Open(dir string, log *slog.Logger) (*Store, error) {
-	s := &Store{dir: dir, log: log}
+func Open(dir string, use Use, log *slog.Logger) (*Store, error) {
+	s := &Store{dir: dir, use: use, log: log}
 	files, err := s.files()
 	if err != nil {
 		return nil, err
@@ -86,45 +106,82 @@ func (s *Store) Current() *Pair { return s.current.Load() }
 // Reload.
 func (s *Store) OnChange(fn func()) { s.changes = append(s.changes, fn) }
 
-func (s *Store) files() (files [4][]byte, err error) {
-	for i, name := range []string{CAFile, NodeFile, KeyFile, RevokedFile} {
-		if files[i], err = os.ReadFile(filepath.Join(s.dir, name)); err != nil {
-			if errors.Is(err, os.ErrNotExist) {
-				if name == RevokedFile {
-					return files, nil
-				}
-				return files, fmt.Errorf("%w (chronik cert ca and chronik cert node make the files)", err)
-			}
-			return files, err
+func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *Store) files() (contents, error) {
+	const makeThem = "chronik cert ca and chronik cert node make the files"
+	files := contents{}
+	for _, f := range []struct {
+		path   string
+		needed bool
+		hint   string
+	}{
+		{s.path(NodeFile), true, makeThem},
+		{s.path(KeyFile), true, makeThem},
+		{s.path(CAFile), s.use.Peers || s.use.Clients && s.use.ClientCA == "",
+			"it has the authorities of other nodes and of clients; a listener with sasl_ssl:// or client-auth=none needs none"},
+		{s.path(RevokedFile), false, ""},
+		{s.use.ClientCA, true, "--client-ca names it"},
+	} {
+		if f.path == "" {
+			continue
+		}
+		switch text, err := os.ReadFile(f.path); {
+		case err == nil:
+			files[f.path] = text
+		case !errors.Is(err, os.ErrNotExist):
+			return nil, err
+		case f.needed:
+			return nil, fmt.Errorf("%w (%s)", err, f.hint)
 		}
 	}
 	return files, nil
 }
 
-func (s *Store) parse(files [4][]byte) (*Pair, error) {
-	path := func(name string) string { return filepath.Join(s.dir, name) }
-	authorities, err := parseCertificates(files[0])
+// pool returns the certificates of a file, none if it is missing. With authoritiesOnly it refuses a
+// certificate that can't issue others. Otherwise such a certificate admits its own holder.
+func (c contents) pool(path string, authoritiesOnly bool) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	text, ok := c[path]
+	if !ok {
+		return pool, nil
+	}
+	all, err := parseCertificates(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path(CAFile), err)
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	p := &Pair{Roots: x509.NewCertPool()}
-	for _, c := range authorities {
-		if !c.IsCA {
-			return nil, fmt.Errorf("%s: the certificate of %q is no authority's", path(CAFile), c.Subject)
+	for _, cert := range all {
+		if authoritiesOnly && !cert.IsCA {
+			return nil, fmt.Errorf("%s: the certificate of %q is no authority's", path, cert.Subject)
 		}
-		p.Roots.AddCert(c)
+		pool.AddCert(cert)
 	}
-	if p.Certificate, err = tls.X509KeyPair(files[1], files[2]); err != nil {
-		// The error of a key never contains the key.
-		return nil, fmt.Errorf("%s and %s do not belong together, or one of them is damaged: %w", path(NodeFile), path(KeyFile), err)
+	return pool, nil
+}
+
+func (s *Store) parse(files contents) (p *Pair, err error) {
+	p = &Pair{}
+	if p.peers, err = files.pool(s.path(CAFile), s.use.Peers); err != nil {
+		return nil, err
 	}
-	if err := verify(p.Roots, p.Certificate.Leaf, p.chain(), time.Now()); err != nil {
-		return nil, fmt.Errorf("%s: %w", path(NodeFile), Explain(err))
+	if p.clients, err = files.pool(cmp.Or(s.use.ClientCA, s.path(CAFile)), false); err != nil {
+		return nil, err
 	}
-	if p.revoked, err = parseRevocations(files[3]); err != nil {
-		return nil, fmt.Errorf("%s: %w", path(RevokedFile), err)
+	if p.Certificate, err = files.keyPair(s.path(NodeFile), s.path(KeyFile)); err != nil {
+		return nil, err
 	}
-	p.Expires = p.Certificate.Leaf.NotAfter
+	issuers := p.peers
+	if !s.use.Peers { // clients judge the issuer, so only the certificate's dates are checked
+		issuers = x509.NewCertPool()
+		issuers.AddCert(p.Leaf())
+	}
+	if err := verify(issuers, p.Leaf(), p.chain(), time.Now()); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.path(NodeFile), Explain(err))
+	}
+	if p.revoked, err = parseRevocations(files[s.path(RevokedFile)]); err != nil {
+		return nil, fmt.Errorf("%s: %w", s.path(RevokedFile), err)
+	}
+	p.Expires = p.Leaf().NotAfter
 	for auth := range p.server {
 		p.server[auth] = p.serverConfig(ClientAuth(auth))
 	}
@@ -172,11 +229,7 @@ func (s *Store) Reload() error {
 	if err != nil {
 		return err
 	}
-	same := true
-	for i := range files {
-		same = same && bytes.Equal(files[i], s.read[i])
-	}
-	if same {
+	if maps.EqualFunc(files, s.read, bytes.Equal) {
 		s.warn(s.Current())
 		return nil
 	}
@@ -200,7 +253,7 @@ func (s *Store) warn(p *Pair) {
 		return
 	}
 	s.warned = time.Now()
-	args := []any{"file", filepath.Join(s.dir, NodeFile), "expires", p.Expires}
+	args := []any{"file", s.path(NodeFile), "expires", p.Expires}
 	if p.Expired() {
 		s.log.Error("the node's certificate has expired, and others refuse it: renew it (chronik cert node)", args...)
 		return

@@ -24,8 +24,11 @@ const (
 var goAuth = [...]tls.ClientAuthType{tls.NoClientCert, tls.VerifyClientCertIfGiven, tls.RequireAndVerifyClientCert}
 
 func (p *Pair) serverConfig(auth ClientAuth) *tls.Config {
+	if auth == Requested && p.clients.Equal(x509.NewCertPool()) {
+		auth = NoCertificate // a browser would offer any certificate that it has, and be refused
+	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{p.Certificate}, ClientAuth: goAuth[auth], ClientCAs: p.Roots,
+		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{p.Certificate}, ClientAuth: goAuth[auth], ClientCAs: p.clients,
 		DynamicRecordSizingDisabled: true, // answers are large, and clients read them whole
 	}
 }
@@ -82,7 +85,7 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return 0, errors.New("the peer has shown no certificate")
 	}
-	if err := verify(s.Current().Roots, cs.PeerCertificates[0], cs.PeerCertificates[1:], time.Now()); err != nil {
+	if err := verify(s.Current().peers, cs.PeerCertificates[0], cs.PeerCertificates[1:], time.Now()); err != nil {
 		return 0, Explain(err)
 	}
 	shown, now := cs.PeerCertificates[0], s.Current()
@@ -127,10 +130,10 @@ func Explain(err error) error {
 		if unknown.Cert != nil {
 			issuer = fmt.Sprintf(", which %q has issued,", unknown.Cert.Issuer.CommonName)
 		}
-		return fmt.Errorf("the certificate%s is of none of the authorities in %s: %w", issuer, CAFile, err)
+		return fmt.Errorf("the certificate%s is of none of the authorities in %s (for clients: in --client-ca, if it is set): %w", issuer, CAFile, err)
 	case errors.As(err, &alert) && (alert.Op == "remote error" || alert.Err.Error() == badRecord):
-		return fmt.Errorf("the other side refused this node's certificate or protocol; its log says why (does it trust the authority in %s, and is the host that it connects to among the names in %s?): %w",
-			CAFile, NodeFile, err)
+		return fmt.Errorf("the other side refused this node's certificate or protocol; its log says why (does it trust the issuer of %s, and is the host that it connects to among the names in it?): %w",
+			NodeFile, err)
 	case errors.As(err, &header):
 		return fmt.Errorf("the other side does not speak TLS: %w", err)
 	}
@@ -155,12 +158,12 @@ func Client(dir string) (*tls.Config, error) {
 		c.RootCAs.AddCert(a)
 	}
 	for _, base := range []string{"client", "node"} {
-		pair, err := tls.LoadX509KeyPair(filepath.Join(dir, base+".crt"), filepath.Join(dir, base+".key"))
+		pair, err := readKeyPair(filepath.Join(dir, base+".crt"), filepath.Join(dir, base+".key"))
 		if errors.Is(err, os.ErrNotExist) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%s.crt and %s.key in %s: %w", base, base, dir, err)
+			return nil, err
 		}
 		c.Certificates = []tls.Certificate{pair}
 		break
