@@ -52,6 +52,8 @@ func check(r io.Reader) (n int, err error) {
 			continue // nothing but comments
 		case "v1 Service":
 			object = &corev1.Service{}
+		case "v1 Secret":
+			object = &corev1.Secret{}
 		case "v1 ConfigMap":
 			object = &corev1.ConfigMap{}
 		case "apps/v1 StatefulSet":

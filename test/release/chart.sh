@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../../deploy"
 chart=$1
-helm=$(go env GOPATH)/bin/helm
+helm=${HELM:-$(go env GOPATH)/bin/helm}
 temp=$(mktemp -d)
 trap 'rm -rf "$temp"' EXIT
 
@@ -15,6 +15,7 @@ render() { # render NAME ARGUMENTS...: the manifests are in $temp/NAME
   go run ./manifests <"$temp/$name"
 }
 expect() { grep -qF -- "$2" "$temp/$1" || { echo "$1 does not have: $2" >&2; exit 1; }; }
+refuse() { if grep -qF -- "$2" "$temp/$1"; then echo "$1 has: $2" >&2; exit 1; fi; }
 
 render plain
 expect plain 'value: "1@plain-chronik-1.plain-chronik-nodes.default.svc.cluster.local:5001,2@plain-chronik-2.'
@@ -30,6 +31,27 @@ expect closed 'kind: PodMonitor'
 expect closed 'scheme: https'
 expect closed 'subPathExpr: $(POD_NAME)' # each pod sees its own key only
 expect plain 'kind: NetworkPolicy'
+
+# Prometheus gets a token for the metrics, and nothing from the secret with the super user's key.
+monitored=tls.secretName=certs,podMonitor.enabled=true
+render monitor --set $monitored --show-only templates/monitor.yaml
+expect monitor 'credentials: {name: monitor-chronik-metrics, key: token}'
+refuse monitor certs
+expect closed 'kind: Secret'
+expect closed 'secretName: closed-chronik-metrics'
+expect closed 'name: CHRONIK_METRICS_TOKEN_FILE'
+refuse closed CHRONIK_METRICS_ACCESS
+render token --set $monitored,podMonitor.tokenSecretName=mine
+expect token 'credentials: {name: mine, key: token}'
+expect token 'secretName: mine'
+refuse token 'kind: Secret'
+
+render policy --show-only templates/network.yaml \
+  --set 'settings.kafka-addr={0.0.0.0:9092,sasl_plaintext://[::]:9094?advertised=h1:443}' \
+  --set-json 'networkPolicy={"clients":[{"podSelector":{}}],"extraIngress":[{"ports":[{"port":15008}]}]}'
+expect policy 'port: 9094'
+expect policy 'port: 15008'
+refuse policy 'port: 443'
 
 render alone --set nodes=1,founders=1,settings.num-partitions=6,kafkaConfig.'log\.retention\.ms'=604800000
 expect alone 'num-partitions = "6"'

@@ -26,6 +26,9 @@ if dpkg -s chronik >/dev/null 2>&1; then quietly dpkg --purge chronik; fi
 quietly dpkg -i "$package"
 systemd-analyze verify /usr/lib/systemd/system/chronik.service
 systemd-analyze security --offline=true --threshold=20 --no-pager /usr/lib/systemd/system/chronik.service >$temp/output || fail "the unit lacks protection: $(tail -n 1 $temp/output)"
+for call in mincore cachestat; do # @system-service lacks them
+  grep '^SystemCallFilter=[^~]' /usr/lib/systemd/system/chronik.service | grep -qw $call || fail "the unit forbids $call, which the server needs to use sendfile"
+done
 test -s /etc/needrestart/conf.d/chronik.conf || fail "Ubuntu would restart all nodes after an upgrade"
 start
 quietly chronik topic create numbers

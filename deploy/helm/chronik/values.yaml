@@ -25,7 +25,7 @@ clusterDomain: cluster.local
 
 tls:
   # A secret with ca.crt, and node-1.crt and node-1.key for node 1, and so on. With it, every connection is encrypted and needs a
-  # certificate. client.crt and client.key in it let pods ask their cluster whether it is in sync, and Prometheus read metrics; if you give
+  # certificate. client.crt and client.key in it let pods ask their cluster whether it is in sync; if you give
   # permissions, that client is a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
   # kubectl rollout restart afterwards.
   secretName: ""
@@ -57,11 +57,19 @@ networkPolicy:
   enabled: true
   clients: []
   monitoring: []
+  # More rules, as in a NetworkPolicy ("ingress"). A service mesh needs one for its own port, such as
+  # 15008 for Istio's ambient mode or 4143 for Linkerd: [{ports: [{port: 15008}]}]
+  # The mesh's policies then decide which programs reach the ports behind it.
+  extraIngress: []
 
 # Adds a PodMonitor for the Prometheus operator. Without tls, that opens the metrics to every program that reaches the pods.
 podMonitor:
   enabled: false
   labels: {}
+  # With tls, Prometheus gets a token that reads the metrics and nothing else. The chart makes one,
+  # unless you name a secret whose key "token" has 20 characters or more. Name one if you deploy with
+  # helm template or Argo CD, which would make a new token each time.
+  tokenSecretName: ""
 
 # Seconds that a node may take to stop. It needs 10 at most.
 terminationGracePeriodSeconds: 30

@@ -67,3 +67,19 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- define "chronik.adminPort" -}}
 {{ include "chronik.setting" (list .Values "admin-addr") | default ":9644" | include "chronik.port" }}
 {{- end -}}
+
+{{/* The fixed ports of the listeners after the first one, each once, as a JSON array. */}}
+{{- define "chronik.otherKafkaPorts" -}}
+{{- $ports := list -}}
+{{- range include "chronik.kafkaAddr" . | splitList "," -}}
+{{- $ports = append $ports (include "chronik.port" .) -}}
+{{- end -}}
+{{- without (uniq $ports | rest) "0" | toJson -}}
+{{- end -}}
+
+{{/* The name of the secret with Prometheus's token, or nothing if it needs none. */}}
+{{- define "chronik.tokenSecret" -}}
+{{- if and .Values.podMonitor.enabled .Values.tls.secretName -}}
+{{- .Values.podMonitor.tokenSecretName | default (printf "%s-metrics" (include "chronik.name" .)) -}}
+{{- end -}}
+{{- end -}}

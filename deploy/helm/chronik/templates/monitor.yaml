@@ -14,13 +14,12 @@ spec:
   podMetricsEndpoints:
     - port: admin
       path: /metrics
-      {{- with .Values.tls.secretName }}
+      {{- with include "chronik.tokenSecret" . }}
       scheme: https
       tlsConfig:
         # Prometheus asks pods at their IP addresses, which their certificates do not name.
         insecureSkipVerify: true
-        cert:
-          secret: {name: {{ . }}, key: client.crt}
-        keySecret: {name: {{ . }}, key: client.key}
+      authorization:
+        credentials: {name: {{ . }}, key: token}
       {{- end }}
 {{- end }}

@@ -19,6 +19,9 @@ spec:
             matchLabels: {{- include "chronik.selector" . | nindent 14 }}
     - ports:
         - port: kafka
+        {{- range include "chronik.otherKafkaPorts" . | fromJsonArray }}
+        - port: {{ . }}
+        {{- end }}
       {{- with $policy.clients }}
       from: {{- toYaml . | nindent 8 }}
         - podSelector:
@@ -29,4 +32,7 @@ spec:
       {{- with $policy.monitoring }}
       from: {{- toYaml . | nindent 8 }}
       {{- end }}
+    {{- with $policy.extraIngress }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 {{- end }}

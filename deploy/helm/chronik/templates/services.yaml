@@ -26,6 +26,10 @@ spec:
     - name: kafka
       port: {{ include "chronik.kafkaPort" . }}
       targetPort: kafka
+    {{- range include "chronik.otherKafkaPorts" . | fromJsonArray }}
+    - name: kafka-{{ . }}
+      port: {{ . }}
+    {{- end }}
     - name: peers
       port: 5001
       targetPort: peers

@@ -131,6 +131,10 @@ spec:
             - name: CHRONIK_METRICS_ACCESS
               value: everyone
             {{- end }}
+            {{- if include "chronik.tokenSecret" . }}
+            - name: CHRONIK_METRICS_TOKEN_FILE
+              value: /etc/chronik-metrics/token
+            {{- end }}
             # The image has variables for these settings, which would override the file.
             # Its variable for data-dir stays: another directory would be empty after an update.
             {{- range $name := list "admin-addr" "advertised-kafka-addr" "metrics-access" }}
@@ -193,6 +197,11 @@ spec:
               subPath: client
               readOnly: true
             {{- end }}
+            {{- if include "chronik.tokenSecret" . }}
+            - name: metrics-token
+              mountPath: /etc/chronik-metrics
+              readOnly: true
+            {{- end }}
       volumes:
         - name: config
           configMap:
@@ -212,6 +221,14 @@ spec:
               - {key: ca.crt, path: client/ca.crt}
               - {key: client.crt, path: client/client.crt}
               - {key: client.key, path: client/client.key}
+        {{- end }}
+        {{- with include "chronik.tokenSecret" . }}
+        - name: metrics-token
+          secret:
+            secretName: {{ . }}
+            defaultMode: 0440
+            items:
+              - {key: token, path: token}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
