@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/netlimit"
 )
 
@@ -73,7 +74,7 @@ type Server struct {
 // Start listens and serves until Close.
 func Start(cfg Config) (*Server, error) {
 	if cfg.MetricsTokenFile != "" {
-		if _, err := ReadToken(cfg.MetricsTokenFile); err != nil {
+		if _, err := config.ReadToken(cfg.MetricsTokenFile); err != nil {
 			return nil, fmt.Errorf("--metrics-token-file: %w", err)
 		}
 	}

@@ -4,15 +4,11 @@ import (
 	"cmp"
 	"crypto/subtle"
 	"errors"
-	"fmt"
 	"net/http"
-	"os"
 	"strings"
-)
 
-// minToken is the least length of a token in bytes. Wrong tokens are answered without a delay, so a
-// token must be too long to be guessed.
-const minToken = 20
+	"github.com/chronik-go/chronik/internal/config"
+)
 
 var errOtherToken = errors.New("the token is not the one in --metrics-token-file")
 
@@ -23,20 +19,6 @@ func bearer(r *http.Request) (token string, ok bool) {
 	return strings.TrimLeft(token, " "), ok && strings.EqualFold(scheme, "Bearer")
 }
 
-// ReadToken returns the token in a file, without the white space around it. The error never
-// contains the token.
-func ReadToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
-	if len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
-		return "", fmt.Errorf("%s must have one word of at least %d ASCII characters: openssl rand -hex 32 makes one", path, minToken)
-	}
-	return token, nil
-}
-
 // byToken passes requests with the token in a file to next, and all others to otherwise. It reads
 // the file each time, so a new token needs no restart.
 func (g *guard) byToken(path string, next, otherwise http.Handler) http.Handler {
@@ -45,7 +27,7 @@ func (g *guard) byToken(path string, next, otherwise http.Handler) http.Handler 
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if shown, ok := bearer(r); ok && (secureOf(r) != nil || overLoopback(r)) {
-			token, err := ReadToken(path)
+			token, err := config.ReadToken(path)
 			if err == nil && subtle.ConstantTimeCompare([]byte(shown), []byte(token)) == 1 {
 				next.ServeHTTP(w, r)
 				return

@@ -16,7 +16,7 @@ func TestTheMetricsTokenReadsMetricsOnly(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	first, second := strings.Repeat("a", minToken), strings.Repeat("b", minToken)
+	first, second := strings.Repeat("a", 20), strings.Repeat("b", 20)
 	write(first)
 	s := guarded(t, io.Discard, func(c *Config) { c.MetricsTokenFile, c.Console, c.ConsoleAccess = file, greeter{}, Users })
 	for _, c := range []struct {

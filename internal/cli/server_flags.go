@@ -14,7 +14,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
@@ -113,7 +112,7 @@ func (f serverFlags) checkCertificates(log *slog.Logger) {
 		f.cfg.Reject("certificate-names", err.Error())
 	}
 	if path := f.cfg.MetricsTokenFile; path != "" {
-		if _, err := admin.ReadToken(path); err != nil {
+		if _, err := config.ReadToken(path); err != nil {
 			f.cfg.Reject("metrics-token-file", err.Error())
 		}
 	}

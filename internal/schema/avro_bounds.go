@@ -14,7 +14,7 @@ import (
 const (
 	// maxAvroName bounds a name or a namespace in bytes. Each type inside a namespace has a copy.
 	maxAvroName = 500
-	// maxScale bounds a decimal's digits after the point, which take memory even if it has one byte.
+	// maxScale bounds a decimal's digits after the point. Zeros there take memory too.
 	maxScale = 1000
 )
 

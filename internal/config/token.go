@@ -1,0 +1,25 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"strings"
+)
+
+// minToken is the least length of a token in bytes. Wrong tokens are answered without a delay, so a
+// token must be too long to be guessed.
+const minToken = 20
+
+// ReadToken returns the token in a file, without the white space around it. The error never
+// contains the token.
+func ReadToken(path string) (string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+	token := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+	if len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
+		return "", fmt.Errorf("%s must have one word of at least %d ASCII characters: openssl rand -hex 32 makes one", path, minToken)
+	}
+	return token, nil
+}
