@@ -26,7 +26,7 @@ var platforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/a
 type release struct {
 	source  string // a clean checkout
 	out     string
-	version string            // as chronik version prints it
+	version string            // see releaseVersion
 	time    time.Time         // of the commit: every file has it
 	written map[string][]byte // checksums by file name
 }
@@ -143,14 +143,20 @@ func (r *release) build(platform, file string) (program, error) {
 	if err != nil {
 		return p, err
 	}
-	r.version = info.Main.Version
 	for _, s := range info.Settings {
 		if s.Key == "vcs.time" {
 			r.time, err = time.Parse(time.RFC3339, s.Value)
 		}
 	}
-	if err != nil || r.time.IsZero() || strings.Contains(r.version, "+dirty") {
-		return p, fmt.Errorf("the program does not know its commit (version %s)", r.version)
+	if err != nil || r.time.IsZero() || strings.Contains(info.Main.Version, "+dirty") {
+		return p, fmt.Errorf("the program does not know its commit (version %s)", info.Main.Version)
+	}
+	next, err := os.ReadFile(filepath.Join(r.source, nextFile))
+	if err != nil {
+		return p, err
+	}
+	if r.version, err = releaseVersion(info.Main.Version, strings.TrimSpace(string(next))); err != nil {
+		return p, err
 	}
 	if p.licences, err = r.licences(cmd.Env); err != nil {
 		return p, err

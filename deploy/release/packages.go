@@ -5,7 +5,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
 	"github.com/goreleaser/nfpm/v2/deb"
@@ -70,15 +69,4 @@ func (r *release) pack(name string, format nfpm.Packager, p program, what nfpm.O
 		return err
 	}
 	return r.write(name, b.Bytes())
-}
-
-// packageVersion sorts as Go's versions do: dpkg and rpm take a version with a tilde for older than
-// the same version without its suffix.
-func packageVersion(v string) string {
-	v = strings.TrimPrefix(v, "v")
-	release, before, found := strings.Cut(v, "-")
-	if !found {
-		return v
-	}
-	return release + "~" + strings.ReplaceAll(before, "-", ".")
 }

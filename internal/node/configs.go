@@ -45,7 +45,7 @@ type cachedTopic struct {
 
 func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	static := cfg.Static()
-	static[config.NodeVersion], static[config.NodePorts] = version.This().Version, config.FormatPorts(cfg.Ports())
+	static[config.NodeVersion], static[config.NodePorts] = version.This().Exact(), config.FormatPorts(cfg.Ports())
 	return &configs{
 		cfg: cfg, source: source, static: static, cache: map[uuid.UUID]cachedTopic{},
 		behind: func() bool { return false }, trustsClock: func() bool { return true },

@@ -1,6 +1,7 @@
 package version
 
 import (
+	"regexp"
 	"runtime/debug"
 	"testing"
 )
@@ -18,13 +19,15 @@ func TestBuildNamesItsCommit(t *testing.T) {
 		want     Build
 	}{
 		"clone": {"v0.0.0-20261222032549-7ddd00f1df8b+dirty", clone,
-			Build{Version: "v0.0.0-20261222032549-7ddd00f1df8b+dirty", Commit: "7ddd00f1df8b189f44cda891786790af7328f6fe", Date: "2026-12-22T03:25:49Z", Modified: true}},
+			Build{Version: development, Commit: "7ddd00f1df8b189f44cda891786790af7328f6fe", Date: "2026-12-22T03:25:49Z", Modified: true}},
 		"go install @main": {"v0.0.0-20261222032549-7ddd00f1df8b", nil,
-			Build{Version: "v0.0.0-20261222032549-7ddd00f1df8b", Commit: "7ddd00f1df8b", Date: "2026-12-22T03:25:49Z"}},
+			Build{Version: development, Commit: "7ddd00f1df8b", Date: "2026-12-22T03:25:49Z"}},
 		"go install @main, after a tag": {"v1.2.4-0.20261222032549-7ddd00f1df8b", nil,
-			Build{Version: "v1.2.4-0.20261222032549-7ddd00f1df8b", Commit: "7ddd00f1df8b", Date: "2026-12-22T03:25:49Z"}},
+			Build{Version: development, Commit: "7ddd00f1df8b", Date: "2026-12-22T03:25:49Z"}},
 		"go install of a tag": {"v1.2.3", nil, Build{Version: "v1.2.3"}},
-		"neither":             {"", nil, Build{Version: "unknown"}},
+		"go run":              {"(devel)", nil, Build{Version: development}},
+		"release candidate":   {"v1.2.3-rc.1", nil, Build{Version: "v1.2.3-rc.1"}},
+		"neither":             {"", nil, Build{Version: development}},
 	} {
 		got := read(&debug.BuildInfo{Main: debug.Module{Version: c.version}, Settings: c.settings})
 		if got.Go == "" || got.Platform == "" {
@@ -35,7 +38,27 @@ func TestBuildNamesItsCommit(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
-	if got := read(nil); got.Version != "unknown" {
+	if got := read(nil); got.Version != development {
 		t.Errorf("without build information: %+v", got)
+	}
+}
+
+func TestABuildWithoutATagNamesTheComingRelease(t *testing.T) {
+	if got := read(nil).Version; !regexp.MustCompile(`^\d+\.\d+\.\d+-dev$`).MatchString(got) {
+		t.Errorf("the version is %q: next.txt must hold a number such as 1.2.3", got)
+	}
+}
+
+func TestAnEmbeddedNodeHasChroniksVersionAndNotTheProgramsOwn(t *testing.T) {
+	for want, dep := range map[string]*debug.Module{
+		"v1.2.3":                 {Path: module, Version: "v1.2.3"},
+		development + "+7ddd00f": {Path: module, Version: "v0.0.0-20261222032549-7ddd00f1df8b"},
+		development:              {Path: module, Version: "v0.0.0", Replace: &debug.Module{Path: "../chronik", Version: "(devel)"}},
+	} {
+		got := read(&debug.BuildInfo{Main: debug.Module{Path: "example.com/shop", Version: "v9.0.0"}, Deps: []*debug.Module{dep},
+			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}}})
+		if got.Exact() != want {
+			t.Errorf("%+v is called %s, want %s", got, got.Exact(), want)
+		}
 	}
 }
