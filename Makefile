@@ -31,6 +31,14 @@ release-check: release release-check-prepare ## try the packages in dist/: insta
 release-check-prepare: ## install the programs that it needs
 	bash test/release/prepare.sh
 
+.PHONY: workflows manual
+ACTIONLINT_VERSION = v1.7.12
+workflows: ## check the GitHub workflows with actionlint, installed by its module name
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION) .github/workflows/*.yml
+
+manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node or Compose
+	CHRONIK_MANUAL=1 $(GO) test ./test/readme -run TestInstalled -count=1 -v -timeout 30m
+
 test: ## all tests, with short runs of the long ones
 	$(GO) test ./...
 

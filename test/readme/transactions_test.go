@@ -26,11 +26,7 @@ func TestTheProgramWithTransactionsWritesEachInvoiceOnce(t *testing.T) {
 	defer cancel()
 	dir := t.TempDir()
 	program := buildProgram(t, ctx, "docs/transactions.md", dir)
-	bin, err := harness.Build(ctx, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	nodes, err := harness.New(bin, dir, 3)
+	nodes, err := harness.New(filepath.Join(built, "chronik-server"), dir, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
