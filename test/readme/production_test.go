@@ -14,7 +14,7 @@ for node in '1 9092 5001 9644' '2 9093 5002 9645' '3 9094 5003 9646'; do
   set -- $node
   chronik cert node $1 localhost
   chronik-server --node-id $1 --data-dir data-$1 --certs-dir node-$1 --peers 1@localhost:5001,2@localhost:5002,3@localhost:5003 \
-    --kafka-addr ssl://localhost:$2 --raft-addr localhost:$3 --admin-addr localhost:$4 --rack zone-$1 \
+    --kafka-addr ssl://localhost:$2 --raft-addr localhost:$3 --admin-addr localhost:$4 --rack zone-$1 --trust-local=false \
     --auto-create-topics=false --memory-limit 2GiB --kafka-config offsets.retention.minutes=30d >node-$1.log 2>&1 &
 done`
 
