@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Which transactions were aborted. A read_committed client gets them with the batches that it
@@ -19,12 +20,7 @@ import (
 // point remembers it.
 
 // AbortedTxn is an aborted transaction of a producer in one partition.
-type AbortedTxn struct {
-	ProducerID int64
-	First      int64 // offset of its first record
-	Last       int64 // offset of its marker
-	Stable     int64 // every transaction whose marker comes later begins at or above this offset
-}
+type AbortedTxn = seal.Aborted
 
 // maxAborted is the length of a segment's list above which the segment ends. A list takes 32 bytes
 // for each transaction.
@@ -126,26 +122,13 @@ func (l *Log) abortedOf(batches []byte) (out []AbortedTxn) {
 	return out
 }
 
-// abortedBy is the function abortedBy. It logs markers that can't be read, which no release writes.
+// abortedBy is seal.AbortedBy. It logs markers that can't be read, which no release writes.
 func (l *Log) abortedBy(h record.Header, b []byte) (x AbortedTxn, ok bool) {
-	x, ok, err := abortedBy(h, b)
+	x, ok, err := seal.AbortedBy(h, b)
 	if err != nil {
 		l.times.noteOpaque(h, err)
 	}
 	return x, ok
-}
-
-// abortedBy returns the transaction that the batch b aborts. ok is false if b is no abort marker,
-// or if the transaction has no records here.
-func abortedBy(h record.Header, b []byte) (x AbortedTxn, ok bool, err error) {
-	if !h.IsControl() || h.Count == 0 {
-		return x, false, nil
-	}
-	m, err := record.ParseMarker(b)
-	if err != nil || m.Commit || m.First < 0 {
-		return x, false, err
-	}
-	return AbortedTxn{ProducerID: m.ProducerID, First: m.First, Last: h.BaseOffset, Stable: m.Stable}, true, nil
 }
 
 // noteAbortedLocked adds transactions to the list of the active segment, which holds their markers.

@@ -47,7 +47,7 @@ func (l *txnLog) end(producer, first int64, commit bool) {
 		l.t.Fatal(err)
 	}
 	if !commit {
-		l.aborted = append(l.aborted, AbortedTxn{producer, first, at, at + 1})
+		l.aborted = append(l.aborted, AbortedTxn{ProducerID: producer, First: first, Last: at, Stable: at + 1})
 	}
 }
 
@@ -319,7 +319,7 @@ func TestListsSurvivePowerCuts(t *testing.T) {
 			for range 8 {
 				switch rng.IntN(4) {
 				case 0:
-					seal(t, l.Log)
+					sealActive(t, l.Log)
 				case 1:
 					flush(t, l.Log)
 				case 2:
@@ -354,7 +354,7 @@ func TestAnAbortThatARepairBringsSurvivesACrash(t *testing.T) {
 		point := mustRead(t, mem, l.file(pointFile))
 		l.end(1, first, false)
 		sound := mustRead(t, mem, l.file(fileName(0, logExt)))
-		seal(t, l.Log)
+		sealActive(t, l.Log)
 		l.end(1, l.records(1, "b"), true)
 		end := flush(t, l.Log)
 		mem.CrashWith(vfs.LoseUnsynced())

@@ -5,6 +5,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Append adds whole batches. The first must begin at EndOffset and each other where the one before
@@ -158,7 +159,7 @@ func (l *Log) note(s *segment, batches []byte, cfg Config, inside contents) erro
 		}
 		s.indexer.add(h, pos, cfg.IndexIntervalBytes, at)
 		if !s.firstKnown {
-			s.firstTs, s.firstKnown = headerTime(h), true
+			s.firstTs, s.firstKnown = seal.HeaderTime(h), true
 		}
 		if e, changed := l.epochs.note(h.LeaderEpoch, h.BaseOffset); changed {
 			l.epochs, l.epochsDirty = e, true
@@ -199,7 +200,7 @@ func (l *Log) checkBatches(batches []byte, want, holes, uncheckedBelow int64) (o
 		if err != nil {
 			return err
 		}
-		open.times = open.times || !believable(h, uncheckedBelow)
+		open.times = open.times || !seal.Believable(h, uncheckedBelow)
 		open.markers = open.markers || h.IsControl()
 		if !mayFollow(h.BaseOffset, want, holes) {
 			return &SequenceError{Got: h.BaseOffset, Want: want}

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // How the largest timestamp of a batch's records is found. Retention, lookups by time, the lags of
@@ -29,62 +29,13 @@ type batchTimes struct {
 	opaque map[int64]struct{} // base offsets of the unreadable batches that were logged
 }
 
-// plausibleSpread is how far, in ms, a header's largest timestamp may lie above that of the first
-// record without the records being read.
-const plausibleSpread = int64(time.Hour / time.Millisecond)
-
-// believable reports whether a batch's largest timestamp can be taken from its header:
-//
-//   - At or above the offset uncheckedBelow, a leader has compared the headers with the records. A
-//     header is believed unless it contradicts itself.
-//   - Below it, that comparison may not have been made. A header is believed only if the batch has
-//     one record, and both timestamps in the header are equal.
-func believable(h record.Header, uncheckedBelow int64) bool {
-	if h.Count == 0 || h.IsControl() || h.TimestampType() == record.LogAppendTime {
-		return true
-	}
-	if _, hasHorizon := h.DeleteHorizon(); hasHorizon {
-		return h.MaxTimestamp >= 0 // compaction has read the records; it puts the horizon where the first one's timestamp was
-	}
-	if h.BaseOffset < uncheckedBelow {
-		return h.Count == 1 && h.MaxTimestamp == h.BaseTimestamp
-	}
-	if h.MaxTimestamp < 0 {
-		return h.BaseTimestamp < 0
-	}
-	return h.MaxTimestamp >= h.BaseTimestamp && h.MaxTimestamp-plausibleSpread <= h.BaseTimestamp
-}
-
-// headerTime returns about when a batch's records were made, as far as its header tells.
-func headerTime(h record.Header) int64 {
-	if _, hasHorizon := h.DeleteHorizon(); hasHorizon || believable(h, 0) || h.BaseTimestamp < 0 {
-		return max(h.MaxTimestamp, record.NoTimestamp)
-	}
-	return h.BaseTimestamp
-}
-
-// recordsMaxTs reads the records of a batch and returns their largest timestamp, NoTimestamp if
-// there are none. An error means that not all records can be read; headerTime then counts for the
-// others.
-func recordsMaxTs(h record.Header, b []byte) (maxTs int64, err error) {
-	maxTs = record.NoTimestamp
-	err = record.Records(b, maxRecordsBytes, func(r record.Record) error {
-		maxTs = max(maxTs, r.Timestamp)
-		return nil
-	})
-	if err != nil {
-		maxTs = max(maxTs, headerTime(h))
-	}
-	return maxTs, err
-}
-
 // maxTs returns the largest timestamp of the batch b: that of its header if it can be believed,
 // otherwise that of its records.
 func (t *batchTimes) maxTs(h record.Header, b []byte, uncheckedBelow int64) int64 {
-	if believable(h, uncheckedBelow) {
+	if seal.Believable(h, uncheckedBelow) {
 		return h.MaxTimestamp
 	}
-	maxTs, err := recordsMaxTs(h, b)
+	maxTs, err := seal.RecordsTime(h, b)
 	if err != nil {
 		t.noteOpaque(h, err)
 	}
@@ -94,7 +45,7 @@ func (t *batchTimes) maxTs(h record.Header, b []byte, uncheckedBelow int64) int6
 // maxTsAt is maxTs for the batch at a position of a segment. Errors: *DamageError, *IOError.
 func (t *batchTimes) maxTsAt(s *segment, h record.Header, pos int64) (int64, error) {
 	uncheckedBelow := t.uncheckedBelow.Load()
-	if believable(h, uncheckedBelow) {
+	if seal.Believable(h, uncheckedBelow) {
 		return h.MaxTimestamp, nil
 	}
 	b, err := s.batchAt(h, pos)

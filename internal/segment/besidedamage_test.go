@@ -43,7 +43,7 @@ func openSpoiled(t *testing.T, holes int64, state string, batches []spoiledBatch
 	}
 	end := l.EndOffset()
 	if state != "active" {
-		seal(t, l)
+		sealActive(t, l)
 	}
 	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), file))
 	if state == "without a sum" {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Clean begins a pass of compaction. The log may be appended to, read and flushed meanwhile. The
@@ -120,7 +121,7 @@ func (c *cleaning) Newest(h record.Header, b []byte) int64 {
 
 func (c *cleaning) Unreadable(h record.Header, err error) int64 {
 	c.log.times.noteOpaque(h, err)
-	return headerTime(h)
+	return seal.HeaderTime(h)
 }
 
 func (c *cleaning) Replace(i int) compact.Replacement {

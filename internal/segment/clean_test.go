@@ -40,11 +40,11 @@ func compacted(t testing.TB, o opener, list ...string) (*Log, *compactModel) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	return l, m
 }
 
-func seal(t testing.TB, l *Log) {
+func sealActive(t testing.TB, l *Log) {
 	t.Helper()
 	if _, err := l.RollOld(time.Now().Add(1000*time.Hour), Config{}); err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestRecordsWithoutTimestampsWaitForTheMinLag(t *testing.T) {
 	defer closeLog(t, l)
 	appendStamped(t, l, record.NoTimestamp)
 	appendStamped(t, l, record.NoTimestamp)
-	seal(t, l)
+	sealActive(t, l)
 	appendStamped(t, l, t0)
 	now, keys := time.Now(), compact.NewOffsetMap(1<<16)
 	pass := func(at time.Time) {
@@ -191,7 +191,7 @@ func TestRecordsWithoutTimestampsWaitForTheMinLag(t *testing.T) {
 	wantOffsets(t, l, 0, 1, 2)
 	pass(now.Add(2 * time.Hour))
 	wantOffsets(t, l, 1, 2)
-	seal(t, l)
+	sealActive(t, l)
 	pass(now)
 	wantOffsets(t, l, 2)
 }
@@ -268,7 +268,7 @@ func TestBatchesThatCannotBeOpenedStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	opts := m.options(time.Now(), compact.NewOffsetMap(1<<16))
 	opts.MaxInflated = 64 << 10
 	done := clean(t, l, opts)
@@ -294,7 +294,7 @@ func TestRecordsWithoutAKeyGo(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	wantOffsets(t, l, 0)
 	// The last batch stays, without records, so that no reader waits for an offset before the end.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Cleanable is the part of a log that can be cleaned now.
@@ -95,7 +96,7 @@ func (l *Log) OldestDirty() (int64, error) {
 	if err != nil {
 		return record.NoTimestamp, err
 	}
-	if ts := headerTime(h); ts >= 0 && ts <= l.clk.Now().UnixMilli() {
+	if ts := seal.HeaderTime(h); ts >= 0 && ts <= l.clk.Now().UnixMilli() {
 		return ts, nil
 	}
 	info, err := l.files.fs.Stat(s.log.path())

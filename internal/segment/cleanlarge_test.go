@@ -36,7 +36,7 @@ func TestKeysOfSmallAndLargeBatches(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				seal(t, l)
+				sealActive(t, l)
 				want := int64(records)
 				if malformed {
 					want = 0

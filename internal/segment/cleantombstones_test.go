@@ -33,7 +33,7 @@ func TestTombstonesStayBehindABatchThatIsTooLarge(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	for hours := range time.Duration(2) {
 		opts := m.options(time.UnixMilli(t0).Add(hours*time.Hour), compact.NewOffsetMap(1<<16))
 		opts.MaxInflated = 64 << 10
@@ -93,7 +93,7 @@ func deletedAroundUnreadable(t *testing.T, malformed bool) (opener, *Log, *compa
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	return o, l, m
 }
 
@@ -167,7 +167,7 @@ func TestPassesWithAFullMapGetPastAnUnreadableBatch(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	for _, want := range []int64{distinct, 0} { // after a restart the passes begin again
 		var to, removed, passes int64
 		for ; to < l.EndOffset(); passes++ {
@@ -285,5 +285,5 @@ func addSealed(t *testing.T, l *Log, builder *record.Builder) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seal(t, l)
+	sealActive(t, l)
 }

@@ -14,7 +14,7 @@ func TestACutAtALostFileDoesNotReopenTheFileBefore(t *testing.T) {
 	l := o.open()
 	for range 3 {
 		fill(t, l, 2, 1)
-		seal(t, l)
+		sealActive(t, l)
 	}
 	flush(t, l)
 	checkpoint := l.segs[1].base
@@ -27,7 +27,7 @@ func TestACutAtALostFileDoesNotReopenTheFileBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	fill(t, l, 2, 1)
-	seal(t, l)
+	sealActive(t, l)
 	flush(t, l)
 	closeLog(t, l)
 	if lost := o.lost(); len(lost) > 0 {

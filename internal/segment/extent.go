@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/probe"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 var (
@@ -39,7 +40,7 @@ type Filling struct {
 // BeginFilling returns the Filling of an extent that begins with these batches.
 func BeginFilling(batches []byte) (Filling, error) {
 	h, err := record.CheckHeader(batches)
-	return Filling{base: h.BaseOffset, timestamp: headerTime(h)}, err
+	return Filling{base: h.BaseOffset, timestamp: seal.HeaderTime(h)}, err
 }
 
 // Takes reports whether a segment that begins with f and has size bytes may hold the next batches
@@ -57,7 +58,7 @@ func (f *Filling) Takes(batches []byte, size int64, cfg Config) bool {
 		if err != nil || h.Size() > len(rest) || h.LastOffset()-f.base > math.MaxInt32 {
 			return false
 		}
-		if at := headerTime(h); f.timestamp >= 0 && at-f.timestamp > cfg.SegmentAge.Milliseconds() {
+		if at := seal.HeaderTime(h); f.timestamp >= 0 && at-f.timestamp > cfg.SegmentAge.Milliseconds() {
 			return false
 		}
 		if h.IsControl() {

@@ -21,7 +21,7 @@ func TestAChangedOffsetInAGrownLastFileIsMended(t *testing.T) {
 	if err := errors.Join(l.AllowHoles(6, 0), l.Append(at(0)), l.Append(at(2)), l.Append(at(5))); err != nil {
 		t.Fatal(err)
 	}
-	seal(t, l)
+	sealActive(t, l)
 	flush(t, l)
 	closeLog(t, l)
 	name := l.file(fileName(0, logExt))

@@ -140,7 +140,7 @@ func TestADamagedFileIsIndexedAfterItsRemoval(t *testing.T) {
 	l := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}.open()
 	defer closeLog(t, l)
 	fill(t, l, 2, 1)
-	seal(t, l)
+	sealActive(t, l)
 	s := l.segs[0]
 	if err := mem.FlipBit(s.log.path(), s.size-1, 0); err != nil {
 		t.Fatal(err)

@@ -38,7 +38,7 @@ func TestNoChangedIndexEntryHidesBatches(t *testing.T) {
 					l := &txnLog{Log: o.open(), t: t}
 					must(l.AllowHoles(holes, 0))
 					l.abort(6)
-					seal(t, l.Log)
+					sealActive(t, l.Log)
 					closeLog(t, l.Log)
 					must(mem.Remove(l.file(fileName(0, txnExt)))) // as after a crash in a compaction
 					const offset = 5                              // the first batch has no entry

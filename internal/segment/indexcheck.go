@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -109,7 +110,7 @@ func (x *indexCheck) batch(h record.Header, b []byte, pos, base int64) error {
 // holdsLatest reports whether the largest timestamp of a batch's records is ts, regardless of its
 // header.
 func holdsLatest(h record.Header, b []byte, ts int64) bool {
-	maxTs, _ := recordsMaxTs(h, b)
+	maxTs, _ := seal.RecordsTime(h, b)
 	return maxTs == ts
 }
 
@@ -153,7 +154,7 @@ func (o *offlineIndex) batch(h record.Header, b []byte, pos int64) {
 	if o.err == nil {
 		o.err = o.check.batch(h, b, pos, o.base)
 	}
-	if x, ok, _ := abortedBy(h, b); ok {
+	if x, ok, _ := seal.AbortedBy(h, b); ok {
 		o.aborted = append(o.aborted, x)
 	}
 }

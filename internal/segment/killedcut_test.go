@@ -27,7 +27,7 @@ func killCuts(t *testing.T, holes int64, bases []int64) {
 		for _, offset := range bases {
 			err = errors.Join(err, l.Append(batchAt(t, offset, 1, 1, 80, record.None)))
 		}
-		seal(t, l)
+		sealActive(t, l)
 		closeLog(t, l)
 		name := l.segs[0].log.path()
 		start := func() {
@@ -95,7 +95,7 @@ func cuttable(t *testing.T, durable int64) (opener, *vfs.Mem, *Log) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seal(t, l)
+	sealActive(t, l)
 	fill(t, l, 1, 1) // gives the next Close something to flush
 	mem.Kill()
 	return o, mem, o.reopen(mem, durable)
@@ -133,7 +133,7 @@ func TestACutOnAFullDiskLeavesNoStaleSum(t *testing.T) {
 	for _, offset := range []int64{0, 5, 6} {
 		err = errors.Join(err, l.Append(batchAt(t, offset, 2, 1, 80, record.None)))
 	}
-	seal(t, l)
+	sealActive(t, l)
 	closeLog(t, l)
 	after, readErr := vfs.ReadFile(mem, name, 1<<20)
 	if err := errors.Join(err, readErr, vfs.WriteFileAtomic(mem, name, after[:len(before)])); err != nil {

@@ -16,14 +16,14 @@ func TestTheSummaryOfAKilledFlushOutlivesAPowerCut(t *testing.T) {
 		o := opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}
 		l := o.open()
 		fill(t, l, 2, 1)
-		seal(t, l)
+		sealActive(t, l)
 		base := l.EndOffset()
 		fill(t, l, 2, 1)
 		end := flush(t, l)
 		if err := l.AllowHoles(end, 0); err != nil {
 			t.Fatal(err)
 		}
-		dead = killAfter(mem, ops, func() { seal(t, l) })
+		dead = killAfter(mem, ops, func() { sealActive(t, l) })
 		l = o.reopen(mem, end)
 		err := l.CutTail(end)
 		flush(t, l)
@@ -52,7 +52,7 @@ func TestAKilledStartDoesNotHideTheLostEndOfAFile(t *testing.T) {
 		fill(t, l, 1, 1)
 		checkpoint := flush(t, l)
 		fill(t, l, 1, 1)
-		seal(t, l)
+		sealActive(t, l)
 		closeLog(t, l)
 		err = errors.Join(err, mem.Remove(l.segs[1].log.path()), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), left))
 		if err != nil {
@@ -84,7 +84,7 @@ func TestVerifyFindsALostLastFileBehindARaisedOffset(t *testing.T) {
 	o, mem := inMemory(t)
 	l := o.open()
 	err := errors.Join(l.AllowHoles(100, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
-	seal(t, l)
+	sealActive(t, l)
 	err = errors.Join(err, l.Append(batchAt(t, 1, 1, 1, 80, record.None)), l.Close())
 	if err = errors.Join(err, mem.Remove(l.segs[1].log.path()), mem.FlipBit(l.segs[0].log.path(), 7, 0)); err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ func TestASealedFileKeepsItsSumAfterTheEmptyLastOneIsLost(t *testing.T) {
 	o, mem := inMemory(t)
 	l := o.open()
 	err := errors.Join(l.AllowHoles(100, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
-	seal(t, l)
+	sealActive(t, l)
 	err = errors.Join(err, l.Close(), mem.Remove(l.segs[1].log.path()))
 	l = o.reopen(mem, 1)
 	err = errors.Join(err, l.CutTail(1), l.Append(batchAt(t, 1, 1, 1, 80, record.None)))

@@ -21,7 +21,7 @@ func TestSummariesOutliveALostOutput(t *testing.T) {
 			batches := batchesAt(t, 0, 2, 3, 5, 6, 8)
 			for i := 0; i < len(batches); i += 2 {
 				g.must(errors.Join(g.Append(batches[i]), g.Append(batches[i+1])))
-				seal(t, g.Log)
+				sealActive(t, g.Log)
 			}
 			closeLog(t, g.Log)
 			g.open(9)

@@ -25,7 +25,7 @@ func TestALoweredOffsetBehindDamagedRecordsIsNotServed(t *testing.T) {
 				want = append(want, b)
 			}
 		}
-		seal(t, l)
+		sealActive(t, l)
 		name := l.segs[0].log.path()
 		err = errors.Join(err, l.Close(), mem.FlipBit(name, record.BatchOverhead, 0), mem.FlipBit(name, last+7, 0))
 		if err = errors.Join(err, mem.Remove(l.segs[0].index.path())); err != nil {

@@ -32,7 +32,7 @@ func TestABatchOfManyRecordsIsCompactedInLittleMemory(t *testing.T) {
 	if err := l.Append(batch); err != nil {
 		t.Fatal(err)
 	}
-	seal(t, l)
+	sealActive(t, l)
 	opts := m.options(time.Now(), compact.NewOffsetMap(1<<16))
 	opts.MaxInflated = 64 << 20
 	var before, after runtime.MemStats

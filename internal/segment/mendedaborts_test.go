@@ -35,7 +35,7 @@ func newMarkedGaps(t *testing.T) *markedGaps {
 		g.end(5, first, false)
 		g.must(g.Append(markerAt(t, first+9, 6, -1, true)))
 	}
-	seal(t, g.Log)
+	sealActive(t, g.Log)
 	g.records(5, "k")
 	flush(t, g.Log)
 	closeLog(t, g.Log)

@@ -148,7 +148,7 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 				}
 			}
 			check("at first")
-			seal(t, l)
+			sealActive(t, l)
 			if r, err := VerifyDir(o.fs, o.dir, 0, end); err != nil || !r.Sound() || len(r.Notes) > 0 {
 				t.Fatalf("verify: %+v, %v", r, err)
 			}

@@ -75,7 +75,7 @@ func TestAFlushBesideAnAppendKnowsOfUncheckedHeaders(t *testing.T) {
 	closeLog(t, l)
 	l = o.open()
 	defer closeLog(t, l)
-	seal(t, l)
+	sealActive(t, l)
 	if err := l.reindex(l.segs[0], errors.New("damaged")); err != nil {
 		t.Fatal(err)
 	}

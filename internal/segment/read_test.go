@@ -397,7 +397,7 @@ func TestADamagedHeaderHidesNoOtherBatch(t *testing.T) {
 		appends.Go(func() { fill(t, l, 20, 1) })
 		wantAllBut3(t, l, 9, fmt.Sprintf("byte %d, during appends", at))
 		appends.Wait()
-		seal(t, l)
+		sealActive(t, l)
 		wantAllBut3(t, l, 9, fmt.Sprintf("byte %d, in a sealed segment", at))
 		closeLog(t, l)
 	}

@@ -27,7 +27,7 @@ func compactedRebuild(t *testing.T, mem *vfs.Mem, old ...int64) (opener, *Log) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	flush(t, l)
 	return o, l
 }
@@ -151,7 +151,7 @@ func TestBatchesFarApartAreRebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	r, err := l.Rebuild(0, last+1)
 	for _, b := range batches {
 		if err == nil {
@@ -222,7 +222,7 @@ func TestTheEpochOfADamagedBatchDoesNotCount(t *testing.T) {
 		if err := l.Append(batchAt(t, at, 1, 1, 80, record.None)); err != nil {
 			t.Fatal(err)
 		}
-		seal(t, l)
+		sealActive(t, l)
 	}
 	flush(t, l)
 	for _, at := range []int64{12, record.BatchOverhead + 3} { // the leader epoch, and a record

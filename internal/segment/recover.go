@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // recoverSegments recovers every segment, beginning with the one that the recovery point names.
@@ -172,7 +173,7 @@ func (r *recovery) flushedTime(crc *crcCheck, h record.Header, pos int64) (int64
 	}
 	latest, err := r.l.times.maxTsAt(crc.s, h, pos)
 	if damageOf(err) != nil {
-		return headerTime(h), nil
+		return seal.HeaderTime(h), nil
 	}
 	return latest, err
 }

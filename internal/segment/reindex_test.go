@@ -125,7 +125,7 @@ func TestATimeIndexThatAFullDiskKeptIsNotCalledExact(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	closeLog(t, l)
 	oldRelease(t, o)
 	l = o.open()

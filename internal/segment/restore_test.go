@@ -33,7 +33,7 @@ func TestARestoredLastFileIsSound(t *testing.T) {
 					t.Fatal(err)
 				}
 				if at == 1 {
-					seal(t, l)
+					sealActive(t, l)
 				} else if at > 1 {
 					sizes = append(sizes, sizes[len(sizes)-1]+len(b))
 				}
@@ -97,7 +97,7 @@ func TestARestoredLastFileIsSoundAfterAPowerCut(t *testing.T) {
 				for at := range int64(batches) {
 					must(l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)))
 					if at == 1 {
-						seal(t, l)
+						sealActive(t, l)
 					}
 				}
 				flush(t, l)
@@ -146,7 +146,7 @@ func TestForgottenEpochsAreReadFromARestoredFile(t *testing.T) {
 		if err := l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)); err != nil {
 			t.Fatal(err)
 		}
-		seal(t, l)
+		sealActive(t, l)
 	}
 	closeLog(t, l)
 	name, epochs := l.file(fileName(1, logExt)), l.file(epochFile)
@@ -176,7 +176,7 @@ func TestAChangedEpochIsNotBelievedAfterAPowerCut(t *testing.T) {
 	l := o.open()
 	for at := range int64(3) {
 		must(l.Append(batchAt(t, at, int32(at)+1, 1, 80, record.None)))
-		seal(t, l)
+		sealActive(t, l)
 	}
 	point, err := vfs.ReadFile(mem, l.file(pointFile), pointBytes)
 	must(err)

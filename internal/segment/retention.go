@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // How old segments are deleted: the leader of the partition asks RetentionStart and proposes the
@@ -80,7 +81,7 @@ func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure b
 		return true, false
 	case maxTs == record.NoTimestamp:
 		return l.fileOlder(s, now, age), sure
-	case ahead > plausibleSpread:
+	case ahead > seal.PlausibleSpread:
 		l.warnOfFuture(s, maxTs)
 		return false, sure
 	}

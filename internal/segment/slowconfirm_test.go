@@ -28,7 +28,7 @@ func TestSlowConfirmationsOfTwoFilesEnd(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%batches == batches-1 {
-			seal(t, l)
+			sealActive(t, l)
 		}
 	}
 	for range 1000 {
@@ -101,10 +101,10 @@ func TestTheFileBehindAReplacedOneIsConfirmed(t *testing.T) {
 	must(l.AllowHoles(20, 0))
 	batches := batchesAt(t, 0, 10, 19)
 	must(l.Append(batches[0]))
-	seal(t, l)
+	sealActive(t, l)
 	must(l.Append(batches[1]))
 	must(l.Append(batches[2]))
-	seal(t, l)
+	sealActive(t, l)
 	second := l.segments()[1]
 	must(mem.FlipBit(second.log.path(), 7, 0))
 	clk.once = func() {

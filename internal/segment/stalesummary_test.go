@@ -22,7 +22,7 @@ func TestAFileThatIsActiveAgainLosesItsSummary(t *testing.T) {
 			l := o.open()
 			name, content := l.file(fileName(0, logExt)), fill(t, l, 3, 1)
 			checkpoint := flush(t, l)
-			seal(t, l)
+			sealActive(t, l)
 			mem.CrashWith(vfs.LoseUnsynced())
 			if err := vfs.WriteFileAtomic(mem, name, slices.Concat(content, make([]byte, 100))); err != nil {
 				t.Fatal(err)
@@ -69,7 +69,7 @@ func TestASummaryDoesNotMoveAnEqualBatchOfABackup(t *testing.T) {
 			record.SetHeader(first, header)
 			name, backup := h.file(fileName(0, logExt)), slices.Concat(first, second)
 			h.must(errors.Join(h.AllowHoles(6, 0), h.Append(backup)))
-			seal(t, h.Log)
+			sealActive(t, h.Log)
 			h.first, h.saved = 5, 6
 			h.SetStartOffset(h.first)
 			r, err := h.Rebuild(5, 6)

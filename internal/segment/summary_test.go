@@ -30,7 +30,7 @@ func summed(t *testing.T) (o opener, mem *vfs.Mem) {
 			l = o.open()
 		}
 	}
-	seal(t, l)
+	sealActive(t, l)
 	flush(t, l)
 	closeLog(t, l)
 	return o, mem
@@ -257,7 +257,7 @@ func TestAChangedHeaderIsPutRight(t *testing.T) {
 			}
 		}
 		if sealed {
-			seal(t, l)
+			sealActive(t, l)
 		}
 		flush(t, l)
 		name, sound := l.file(fileName(0, logExt)), content(t, mem, o.dir, logExt)

@@ -169,7 +169,7 @@ func TestACutDoesNotHideAChangedOffset(t *testing.T) {
 		checkpoint := flush(t, l)
 		fill(t, l, 2, 1)
 		if sealed {
-			seal(t, l)
+			sealActive(t, l)
 			flush(t, l)
 		}
 		mem.Kill()
@@ -247,7 +247,7 @@ func TestACutDoesNotHideTwoChangedOffsets(t *testing.T) {
 		checkpoint := flush(t, l)
 		fill(t, l, 2, 1)
 		if sealed {
-			seal(t, l)
+			sealActive(t, l)
 			flush(t, l)
 		}
 		mem.Kill()

@@ -23,7 +23,7 @@ func TestALengthThatReachesTheFilesEndHidesNoBatch(t *testing.T) {
 		o, disk, file := c.write(t, batches)
 		if sealed {
 			l := o.reopen(disk, 4)
-			seal(t, l)
+			sealActive(t, l)
 			flush(t, l)
 			closeLog(t, l)
 		}

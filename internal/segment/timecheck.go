@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Which segments have an exact time index, one with the timestamps of the records, and how the
@@ -67,7 +69,7 @@ func (l *Log) unsureLocked(s *segment) bool {
 // read.
 func (l *Log) writtenBefore(s *segment, ts int64) bool {
 	info, err := l.files.fs.Stat(s.log.path())
-	return err == nil && info.ModTime.UnixMilli() < ts-plausibleSpread
+	return err == nil && info.ModTime.UnixMilli() < ts-seal.PlausibleSpread
 }
 
 // CheckTimes begins to read the timestamps of the records in the segment that holds offset. When it

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // maxRecordsBytes is how much of a batch is decompressed at most to find a timestamp.
@@ -61,7 +62,7 @@ func (l *Log) firstSince(s *segment, ts, start, limit, holes int64) (offset, tim
 		return offset, timestamp, epoch, err
 	}
 	err = walkSound(l, s, from, size, start, limit, holes, func(h record.Header, pos int64) (bool, error) {
-		if h.Count == 0 || h.MaxTimestamp < ts && believable(h, l.times.uncheckedBelow.Load()) {
+		if h.Count == 0 || h.MaxTimestamp < ts && seal.Believable(h, l.times.uncheckedBelow.Load()) {
 			return false, nil
 		}
 		off, t, err := l.firstRecord(s, h, pos, func(off, t int64) bool { return t >= ts && off >= start && off < limit })
@@ -289,7 +290,7 @@ func (l *Log) firstRecord(s *segment, h record.Header, pos int64, want func(off,
 		return offset, ts, nil
 	}
 	l.times.noteOpaque(h, err)
-	at := headerTime(h)
+	at := seal.HeaderTime(h)
 	// The log may start in the middle of the batch.
 	for _, off := range []int64{min(next, h.LastOffset()), max(l.StartOffset(), h.BaseOffset)} {
 		if want(off, at) {

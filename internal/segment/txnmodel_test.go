@@ -384,7 +384,7 @@ func TestMarkersStayUntilTheirHorizon(t *testing.T) {
 	l.end(3, l.records(3, "b"), true) // 6 and 7
 	l.records(4, "d")
 	l.end(4, 8, true)
-	seal(t, l.Log)
+	sealActive(t, l.Log)
 	m, keys := compactModel{keep: time.Minute}, compact.NewOffsetMap(1<<16)
 	begin := time.UnixMilli(t0).Add(time.Hour)
 	pass := func(after time.Duration, hold int64, deleteAt time.Duration, left ...int64) {
@@ -409,7 +409,7 @@ func TestMarkersStayUntilTheirHorizon(t *testing.T) {
 	l.aborted = nil
 	pass(time.Hour, 100, -1, 0, 5, 6, 7, 8, 9)
 	l.end(5, l.records(5, "a"), true) // 10 and 11
-	seal(t, l.Log)
+	sealActive(t, l.Log)
 	pass(2*time.Hour, 100, 2*time.Hour+time.Minute, 5, 6, 7, 8, 9, 10, 11)
 	pass(3*time.Hour, 100, -1, 6, 7, 8, 9, 10, 11)
 }

@@ -41,7 +41,7 @@ func newOneSegment(t *testing.T, holes int64, batches ...[]byte) *oneSegment {
 		}
 		x.at = append(x.at, x.at[i]+int64(len(b)))
 	}
-	seal(t, x.l)
+	sealActive(t, x.l)
 	return x
 }
 

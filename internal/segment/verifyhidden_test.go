@@ -14,7 +14,7 @@ func TestVerifyDoesNotTakeALostFileForATornTail(t *testing.T) {
 	o, mem := inMemory(t)
 	l := o.open()
 	err := errors.Join(l.AllowHoles(1, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
-	seal(t, l)
+	sealActive(t, l)
 	err = errors.Join(err, l.Append(batchAt(t, 1, 1, 1, 80, record.None)))
 	checkpoint := flush(t, l)
 	for len(l.segs) < 3 {

@@ -19,7 +19,7 @@ func TestVerifyNotesDamagedSummaries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	seal(t, l)
+	sealActive(t, l)
 	closeLog(t, l)
 	for _, damaged := range []bool{true, false} { // the second flip undoes the first
 		if err := mem.FlipBit(l.file(summaryFile), 20, 0); err != nil {

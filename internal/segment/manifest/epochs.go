@@ -1,0 +1,59 @@
+package manifest
+
+import (
+	"slices"
+	"sort"
+)
+
+// EpochStart is a leader epoch and its first offset.
+type EpochStart struct {
+	Epoch int32
+	Start int64
+}
+
+// Epochs ascends in both fields. Its methods change no element, so a copy stays valid.
+type Epochs []EpochStart
+
+// Note adds the leader epoch of the next batch, which begins at offset, if it is a new one.
+func (e Epochs) Note(epoch int32, offset int64) Epochs {
+	if epoch < 0 || len(e) > 0 && e[len(e)-1].Epoch >= epoch {
+		return e
+	}
+	return append(e, EpochStart{epoch, offset})
+}
+
+// From returns the epochs of a log that starts at the offset start.
+func (e Epochs) From(start int64) Epochs {
+	if i := sort.Search(len(e), func(i int) bool { return e[i].Start > start }); i > 0 {
+		return slices.Concat(Epochs{{e[i-1].Epoch, start}}, e[i:])
+	}
+	return e
+}
+
+// End answers OffsetForLeaderEpoch as Kafka does (KIP-101, KIP-279). It returns the largest epoch
+// that is not above the given one, and the offset behind its last record. An epoch before all known
+// ones ends at the first offset. Without epochs, and for the epoch -1, both results are -1.
+func (e Epochs) End(epoch int32, logEnd int64) (int32, int64) {
+	if len(e) == 0 || epoch == -1 {
+		return -1, -1
+	}
+	i := sort.Search(len(e), func(i int) bool { return e[i].Epoch > epoch })
+	if i > 0 {
+		epoch = e[i-1].Epoch
+	}
+	if i < len(e) {
+		return epoch, e[i].Start
+	}
+	return epoch, logEnd
+}
+
+func (e Epochs) ascending() bool {
+	last := EpochStart{Epoch: -1}
+	for _, x := range e {
+		if x.Epoch <= last.Epoch || x.Start < last.Start {
+			return false
+		}
+		last = x
+	}
+	return true
+}

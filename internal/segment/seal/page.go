@@ -1,0 +1,130 @@
+package seal
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+)
+
+// Page is a part of a seal. It says where the earlier pages end, so it can be used without them. A
+// finished page never changes.
+type Page struct {
+	Number     int64     // counts from 0
+	From       Mark      // where its first block begins
+	AbortsFrom int64     // the offset behind the last abort marker of earlier pages, or 0
+	Blocks     []Mark    // the ends of blocks, ascending
+	Aborts     []Aborted // ascending by Last
+}
+
+func (p *Page) entries() int64 { return int64(len(p.Blocks) + len(p.Aborts)) }
+
+// border returns the mark behind the page's first n blocks.
+func (p *Page) border(n int) Mark {
+	if n == 0 {
+		return p.From
+	}
+	return p.Blocks[n-1]
+}
+
+func (p *Page) last() Mark { return p.border(len(p.Blocks)) }
+
+// following returns the next page, without entries.
+func (p *Page) following() Page {
+	next := Page{Number: p.Number + 1, From: p.last(), AbortsFrom: p.AbortsFrom}
+	if n := len(p.Aborts); n > 0 {
+		next.AbortsFrom = p.Aborts[n-1].Last + 1
+	}
+	return next
+}
+
+// Within reports whether the page's entries ascend, and lie between two marks.
+func (p *Page) Within(start, end Mark) bool {
+	at, marker := p.From, p.AbortsFrom
+	ok := at.Pos >= start.Pos && at.Offset >= start.Offset && marker >= 0 && marker <= end.Offset
+	for _, m := range p.Blocks {
+		ok = ok && m.Pos > at.Pos && m.Offset > at.Offset
+		at = m
+	}
+	for _, x := range p.Aborts {
+		ok = ok && x.Last >= marker && x.Last < end.Offset
+		marker = x.Last + 1
+	}
+	return ok && at.Pos <= end.Pos && at.Offset <= end.Offset
+}
+
+const (
+	pageHeader = 48
+	entryBytes = 32
+)
+
+var (
+	be         = binary.BigEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// PageBytes returns the size of a page in the file. Page n begins at n times that size.
+func (g Geometry) PageBytes() int64 { return pageHeader + g.PageEntries*entryBytes }
+
+// AppendPage appends a page of the segment with this id to b. Integers are big-endian:
+//
+//	byte  size
+//	   0     4  CRC-32C of the id (8 bytes), the page's number (8 bytes) and the rest of the page
+//	   4     2  number of blocks
+//	   6     2  number of aborted transactions
+//	   8     8  AbortsFrom
+//	  16    32  From: Pos, Offset, Time, Sum
+//	  48    32  for each block: Pos, Offset, Time, Sum
+//	        32  for each aborted transaction: ProducerID, First, Last, Stable
+//	            zeros up to PageBytes
+func (g Geometry) AppendPage(b []byte, id uint64, p *Page) []byte {
+	at := len(b)
+	b = be.AppendUint32(b, 0)
+	b = be.AppendUint16(be.AppendUint16(b, uint16(len(p.Blocks))), uint16(len(p.Aborts)))
+	b = appendWords(b, p.AbortsFrom)
+	for i := range len(p.Blocks) + 1 {
+		m := p.border(i)
+		b = appendWords(b, m.Pos, m.Offset, m.Time, int64(m.Sum))
+	}
+	for _, x := range p.Aborts {
+		b = appendWords(b, x.ProducerID, x.First, x.Last, x.Stable)
+	}
+	b = append(b, make([]byte, (g.PageEntries-p.entries())*entryBytes)...)
+	be.PutUint32(b[at:], pageCRC(id, p.Number, b[at:]))
+	return b
+}
+
+func appendWords(b []byte, words ...int64) []byte {
+	for _, w := range words {
+		b = be.AppendUint64(b, uint64(w))
+	}
+	return b
+}
+
+func pageCRC(id uint64, number int64, page []byte) uint32 {
+	seed := crc32.Checksum(appendWords(make([]byte, 0, 16), int64(id), number), castagnoli)
+	return crc32.Update(seed, castagnoli, page[4:])
+}
+
+// decodePage decodes PageBytes bytes as a page of the seal s.
+func decodePage(b []byte, s *State, number int64) (*Page, error) {
+	if be.Uint32(b) != pageCRC(s.ID, number, b) {
+		return nil, errors.New("its CRC does not match")
+	}
+	blocks, aborts := int(be.Uint16(b[4:])), int(be.Uint16(b[6:]))
+	if pageHeader+(blocks+aborts)*entryBytes > len(b) {
+		return nil, errors.New("it has too many entries")
+	}
+	word := func() int64 { b = b[8:]; return int64(be.Uint64(b)) }
+	mark := func() Mark { return Mark{word(), word(), word(), uint64(word())} }
+	p := &Page{Number: number, AbortsFrom: word(), From: mark(), Blocks: make([]Mark, blocks), Aborts: make([]Aborted, aborts)}
+	for i := range p.Blocks {
+		p.Blocks[i] = mark()
+	}
+	for i := range p.Aborts {
+		p.Aborts[i] = Aborted{word(), word(), word(), word()}
+	}
+	if !p.Within(s.Start(), s.End) {
+		return nil, errors.New("its entries do not fit the segment")
+	}
+	return p, nil
+}
