@@ -234,7 +234,7 @@ func (l *Log) readAborted(s *segment, x txnIndex, pos, ends int64) (found []Abor
 	switch {
 	case err != nil:
 	case !mayFollow(x.since, next, holes):
-		err = &DamageError{File: s.log.path(), Offset: x.unread, Reason: missingAtEnd} // a marker may be among them
+		err = &DamageError{File: s.log.Path(), Offset: x.unread, Reason: missingAtEnd} // a marker may be among them
 	case x.since > next && x.unread > pos:
 		err = checkLength(crc, last, x.unread-int64(last.Size()))
 	}

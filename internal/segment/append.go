@@ -24,7 +24,7 @@ func (l *Log) Append(batches []byte) error {
 // The batches come from another replica, so they must leave space for committed ones
 // (Files.SetRoom).
 func (l *Log) AppendDoubtful(batches []byte) error {
-	if err := l.files.hasRoom(l.dir, int64(len(batches)), false); err != nil {
+	if err := l.files.HasRoom(l.dir, int64(len(batches)), false); err != nil {
 		return err
 	}
 	return l.append(batches, allUnchecked, extent.Place{}, false)
@@ -123,7 +123,7 @@ func (l *Log) write(s *segment, batches []byte) error {
 	if shared != nil { // a bug: makeWay takes the file over, or copies it
 		return fmt.Errorf("%w: %s would be written to by a segment", extent.ErrState, shared.Name())
 	}
-	err := s.log.write(false, batches, s.size)
+	err := s.log.Write(false, batches, s.size)
 	if err == nil {
 		return nil
 	}
@@ -132,7 +132,7 @@ func (l *Log) write(s *segment, batches []byte) error {
 	l.mu.Lock()
 	s.dirty = true
 	l.mu.Unlock()
-	if terr := s.log.truncate(s.size); terr != nil {
+	if terr := s.log.Truncate(s.size); terr != nil {
 		return terr
 	}
 	return err

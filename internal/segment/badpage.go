@@ -63,11 +63,11 @@ func (x *refusals) ReadAt(b []byte, off int64) (int, error) {
 	return n, err
 }
 
-// readAround is slot.readAt with aroundBadPages. Bytes that a cut file lacks are noData too.
+// readAround is Slot.ReadFull with aroundBadPages. Bytes that a cut file lacks are noData too.
 func readAround(s *slot, b []byte, off int64) error {
-	n, err := aroundBadPages{slotReader{s}}.ReadAt(b, off)
+	n, err := aroundBadPages{s}.ReadAt(b, off)
 	if n < len(b) && !fileEnded(err) {
-		return ioErr("read", s.path(), err)
+		return ioErr("read", s.Path(), err)
 	}
 	for ; n < len(b); n++ {
 		b[n] = noData

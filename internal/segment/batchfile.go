@@ -382,7 +382,7 @@ const magicAt = 16
 
 // batchFile returns a reader of the first size bytes of a segment's .log file.
 func (l *Log) batchFile(s *segment, size, end int64) *batchFile {
-	return &batchFile{name: s.log.path(), r: slotReader{&s.log}, base: s.base, size: size, end: end, holes: l.CleanPoint().Holes}
+	return &batchFile{name: s.log.Path(), r: &s.log, base: s.base, size: size, end: end, holes: l.CleanPoint().Holes}
 }
 
 // lenient makes f take a page that can't be read for damaged batches, and returns f.

@@ -22,7 +22,7 @@ type batchReader struct {
 func (r *batchReader) open(l *Log, s *segment) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	r.s, r.name = s, filepath.Base(s.log.path())
+	r.s, r.name = s, filepath.Base(s.log.Path())
 	r.pos, r.size, r.next, r.end, r.holes, r.known = 0, s.size, s.base, s.end, l.cleaned.Holes, l.epochs
 	r.have = nil
 }
@@ -65,7 +65,7 @@ func (r *batchReader) batch() (h record.Header, b []byte, err error) {
 }
 
 func (r *batchReader) bad(reason string, err error) error {
-	return &DamageError{File: r.s.log.path(), Offset: r.pos, Reason: reason, Err: err}
+	return &DamageError{File: r.s.log.Path(), Offset: r.pos, Reason: reason, Err: err}
 }
 
 // fill reads on until have holds at least n bytes. A segment with fewer bytes left is damaged.
@@ -85,7 +85,7 @@ func (r *batchReader) fill(n int) error {
 		copy(r.buf, r.have)
 	}
 	kept := len(r.have)
-	if err := r.s.log.readAt(r.buf[kept:size], r.pos+int64(kept)); err != nil {
+	if err := r.s.log.ReadFull(r.buf[kept:size], r.pos+int64(kept)); err != nil {
 		return shortRead(&r.s.log, r.pos, err)
 	}
 	r.read += int64(size - kept)

@@ -68,11 +68,11 @@ func (t *batchTimes) maxTsAll(batches []byte, uncheckedBelow int64) (maxTs []int
 // batchAt reads and checks the batch with the header h.
 func (s *segment) batchAt(h record.Header, pos int64) ([]byte, error) {
 	b := make([]byte, h.Size())
-	if err := s.log.readAt(b, pos); err != nil {
+	if err := s.log.ReadFull(b, pos); err != nil {
 		return nil, shortRead(&s.log, pos, err)
 	}
 	if _, err := record.Check(b); err != nil {
-		return nil, &DamageError{File: s.log.path(), Offset: pos, Reason: "batch", Err: err}
+		return nil, &DamageError{File: s.log.Path(), Offset: pos, Reason: "batch", Err: err}
 	}
 	return b, nil
 }
@@ -85,7 +85,7 @@ type crcCheck struct {
 }
 
 func newCRCCheck(s *segment) *crcCheck {
-	return &crcCheck{window: window{r: aroundBadPages{slotReader{&s.log}}, keep: true}, s: s}
+	return &crcCheck{window: window{r: aroundBadPages{&s.log}, keep: true}, s: s}
 }
 
 // batch checks the batch with the header h at pos. Errors: *DamageError, *IOError.
@@ -96,17 +96,17 @@ func (c *crcCheck) batch(h record.Header, pos int64) (err error) {
 
 // upTo returns a reader of the segment's first size bytes.
 func (c *crcCheck) upTo(size int64) *batchFile {
-	return &batchFile{name: c.s.log.path(), r: &c.window, ahead: true, base: c.s.base, size: size, end: -1}
+	return &batchFile{name: c.s.log.Path(), r: &c.window, ahead: true, base: c.s.base, size: size, end: -1}
 }
 
 // damagedTime returns the time that counts for a damaged batch of s: that of the file's last write,
 // or the present if the file was removed.
 func damagedTime(l *Log, s *segment) (int64, error) {
-	info, err := l.files.fs.Stat(s.log.path())
+	info, err := l.files.fs.Stat(s.log.Path())
 	if errors.Is(err, errNotExist) { // it was removed while open, and is still read
 		return l.clk.Now().UnixMilli(), nil
 	}
-	return info.ModTime.UnixMilli(), ioErr("stat", s.log.path(), err)
+	return info.ModTime.UnixMilli(), ioErr("stat", s.log.Path(), err)
 }
 
 // maxOpaque bounds how many batches with unreadable records are logged.

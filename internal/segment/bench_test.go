@@ -159,7 +159,7 @@ func BenchmarkIdleLogs(b *testing.B) {
 			if _, err := l.Read(0, l.EndOffset(), len(buf), buf); err != nil {
 				b.Fatal(err)
 			}
-			l.segs[0].log.dirty.Store(false) // as if flushed: this is about memory
+			l.segs[0].log.UseCopy() // closes the file without a sync: this is about memory
 			_ = i
 		}
 		active := heap()
@@ -168,7 +168,7 @@ func BenchmarkIdleLogs(b *testing.B) {
 		b.ReportMetric(took.Seconds()*1e3, "open-ms")
 		for _, l := range logs {
 			l.shut(func(s *segment) { s.forget() })
-			l.point.forget()
+			l.point.Forget()
 		}
 		runtime.KeepAlive(logs)
 	}

@@ -45,7 +45,7 @@ func openSpoiled(t *testing.T, holes int64, state string, batches []spoiledBatch
 	if state != "active" {
 		sealActive(t, l)
 	}
-	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), file))
+	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.Path(), file))
 	if state == "without a sum" {
 		err = errors.Join(err, mem.Remove(l.file(summaryFile)))
 	}

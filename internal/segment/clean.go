@@ -110,7 +110,7 @@ func replacedIfGone(err error) error {
 // would count the wrong offset as right.
 func (c *cleaning) Verify() error {
 	if wrong, _ := c.log.counted(c.in.s, c.in.size, c.tally); wrong {
-		return &DamageError{File: c.in.s.log.path(), Reason: headerChanged}
+		return &DamageError{File: c.in.s.log.Path(), Reason: headerChanged}
 	}
 	return nil
 }

@@ -99,9 +99,9 @@ func (l *Log) OldestDirty() (int64, error) {
 	if ts := seal.HeaderTime(h); ts >= 0 && ts <= l.clk.Now().UnixMilli() {
 		return ts, nil
 	}
-	info, err := l.files.fs.Stat(s.log.path())
+	info, err := l.files.fs.Stat(s.log.Path())
 	if err != nil {
-		return record.NoTimestamp, ioErr("stat", s.log.path(), err)
+		return record.NoTimestamp, ioErr("stat", s.log.Path(), err)
 	}
 	return info.ModTime.UnixMilli(), nil
 }

@@ -97,7 +97,7 @@ func (o *output) spill() error {
 	if err := o.create(c.log); err != nil {
 		return err
 	}
-	if err := c.log.files.hasRoom(c.log.dir, int64(len(o.buf)), true); err != nil {
+	if err := c.log.files.HasRoom(c.log.dir, int64(len(o.buf)), true); err != nil {
 		return err
 	}
 	if err := writeAhead(o.f, o.buf, o.wrote); err != nil {
@@ -134,12 +134,12 @@ func (o *output) CatchUp() error {
 		o.behind = false
 		return nil
 	}
-	if err := c.log.files.hasRoom(c.log.dir, n, true); err != nil {
+	if err := c.log.files.HasRoom(c.log.dir, n, true); err != nil {
 		return err
 	}
 	b := make([]byte, n)
 	src := &c.sources[o.first].log
-	if err := src.readAt(b, o.wrote); err != nil {
+	if err := src.ReadFull(b, o.wrote); err != nil {
 		return replacedIfGone(shortRead(src, o.wrote, err))
 	}
 	if _, err := o.f.WriteAt(b, o.wrote); err != nil {

@@ -129,7 +129,7 @@ func (l *Log) AllowHoles(holes, horizon int64) error {
 	}
 	c := l.CleanPoint()
 	if holes > c.Holes { // the end of the flushed part must be known after a power cut: see beginFlush
-		err := l.files.err()
+		err := l.files.Err()
 		if err == nil {
 			err = l.flush(false)
 		}

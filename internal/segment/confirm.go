@@ -171,7 +171,7 @@ func confirmHeaders(l *Log, s *segment, turn bool, suspect func(Lost)) (size int
 				err = nil // other damage is found by the read, and the sound batches stay readable
 			}
 			if found == mendUnsure && err == nil {
-				suspect(Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged})
+				suspect(Lost{From: s.base, To: end, File: s.log.Path(), Reason: headerChanged})
 			}
 		}
 	}

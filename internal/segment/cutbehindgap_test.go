@@ -19,7 +19,7 @@ func TestAppendsDoNotContinueASegmentThatEndsBelowTheCheckpoint(t *testing.T) {
 		fill(t, d.l, 1, 1)
 	}
 	start := flush(t, d.l)
-	lost := d.l.segs[1].log.path()
+	lost := d.l.segs[1].log.Path()
 	for d.l.Segments() < 3 {
 		fill(t, d.l, 1, 1)
 	}

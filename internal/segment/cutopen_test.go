@@ -19,12 +19,12 @@ func TestBatchesBeforeTheCutOfAnOpenFileStayReadable(t *testing.T) {
 				o, mem, pos := plainFiles(t)
 				g := &gapped{t: t, disk: mem, Log: o.open()}
 				defer closeLog(t, g.Log)
-				g.must(g.segs[0].log.truncate(pos[4] + rest))
+				g.must(g.segs[0].log.Truncate(pos[4] + rest))
 				switch kind {
 				case "compacted":
 					g.cleaned.Holes = g.segs[0].end
 				case "damaged":
-					g.must(mem.FlipBit(g.segs[0].log.path(), magicAt, 2))
+					g.must(mem.FlipBit(g.segs[0].log.Path(), magicAt, 2))
 				}
 				for at := int64(3); at > 0; at-- {
 					b, next, err := g.ReadNext(at, 20, 1<<20, false, nil)
@@ -58,9 +58,9 @@ func TestACutFileIsCopied(t *testing.T) {
 			end, s := flush(t, g.Log), g.segs[0]
 			first, next, err := g.ReadNext(0, end, 1, false, nil)
 			g.must(err)
-			g.must(s.log.truncate(s.size - 10))
+			g.must(s.log.Truncate(s.size - 10))
 			if removed {
-				g.must(d.disk.Remove(s.log.path()))
+				g.must(d.disk.Remove(s.log.Path()))
 				_, err := saveUnlinked(g.Log, s)
 				g.must(err)
 			}
@@ -87,7 +87,7 @@ func TestACutMarkerIsNotOverlooked(t *testing.T) {
 		first := l.records(1, "aborted")
 		pos := l.Size()
 		l.end(1, first, false)
-		if err := l.segs[0].log.truncate(pos + rest); err != nil {
+		if err := l.segs[0].log.Truncate(pos + rest); err != nil {
 			t.Fatal(err)
 		}
 		l.end(1, l.records(1, "committed"), true)

@@ -181,7 +181,7 @@ func interruptedCatchUps(t *testing.T, seed uint64, startsToo bool) {
 			}
 		}
 		if startsToo && l.pointExists && rng.IntN(4) == 0 {
-			if err := l.point.sync(); err != nil { // the kernel does so after a while
+			if err := l.point.Sync(); err != nil { // the kernel does so after a while
 				t.Fatal(err)
 			}
 		}

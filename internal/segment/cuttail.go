@@ -84,8 +84,8 @@ func cutTail(l *Log, offset int64) error {
 	l.cursors.clear()
 	s.checked.forget()
 	if txns != nil {
-		txns.forget()
-		if err := l.removeFile(txns.name()); err != nil {
+		txns.Forget()
+		if err := l.removeFile(txns.Name()); err != nil {
 			return l.fail(err)
 		}
 	}
@@ -129,7 +129,7 @@ func cutTail(l *Log, offset int64) error {
 			return l.fail(err)
 		}
 	}
-	if err := s.log.truncateAtStart(pos); err != nil {
+	if err := s.log.TruncateAtStart(pos); err != nil {
 		return l.fail(err)
 	}
 	l.mu.Lock()
@@ -238,7 +238,7 @@ func mendOrDrift(l *Log, s *segment) (found mended, drift uint64, err error) {
 // syncBeforeCut makes the names and the recovery point durable before a start removes batches. Both
 // tell a later start where the log ends, and a killed process may have changed them without a sync.
 func (f *flushState) syncBeforeCut() error {
-	if err := syncDir(f.point.files.fs, *f.point.dir); err != nil || !f.pointExists {
+	if err := syncDir(f.point.FS(), filepath.Dir(f.point.Path())); err != nil || !f.pointExists {
 		return err
 	}
 	return f.syncPoint()
@@ -338,10 +338,10 @@ func (l *Log) resumeAt(s *segment, offset int64) (follows bool, err error) {
 	if damageOf(err) == nil {
 		return false, err
 	}
-	l.logger.Warn("a segment is damaged", "file", s.log.path(), "error", err)
+	l.logger.Warn("a segment is damaged", "file", s.log.Path(), "error", err)
 	for _, f := range []*indexFile{&s.index, &s.times} { // they are built again once the segment is mended
-		f.forget()
-		if err := l.removeFile(filepath.Base(f.path())); err != nil {
+		f.Forget()
+		if err := l.removeFile(filepath.Base(f.Path())); err != nil {
 			return false, err
 		}
 	}
@@ -375,7 +375,7 @@ func lastTimeEntry(s *segment, end int64) int64 {
 // caller holds flushMu and appendMu.
 func sameTimes(s *segment, entries []timeEntry, end int64) bool {
 	b := make([]byte, min(s.times.size, s.size)) // entries are smaller than batches
-	if len(b) > 0 && s.times.readAt(b, 0) != nil {
+	if len(b) > 0 && s.times.ReadFull(b, 0) != nil {
 		return false
 	}
 	var old []timeEntry

@@ -45,5 +45,5 @@
 //   - confirm.go: checks bytes without a checksum before they decide anything
 //   - badpage.go: reads that the disk refuses
 //   - verify*.go: the offline check of a directory
-//   - files.go, slot.go: the open files of all logs, of which only so many are open at a time
+//   - shared.go: the state that all logs of a node share; package files has their open files
 package segment

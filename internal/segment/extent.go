@@ -198,7 +198,7 @@ func (l *Log) separate(committed bool) error {
 		return nil
 	}
 	if released { // the bytes behind the segment were never committed, or the write-ahead log has copied them
-		if err := s.log.truncate(s.size); err != nil {
+		if err := s.log.Truncate(s.size); err != nil {
 			return err
 		}
 		l.mu.Lock()
@@ -213,7 +213,7 @@ func (l *Log) separate(committed bool) error {
 // replaceByCopy durably puts a copy of a segment's batches in the place of its file. The copy has
 // the extension ext until it is complete. committed and the locks are those of separate.
 func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
-	fsys, name, tmp := l.files.fs, s.log.path(), fileName(s.base, ext)
+	fsys, name, tmp := l.files.fs, s.log.Path(), fileName(s.base, ext)
 	f, err := fsys.Create(l.file(tmp))
 	if err != nil {
 		return ioErr("create", l.file(tmp), err)
@@ -222,7 +222,7 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 	for pos := int64(0); pos < s.size && err == nil; pos += int64(len(buf)) {
 		buf = buf[:min(int64(len(buf)), s.size-pos)]
 		if !committed {
-			err = l.files.hasRoom(l.dir, s.size-pos, false)
+			err = l.files.HasRoom(l.dir, s.size-pos, false)
 		}
 		if err == nil {
 			err = readAround(&s.log, buf, pos) // a bad page or a cut becomes damage in the copy
@@ -255,7 +255,7 @@ func replaceByCopy(l *Log, s *segment, ext string, committed bool) error {
 	if err := syncDir(fsys, l.dir); err != nil {
 		return l.fail(err)
 	}
-	s.log.useCopy()
+	s.log.UseCopy()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.extent, l.pointCurrent = nil, false

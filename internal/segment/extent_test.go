@@ -242,7 +242,7 @@ func TestReplacedBatchesLeaveNothingBehind(t *testing.T) {
 	}
 	var files []byte
 	for _, s := range d.l.segs {
-		files = append(files, d.bytesOf(s.log.path())...)
+		files = append(files, d.bytesOf(s.log.Path())...)
 	}
 	if want = append(want, own...); !bytes.Equal(files, want) {
 		t.Errorf("the files have %d bytes, want %d", len(files), len(want))

@@ -35,7 +35,7 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	logs, want := shared(t, files, 60)
 	for i, l := range logs {
 		want[i] = append(want[i], fill(t, l, 45, 1)...) // in several segments, so that there are indexes as well
-		if n := files.Open(); n > files.hardMax {
+		if n := files.Open(); n > 25 {
 			t.Fatalf("%d files open", n)
 		}
 	}
@@ -46,7 +46,7 @@ func TestOpenFilesAreBounded(t *testing.T) {
 		if got := readAll(t, l, 0, l.EndOffset(), 1<<20); !bytes.Equal(got, want[i]) {
 			t.Fatal("other bytes")
 		}
-		if n := files.Open(); n > files.maxOpen {
+		if n := files.Open(); n > 20 {
 			t.Fatalf("%d files open, all clean", n)
 		}
 	}
@@ -91,7 +91,7 @@ func TestOpeningAFileWaitsForNoSyncWhileTheFlusherKeepsUp(t *testing.T) {
 			t.Fatalf("%d syncs after %d files too many, %d open", n, i+1, files.Open())
 		}
 	}
-	if logs[0].segs[0].log.dirty.Load() {
+	if logs[0].segs[0].log.Dirty() {
 		t.Fatal("what was synced and closed counts as dirty: it would be synced again")
 	}
 	for _, l := range append(logs, more) {
@@ -116,7 +116,7 @@ func TestFlushWaitsForTheSyncOfAnEvictedFile(t *testing.T) {
 			}
 			opened <- err
 		}()
-		if name := within(t, disk.syncing); name != logs[0].segs[0].log.path() {
+		if name := within(t, disk.syncing); name != logs[0].segs[0].log.Path() {
 			t.Fatalf("%s is evicted first", name)
 		}
 		if fails {
@@ -237,20 +237,20 @@ func TestAFileInUseIsNotClosed(t *testing.T) {
 	s := &logs[0].segs[0].log
 	var file vfs.File
 	for range 2 {
-		f, err := s.acquire(false)
+		f, err := s.Acquire(false)
 		if err != nil {
 			t.Fatal(err)
 		}
 		file = f
 	}
-	s.release()
+	s.Release()
 	for _, l := range logs[1:] { // each makes the cache close the least recently used file
 		readAll(t, l, 0, l.EndOffset(), 1<<20)
 	}
 	if n, err := file.ReadAt(make([]byte, 16), 0); n != 16 || err != nil {
 		t.Errorf("the file was closed under its reader: %d bytes, %v", n, err)
 	}
-	s.release()
+	s.Release()
 	for _, l := range logs {
 		closeLog(t, l)
 	}

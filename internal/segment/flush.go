@@ -22,7 +22,7 @@ import (
 //     this is on disk.
 //
 // There is one other place that syncs a .log file: Files does so before it closes one that has
-// unsynced bytes (files.go).
+// unsynced bytes (package files).
 
 const (
 	// spillEntries is how many index entries wait in memory: 64 stand for 256 KiB of log, which
@@ -73,10 +73,10 @@ func (l *Log) spill(s *segment) error {
 		return nil
 	}
 	index, times := s.indexer.encode()
-	if err := s.index.write(!s.hasIndex, index, s.index.size); err != nil {
+	if err := s.index.Write(!s.hasIndex, index, s.index.size); err != nil {
 		return err
 	}
-	if err := s.times.write(!s.hasIndex, times, s.times.size); err != nil {
+	if err := s.times.Write(!s.hasIndex, times, s.times.size); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -104,11 +104,11 @@ func (l *Log) Writeback(unread bool) {
 	n := s.size - from
 	s.writtenBack = s.size
 	l.mu.Unlock()
-	f, err := s.log.acquire(false)
+	f, err := s.log.Acquire(false)
 	if err != nil {
 		return // Flush will return the error
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	_ = f.StartWriteback(from, n)
 	if unread {
 		vfs.DropCache(f, 0, from)
@@ -136,7 +136,7 @@ func (l *Log) Flush() (end int64, err error) {
 	if err := l.usable(); err != nil {
 		return 0, err
 	}
-	if err := l.files.err(); err != nil {
+	if err := l.files.Err(); err != nil {
 		return 0, l.fail(err)
 	}
 	if err := l.flush(false); err != nil {
@@ -298,10 +298,10 @@ func (l *Log) writeOut(w *flushWork) error {
 	}
 	if w.newPoint {
 		w.newNames = true
-		if _, err := l.point.acquire(true); err != nil {
+		if _, err := l.point.Acquire(true); err != nil {
 			return err
 		}
-		l.point.release()
+		l.point.Release()
 	}
 	if w.newNames {
 		if err := syncDir(fsys, l.dir); err != nil {
@@ -327,7 +327,7 @@ func (l *Log) writeOut(w *flushWork) error {
 		return nil
 	}
 	l.pointSynced = w.point.base
-	return l.point.sync()
+	return l.point.Sync()
 }
 
 // syncSegment syncs one segment's files for the flush f. None of them can have been deleted since
@@ -336,16 +336,16 @@ func (l *Log) writeOut(w *flushWork) error {
 func (l *Log) syncSegment(w segmentWork, f *flushWork) error {
 	s := w.s
 	if w.log {
-		if err := s.log.sync(); err != nil && (!w.mayBeLost || !errors.Is(err, errNotExist)) {
+		if err := s.log.Sync(); err != nil && (!w.mayBeLost || !errors.Is(err, errNotExist)) {
 			return err
 		}
 	}
 	if !w.index {
 		return nil
 	}
-	err := w.indexFile.sync()
+	err := w.indexFile.Sync()
 	if err == nil {
-		err = w.timesFile.sync()
+		err = w.timesFile.Sync()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -394,15 +394,15 @@ func (f *flushState) syncPoint() error {
 	if err := f.writePoint(f.pointData); err != nil {
 		return err
 	}
-	return f.point.sync()
+	return f.point.Sync()
 }
 
 // writePoint writes the recovery point. A lost file is made again. The caller holds flushMu.
 func (f *flushState) writePoint(data []byte) error {
-	err := f.point.write(false, data, 0)
+	err := f.point.Write(false, data, 0)
 	if errors.Is(err, errNotExist) && data != nil {
-		if err = replaceFile(f.point.files.fs, f.point.path(), data); err == nil {
-			err = syncDir(f.point.files.fs, *f.point.dir)
+		if err = replaceFile(f.point.FS(), f.point.Path(), data); err == nil {
+			err = syncDir(f.point.FS(), filepath.Dir(f.point.Path()))
 		}
 	}
 	return err

@@ -65,5 +65,5 @@ func onlyDamaged(l *Log, s *segment, d *DamageError) bool {
 	defer l.mu.RUnlock()
 	x := s.summary
 	whole := s.summed && x.batches >= 0 && x.bytes == s.size && x.end == s.end
-	return whole && d != nil && d.File == s.log.path() && d.Offset < s.size
+	return whole && d != nil && d.File == s.log.Path() && d.Offset < s.size
 }

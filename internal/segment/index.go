@@ -149,11 +149,11 @@ func (i indexFile) search(out []byte, above func([]byte) bool) (bool, error) {
 	if i.size == 0 {
 		return false, nil
 	}
-	f, err := i.acquire(false)
+	f, err := i.Acquire(false)
 	if err != nil {
 		return false, err
 	}
-	defer i.release()
+	defer i.Release()
 	buf := walkBufs.Get().(*[walkChunk]byte)
 	defer walkBufs.Put(buf)
 	size := int64(len(out))
@@ -162,7 +162,7 @@ func (i indexFile) search(out []byte, above func([]byte) bool) (bool, error) {
 		mid := lo + (hi-lo)/2
 		e := buf[:size]
 		if m, err := f.ReadAt(e, mid*size); m < len(e) {
-			return false, ioErr("read", i.path(), err)
+			return false, ioErr("read", i.Path(), err)
 		}
 		if above(e) {
 			hi = mid
@@ -173,7 +173,7 @@ func (i indexFile) search(out []byte, above func([]byte) bool) (bool, error) {
 	first := max(lo-1, 0) // the answer is below lo if everything from there on is above
 	b := buf[:(hi-first)*size]
 	if m, err := f.ReadAt(b, first*size); m < len(b) {
-		return false, ioErr("read", i.path(), err)
+		return false, ioErr("read", i.Path(), err)
 	}
 	n := sort.Search(int(hi-first), func(n int) bool { return above(b[int64(n)*size : int64(n+1)*size]) })
 	if n == 0 {

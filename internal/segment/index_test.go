@@ -18,12 +18,12 @@ func TestIndexSearchFindsTheLastEntryNotAbove(t *testing.T) {
 	}
 	files, dir := NewFiles(mem, 16), "/d"
 	for _, n := range []int{0, 1, 2, 3, searchBlock/indexEntrySize - 1, searchBlock / indexEntrySize, searchBlock/indexEntrySize + 1, 5000} {
-		s := files.slot(&dir, int64(n), indexExt)
+		s := files.Slot(&dir, int64(n), indexExt)
 		var b []byte
 		for i := range n {
 			b = indexEntry{rel: uint32(3*i + 2), pos: uint32(i)}.append(b)
 		}
-		if err := s.write(true, b, 0); err != nil {
+		if err := s.Write(true, b, 0); err != nil {
 			t.Fatal(err)
 		}
 		for rel := uint32(0); rel < uint32(3*n+5); rel++ {
@@ -37,14 +37,14 @@ func TestIndexSearchFindsTheLastEntryNotAbove(t *testing.T) {
 				t.Fatalf("%d entries, %d sought: %v %+v, want entry %d", n, rel, found, decodeIndexEntry(got[:]), want-1)
 			}
 		}
-		s.closeIdle()
+		s.CloseIdle()
 	}
-	s := files.slot(&dir, 5000, indexExt)
+	s := files.Slot(&dir, 5000, indexExt)
 	longer := indexFile{slot: &s, indexExtent: indexExtent{size: 8 * 6000}}
 	if _, err := longer.search(make([]byte, 8), func([]byte) bool { return false }); err == nil {
 		t.Fatal("a file shorter than it was is no error")
 	}
-	s.closeIdle()
+	s.CloseIdle()
 }
 
 // Appends do not wait while the missing index of a sealed segment is rebuilt, for which the whole
@@ -142,10 +142,10 @@ func TestADamagedFileIsIndexedAfterItsRemoval(t *testing.T) {
 	fill(t, l, 2, 1)
 	sealActive(t, l)
 	s := l.segs[0]
-	if err := mem.FlipBit(s.log.path(), s.size-1, 0); err != nil {
+	if err := mem.FlipBit(s.log.Path(), s.size-1, 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := mem.Remove(s.log.path()); err != nil {
+	if err := mem.Remove(s.log.Path()); err != nil {
 		t.Fatal(err)
 	}
 	if x, _, err := l.indexed(s, true, s.base); err != nil || x.end != s.end {

@@ -43,16 +43,16 @@ func (x *indexCheck) load() error {
 // readFile returns all entries of an index file.
 func (x *indexCheck) readFile(f indexFile) ([]byte, error) {
 	if f.size > x.logSize { // entries are smaller than batches
-		x.bad = fmt.Errorf("%s is larger than its segment", f.path())
+		x.bad = fmt.Errorf("%s is larger than its segment", f.Path())
 		return nil, nil
 	}
 	b := make([]byte, f.size)
 	if len(b) == 0 {
 		return nil, nil
 	}
-	err := f.readAt(b, 0)
+	err := f.ReadFull(b, 0)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		x.bad, err = fmt.Errorf("%s is shorter than it was", f.path()), nil
+		x.bad, err = fmt.Errorf("%s is shorter than it was", f.Path()), nil
 	} else if bad := damageOf(shortRead(f.slot, 0, err)); bad != nil {
 		x.bad, err = bad, nil
 	} else if errors.Is(err, errNotExist) { // it was replaced, and the next pass compares the new one

@@ -29,7 +29,7 @@ func killCuts(t *testing.T, holes int64, bases []int64) {
 		}
 		sealActive(t, l)
 		closeLog(t, l)
-		name := l.segs[0].log.path()
+		name := l.segs[0].log.Path()
 		start := func() {
 			l = o.reopen(mem, bases[2])
 			err = errors.Join(err, l.CutTail(bases[2]))
@@ -74,7 +74,7 @@ func repeatCut(t *testing.T, end int64) {
 	l = o.reopen(mem, 6)
 	err = errors.Join(err, l.CutTail(6))
 	flush(t, l)
-	if err := errors.Join(err, mem.FlipBit(l.segs[0].log.path(), 7, 1)); err != nil {
+	if err := errors.Join(err, mem.FlipBit(l.segs[0].log.Path(), 7, 1)); err != nil {
 		t.Fatal(err)
 	}
 	scrub(t, l)
@@ -110,7 +110,7 @@ func TestAFailedCutKeepsTheSum(t *testing.T) {
 		full.Remove()
 		_ = l.Close()
 		l = o.reopen(mem, 6)
-		if err := errors.Join(l.CutTail(6), mem.FlipBit(l.segs[0].log.path(), 7, 1)); err != nil {
+		if err := errors.Join(l.CutTail(6), mem.FlipBit(l.segs[0].log.Path(), 7, 1)); err != nil {
 			t.Fatal(err)
 		}
 		scrub(t, l)
@@ -161,7 +161,7 @@ func TestACutKilledTwiceKeepsTheSum(t *testing.T) {
 			dead, again = killAfter(mem, first, start), killAfter(mem, second, start)
 			mem.CrashWith(vfs.LoseUnsynced())
 			start()
-			if err := errors.Join(err, mem.FlipBit(l.segs[0].log.path(), 7, 1)); err != nil {
+			if err := errors.Join(err, mem.FlipBit(l.segs[0].log.Path(), 7, 1)); err != nil {
 				t.Fatal(err)
 			}
 			scrub(t, l)

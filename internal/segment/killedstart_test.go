@@ -135,7 +135,7 @@ func interruptCut(t *testing.T, interrupt func(disk *vfs.Mem, ops int, start fun
 		o, l := compactedRebuild(t, disk, 0)
 		err := errors.Join(l.AllowHoles(100, 0), l.AppendDoubtful(batchesAt(t, 100)[0]))
 		flush(t, l)
-		if err = errors.Join(err, l.point.sync()); err != nil { // the kernel does so after a while
+		if err = errors.Join(err, l.point.Sync()); err != nil { // the kernel does so after a while
 			t.Fatal(err)
 		}
 		disk.Kill()
@@ -181,7 +181,7 @@ func compactAfterFailedSync(t *testing.T, afterStart func(*vfs.Mem)) {
 	end := flush(t, l)
 	old := recoveryPoint{pos: l.segs[0].size, offset: end, since: -1, epochSum: -1, abortsFrom: -1, tally: untallied}
 	current, err := readFile(disk, l.file(pointFile), pointBytes)
-	err = errors.Join(err, l.point.write(false, old.encode(), 0), l.point.sync(), l.point.write(false, current, 0))
+	err = errors.Join(err, l.point.Write(false, old.encode(), 0), l.point.Sync(), l.point.Write(false, current, 0))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -54,7 +54,7 @@ func TestAKilledStartDoesNotHideTheLostEndOfAFile(t *testing.T) {
 		fill(t, l, 1, 1)
 		sealActive(t, l)
 		closeLog(t, l)
-		err = errors.Join(err, mem.Remove(l.segs[1].log.path()), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), left))
+		err = errors.Join(err, mem.Remove(l.segs[1].log.Path()), vfs.WriteFileAtomic(mem, l.segs[0].log.Path(), left))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -86,7 +86,7 @@ func TestVerifyFindsALostLastFileBehindARaisedOffset(t *testing.T) {
 	err := errors.Join(l.AllowHoles(100, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
 	sealActive(t, l)
 	err = errors.Join(err, l.Append(batchAt(t, 1, 1, 1, 80, record.None)), l.Close())
-	if err = errors.Join(err, mem.Remove(l.segs[1].log.path()), mem.FlipBit(l.segs[0].log.path(), 7, 0)); err != nil {
+	if err = errors.Join(err, mem.Remove(l.segs[1].log.Path()), mem.FlipBit(l.segs[0].log.Path(), 7, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := VerifyDir(mem, o.dir, 0, 2); err != nil || report.Sound() {

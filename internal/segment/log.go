@@ -224,11 +224,11 @@ func (l *Log) Reset(start int64) error {
 	}
 	if pointExists || l.summaries > 0 {
 		l.summaries = 0
-		l.point.forget()
+		l.point.Forget()
 		if err := l.removeFile(pointFile); err != nil {
 			return l.fail(err)
 		}
-		l.point = l.files.slot(&l.dir, -1, pointFile)
+		l.point = l.files.Slot(&l.dir, -1, pointFile)
 		if err := syncDir(l.files.fs, l.dir); err != nil {
 			return l.fail(err)
 		}
@@ -263,7 +263,7 @@ func (l *Log) Close() error {
 		err = l.flushAll()
 	}
 	l.shut(func(s *segment) { s.closeIdle() })
-	l.point.closeIdle()
+	l.point.CloseIdle()
 	return err
 }
 
@@ -289,10 +289,10 @@ func (l *Log) Discard() (free []OldFile) {
 	defer l.appendMu.Unlock()
 	l.shut(func(s *segment) {
 		if s.forget() {
-			free = append(free, s.old())
+			free = append(free, s.log.Old())
 		}
 	})
-	l.point.forget()
+	l.point.Forget()
 	return free
 }
 
@@ -304,7 +304,7 @@ func (l *Log) shut(each func(*segment)) {
 	l.mu.Unlock()
 	l.cursors.clear()
 	for _, s := range l.held {
-		s.release()
+		s.Release()
 	}
 	l.held = nil
 	for _, s := range segs {

@@ -13,7 +13,7 @@ func TestALostIdleFileIsRebuilt(t *testing.T) {
 	flush(t, l)
 	s := l.activeLocked()
 	s.closeIdle()
-	if err := mem.Remove(s.log.path()); err != nil {
+	if err := mem.Remove(s.log.Path()); err != nil {
 		t.Fatal(err)
 	}
 	r, err := l.Rebuild(s.base, s.end)

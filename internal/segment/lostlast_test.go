@@ -14,11 +14,11 @@ func TestASealedFileKeepsItsSumAfterTheEmptyLastOneIsLost(t *testing.T) {
 	l := o.open()
 	err := errors.Join(l.AllowHoles(100, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)))
 	sealActive(t, l)
-	err = errors.Join(err, l.Close(), mem.Remove(l.segs[1].log.path()))
+	err = errors.Join(err, l.Close(), mem.Remove(l.segs[1].log.Path()))
 	l = o.reopen(mem, 1)
 	err = errors.Join(err, l.CutTail(1), l.Append(batchAt(t, 1, 1, 1, 80, record.None)))
 	mem.Kill()
-	err = errors.Join(err, mem.FlipBit(l.segs[0].log.path(), 7, 2))
+	err = errors.Join(err, mem.FlipBit(l.segs[0].log.Path(), 7, 2))
 	l = o.reopen(mem, 1)
 	defer closeLog(t, l)
 	if err = errors.Join(err, l.CutTail(1)); err != nil {

@@ -26,9 +26,9 @@ func TestALoweredOffsetBehindDamagedRecordsIsNotServed(t *testing.T) {
 			}
 		}
 		sealActive(t, l)
-		name := l.segs[0].log.path()
+		name := l.segs[0].log.Path()
 		err = errors.Join(err, l.Close(), mem.FlipBit(name, record.BatchOverhead, 0), mem.FlipBit(name, last+7, 0))
-		if err = errors.Join(err, mem.Remove(l.segs[0].index.path())); err != nil {
+		if err = errors.Join(err, mem.Remove(l.segs[0].index.Path())); err != nil {
 			t.Fatal(err)
 		}
 		l = o.reopen(mem, 4)

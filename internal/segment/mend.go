@@ -41,7 +41,7 @@ func (l *Log) mend(s *segment) (mended, error) {
 		return mendUnsure, err
 	}
 	var offset [8]byte // the batch's base offset as it is on the disk
-	if err := s.log.readAt(offset[:], at); err != nil {
+	if err := s.log.ReadFull(offset[:], at); err != nil {
 		return mendUnsure, shortRead(&s.log, at, err)
 	}
 	l.abortsMu.Lock() // keeps readers from listing aborted transactions from the changed header
@@ -65,7 +65,7 @@ func (l *Log) mend(s *segment) (mended, error) {
 		}
 	}
 	beginChange(l, s)
-	err = s.log.write(false, fix, at)
+	err = s.log.Write(false, fix, at)
 	l.mu.Lock()
 	l.replaced++ // after the write: whoever has seen the old count may have read the changed header
 	if l.activeLocked() != s {
@@ -74,12 +74,12 @@ func (l *Log) mend(s *segment) (mended, error) {
 	l.mu.Unlock()
 	endChange(l, s)
 	if err == nil {
-		err = s.log.sync()
+		err = s.log.Sync()
 	}
 	if err != nil {
 		return mendUnsure, l.fail(err)
 	}
-	l.logger.Error("the header of a batch had changed on the disk, and was put right", "file", s.log.path(), "byte", at)
+	l.logger.Error("the header of a batch had changed on the disk, and was put right", "file", s.log.Path(), "byte", at)
 	return mendDone, nil
 }
 
@@ -124,7 +124,7 @@ func (l *Log) changedHeader(s *segment, size, end int64, diff uint64) (fix []byt
 func (s *segment) sound(header []byte, pos int64) bool {
 	h, _ := record.ParseHeader(header)
 	b := make([]byte, h.Size())
-	if err := s.log.readAt(b, pos); err != nil {
+	if err := s.log.ReadFull(b, pos); err != nil {
 		return false
 	}
 	copy(b, header)

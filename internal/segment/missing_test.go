@@ -89,7 +89,7 @@ func TestALostFileIsNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		name, end := l.segs[1].log.path(), l.EndOffset()
+		name, end := l.segs[1].log.Path(), l.EndOffset()
 		closeLog(t, l)
 		if err := mem.Remove(name); err != nil {
 			t.Fatal(err)

@@ -32,10 +32,6 @@ const MarkFile = "damage.mark"
 // segmentExts are the extensions of the files that make up a segment.
 var segmentExts = [...]string{logExt, indexExt, timeExt, txnExt}
 
-// fileName returns the name that Kafka gives a segment's file: the base offset in 20 digits, and
-// the extension.
-func fileName(base int64, ext string) string { return fmt.Sprintf("%020d%s", base, ext) }
-
 // parseName splits a name that fileName returned.
 func parseName(name string) (base int64, ext string, ok bool) {
 	i := strings.IndexByte(name, '.')

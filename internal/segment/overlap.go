@@ -80,7 +80,7 @@ func ownBytes(l *Log, s *segment) (size int64, err error) {
 		if h.LastOffset()+1 != s.end || behind == s.size {
 			return false, nil
 		}
-		if s.base < h.BaseOffset && h.BaseOffset <= holes && !endsExtent(slotReader{&s.log}, behind) {
+		if s.base < h.BaseOffset && h.BaseOffset <= holes && !endsExtent(&s.log, behind) {
 			next, err := headerAt(&s.log, behind)
 			follows := err == nil
 			if damageOf(err) != nil {
@@ -117,7 +117,7 @@ func heldElsewhere(l *Log, s *segment, pos int64) error {
 			return err
 		}
 		if held, bad := record.ParseHeader(b); bad != nil || held.BaseOffset > h.BaseOffset {
-			return &DamageError{File: s.log.path(), Offset: at, Reason: "the next file lacks this batch"}
+			return &DamageError{File: s.log.Path(), Offset: at, Reason: "the next file lacks this batch"}
 		}
 	}
 }
@@ -145,10 +145,10 @@ func ownBatchAt(l *Log, s *segment, pos, size, end int64) (bool, error) {
 
 // cutOverlap cuts a sealed segment's file to size bytes, durably.
 func cutOverlap(l *Log, s *segment, size int64) error {
-	if err := s.log.truncateAtStart(size); err != nil {
+	if err := s.log.TruncateAtStart(size); err != nil {
 		return err
 	}
-	if err := s.log.sync(); err != nil {
+	if err := s.log.Sync(); err != nil {
 		return err
 	}
 	l.mu.Lock()

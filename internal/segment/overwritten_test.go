@@ -84,7 +84,7 @@ func TestABadBatchBehindTheRecoveryPointCostsNoMoreThanItself(t *testing.T) {
 		return all
 	}
 	all := write(0)
-	if err := d.l.point.sync(); err != nil { // the kernel writes it back now and then
+	if err := d.l.point.Sync(); err != nil { // the kernel writes it back now and then
 		t.Fatal(err)
 	}
 	all = append(all, write(10)...)

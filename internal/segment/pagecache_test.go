@@ -21,11 +21,11 @@ func TestUnreadRecordsLeaveThePageCache(t *testing.T) {
 		l.Writeback(true)
 	}
 	s := l.activeLocked()
-	f, err := s.log.acquire(false)
+	f, err := s.log.Acquire(false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer s.log.release()
+	defer s.log.Release()
 	// A file system in memory keeps all pages. Evict shows that this one can drop them.
 	if vfs.Cached(f, 0, s.size) && vfs.Evict(f, s.size) {
 		t.Error("all records were still in the page cache")

@@ -37,7 +37,7 @@ func TestUncheckedHeadersStayUncheckedAfterAPowerCut(t *testing.T) {
 		o, disk := inMemory(t)
 		l := o.open()
 		flush(t, l)
-		if err := l.point.sync(); err != nil { // the kernel has written it by itself
+		if err := l.point.Sync(); err != nil { // the kernel has written it by itself
 			t.Fatal(err)
 		}
 		l.SetMixed(mixed)

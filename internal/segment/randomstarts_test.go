@@ -238,7 +238,7 @@ func (h *startHistory) spoil(s *segment) {
 	if s.base < h.holes && s.summed && s.summary.batches < 0 && s.summary.bytes < s.size {
 		return // nothing knows the size of a restored file with gaps until it is scrubbed
 	}
-	name := s.log.path()
+	name := s.log.Path()
 	content, err := vfs.ReadFile(h.disk, name, 1<<20)
 	if err != nil || len(content) == 0 {
 		return // it has not survived the power cut

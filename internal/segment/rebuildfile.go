@@ -93,7 +93,7 @@ func (r *Rebuild) write(b []byte) (n int, err error) {
 		n += h.Size()
 		h, _ = record.ParseHeader(b[n:])
 	}
-	if err := r.log.files.hasRoom(r.log.dir, int64(n), false); err != nil {
+	if err := r.log.files.HasRoom(r.log.dir, int64(n), false); err != nil {
 		return 0, err
 	}
 	if err := checkOutput(r.log, x.tmp, x.size); err != nil {
@@ -409,7 +409,7 @@ func firstEpoch(l *Log, segs []*segment) epochStart {
 		l.mu.RUnlock()
 		if size > 0 {
 			// A damaged header may name any epoch, and all later batches would seem to be damaged.
-			f := &batchFile{name: s.log.path(), r: slotReader{&s.log}, base: s.base, size: size, end: end}
+			f := &batchFile{name: s.log.Path(), r: &s.log, base: s.base, size: size, end: end}
 			if h, _, _, err := f.batch(0, -1, nil); err == nil {
 				return epochStart{h.LeaderEpoch, h.BaseOffset}
 			}

@@ -93,7 +93,7 @@ func TestARebuildSkipsNoBatchThatItsTallyLeavesOut(t *testing.T) {
 	}
 	flush(t, l)
 	s := l.segs[0]
-	must(disk.FlipBit(s.log.path(), 3*128+10, 0)) // the length grows by two batches
+	must(disk.FlipBit(s.log.Path(), 3*128+10, 0)) // the length grows by two batches
 	s.indexer.tally, err = countHeaders(s, s.size)
 	must(err)
 	r, err := l.Rebuild(3, 4)

@@ -27,7 +27,7 @@ func TestARecoveryPointFromBeforeARepair(t *testing.T) {
 		flush(t, l)
 	}
 	write(0, 10)
-	if err := l.point.sync(); err != nil { // the kernel writes it back now and then
+	if err := l.point.Sync(); err != nil { // the kernel writes it back now and then
 		t.Fatal(err)
 	}
 	write(10, 20)

@@ -35,7 +35,7 @@ func (r *recovery) recoverSegments() error {
 			case gapTorn:
 				return r.cut(i-1, prev.size, fmt.Errorf("the next segment begins at %d, not at %d", s.base, offset))
 			case gapLost:
-				r.noteShort(prev, Lost{From: offset, To: s.base, File: prev.log.path(), Offset: prev.size, Reason: "batches are missing"})
+				r.noteShort(prev, Lost{From: offset, To: s.base, File: prev.log.Path(), Offset: prev.size, Reason: "batches are missing"})
 			}
 			if prev.end = s.base; offset > s.base {
 				prev.indexer.bytes = -1 // a summary must not count an overlap: see AdoptRestored
@@ -76,7 +76,7 @@ func (r *recovery) flushedPart() (from int, pos int64) {
 			continue
 		}
 		if s.size < p.pos {
-			r.noteDamage(s.log.path(), s.size, fmt.Sprintf("%d bytes of %d that were flushed", s.size, p.pos))
+			r.noteDamage(s.log.Path(), s.size, fmt.Sprintf("%d bytes of %d that were flushed", s.size, p.pos))
 			return 0, 0
 		}
 		l.flushed = p.offset
@@ -137,7 +137,7 @@ func (r *recovery) recoverSegment(s *segment, trusted int64) (bad, err error) {
 		if damaged != nil || err == nil && (next < r.point.offset || beyond) { // see resumeAt and cutBehindDamage
 			var refuted bool
 			if refuted, err = mendFlushed(s, l, r.point, last, pos); refuted {
-				r.noteLost(Lost{From: s.base, To: r.point.offset, File: s.log.path(), Reason: headerChanged})
+				r.noteLost(Lost{From: s.base, To: r.point.offset, File: s.log.Path(), Reason: headerChanged})
 			} else if err == nil {
 				return r.readAgain(s, fileSize) // the header of the batch before may be the damaged one, and only CRCs tell which
 			}
@@ -225,7 +225,7 @@ func (r *recovery) check(s *segment, pos, size, next int64) (bad, err error) {
 			r.buf = make([]byte, want)
 		}
 		chunk := r.buf[:min(int64(len(r.buf)), size-pos)]
-		err := s.log.readAt(chunk, pos)
+		err := s.log.ReadFull(chunk, pos)
 		if badPage(err) && !r.onlyCopy {
 			err = readAround(&s.log, chunk, pos)
 		}
@@ -294,7 +294,7 @@ func (r *recovery) writeBack(s *segment, b []byte, pos int64) error {
 	if len(b) == 0 {
 		return nil
 	}
-	return s.log.write(false, b, pos)
+	return s.log.Write(false, b, pos)
 }
 
 // grow makes the buffer large enough for the batch that chunk begins with. It returns false if the

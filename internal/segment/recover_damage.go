@@ -39,7 +39,7 @@ func (r *recovery) cut(i int, size int64, why error) error {
 		l.newNames = true
 	}
 	l.segs = slices.Delete(l.segs, i+1, len(l.segs))
-	n, err := s.log.fileSize()
+	n, err := s.log.Size()
 	if err != nil {
 		return err
 	}
@@ -47,9 +47,9 @@ func (r *recovery) cut(i int, size int64, why error) error {
 	if r.pointState == fileUnreadable {
 		r.noteDamage(l.file(pointFile), 0, fmt.Sprintf("unreadable, and %d bytes were cut", lostBytes))
 	}
-	l.logger.Info("segment log cut at its last sound batch", "file", s.log.path(), "byte", size, "offset", s.end,
+	l.logger.Info("segment log cut at its last sound batch", "file", s.log.Path(), "byte", size, "offset", s.end,
 		"bytes", lostBytes, "reason", why)
-	if err := s.log.truncateAtStart(size); err != nil {
+	if err := s.log.TruncateAtStart(size); err != nil {
 		return err
 	}
 	s.dirty, s.summed = true, s.summed && s.summary.bytes <= size
@@ -238,7 +238,7 @@ func (r *recovery) raisedToEnd(s *segment, pos, next int64) (end int64, raised b
 	if !raised {
 		return 0, false, err
 	}
-	x := Lost{From: s.base, To: end, File: s.log.path(), Reason: headerChanged}
+	x := Lost{From: s.base, To: end, File: s.log.Path(), Reason: headerChanged}
 	if last || !s.summed || s.summary.batches < 0 {
 		r.noteLost(x)
 		r.seal = r.seal || last
@@ -281,7 +281,7 @@ func (r *recovery) noteHiddenCut() {
 	x, ok := r.summaries.of(s.base)
 	if ok && x.end <= r.durable && x.hidesCut(s.size, l.end, l.cleaned.Holes) {
 		s.end, l.end, l.flushed, r.seal = r.durable, r.durable, min(l.flushed, r.durable), true
-		r.noteShort(s, Lost{From: s.base, To: r.durable, File: s.log.path(), Reason: missingAtEnd})
+		r.noteShort(s, Lost{From: s.base, To: r.durable, File: s.log.Path(), Reason: missingAtEnd})
 	}
 }
 
@@ -302,7 +302,7 @@ func (r *recovery) reachDurable() error {
 	if l.end < r.durable {
 		x := Lost{From: l.end, To: r.durable, File: l.file(fileName(l.end, logExt)), Reason: "missing; it had been flushed"}
 		if active := l.activeLocked(); active != nil {
-			x.File, x.Offset = active.log.path(), active.size
+			x.File, x.Offset = active.log.Path(), active.size
 			active.end = r.durable
 			r.noteShort(active, x)
 		} else {

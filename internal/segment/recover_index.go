@@ -22,7 +22,7 @@ func (r *recovery) dropIndex(s *segment) error {
 func (r *recovery) truncateIndex(s *segment, size, timesSize int64) error {
 	s.index.size, s.times.size = size, timesSize
 	for _, f := range []indexFile{s.index, s.times} {
-		if err := f.truncate(f.size); err != nil {
+		if err := f.Truncate(f.size); err != nil {
 			return err
 		}
 	}
@@ -36,7 +36,7 @@ func (r *recovery) loadIndex(s *segment, trusted int64) (pos, next int64, err er
 	p := r.point
 	if !s.hasIndex {
 		if p.index.size > 0 || p.times.size > 0 {
-			r.l.logger.Warn("a segment's index is missing; rebuilding it", "file", s.log.path())
+			r.l.logger.Warn("a segment's index is missing; rebuilding it", "file", s.log.Path())
 		}
 		return 0, s.base, nil
 	}
@@ -54,7 +54,7 @@ func (r *recovery) loadIndex(s *segment, trusted int64) (pos, next int64, err er
 	if short, err := shorter(s, size, timesSize); err != nil {
 		return 0, 0, err
 	} else if short {
-		r.l.logger.Warn("a segment's index is damaged; rebuilding it", "file", s.log.path())
+		r.l.logger.Warn("a segment's index is damaged; rebuilding it", "file", s.log.Path())
 		size, timesSize, since = 0, 0, -1
 	}
 	if err := r.truncateIndex(s, size, timesSize); err != nil {
@@ -73,7 +73,7 @@ func (r *recovery) resumeIndex(s *segment, since, trusted int64) (pos, next int6
 	}
 	if s.times.size > 0 {
 		var b [timeEntrySize]byte
-		if err := s.times.readAt(b[:], s.times.size-timeEntrySize); err != nil {
+		if err := s.times.ReadFull(b[:], s.times.size-timeEntrySize); err != nil {
 			return 0, 0, err
 		}
 		e := decodeTimeEntry(b[:])
@@ -88,7 +88,7 @@ func (r *recovery) resumeIndex(s *segment, since, trusted int64) (pos, next int6
 	}
 	// Continue at the batch of the last entry, if it is there.
 	var b [indexEntrySize]byte
-	if err := s.index.readAt(b[:], s.index.size-indexEntrySize); err != nil {
+	if err := s.index.ReadFull(b[:], s.index.size-indexEntrySize); err != nil {
 		return 0, 0, err
 	}
 	e := decodeIndexEntry(b[:])
@@ -97,7 +97,7 @@ func (r *recovery) resumeIndex(s *segment, since, trusted int64) (pos, next int6
 		return r.restartIndex(s)
 	}
 	var hb [record.BatchOverhead]byte
-	if err := s.log.readAt(hb[:], int64(e.pos)); err != nil {
+	if err := s.log.ReadFull(hb[:], int64(e.pos)); err != nil {
 		return 0, 0, err
 	}
 	if h, err := record.CheckHeader(hb[:]); err != nil || h.LastOffset() != s.base+int64(e.rel) {
@@ -109,30 +109,30 @@ func (r *recovery) resumeIndex(s *segment, since, trusted int64) (pos, next int6
 
 // restartIndex empties indexes that contradict the log.
 func (r *recovery) restartIndex(s *segment) (pos, next int64, err error) {
-	r.l.logger.Warn("a segment's index contradicts its batches; rebuilding it", "file", s.log.path())
+	r.l.logger.Warn("a segment's index contradicts its batches; rebuilding it", "file", s.log.Path())
 	s.restartIndex()
 	return 0, s.base, r.truncateIndex(s, 0, 0)
 }
 
 // shorter reports whether one of the index files is shorter than it should be.
 func shorter(s *segment, size, timesSize int64) (bool, error) {
-	i, err := s.index.fileSize()
+	i, err := s.index.Size()
 	if err != nil {
 		return false, err
 	}
-	t, err := s.times.fileSize()
+	t, err := s.times.Size()
 	return i < size || t < timesSize, err
 }
 
 // holds reports whether an index file is as long as e says, and has the right bytes behind those
 // that were synced.
 func holds(f *slot, e indexExtent) (bool, error) {
-	if n, err := f.fileSize(); err != nil || n < e.size {
+	if n, err := f.Size(); err != nil || n < e.size {
 		return false, err
 	}
 	b := make([]byte, e.size-e.synced)
 	if len(b) > 0 {
-		if err := f.readAt(b, e.synced); err != nil {
+		if err := f.ReadFull(b, e.synced); err != nil {
 			return false, err
 		}
 	}

@@ -221,14 +221,14 @@ func TestLossBelowTheRecoveryPointIsDamage(t *testing.T) {
 	cases := map[string]func(o opener, l *Log){
 		"last segment truncated": func(o opener, l *Log) {
 			s := l.segs[len(l.segs)-1]
-			truncate(t, o.fs, s.log.path(), s.size-1)
+			truncate(t, o.fs, s.log.Path(), s.size-1)
 		},
 		"last segment missing": func(o opener, l *Log) {
-			_ = o.fs.Remove(l.segs[len(l.segs)-1].log.path())
+			_ = o.fs.Remove(l.segs[len(l.segs)-1].log.Path())
 		},
 		"all segments missing": func(o opener, l *Log) {
 			for _, s := range l.segs {
-				_ = o.fs.Remove(s.log.path())
+				_ = o.fs.Remove(s.log.Path())
 			}
 		},
 	}
@@ -260,11 +260,11 @@ func TestDamageInTheMiddleIsNamed(t *testing.T) {
 	fill(t, l, 200, 1)
 	closeLog(t, l)
 	s := l.segs[1]
-	raw := mustRead(t, o.fs, s.log.path())
+	raw := mustRead(t, o.fs, s.log.Path())
 	h, _ := record.ParseHeader(raw)
 	second := int64(h.Size()) // position of the segment's second batch
 	h2, _ := record.ParseHeader(raw[second:])
-	file := s.log.path()
+	file := s.log.Path()
 	for name, c := range map[string]struct {
 		at      int64
 		checked bool
@@ -298,15 +298,15 @@ func TestATruncatedSealedSegmentIsDamageNotTheEnd(t *testing.T) {
 	fill(t, l, 200, 1)
 	closeLog(t, l)
 	s := l.segs[1]
-	raw := mustRead(t, o.fs, s.log.path())
+	raw := mustRead(t, o.fs, s.log.Path())
 	for _, n := range []int64{0, 1, record.BatchOverhead - 1, record.BatchOverhead, s.size / 2, s.size - 1} {
-		restore(t, o.fs, s.log.path(), raw)
-		truncate(t, o.fs, s.log.path(), n)
+		restore(t, o.fs, s.log.Path(), raw)
+		truncate(t, o.fs, s.log.Path(), n)
 		l := o.open()
 		for off := l.segs[1].base; ; {
 			b, err := l.Read(off, l.EndOffset(), 700, nil)
 			var damaged *DamageError
-			if errors.As(err, &damaged) && damaged.File == s.log.path() {
+			if errors.As(err, &damaged) && damaged.File == s.log.Path() {
 				break
 			}
 			if err != nil || len(b) == 0 || off >= l.segs[2].base {
@@ -495,7 +495,7 @@ func TestADamagedOffsetIsNotWhereTheLogContinues(t *testing.T) {
 	all := fill(t, l, 20, 1)
 	end := l.EndOffset()
 	closeLog(t, l)
-	file, second := l.segs[0].log.path(), int64(0)
+	file, second := l.segs[0].log.Path(), int64(0)
 	h, _ := record.ParseHeader(all)
 	second = int64(h.Size())
 	h2, _ := record.ParseHeader(all[second:])
@@ -526,9 +526,9 @@ func TestASegmentsFirstBatchMustNotBeginAnywhere(t *testing.T) {
 	end := l.EndOffset()
 	closeLog(t, l)
 	s := l.segs[1]
-	raw := mustRead(t, o.fs, s.log.path())
+	raw := mustRead(t, o.fs, s.log.Path())
 	h, _ := record.ParseHeader(raw)
-	overwrite(t, o.fs, s.log.path(), 4, []byte{raw[4] ^ 0x02}) // its offset: 2^25 more
+	overwrite(t, o.fs, s.log.Path(), 4, []byte{raw[4] ^ 0x02}) // its offset: 2^25 more
 	_ = o.fs.Remove(o.dir + "/" + pointFile)                   // nothing is trusted: all is read
 	got, err := Open(NewFiles(o.fs, 64), clock.System{}, o.dir, o.cfg, -1, end, quiet)
 	if err != nil {

@@ -34,27 +34,27 @@ func (l *Log) loadSealed(s *segment) error {
 	if s.loaded {
 		return nil
 	}
-	size, err := s.index.fileSize()
+	size, err := s.index.Size()
 	if err != nil {
 		return err
 	}
-	timesSize, err := s.times.fileSize()
+	timesSize, err := s.times.Size()
 	if err != nil {
 		return err
 	}
 	if size%indexEntrySize != 0 || timesSize%timeEntrySize != 0 {
-		return &DamageError{File: s.index.path(), Offset: size, Reason: "index is not whole entries"}
+		return &DamageError{File: s.index.Path(), Offset: size, Reason: "index is not whole entries"}
 	}
 	x := newIndexer(s.base)
 	if timesSize > 0 {
 		var b [timeEntrySize]byte
-		if err := s.times.readAt(b[:], timesSize-timeEntrySize); err != nil {
+		if err := s.times.ReadFull(b[:], timesSize-timeEntrySize); err != nil {
 			return shortRead(s.times.slot, timesSize-timeEntrySize, err)
 		}
 		e := decodeTimeEntry(b[:])
 		x.maxTs, x.maxOff, x.lastTime = e.ts, s.base+int64(e.rel), e.ts
 		if x.maxOff >= s.end || e.ts < 0 {
-			return &DamageError{File: s.times.path(), Offset: timesSize - timeEntrySize, Reason: "time index points beyond the segment"}
+			return &DamageError{File: s.times.Path(), Offset: timesSize - timeEntrySize, Reason: "time index points beyond the segment"}
 		}
 	}
 	l.mu.Lock()
@@ -74,12 +74,12 @@ func (l *Log) reindex(s *segment, why error) error {
 		defer l.mu.RUnlock()
 		return l.activeLocked() == s, l.closed || s.gone
 	}
-	missing := &IOError{Op: "index", File: s.log.path(), Err: errNotExist}
+	missing := &IOError{Op: "index", File: s.log.Path(), Err: errNotExist}
 	active, gone := state()
 	if gone {
 		return missing
 	}
-	l.logger.Warn("rebuilding a segment's indexes", "file", s.log.path(), "reason", why)
+	l.logger.Warn("rebuilding a segment's indexes", "file", s.log.Path(), "reason", why)
 	var x indexer
 	var size int64
 	var err error
@@ -109,7 +109,7 @@ func (l *Log) setIndex(s *segment, x indexer, size int64) error {
 	gone := l.closed || s.gone
 	l.mu.RUnlock()
 	if gone {
-		return &IOError{Op: "index", File: s.log.path(), Err: errNotExist}
+		return &IOError{Op: "index", File: s.log.Path(), Err: errNotExist}
 	}
 	return l.setIndexHeld(s, x, size, true)
 }
@@ -122,9 +122,9 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64, write bool) error 
 	written := false
 	if write {
 		index, times := x.encode()
-		err := replaceFile(l.files.fs, oldIndex.path(), index)
+		err := replaceFile(l.files.fs, oldIndex.Path(), index)
 		if err == nil {
-			err = replaceFile(l.files.fs, oldTimes.path(), times)
+			err = replaceFile(l.files.fs, oldTimes.Path(), times)
 		}
 		if err != nil && !DiskFull(err) {
 			return err
@@ -144,10 +144,10 @@ func (l *Log) setIndexHeld(s *segment, x indexer, size int64, write bool) error 
 		}
 	}
 	l.mu.Unlock()
-	oldIndex.forget() // only now, so that a reader that finds the file gone also finds the new slot
-	oldTimes.forget()
+	oldIndex.Forget() // only now, so that a reader that finds the file gone also finds the new slot
+	oldTimes.Forget()
 	if deleted || !written {
-		for _, name := range []string{oldTimes.name(), oldIndex.name()} {
+		for _, name := range []string{oldTimes.Name(), oldIndex.Name()} {
 			if err := errors.Join(l.removeFile(name), l.removeFile(name+tmpExt)); err != nil {
 				return err
 			}

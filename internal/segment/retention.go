@@ -72,7 +72,7 @@ func (l *Log) expired(s *segment, now time.Time, age time.Duration) (old, sure b
 		return l.fileOlder(s, now, age), true // otherwise damage would keep this segment, and all after it, for ever
 	}
 	if err != nil {
-		l.logger.Warn("retention cannot read a segment's times", "file", s.log.path(), "error", err)
+		l.logger.Warn("retention cannot read a segment's times", "file", s.log.Path(), "error", err)
 		return false, true
 	}
 	sure = !unsure
@@ -101,10 +101,10 @@ func hidesLoss(l *Log, s *segment, since int64) bool {
 // fileOlder reports whether a segment was last written longer ago than age. A lost file
 // counts as written with the next file that exists.
 func (l *Log) fileOlder(s *segment, now time.Time, age time.Duration) bool {
-	info, err := l.files.fs.Stat(s.log.path())
+	info, err := l.files.fs.Stat(s.log.Path())
 	segs := l.segments()
 	for i := segmentAt(segs, s.base) + 1; i < len(segs) && errors.Is(err, fs.ErrNotExist); i++ {
-		info, err = l.files.fs.Stat(segs[i].log.path())
+		info, err = l.files.fs.Stat(segs[i].log.Path())
 	}
 	return err == nil && now.Sub(info.ModTime) > age
 }
@@ -117,7 +117,7 @@ func (l *Log) warnOfFuture(s *segment, maxTs int64) {
 	l.mu.Unlock()
 	if !known {
 		l.logger.Warn("records with a timestamp in the future keep a segment, and all after it, from being deleted by age",
-			"file", s.log.path(), "timestamp", time.UnixMilli(maxTs).UTC())
+			"file", s.log.Path(), "timestamp", time.UnixMilli(maxTs).UTC())
 	}
 }
 
@@ -172,7 +172,7 @@ func (l *Log) removeUnneeded(start int64) error {
 			return nil
 		}
 		if s.forget() {
-			l.files.Reuse([]OldFile{s.old()})
+			l.files.Reuse([]OldFile{s.log.Old()})
 		}
 		l.unremoved = s
 	}

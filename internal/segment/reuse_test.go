@@ -51,7 +51,7 @@ func TestFilesThatNobodyReadsAreReused(t *testing.T) {
 			}
 			fillLarge(t, l, 20)
 			flush(t, l)
-			first := l.segs[0].log.path()
+			first := l.segs[0].log.Path()
 			end := c.use(t, l, clk)
 			if whole { // the partition is deleted
 				files.Reuse(l.Discard())
@@ -113,7 +113,7 @@ func TestFilesThatAnEarlierProcessSentAreNotReused(t *testing.T) {
 		closeLog(t, l)
 
 		l, taken := open()
-		first := l.segs[0].log.path()
+		first := l.segs[0].log.Path()
 		clk.Advance(pause)
 		l.SetStartOffset(l.segs[1].base)
 		if err := l.RemoveOld(); err != nil {
@@ -143,7 +143,7 @@ func TestAFileThatTheDiskHasRefusedIsNotReused(t *testing.T) {
 			}
 			fillLarge(t, l, 40)
 			flush(t, l)
-			bad := l.segs[0].log.path()
+			bad := l.segs[0].log.Path()
 			l.segs[0].closeIdle()
 			disk.Inject(vfs.Fault{Ops: op, Match: bad, Count: -1})
 			if _, err := l.ReadRetained(0, l.EndOffset(), 1, nil); err == nil {

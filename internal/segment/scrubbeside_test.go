@@ -34,7 +34,7 @@ func loweredOffset(t *testing.T) (*Log, *beside) {
 	l, m := compacted(t, opener{t: t, fs: disk, dir: "/data/t-0", cfg: small}, "a", "b", "k", "c", "k", "d")
 	clean(t, l, m.options(time.Now(), compact.NewOffsetMap(1<<16)))
 	s := l.segs[0]
-	if err := mem.FlipBit(s.log.path(), s.size/5*2+7, 0); err != nil {
+	if err := mem.FlipBit(s.log.Path(), s.size/5*2+7, 0); err != nil {
 		t.Fatal(err)
 	}
 	return l, disk
@@ -110,7 +110,7 @@ func TestAScrubReportsNothingOfAFileThatWasRepaired(t *testing.T) {
 	l, _ := compacted(t, opener{t: t, fs: mem, dir: "/data/t-0", cfg: small}, slices.Repeat([]string{"a"}, 6)...)
 	defer closeLog(t, l)
 	sound, s := readAll(t, l, 0, 6, 1<<20), l.segs[0]
-	if err := errors.Join(mem.FlipBit(s.log.path(), s.size/6-1, 0), mem.FlipBit(s.log.path(), s.size/6*4-1, 0)); err != nil {
+	if err := errors.Join(mem.FlipBit(s.log.Path(), s.size/6-1, 0), mem.FlipBit(s.log.Path(), s.size/6*4-1, 0)); err != nil {
 		t.Fatal(err)
 	}
 	c := l.Scrub()

@@ -23,7 +23,7 @@ func openOverwritten(t *testing.T, holes, end int64, change func([][]byte)) (l *
 		sound, file, err = append(sound, b), append(file, bytes.Clone(b)), errors.Join(err, l.Append(b))
 	}
 	change(file)
-	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.path(), slices.Concat(file...)))
+	err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.segs[0].log.Path(), slices.Concat(file...)))
 	l = o.reopen(mem, end)
 	t.Cleanup(func() { closeLog(t, l) })
 	if err = errors.Join(err, l.CutTail(end)); err != nil {
@@ -87,7 +87,7 @@ func TestABatchWhoseOffsetIsPartlyZeroedIsNotServed(t *testing.T) {
 		file := slices.Concat(first, last)
 		clear(file[:len(first)+7])
 		err := errors.Join(l.AllowHoles(holes, 0), l.Append(first), l.Append(last), l.Close())
-		if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.path(), file)); err != nil {
+		if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.Path(), file)); err != nil {
 			t.Fatal(err)
 		}
 		l = o.reopen(mem, 301)

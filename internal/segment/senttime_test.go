@@ -18,14 +18,9 @@ func TestAJumpOfTheWallClockDoesNotFreeAFileThatIsBeingSent(t *testing.T) {
 	defer closeLog(t, l)
 	fill(t, l, 10, 1)
 	s := l.segs[0]
-	f, err := s.log.acquire(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.files.spans.Add(1)
-	span := Span{File: f, Size: s.size, slot: &s.log, now: l.clk.Now}
+	span := s.log.Span(0, s.size, l.clk.Now, func(vfs.File) bool { return true })
 	span.Release()
-	if sent := s.old().Sent; sent == sent.Round(0) { // Round removes the monotonic reading
+	if sent := s.log.Old().Sent; sent == sent.Round(0) { // Round removes the monotonic reading
 		t.Errorf("%v has no monotonic reading, so that the time since then is that of the wall clock", sent)
 	}
 }

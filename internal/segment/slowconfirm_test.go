@@ -106,7 +106,7 @@ func TestTheFileBehindAReplacedOneIsConfirmed(t *testing.T) {
 	must(l.Append(batches[2]))
 	sealActive(t, l)
 	second := l.segments()[1]
-	must(mem.FlipBit(second.log.path(), 7, 0))
+	must(mem.FlipBit(second.log.Path(), 7, 0))
 	clk.once = func() {
 		r, err := l.Rebuild(0, 1)
 		must(err)

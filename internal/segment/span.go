@@ -1,34 +1,10 @@
 package segment
 
 import (
-	"time"
-
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
-
-// Span is a part of a segment's file, [Off, Off+Size), that holds whole batches. They were checked,
-// and are in the page cache. The file stays open until Release, also if the segment is deleted
-// meanwhile.
-type Span struct {
-	File      vfs.File // nil in a Span that is empty
-	Off, Size int64
-	slot      *slot
-	now       func() time.Time
-}
-
-// Release must be called once for every Span that is not empty.
-func (s *Span) Release() {
-	if s.slot != nil { // tests make spans of other files
-		s.slot.noteSent(s.now()) // only now has the kernel taken the last part
-		s.slot.files.spans.Add(-1)
-		s.slot.release()
-	}
-	*s = Span{}
-}
-
-// minSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
-const minSpan = 32 << 10
 
 // beginChange announces that a segment's bytes may change: a header is mended, or a copy replaces
 // the file. Until endChange, reads check all batches and note nothing. The caller holds flushMu and
@@ -61,7 +37,7 @@ func (l *Log) noteRead(at *place, next, size int64, b []byte) {
 		return
 	}
 	l.cursors.put(at.from, next, at.s, at.pos+size)
-	if len(b) < minSpan {
+	if len(b) < files.MinSpan {
 		return
 	}
 	for pos := at.pos; len(b) > 0; {
@@ -80,34 +56,29 @@ func (l *Log) noteRead(at *place, next, size int64, b []byte) {
 func (l *Log) span(at *place, limit int64, maxBytes int, out *Span) (next int64, ok bool) {
 	s := at.s
 	most := min(int64(maxBytes), at.size-at.pos)
-	if most < minSpan || at.searched {
+	if most < files.MinSpan || at.searched {
 		return 0, false
 	}
 	end, more, known := s.checked.until(at.pos, at.pos+most, min(limit, at.end)-s.base)
 	size := int64(end.pos) - at.pos
 	// A short piece in front of batches that were not checked is read together with them, which
 	// makes all of it known.
-	if !known || size < minSpan || !more && size < most/2 && int64(end.pos) < at.size {
+	if !known || size < files.MinSpan || !more && size < most/2 && int64(end.pos) < at.size {
 		return 0, false
 	}
-	files := s.log.files
-	if int(files.spans.Add(1)) > files.maxOpen/2 {
-		files.spans.Add(-1)
-		return 0, false
-	}
-	f, err := s.log.acquire(false)
-	if err == nil {
+	span := s.log.Span(at.pos, size, l.clk.Now, func(f vfs.File) bool {
 		l.mu.RLock()
 		changed := at.changedLocked() // then f may not be the file that was checked
 		l.mu.RUnlock()
 		if !changed && vfs.Cached(f, at.pos, size) {
-			s.log.noteSent(l.clk.Now())
-			*out = Span{File: f, Off: at.pos, Size: size, slot: &s.log, now: l.clk.Now}
-			return s.base + int64(end.rel), true
+			return true
 		}
-		s.log.release()
 		s.checked.forget()
+		return false
+	})
+	if span.File == nil {
+		return 0, false
 	}
-	files.spans.Add(-1)
-	return 0, false
+	*out = span
+	return s.base + int64(end.rel), true
 }

@@ -111,7 +111,7 @@ func TestDamagedBytesAreNotServedAsASpan(t *testing.T) {
 		t.Fatalf("no span: %v", err)
 	}
 	sound := l.Size()
-	if err := mem.FlipBit(l.segs[0].log.path(), 200, 1); err != nil {
+	if err := mem.FlipBit(l.segs[0].log.Path(), 200, 1); err != nil {
 		t.Fatal(err)
 	}
 	var damaged *DamageError

@@ -37,7 +37,7 @@ func TestAFileThatIsActiveAgainLosesItsSummary(t *testing.T) {
 			checkpoint = flush(t, l)
 			var err error
 			if s := l.activeLocked(); then == "damage" {
-				err = mem.FlipBit(s.log.path(), s.size-1, 0)
+				err = mem.FlipBit(s.log.Path(), s.size-1, 0)
 				err = errors.Join(err, mem.Remove(l.file(pointFile)))
 			} else {
 				sound = checkpoint

@@ -432,7 +432,7 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 		if err != nil || at.next >= to {
 			return false, err
 		}
-		missing = Lost{From: at.next, To: to, File: s.log.path(), Offset: at.pos, Reason: missingAtEnd}
+		missing = Lost{From: at.next, To: to, File: s.log.Path(), Offset: at.pos, Reason: missingAtEnd}
 		if at.next < r.durable { // CutTail may replace the summary: see noteShort
 			s.wholeSize = s.size + 1
 		}
@@ -447,7 +447,7 @@ func (r *recovery) checkSummary(s *segment, x summary, to int64) (counts bool, e
 			}
 		default:
 			if s.outgrown, err = untrimmed(l.batchFile(s, s.size, x.end).lenient(), x, r.logStart); !s.outgrown {
-				missing.From, missing.File, missing.Reason = from, s.log.path(), "file is longer than compaction has left it"
+				missing.From, missing.File, missing.Reason = from, s.log.Path(), "file is longer than compaction has left it"
 			}
 		}
 		if err != nil {

@@ -68,7 +68,7 @@ func (l *Log) unsureLocked(s *segment) bool {
 // records can be as young. A lookup does not have to wait until the records of such a segment were
 // read.
 func (l *Log) writtenBefore(s *segment, ts int64) bool {
-	info, err := l.files.fs.Stat(s.log.path())
+	info, err := l.files.fs.Stat(s.log.Path())
 	return err == nil && info.ModTime.UnixMilli() < ts-seal.PlausibleSpread
 }
 

@@ -263,7 +263,7 @@ func (l *Log) floorTimeOnce(s *segment, ts int64) (int64, error) {
 		return true, err
 	})
 	if err == nil && !exact {
-		err = &DamageError{File: times.path(), Reason: "time index does not match the log"}
+		err = &DamageError{File: times.Path(), Reason: "time index does not match the log"}
 	}
 	return pos, err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -36,7 +37,7 @@ func TestUsersOfALogBesideEachOtherLoseNothing(t *testing.T) {
 func runTogether(t *testing.T, seed uint64) {
 	w := &together{txnWorld: newTxnWorld(t, seed), padding: 1}
 	if seed%4 == 3 { // large enough for spans
-		w.padding, w.cfg.SegmentBytes = minSpan, 5*minSpan
+		w.padding, w.cfg.SegmentBytes = files.MinSpan, 5*files.MinSpan
 	}
 	if err := vfs.MkdirAllSync(w.mem, "/wal"); err != nil {
 		t.Fatal(err)
@@ -135,7 +136,7 @@ func (w *together) changeHeader() bool {
 		return false
 	}
 	at := headers[w.rng.IntN(len(headers))] + []int64{7, 7, 7, 15}[w.rng.IntN(4)]
-	return w.mem.FlipBit(s.log.path(), at, uint(w.rng.IntN(2))) == nil
+	return w.mem.FlipBit(s.log.Path(), at, uint(w.rng.IntN(2))) == nil
 }
 
 // append appends batches. If placed is less than their number, all are written to an extent, and so

@@ -86,15 +86,15 @@ type txnFile struct {
 // openTxnFile opens the file of a segment, which ends at the offset end. Then the caller must
 // release the slot.
 func openTxnFile(s *slot, end int64) (*txnFile, error) {
-	f, err := s.acquire(false)
+	f, err := s.Acquire(false)
 	if err != nil {
 		return nil, err
 	}
 	size, err := f.Size()
 	if err == nil && size%txnEntrySize == 0 {
-		return &txnFile{File: f, from: s.base, end: end, n: int(size / txnEntrySize)}, nil
+		return &txnFile{File: f, from: s.Base(), end: end, n: int(size / txnEntrySize)}, nil
 	}
-	s.release()
+	s.Release()
 	if err != nil {
 		return nil, ioErr("stat", f.Name(), err)
 	}
@@ -139,7 +139,7 @@ func (l *Log) searchTxnIndex(s *segment, x txnIndex, end int64, q *abortQuery) e
 	if err != nil {
 		return err
 	}
-	defer file.release()
+	defer file.Release()
 	if err := confirmTxnIndex(f, x); err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (l *Log) checkTxnIndex(s *segment, file *slot, aborted []AbortedTxn) error 
 	var list []AbortedTxn
 	f, err := openTxnFile(file, math.MaxInt64)
 	if err == nil {
-		defer file.release()
+		defer file.Release()
 		if list, err = f.entries(0, min(f.n, len(aborted)+1)); err == nil && !slices.Equal(list, aborted) {
 			err = &DamageError{File: f.Name(), Reason: "transaction index does not match the log"}
 		}
@@ -199,7 +199,7 @@ func markedFrom(list []AbortedTxn, offset int64) []AbortedTxn {
 
 // newTxnIndex returns the state of a segment whose list is in its file.
 func (l *Log) newTxnIndex(base int64, none bool) txnIndex {
-	f := l.files.slot(&l.dir, base, txnExt)
+	f := l.files.Slot(&l.dir, base, txnExt)
 	return txnIndex{file: &f, none: none}
 }
 
@@ -266,8 +266,8 @@ func (l *Log) replaceTxnIndex(s *segment, file *slot, by txnIndex, why error) bo
 	}
 	l.mu.Unlock()
 	if !gone && same {
-		l.logger.Warn("making a segment's list of aborted transactions again", "file", file.path(), "reason", why)
-		file.forget()
+		l.logger.Warn("making a segment's list of aborted transactions again", "file", file.Path(), "reason", why)
+		file.Forget()
 	}
 	return !gone
 }
@@ -280,7 +280,7 @@ func forgetAborts(l *Log, s *segment) error {
 	s.txns = txnIndex{since: s.end, unread: s.size}
 	l.mu.Unlock()
 	if file != nil {
-		file.forget()
+		file.Forget()
 	}
 	// Also without a slot: an earlier try may have left the file, or its removal unsynced.
 	if err := l.removeFile(fileName(s.base, txnExt)); err != nil {

@@ -20,7 +20,7 @@ func saveUnlinked(l *Log, s *segment) (saved bool, err error) {
 	if l.usable() != nil || l.indexOf([]*segment{s}) < 0 || !unlinked(&s.log) {
 		return false, nil
 	}
-	if !s.log.pin() {
+	if !s.log.Pin() {
 		return false, nil // it was closed, so reads report the loss
 	}
 	err = replaceByCopy(l, s, copyExt, false)
@@ -40,6 +40,6 @@ func checkOutput(l *Log, name string, size int64) error {
 }
 
 func unlinked(s *slot) bool {
-	_, err := s.files.fs.Stat(s.path())
+	_, err := s.FS().Stat(s.Path())
 	return errors.Is(err, errNotExist)
 }

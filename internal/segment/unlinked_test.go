@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -18,7 +19,7 @@ func TestTheScrubberSavesRemovedFilesThatAreOpen(t *testing.T) {
 	l := o.open()
 	scrub(t, l) // opens the files
 	for _, s := range l.segs {
-		if err := mem.Remove(s.log.path()); err != nil {
+		if err := mem.Remove(s.log.Path()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -47,19 +48,21 @@ func removedOpen(t *testing.T, i int) (*filled, *gapped, []byte) {
 	g.must(g.Append(batchAt(t, 0, 1, 2, 900, record.None)))
 	d.commit(2)
 	all := readAll(t, d.l, 0, flush(t, d.l), 1<<20)
-	g.must(d.disk.Remove(g.segs[i].log.path()))
+	g.must(d.disk.Remove(g.segs[i].log.Path()))
 	g.must(d.disk.SyncDir(g.dir))
 	return d, g, all
 }
 
 // evictAll closes the files that the use of many others would close.
 func evictAll(f *Files) {
-	f.mu.Lock()
-	f.open += f.hardMax
-	victims := f.evictLocked()
-	f.open -= f.hardMax
-	f.mu.Unlock()
-	f.closeVictims(victims)
+	for range 80 { // a quarter more than may be open
+		s := f.Slot(new("/"), -1, "other")
+		if _, err := s.Acquire(true); err != nil {
+			panic(err)
+		}
+		defer s.Forget()
+		defer s.Release()
+	}
 }
 
 // Each step of saving a file meets a power cut, an I/O error and a full disk. After the cut the
@@ -72,7 +75,7 @@ func TestSavingARemovedFileIsStoppedAtEveryStep(t *testing.T) {
 				t.Run(fmt.Sprint(i, errno, step), func(t *testing.T) {
 					d, g, all := removedOpen(t, i)
 					defer g.Discard()
-					end, name, last := g.EndOffset(), g.segs[i].log.path(), vfs.Op(0)
+					end, name, last := g.EndOffset(), g.segs[i].log.Path(), vfs.Op(0)
 					cut := func(saved bool) {
 						for seed := range uint64(4) {
 							disk := d.disk.CrashClone(seed)
@@ -89,7 +92,7 @@ func TestSavingARemovedFileIsStoppedAtEveryStep(t *testing.T) {
 							l.Discard()
 						}
 					}
-					g.segs[i].index.closeIdle()
+					g.segs[i].index.CloseIdle()
 					fault := d.disk.Inject(vfs.Fault{Skip: step, Err: errno})
 					d.disk.SetHook(func(op vfs.Op, _ string, _ time.Duration) { last = op; cut(false) })
 					saved, err := saveUnlinked(d.l, g.segs[i])
@@ -137,7 +140,7 @@ func TestTheCopyOfARemovedFileIsRemoved(t *testing.T) {
 	g.must(Failure(d.l))
 	g.SetStartOffset(2)
 	s := g.segs[0]
-	if g.must(g.RemoveOld()); s.log.file != nil {
+	if g.must(g.RemoveOld()); s.log.Pin() {
 		t.Error("retention leaves the file open")
 	}
 	closeLog(t, d.l)
@@ -148,7 +151,7 @@ func TestAHeaderIsMendedInTheCopyOfARemovedFile(t *testing.T) {
 	mem := vfs.NewMem(1)
 	g := &gapped{t: t, disk: mem, Log: opener{t: t, fs: mem, dir: "/log", cfg: small}.open()}
 	defer closeLog(t, g.Log)
-	want := batchAt(t, 0, 1, 1, 2*minSpan, record.None)
+	want := batchAt(t, 0, 1, 1, 2*files.MinSpan, record.None)
 	g.must(g.Append(want))
 	g.must(g.Append(batchesAt(t, 1)[0]))
 	flush(t, g.Log)
@@ -163,8 +166,8 @@ func TestAHeaderIsMendedInTheCopyOfARemovedFile(t *testing.T) {
 	}
 	var slow, next Span
 	fetch(&slow)
-	g.must(mem.FlipBit(g.segs[0].log.path(), 7, 3))
-	g.must(mem.Remove(g.segs[0].log.path()))
+	g.must(mem.FlipBit(g.segs[0].log.Path(), 7, 3))
+	g.must(mem.Remove(g.segs[0].log.Path()))
 	if !scrub(t, g.Log).Mended {
 		t.Error("nothing is mended")
 	}

@@ -21,7 +21,7 @@ func TestVerifyDoesNotTakeALostFileForATornTail(t *testing.T) {
 		fill(t, l, 1, 1)
 	}
 	mem.Kill()
-	if err = errors.Join(err, mem.Remove(l.segs[1].log.path()), mem.FlipBit(l.segs[0].log.path(), 7, 0)); err != nil {
+	if err = errors.Join(err, mem.Remove(l.segs[1].log.Path()), mem.FlipBit(l.segs[0].log.Path(), 7, 0)); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := VerifyDir(mem, o.dir, 0, checkpoint); err != nil || report.Sound() {
@@ -41,7 +41,7 @@ func TestVerifyFindsAShortFileWithTrimmedDamage(t *testing.T) {
 	err = errors.Join(err, l.Advance(100))
 	mem.Kill()
 	left[record.BatchOverhead] ^= 1
-	if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.path(), left)); err != nil {
+	if err = errors.Join(err, vfs.WriteFileAtomic(mem, l.segs[0].log.Path(), left)); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := VerifyDir(mem, o.dir, start, checkpoint); err != nil || report.Sound() {
@@ -55,7 +55,7 @@ func TestVerifyMissesNothingInAnEmptyLastFileBehindAGap(t *testing.T) {
 	l := o.open()
 	err := errors.Join(l.AllowHoles(6, 0), l.Append(batchAt(t, 0, 1, 1, 80, record.None)), l.Advance(6))
 	flush(t, l)
-	if err = errors.Join(err, l.Close(), mem.Remove(l.segs[1].log.path())); err != nil {
+	if err = errors.Join(err, l.Close(), mem.Remove(l.segs[1].log.Path())); err != nil {
 		t.Fatal(err)
 	}
 	if report, err := VerifyDir(mem, o.dir, 3, 6); err != nil || report.Sound() {
@@ -80,7 +80,7 @@ func TestVerifyReportsAnOverlapBelowTheStartWithoutASum(t *testing.T) {
 		}
 		old := recoveryPoint{pos: l.Size(), offset: 6, since: -1, epochSum: -1, abortsFrom: -1, tally: untallied}
 		err = errors.Join(err, l.Close(), vfs.WriteFileAtomic(mem, l.file(pointFile), old.encode()))
-		if err = errors.Join(err, mem.FlipBit(l.segs[0].log.path(), old.pos/6+7, bit)); err != nil {
+		if err = errors.Join(err, mem.FlipBit(l.segs[0].log.Path(), old.pos/6+7, bit)); err != nil {
 			t.Fatal(err)
 		}
 		if report, err := VerifyDir(mem, o.dir, 5, 6); err != nil || report.Sound() {

@@ -36,7 +36,7 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 		}
 		h, err := record.CheckHeader(have[off:])
 		if err != nil {
-			return &DamageError{File: s.path(), Offset: pos, Reason: "bad batch header", Err: err}
+			return &DamageError{File: s.Path(), Offset: pos, Reason: "bad batch header", Err: err}
 		}
 		if err := checkPlace(s, h, pos, size, next, holes); err != nil {
 			return err
@@ -53,10 +53,10 @@ func walk(s *slot, pos, size, next, holes int64, fn func(h record.Header, pos in
 // readHeaders fills b from pos on, and returns it. If damage lies behind the first header, it
 // returns only that header.
 func readHeaders(s *slot, b []byte, pos int64) ([]byte, error) {
-	err := s.readAt(b, pos)
+	err := s.ReadFull(b, pos)
 	if badPage(err) || fileEnded(err) {
 		b = b[:min(record.BatchOverhead, len(b))]
-		err = s.readAt(b, pos)
+		err = s.ReadFull(b, pos)
 	}
 	if err != nil {
 		return nil, shortRead(s, pos, err)
@@ -93,7 +93,7 @@ func walkSound(l *Log, s *segment, pos, size, start, limit, holes int64, fn func
 			return h.BaseOffset >= limit, nil
 		}
 		if err := known.check(h); err != nil {
-			return true, &DamageError{File: s.log.path(), Offset: pos, Reason: "batch", Err: err}
+			return true, &DamageError{File: s.log.Path(), Offset: pos, Reason: "batch", Err: err}
 		}
 		if err := crc.batch(h, pos); err != nil {
 			return true, err
@@ -128,8 +128,8 @@ func checkLength(crc *crcCheck, h record.Header, pos int64) error {
 // checkPlace checks that the batch at pos fits into the segment, and that it begins at the offset
 // next or, below holes, later.
 func checkPlace(s *slot, h record.Header, pos, size, next, holes int64) error {
-	if reason := misplaced(h, s.base, pos, size, next, holes); reason != "" {
-		return &DamageError{File: s.path(), Offset: pos, Reason: reason}
+	if reason := misplaced(h, s.Base(), pos, size, next, holes); reason != "" {
+		return &DamageError{File: s.Path(), Offset: pos, Reason: reason}
 	}
 	return nil
 }
@@ -139,7 +139,7 @@ func checkEnd(s *slot, h record.Header, pos, end int64) error {
 	if h.LastOffset() < end {
 		return nil
 	}
-	return &DamageError{File: s.path(), Offset: pos, Reason: fmt.Sprintf("batch ends at offset %d, the segment at %d", h.LastOffset(), end-1)}
+	return &DamageError{File: s.Path(), Offset: pos, Reason: fmt.Sprintf("batch ends at offset %d, the segment at %d", h.LastOffset(), end-1)}
 }
 
 // misplaced returns why a batch can't be at pos in a segment that begins at the offset base and has
@@ -158,10 +158,10 @@ func misplaced(h record.Header, base, pos, size, next, holes int64) string {
 // be longer. It does the same for a bad page.
 func shortRead(s *slot, pos int64, err error) error {
 	if badPage(err) {
-		return &DamageError{File: s.path(), Offset: pos, Reason: unreadablePage, Err: err}
+		return &DamageError{File: s.Path(), Offset: pos, Reason: unreadablePage, Err: err}
 	}
 	if fileEnded(err) {
-		return &DamageError{File: s.path(), Offset: pos, Reason: "file is shorter than it was", Err: err}
+		return &DamageError{File: s.Path(), Offset: pos, Reason: "file is shorter than it was", Err: err}
 	}
 	return err
 }
@@ -172,12 +172,12 @@ func fileEnded(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err,
 // headerAt reads the header of the batch at pos.
 func headerAt(f *slot, pos int64) (record.Header, error) {
 	var b [record.BatchOverhead]byte
-	if err := f.readAt(b[:], pos); err != nil {
+	if err := f.ReadFull(b[:], pos); err != nil {
 		return record.Header{}, shortRead(f, pos, err)
 	}
 	h, err := record.CheckHeader(b[:])
 	if err != nil {
-		err = &DamageError{File: f.path(), Offset: pos, Reason: "bad batch header", Err: err}
+		err = &DamageError{File: f.Path(), Offset: pos, Reason: "bad batch header", Err: err}
 	}
 	return h, err
 }

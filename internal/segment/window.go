@@ -3,8 +3,6 @@ package segment
 import (
 	"io"
 	"sync"
-
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // window reads a file ahead, chunk by chunk, without filling the page cache. It drops each chunk
@@ -62,13 +60,5 @@ func (w *window) done() {
 	if w.buf != nil {
 		windowBufs.Put(w.buf)
 		w.buf = nil
-	}
-}
-
-// dropCache drops a range of a segment's file from the page cache.
-func dropCache(s *slot, off, n int64) {
-	if f, err := s.acquire(false); err == nil {
-		vfs.DropCache(f, off, n)
-		s.release()
 	}
 }

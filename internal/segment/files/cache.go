@@ -1,7 +1,8 @@
-package segment
+// Package files keeps the files of all logs of a node, of which only so many are open at a time.
+// It knows nothing about their contents.
+package files
 
 import (
-	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Files holds the open files of all logs of a node. It keeps at most maxOpen of them open and
+// Cache holds the open files of all logs of a node. It keeps at most maxOpen of them open and
 // closes the least recently used first. A file in use stays open until it is released, so that the
 // bound can be exceeded by as many files as are in use at one moment, or pinned.
 //
@@ -21,76 +22,60 @@ import (
 //  2. Above maxOpen and a quarter, dirty files are synced and closed as well, by the caller that
 //     opens another one. That also slows down the appends that make files dirty.
 //
-// Files is safe for concurrent use.
-type Files struct {
+// Cache is safe for concurrent use.
+type Cache struct {
 	fs      vfs.FS
 	maxOpen int                                    // clean files are closed above this
 	take    func(path string, sent time.Time) bool // see SetReuse
 	room    func(bytes int64, canWait bool) error  // see SetRoom
-	limits  Limits
-	marks   marks
-	spans   atomic.Int32 // that were not released
-	hardMax int          // dirty files are closed, too, above this
+	spans   atomic.Int32                           // that were not released
+	hardMax int                                    // dirty files are closed, too, above this
 
 	mu     sync.Mutex
 	ready  sync.Cond // a slot is no longer busy
 	open   int
-	clean  slot  // ring of the open, unused files; next is the most recently used, prev the least
-	dirty  slot  // the same for files that must be synced before they are closed
+	clean  Slot  // ring of the open, unused files; next is the most recently used, prev the least
+	dirty  Slot  // the same for files that must be synced before they are closed
 	failed error // the error of a sync before closing a file: from then on nothing may be taken for durable
 }
 
-// NewFiles returns a Files for the file system fs. A maxOpen below 16 counts as 16.
-func NewFiles(fs vfs.FS, maxOpen int) *Files {
+// NewCache returns a Cache for the file system fs. A maxOpen below 16 counts as 16.
+func NewCache(fs vfs.FS, maxOpen int) *Cache {
 	maxOpen = max(maxOpen, 16)
-	f := &Files{fs: fs, maxOpen: maxOpen, hardMax: maxOpen + maxOpen/4}
-	f.SetLimits(Limits{})
+	f := &Cache{fs: fs, maxOpen: maxOpen, hardMax: maxOpen + maxOpen/4}
 	f.ready.L = &f.mu
 	f.clean.next, f.clean.prev = &f.clean, &f.clean
 	f.dirty.next, f.dirty.prev = &f.dirty, &f.dirty
 	return f
 }
 
-// Limits are sizes that tests make small, so that a few batches reach them. 0 is the default.
-type Limits struct {
-	SpillEntries   int   // see spillEntries
-	IndexSyncBytes int64 // see indexSyncBytes
-	ScanChunk      int64 // see scanChunk; for recovery and copies of extents, a batch header at least
-}
-
-// SetLimits sets the limits of all logs. Call it before the first log is opened.
-func (f *Files) SetLimits(x Limits) {
-	f.limits = Limits{
-		SpillEntries:   cmp.Or(x.SpillEntries, spillEntries),
-		IndexSyncBytes: cmp.Or(x.IndexSyncBytes, indexSyncBytes),
-		ScanChunk:      cmp.Or(x.ScanChunk, scanChunk),
-	}
-}
-
 // SetRoom sets a function that is asked before bytes are written that no client waits for: copies
 // of segments, and batches fetched from another replica. They must not take the space that
 // committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
 // which may leave more space to others. Call SetRoom before the first log is opened.
-func (f *Files) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
+func (f *Cache) SetRoom(room func(bytes int64, canWait bool) error) { f.room = room }
 
-// hasRoom returns an error like that of a full disk if so many bytes must not be written to dir
+// HasRoom returns an error like that of a full disk if so many bytes must not be written to dir
 // now: see SetRoom.
-func (f *Files) hasRoom(dir string, bytes int64, canWait bool) error {
+func (f *Cache) HasRoom(dir string, bytes int64, canWait bool) error {
 	if f.room == nil {
 		return nil
 	}
-	return ioErr("copy to", dir, f.room(bytes, canWait))
+	return WrapIO("copy to", dir, f.room(bytes, canWait))
 }
 
+// FS returns the file system.
+func (f *Cache) FS() vfs.FS { return f.fs }
+
 // Open returns how many files are open.
-func (f *Files) Open() int {
+func (f *Cache) Open() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.open
 }
 
-// err returns the error of a failed sync, if there was one.
-func (f *Files) err() error {
+// Err returns the error of a failed sync, if there was one.
+func (f *Cache) Err() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failed
@@ -98,13 +83,13 @@ func (f *Files) err() error {
 
 // victim is a file that was taken from its slot to be closed, after a sync if it needs one.
 type victim struct {
-	s    *slot
+	s    *Slot
 	file vfs.File
 	sync bool // the slot is busy until it is done
 }
 
 // takeLocked takes the file from an unused slot.
-func (s *slot) takeLocked() victim {
+func (s *Slot) takeLocked() victim {
 	v := victim{s, s.file, s.mustSync()}
 	s.unlink()
 	s.file, s.pinned = nil, false
@@ -115,7 +100,7 @@ func (s *slot) takeLocked() victim {
 
 // evictLocked takes the least recently used of the idle files: clean ones down to maxOpen, dirty
 // ones down to hardMax.
-func (f *Files) evictLocked() []victim {
+func (f *Cache) evictLocked() []victim {
 	var out []victim
 	for f.open > f.maxOpen && f.clean.prev != &f.clean {
 		out = append(out, f.clean.prev.takeLocked())
@@ -130,12 +115,12 @@ func (f *Files) evictLocked() []victim {
 // because vfs does not promise that a later sync through another descriptor covers the bytes
 // written through this one, or reports that it failed. A caller that acquires the file meanwhile
 // waits, so that a Flush can't return before the bytes are on disk or the failure is known.
-func (f *Files) closeVictims(victims []victim) {
+func (f *Cache) closeVictims(victims []victim) {
 	for _, v := range victims {
 		var err error
 		if v.sync {
 			if err = v.file.SyncData(); err != nil {
-				err = syncErr(v.s.path(), err)
+				err = WrapSync(v.s.Path(), err)
 			}
 		}
 		_ = v.file.Close() // everything written was synced or is not wanted
@@ -155,7 +140,7 @@ func (f *Files) closeVictims(victims []victim) {
 }
 
 // link puts a slot whose file is open and unused at the head of its ring, unless it is pinned.
-func (s *slot) link() {
+func (s *Slot) link() {
 	if s.pinned {
 		return
 	}
@@ -167,7 +152,7 @@ func (s *slot) link() {
 	head.next.prev, head.next = s, s
 }
 
-func (s *slot) unlink() {
+func (s *Slot) unlink() {
 	if s.next == nil {
 		return // in use, or pinned
 	}

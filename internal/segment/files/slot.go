@@ -1,9 +1,11 @@
-package segment
+package files
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -11,24 +13,24 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// slot is one file of a log. Files opens it when it is needed and may close it when it is not in
+// Slot is one file of a log. Cache opens it when it is needed and may close it when it is not in
 // use.
-type slot struct {
-	files *Files
+type Slot struct {
+	files *Cache
 	dir   *string // of the log; all its slots share it
 	base  int64   // of the segment, -1 if the file belongs to none
 	ext   string  // extension; if base is -1, the whole name
 
 	// Guarded by files.mu.
-	next, prev *slot // in one of the rings of Files, if the file is open and unused
+	next, prev *Slot // in one of the rings of Cache, if the file is open and unused
 	file       vfs.File
 	refs       int32 // how many have acquired the file and not yet released it
 	busy       bool  // the file is being opened, or synced and closed: everyone else waits
 	gone       bool  // the file was removed or replaced: it is not opened again, and its last user closes it
 	closing    bool  // its last user closes it, but it may be opened again
-	pinned     bool  // the file has lost its name, so Files must not close it
+	pinned     bool  // the file has lost its name, so Cache must not close it
 
-	originals *original // see useCopy; they are closed when refs is 0
+	originals *original // see UseCopy; they are closed when refs is 0
 
 	// sent is when the kernel was last asked to send a part of the file, or when the file was found
 	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
@@ -55,37 +57,53 @@ type original struct {
 //     Flush syncs it later through another descriptor. That is enough on every system we know,
 //     although vfs does not promise it.
 //   - A flush syncs recovery-point itself if an old version would do harm.
-func (s *slot) mustSync() bool { return s.ext == logExt && s.dirty.Load() }
+func (s *Slot) mustSync() bool { return strings.HasSuffix(s.ext, ".log") && s.dirty.Load() }
 
-func (f *Files) slot(dir *string, base int64, ext string) slot {
-	return slot{files: f, dir: dir, base: base, ext: ext}
+// Dirty reports whether bytes were written since the last sync.
+func (s *Slot) Dirty() bool { return s.dirty.Load() }
+
+// Base returns the base offset of the file's segment.
+func (s *Slot) Base() int64 { return s.base }
+
+// FS returns the file system of the file.
+func (s *Slot) FS() vfs.FS { return s.files.fs }
+
+// Name returns the name that Kafka gives a segment's file: the base offset in 20 digits, and
+// the extension.
+func Name(base int64, ext string) string { return fmt.Sprintf("%020d%s", base, ext) }
+
+// Slot returns the slot of a segment's file, without opening it. If base is -1, ext is the whole
+// name. A slot must not be copied once it was used.
+func (f *Cache) Slot(dir *string, base int64, ext string) Slot {
+	return Slot{files: f, dir: dir, base: base, ext: ext}
 }
 
-// noteSent notes that a part of the file is being sent.
-func (s *slot) noteSent(now time.Time) { s.sent.Store(&now) }
+// NoteSent notes that a part of the file is being sent.
+func (s *Slot) NoteSent(now time.Time) { s.sent.Store(&now) }
 
 // noteError notes whether err shows a fault of the disk, and returns err.
-func (s *slot) noteError(err error) error {
+func (s *Slot) noteError(err error) error {
 	if errors.Is(err, syscall.EIO) {
 		s.faulty.Store(true)
 	}
 	return err
 }
 
-// path returns the file's path.
-func (s *slot) path() string { return filepath.Join(*s.dir, s.name()) }
+// Path returns the file's path.
+func (s *Slot) Path() string { return filepath.Join(*s.dir, s.Name()) }
 
-func (s *slot) name() string {
+// Name returns the file's name in its directory.
+func (s *Slot) Name() string {
 	if s.base < 0 {
 		return s.ext
 	}
-	return fileName(s.base, s.ext)
+	return Name(s.base, s.ext)
 }
 
-// acquire opens the file, if it is not open, and keeps it open until release. create makes a new,
-// empty file. Errors match errNotExist if the file was deleted or replaced, and are also a
+// Acquire opens the file, if it is not open, and keeps it open until Release. create makes a new,
+// empty file. Errors match fs.ErrNotExist if the file was deleted or replaced, and are also a
 // *DamageError if this log has not done that.
-func (s *slot) acquire(create bool) (vfs.File, error) {
+func (s *Slot) Acquire(create bool) (vfs.File, error) {
 	f := s.files
 	f.mu.Lock()
 	for s.busy {
@@ -100,7 +118,7 @@ func (s *slot) acquire(create bool) (vfs.File, error) {
 	}
 	if s.gone {
 		f.mu.Unlock()
-		return nil, &IOError{Op: "open", File: s.path(), Err: fs.ErrNotExist}
+		return nil, &IOError{Op: "open", File: s.Path(), Err: fs.ErrNotExist}
 	}
 	s.busy = true
 	f.open++ // now, so that files that are being opened count
@@ -111,9 +129,9 @@ func (s *slot) acquire(create bool) (vfs.File, error) {
 	var file vfs.File
 	var err error
 	if create {
-		file, err = f.fs.Create(s.path())
+		file, err = f.fs.Create(s.Path())
 	} else {
-		file, err = f.fs.OpenReadWrite(s.path())
+		file, err = f.fs.OpenReadWrite(s.Path())
 	}
 
 	f.mu.Lock()
@@ -123,16 +141,16 @@ func (s *slot) acquire(create bool) (vfs.File, error) {
 	if err != nil {
 		f.open--
 		if errors.Is(err, fs.ErrNotExist) && !s.gone {
-			return nil, &DamageError{File: s.path(), Reason: "file is missing", Err: err}
+			return nil, &DamageError{File: s.Path(), Reason: "file is missing", Err: err}
 		}
-		return nil, ioErr("open", s.path(), s.noteError(err))
+		return nil, WrapIO("open", s.Path(), s.noteError(err))
 	}
 	s.file, s.refs = file, s.refs+1
 	return file, nil
 }
 
-// release ends the use that acquire began.
-func (s *slot) release() {
+// Release ends the use that Acquire began.
+func (s *Slot) Release() {
 	f := s.files
 	f.mu.Lock()
 	s.refs--
@@ -153,8 +171,8 @@ func (s *slot) release() {
 	f.closeVictims(victims)
 }
 
-// pin keeps the file open until useCopy, forget or closeIdle. It returns false if it is not open.
-func (s *slot) pin() bool {
+// Pin keeps the file open until UseCopy, Forget or CloseIdle. It returns false if it is not open.
+func (s *Slot) Pin() bool {
 	s.files.mu.Lock()
 	defer s.files.mu.Unlock()
 	s.unlink()
@@ -162,10 +180,9 @@ func (s *slot) pin() bool {
 	return s.pinned
 }
 
-// useCopy has the next acquire open the file again, because its name now leads to a durable copy.
-// Callers that have acquired the original can still read it. The caller of useCopy holds flushMu
-// and appendMu, which exclude writes.
-func (s *slot) useCopy() {
+// UseCopy has the next Acquire open the file again, because its name now leads to a durable copy.
+// Callers that have acquired the original can still read it. Nothing may write meanwhile.
+func (s *Slot) UseCopy() {
 	f := s.files
 	f.mu.Lock()
 	for s.busy {
@@ -177,21 +194,21 @@ func (s *slot) useCopy() {
 	}
 	s.refs++
 	f.mu.Unlock()
-	s.release() // closes the original, unless it is in use
+	s.Release() // closes the original, unless it is in use
 }
 
-// forget closes the file for good, because it is about to be removed or was replaced. Callers that
+// Forget closes the file for good, because it is about to be removed or was replaced. Callers that
 // have acquired it can still use it. It returns true if there are none.
-func (s *slot) forget() (unused bool) {
+func (s *Slot) Forget() (unused bool) {
 	return s.close(true)
 }
 
-// closeIdle closes the file, or has its last user close it. acquire may open it again.
-func (s *slot) closeIdle() {
+// CloseIdle closes the file, or has its last user close it. Acquire may open it again.
+func (s *Slot) CloseIdle() {
 	s.close(false)
 }
 
-func (s *slot) close(forget bool) (unused bool) {
+func (s *Slot) close(forget bool) (unused bool) {
 	f := s.files
 	f.mu.Lock()
 	for s.busy {
@@ -212,95 +229,101 @@ func (s *slot) close(forget bool) (unused bool) {
 	return unused
 }
 
-// readAt fills b from off, or fails.
-func (s *slot) readAt(b []byte, off int64) error {
-	f, err := s.acquire(false)
+// ReadFull fills b from off, or fails.
+func (s *Slot) ReadFull(b []byte, off int64) error {
+	f, err := s.Acquire(false)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer s.Release()
 	n, err := f.ReadAt(b, off)
 	if n == len(b) {
 		return nil
 	}
-	return ioErr("read", s.path(), s.noteError(err))
+	return WrapIO("read", s.Path(), s.noteError(err))
 }
 
-// write writes b at off. create makes a new, empty file first.
-func (s *slot) write(create bool, b []byte, off int64) error {
-	f, err := s.acquire(create)
+// Write writes b at off. create makes a new, empty file first.
+func (s *Slot) Write(create bool, b []byte, off int64) error {
+	f, err := s.Acquire(create)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer s.Release()
 	if len(b) == 0 {
 		return nil
 	}
 	_, err = f.WriteAt(b, off)
 	s.dirty.Store(true)
 	if err != nil {
-		return ioErr("write", s.path(), err)
+		return WrapIO("write", s.Path(), err)
 	}
 	return nil
 }
 
-// truncate cuts the file to n bytes, if it is longer. No client was sent the bytes behind them.
-func (s *slot) truncate(n int64) error { return s.truncateWith(vfs.File.Truncate, n) }
+// Truncate cuts the file to n bytes, if it is longer. No client was sent the bytes behind them.
+func (s *Slot) Truncate(n int64) error { return s.truncateWith(vfs.File.Truncate, n) }
 
-// truncateAtStart is truncate for a file of an earlier process. The kernel may still be sending the
+// TruncateAtStart is Truncate for a file of an earlier process. The kernel may still be sending the
 // bytes behind n to a slow client of that process.
-func (s *slot) truncateAtStart(n int64) error { return s.truncateWith(vfs.TruncateSent, n) }
+func (s *Slot) TruncateAtStart(n int64) error { return s.truncateWith(vfs.TruncateSent, n) }
 
-func (s *slot) truncateWith(cut func(vfs.File, int64) error, n int64) error {
-	f, err := s.acquire(false)
+func (s *Slot) truncateWith(cut func(vfs.File, int64) error, n int64) error {
+	f, err := s.Acquire(false)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer s.Release()
 	size, err := f.Size()
 	if err != nil || size <= n {
-		return ioErr("stat", s.path(), err)
+		return WrapIO("stat", s.Path(), err)
 	}
 	err = cut(f, n)
 	s.dirty.Store(true)
-	return ioErr("truncate", s.path(), err)
+	return WrapIO("truncate", s.Path(), err)
 }
 
-func (s *slot) fileSize() (int64, error) {
-	f, err := s.acquire(false)
+// Size returns the file's length in bytes.
+func (s *Slot) Size() (int64, error) {
+	f, err := s.Acquire(false)
 	if err != nil {
 		return 0, err
 	}
-	defer s.release()
+	defer s.Release()
 	n, err := f.Size()
-	return n, ioErr("stat", s.path(), err)
+	return n, WrapIO("stat", s.Path(), err)
 }
 
-// sync makes the bytes written so far durable.
-func (s *slot) sync() error {
-	f, err := s.acquire(false)
+// Sync makes the bytes written so far durable.
+func (s *Slot) Sync() error {
+	f, err := s.Acquire(false)
 	if err != nil {
 		return err
 	}
-	defer s.release()
+	defer s.Release()
 	s.dirty.Store(false)
 	if err := f.SyncData(); err != nil {
 		s.dirty.Store(true)
-		return syncErr(s.path(), err)
+		return WrapSync(s.Path(), err)
 	}
-	return s.files.err()
+	return s.files.Err()
 }
 
-// slotReader reads a slot's file.
-type slotReader struct{ s *slot }
-
 // ReadAt implements io.ReaderAt.
-func (r slotReader) ReadAt(b []byte, off int64) (int, error) {
-	f, err := r.s.acquire(false)
+func (s *Slot) ReadAt(b []byte, off int64) (int, error) {
+	f, err := s.Acquire(false)
 	if err != nil {
 		return 0, err
 	}
-	defer r.s.release()
+	defer s.Release()
 	n, err := f.ReadAt(b, off)
-	return n, r.s.noteError(err)
+	return n, s.noteError(err)
+}
+
+// DropCache drops a range of the file from the page cache.
+func (s *Slot) DropCache(off, n int64) {
+	if f, err := s.Acquire(false); err == nil {
+		vfs.DropCache(f, off, n)
+		s.Release()
+	}
 }
