@@ -21,7 +21,7 @@
 //
 // The files:
 //
-//   - log.go: the Log and its locks; segment.go: one segment in memory; errors.go and config.go;
+//   - log.go: the Log and its locks; segment.go: one segment in memory; errors.go;
 //     names.go: file names
 //   - append.go: how batches are appended; roll.go: when a segment ends and the next one begins
 //   - flush.go: how appended batches become durable; recoverypoint.go: the file that says up to

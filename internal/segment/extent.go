@@ -46,7 +46,7 @@ func BeginFilling(batches []byte) (Filling, error) {
 // Takes reports whether a segment that begins with f and has size bytes may hold the next batches
 // as well. If it returns true, the batches count as added.
 func (f *Filling) Takes(batches []byte, size int64, cfg Config) bool {
-	cfg = cfg.withDefaults()
+	cfg = cfg.WithDefaults()
 	// Each index has at most one entry for every IndexIntervalBytes.
 	most := min(cfg.SegmentBytes, int64(cfg.IndexBytes/timeEntrySize-1)*int64(max(cfg.IndexIntervalBytes, 1)))
 	if size+int64(len(batches)) > most || f.aborted >= maxAborted {

@@ -109,7 +109,7 @@ func (l *Log) Replaced() int { l.mu.RLock(); defer l.mu.RUnlock(); return l.repl
 
 // SetConfig changes the configuration. It takes effect with the next batch.
 func (l *Log) SetConfig(cfg Config) {
-	if cfg = cfg.withDefaults(); cfg == l.config() {
+	if cfg = cfg.WithDefaults(); cfg == l.config() {
 		return
 	}
 	l.mu.Lock()

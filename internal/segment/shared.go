@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/format4"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -45,6 +46,19 @@ type (
 	OldFile     = files.OldFile
 	Span        = files.Span
 	slot        = files.Slot
+)
+
+// Package format4 describes these types.
+type (
+	Config        = format4.Config
+	OffsetError   = format4.OffsetError
+	SequenceError = format4.SequenceError
+)
+
+// Package format4 describes these errors.
+var (
+	ErrClosed   = format4.ErrClosed
+	ErrReplaced = format4.ErrReplaced
 )
 
 // DiskFull reports whether a write has failed because the disk is full, and may be repeated.

@@ -1,4 +1,4 @@
-package segment
+package format4
 
 import (
 	"math"
@@ -8,7 +8,7 @@ import (
 )
 
 // Config is the part of a topic's configuration that concerns a log. A change needs no restart: see
-// Log.SetConfig and Log.RetentionStart.
+// Log.SetConfig and Log.RetentionStart. The settings for indexes have no effect on format 4.
 type Config struct {
 	SegmentBytes       int64         // segment.bytes; 0 is 1 GiB; at most 2³¹-1, as positions in an index are 32 bits
 	SegmentAge         time.Duration // segment.ms; 0 is seven days
@@ -19,7 +19,8 @@ type Config struct {
 	RetentionAge       time.Duration // retention.ms; 0 keeps nothing, a negative number everything
 }
 
-func (c Config) withDefaults() Config {
+// WithDefaults returns c with defaults in the place of zeros.
+func (c Config) WithDefaults() Config {
 	defaults.Set(&c.SegmentBytes, 1<<30)
 	c.SegmentBytes = min(c.SegmentBytes, math.MaxInt32)
 	c.SegmentJitter = max(c.SegmentJitter, 0)

@@ -1,0 +1,106 @@
+package format4
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+)
+
+// Open opens the log that m describes, and makes dir if it is missing. It reads no batch and no
+// seal:
+//
+//  1. It flags the segments whose files are missing or short.
+//  2. It cuts off the bytes that were written behind the manifest's end.
+//  3. It deletes the files of segments that m does not list.
+//
+// A damaged log skips steps 2 and 3, because its files may only have been mixed up.
+//
+// m must be durable, or a power cut may bring back a manifest that lists a deleted file. The
+// write-ahead log must not need the extents of an earlier process any more. Errors are
+// *files.IOError. Damage is no error: see Log.Damage.
+func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
+	l := &Log{env: env, dir: filepath.Clean(dir), cfg: cfg.WithDefaults(), head: *m, clean: m.Cleaning.Clean}
+	l.head.Rows, l.head.Epochs = nil, slices.Clip(m.Epochs)
+	fsys := env.Files.FS()
+	names, err := fsys.List(l.dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = fsys.MkdirAll(l.dir)
+	}
+	if err != nil {
+		return nil, files.WrapIO("list", l.dir, err)
+	}
+	var long []*segment
+	for _, row := range m.Rows {
+		row.Tail.Blocks, row.Tail.Aborts = slices.Clip(row.Tail.Blocks), slices.Clip(row.Tail.Aborts)
+		s := newSegment(l, row)
+		s.log.NoteSent(s.created) // an earlier process may have sent parts of it just before it ended
+		size, err := statLog(s, row.End.Pos)
+		if s.damage = files.DamageOf(err); s.damage == nil && err != nil {
+			return nil, err
+		}
+		if s.damage == nil && row.Damaged {
+			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was found damaged before the start"}
+		}
+		if size > row.End.Pos && (row.Shared || !row.Closed) {
+			long = append(long, s)
+		}
+		l.segs = append(l.segs, s)
+	}
+	damaged := len(l.Damage()) > 0
+	if damaged || m.Cleaning.Holes > m.End() { // for the second case see AllowHoles
+		active(l.segs).close(m.Geometry)
+	}
+	if !damaged {
+		if err := dropLeftovers(l, long, names); err != nil {
+			l.Close()
+			return nil, err
+		}
+	}
+	return l, nil
+}
+
+// statLog returns the length of the file that has the segment's name. It is damage if there is no
+// such file, or if it has fewer bytes than size.
+func statLog(s *segment, size int64) (int64, error) {
+	path := s.log.Path()
+	info, err := s.log.FS().Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return 0, &files.DamageError{File: path, Reason: "file is missing", Err: err}
+	case errors.Is(err, syscall.EIO):
+		return 0, &files.DamageError{File: path, Reason: "the disk can't read it", Err: err}
+	case err == nil && info.Size < size:
+		return info.Size, &files.DamageError{File: path, Offset: info.Size, Reason: fmt.Sprintf("file must have %d bytes", size)}
+	}
+	return info.Size, files.WrapIO("stat", path, err)
+}
+
+// dropLeftovers does steps 2 and 3 of Open. If a power cut undoes them, the next start repeats
+// them.
+func dropLeftovers(l *Log, long []*segment, names []string) error {
+	for _, s := range long {
+		err := badTail(&s.log, s.row.End.Pos, s.log.TruncateAtStart(s.row.End.Pos))
+		s.dirty, s.damage = err == nil, files.DamageOf(err)
+		if err != nil && s.damage == nil {
+			return err
+		}
+	}
+	listed := make(map[string]bool, 2*len(l.segs))
+	for _, s := range l.segs {
+		listed[s.log.Name()], listed[s.seal.Name()] = true, s.stored > 0
+	}
+	for _, name := range names {
+		if !listed[name] && manifest.IsSegmentFile(name) {
+			if err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
