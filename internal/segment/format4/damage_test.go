@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -169,8 +170,8 @@ func (f *fixture) survives(r *replica, lost []run, peer *replica) error {
 	return m.sound(r.append(next).checkpoint().afterPowerCut())
 }
 
-// sampled says whether case i runs. With CHRONIK_LONG=1 all do.
-func sampled(i, oneOf int) bool { return i%long.Or(oneOf, 1) == 0 }
+// sampled says whether case i runs. With CHRONIK_EVERY_FAULT=1 all do, which takes ten minutes.
+func sampled(i, oneOf int) bool { return i%oneOf == 0 || os.Getenv("CHRONIK_EVERY_FAULT") != "" }
 
 func TestEveryByteSectorAndFileMayBeDamaged(t *testing.T) {
 	eachFixture(t, func(t *testing.T, f *fixture) {
