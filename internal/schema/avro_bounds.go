@@ -16,6 +16,8 @@ const (
 	maxAvroName = 500
 	// maxScale bounds a decimal's digits after the point. Zeros there take memory too.
 	maxScale = 1000
+	// mapParts is how many more parts a record counts for, because it is decoded into a Go map.
+	mapParts = 5
 )
 
 // parseBounded parses a schema unless that could take much more memory than its text has.
@@ -23,16 +25,45 @@ func parseBounded(known *avro.SchemaCache, text string) (*avro.Schema, error) {
 	if len(text) > MaxText {
 		return nil, fmt.Errorf("the schema has %d bytes, and %d at most are taken", len(text), MaxText)
 	}
-	d, before := json.NewDecoder(strings.NewReader(text)), ""
+	var tree any
+	d := json.NewDecoder(strings.NewReader(text))
 	d.UseNumber()
-	for t, err := d.Token(); err == nil; t, err = d.Token() { // Parse reports the errors
-		s, _ := t.(string)
-		if len(s) > maxAvroName && (strings.EqualFold(before, "name") || strings.EqualFold(before, "namespace")) {
-			return nil, fmt.Errorf("the schema has a name with more than %d bytes", maxAvroName)
-		}
-		before = s
+	// Unmarshal also refuses text after the schema.
+	if err := cmp.Or(json.Unmarshal([]byte(text), new(json.RawMessage)), d.Decode(&tree)); err != nil {
+		return nil, fmt.Errorf("invalid schema: %w", err)
 	}
-	return known.Parse(text)
+	if prune(tree) > maxAvroName {
+		return nil, fmt.Errorf("the schema has a name with more than %d bytes", maxAvroName)
+	}
+	pruned, err := json.Marshal(tree)
+	if err != nil {
+		return nil, err
+	}
+	return known.Parse(string(pruned))
+}
+
+// prune removes the defaults from a schema's JSON, and returns the bytes of its longest name or
+// namespace. Decoding needs no defaults, and package avro would expand those of nested records,
+// which can double with each level.
+func prune(tree any) (longest int) {
+	switch tree := tree.(type) {
+	case []any:
+		for _, v := range tree {
+			longest = max(longest, prune(v))
+		}
+	case map[string]any:
+		for key, v := range tree {
+			switch name, isText := v.(string); {
+			case strings.EqualFold(key, "default"):
+				delete(tree, key)
+			case isText && (strings.EqualFold(key, "name") || strings.EqualFold(key, "namespace")):
+				longest = max(longest, len(name))
+			default:
+				longest = max(longest, prune(v))
+			}
+		}
+	}
+	return longest
 }
 
 var errOtherSchema = errors.New("it is incomplete, or was written with another schema")
@@ -98,6 +129,7 @@ func (w *avroWriter) measure(in *avroInput, n *avro.SchemaNode, space string, de
 	case "fixed":
 		in.checkScale(n, in.take(int64(n.Size)))
 	case "record", "error":
+		in.parts += mapParts
 		for i := range n.Fields {
 			w.measure(in, &n.Fields[i].Type, n.Namespace, depth+1)
 		}

@@ -43,6 +43,10 @@ func TestCostlyValuesAreRefusedWithLittleMemory(t *testing.T) {
 	for i := range 2000 {
 		types = append(types, fmt.Sprintf(`{"type":"fixed","size":1,"name":"F%d"}`, i))
 	}
+	chain := `"boolean"`
+	for i := range 90 {
+		chain = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s}]}`, i, chain)
+	}
 	const own = `syntax="proto3"; package google.protobuf; `
 	const tree = `{"type":"record","name":"R","fields":[{"name":"a","type":{"type":"%s","%s":"R"}}]}`
 	for _, c := range []struct {
@@ -63,6 +67,7 @@ func TestCostlyValuesAreRefusedWithLittleMemory(t *testing.T) {
 		{"large scales in the value", `{"type":"array","items":{"type":"bytes","logicalType":"big-decimal"}}`, array(2000, "\x0a\x02\x01"+string(count(60000))), "too large"},
 		{"nested arrays that claim many items", fmt.Sprintf(tree, "array", "items"), bytes.Repeat(count(20_000), 10_000), "nested deeper"},
 		{"nested maps that claim many items", fmt.Sprintf(tree, "map", "values"), bytes.Repeat(append(count(4000), 0), 10_000), "nested deeper"},
+		{"many records in one byte", `{"type":"array","items":` + chain + `}`, array(10_000, "\x00"), "too large"},
 		{"a nested schema", strings.Repeat(`{"type":"array","items":`, 990) + `"int"` + strings.Repeat("}", 990), nil, "incomplete"},
 	} {
 		var before, after runtime.MemStats
@@ -108,5 +113,26 @@ func TestCompressedContainersAreBounded(t *testing.T) {
 				t.Errorf("%s: %d bytes become %d", codec.Name(), file.Len(), len(out))
 			}
 		}
+	}
+}
+
+// The default of each level has that of the level below twice. A container brings such a schema
+// with it, and is decoded without being asked for.
+func TestDefaultsTakeNoMemory(t *testing.T) {
+	text := `{"type":"record","name":"R0","fields":[{"name":"a","type":"string","default":"` + strings.Repeat("x", 100) + `"}]}`
+	for i := range 17 {
+		text = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s,"default":{}},{"name":"b","type":"R%d","default":{}}]}`, i+1, text, i)
+	}
+	header, err := containerHeader.Encode(map[string][]byte{"avro.schema": []byte(text)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	out, _, err := Contained(slices.Concat([]byte("Obj\x01"), header, make([]byte, syncBytes)))
+	runtime.ReadMemStats(&after)
+	wantJSON(t, "an empty container", "[]", out, err)
+	if took := (after.TotalAlloc - before.TotalAlloc) >> 20; took > 8 {
+		t.Errorf("a schema of %d bytes takes %d MiB", len(text), took)
 	}
 }
