@@ -63,3 +63,16 @@ func TestProgramsGetLongKeysAndHeaders(t *testing.T) {
 		t.Errorf("a program gets\n%s", body)
 	}
 }
+
+func TestARecordWithMillionsOfHeadersHidesNoRecords(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	producer, err := kgo.NewClient(kgo.SeedBrokers(s.node.KafkaAddr()), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchMaxBytes(8<<20))
+	s.must(err)
+	defer producer.Close()
+	many := &kgo.Record{Key: []byte("key-1"), Headers: make([]kgo.RecordHeader, 2_000_000)}
+	s.must(producer.ProduceSync(t.Context(), kgo.KeyStringRecord("key-0", ""), many, kgo.KeyStringRecord("key-2", "")).FirstErr())
+	if n := strings.Count(s.page("/topic?name=t"), ">key-"); n != 3 {
+		t.Errorf("the page has %d records", n)
+	}
+}

@@ -4,13 +4,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 const (
 	// recordCost and headerCost are about the bytes that a client needs for a record and for a
 	// header, besides their content.
 	recordCost, headerCost = 256, 64
-	// maxExcerptHeaders bounds the headers of one record in an excerpt.
+	// maxExcerptHeaders bounds the headers of one record in an excerpt. Later ones are left out.
 	maxExcerptHeaders = maxRecord / headerCost
 )
 
@@ -52,6 +53,7 @@ func appendExcerpt(out []byte, h Header, batch []byte, from int64, left *int) ([
 		delta := d.varint()
 		d.bytes() // key
 		d.bytes() // value
+		beforeHeaders := len(raw) - len(d.b)
 		switch headers := d.varint(); {
 		case d.bad || headers < 0:
 			return fmt.Errorf("%w: a malformed record", ErrInvalid)
@@ -59,9 +61,15 @@ func appendExcerpt(out []byte, h Header, batch []byte, from int64, left *int) ([
 		case *left <= 0:
 			plain.LastOffsetDelta = int32(delta - 1)
 			return errExcerptFull
-		case headers > maxExcerptHeaders:
-			return fmt.Errorf("%w: a record has %d headers", ErrTooLarge, headers)
 		default:
+			if headers > maxExcerptHeaders {
+				headers = maxExcerptHeaders
+				all := d.b
+				for range 2 * headers { // names and values
+					d.bytes()
+				}
+				raw = slices.Concat(raw[:beforeHeaders], binary.AppendVarint(nil, headers), all[:len(all)-len(d.b)])
+			}
 			*left -= len(raw) + recordCost + int(headers)*headerCost
 			out = append(binary.AppendVarint(out, int64(len(raw))), raw...)
 			plain.Count++
