@@ -249,6 +249,8 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 			}
 			if q.Match == nil || q.Match(r) {
 				found = append(found, ClipRecord(r, n, q.Clip))
+				// One more than a page is kept, because the next page begins with it.
+				found = found[max(len(found)-1-q.Most, 0):]
 			}
 		}
 		if next <= at { // the log ends here, which it did not before
