@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"path/filepath"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -38,12 +38,19 @@ func CertificateUses(cfg *config.Node) map[string]certs.Use {
 		}
 		use := uses[l.CertsDir]
 		use.Clients = use.Clients || l.ClientAuth != config.ClientAuthNone
-		if cfg.CertsDir != "" && filepath.Clean(l.CertsDir) == filepath.Clean(cfg.CertsDir) {
+		if sameDir(l.CertsDir, cfg.CertsDir) {
 			use.ClientCA = cfg.ClientCA
 		}
 		uses[l.CertsDir] = use
 	}
 	return uses
+}
+
+// sameDir reports whether two paths lead to one directory that exists.
+func sameDir(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(first, second)
 }
 
 func (n *Node) openCertificates() (err error) {

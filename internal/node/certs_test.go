@@ -41,6 +41,14 @@ func TestTheIssuerOfANodeAdmitsNoClients(t *testing.T) {
 		"a node for peers of the company": func(c *config.Node) {
 			c.CertsDir, c.ClientCA, c.RaftAddr = company.Dir(1), filepath.Join(mixed, certs.CAFile), freePeers(t, 1)[0].Addr
 		},
+		"another path to the node's directory": func(c *config.Node) {
+			c.CertsDir, c.ClientCA = company.Dir(1), filepath.Join(mixed, certs.CAFile)
+			link := filepath.Join(t.TempDir(), "certs")
+			if err := os.Symlink(c.CertsDir, link); err != nil {
+				t.Fatal(err)
+			}
+			c.KafkaAddr += "?certs=" + link
+		},
 	} {
 		n := newTestNode(t, 1, func(c *config.Node) { c.KafkaAddr, c.AdminAddr = "ssl://127.0.0.1:0", "127.0.0.1:0" }, edit)
 		n.start()
