@@ -33,6 +33,7 @@ type step struct {
 func script(t *testing.T) []step {
 	known := commands(t, older, nil)
 	return slices.DeleteFunc([]step{
+		{args: "cluster restart-ready 3 --wait"},
 		{args: "topic create orders -p 3 -r 3 -c retention.ms=86400000 -c cleanup.policy=delete"},
 		{args: "topic create dry -p 3 --dry-run"},
 		{args: "topic create orders", fails: true},
@@ -85,6 +86,7 @@ func script(t *testing.T) []step {
 		{args: "cluster balance --resume"},
 		{args: "cluster explain orders 0"},
 		{args: "cluster drain 3 --cancel"},
+		{args: "cluster audit", fails: true, grows: true}, // the cluster is open
 		{args: "config alter brokers --set log.retention.ms=3d --dry-run"},
 		{args: "config alter brokers --set log.retention.ms=3d"},
 		{args: "config show brokers log.retention.ms", exact: true},
@@ -107,6 +109,7 @@ func script(t *testing.T) []step {
 		{args: "cert ca --ca-dir DIR/ca"},
 		{args: "cert node 1 localhost --ca-dir DIR/ca --out DIR/node", grows: true},
 		{args: "cert client ann --ca-dir DIR/ca --out DIR/ann", grows: true},
+		{args: "cert revoke ann --ca-dir DIR/ca"},
 		{args: "ready --admin-addr ADMIN"},
 		{args: "topic delete spare other", exact: true},
 		{args: "topic delete spare", fails: true},
@@ -219,7 +222,7 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 }
 
 var (
-	listedCommand = regexp.MustCompile(`(?m)^  ([a-z]+) {2,}\S`)
+	listedCommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +\S`)
 	listedFlag    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+( [a-zA-Z0-9]+)?)`)
 )
 

@@ -49,10 +49,13 @@ func TestNodesJoinAcrossReleases(t *testing.T) {
 	}
 }
 
-// Servers of the previous release can't connect to a node with id 0. It joins once they are
+// Servers of the first two releases can't connect to a node with id 0. It joins once they are
 // upgraded.
 func TestNodeZeroJoinsOnceTheClusterIsUpgraded(t *testing.T) {
 	needsBuilds(t)
+	if !older.first && !older.second {
+		t.Skip("this release knows nodes with id 0")
+	}
 	c := startCluster(t, older)
 	zero := c.another(0)
 	zero.Use(newer.server, newer.flags...)

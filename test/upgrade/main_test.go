@@ -16,7 +16,7 @@
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
 // cluster of the other. A server of the old release refuses the directories that this build has
-// opened.
+// opened if their format is newer, and otherwise serves all of their data.
 //
 // These tests run only if CHRONIK_UPGRADE_MINUTES is set, because the previous release has to be
 // built first.
@@ -31,17 +31,21 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The commits of the releases. The tests speak of the one that they run with as the previous
 // release.
 const (
 	firstRelease  = "d31a3a6a30b9cb93c5215f30b27c4198f5a34e33"
-	releaseBefore = "e197422a4b54"
+	secondRelease = "e197422a4b54"
+	releaseBefore = "ca231d9d"
 )
 
 const (
@@ -56,6 +60,18 @@ type build struct {
 	server, chronik string
 	flags           []string // flags for its servers that the previous release does not have
 	first           bool     // it is the first release, d31a3a6
+	second          bool     // it is the second release, e197422
+}
+
+// format returns the version of the write-ahead log that the release writes.
+func (b *build) format(t *testing.T) string {
+	t.Helper()
+	source, err := os.ReadFile(filepath.Join(b.tree, "internal", "wal", "format.go"))
+	m := regexp.MustCompile(`formatVersion += (\d+)`).FindSubmatch(source)
+	if m == nil {
+		t.Fatalf("the source of %s names no version of its format (%v)", b.name, err)
+	}
+	return string(m[1])
 }
 
 var older, newer *build
@@ -74,16 +90,19 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, err)
 			return 1
 		}
+		long.Together(3)
 		return m.Run()
 	}())
 }
 
-// needsBuilds skips a test that runs both releases, unless they were built.
+// needsBuilds skips a test that runs both releases, unless they were built. These tests mostly
+// wait for their servers, so they run side by side.
 func needsBuilds(t *testing.T) {
 	t.Helper()
 	if os.Getenv(envMinutes) == "" {
 		t.Skipf("%s is not set: make upgrade runs this", envMinutes)
 	}
+	t.Parallel()
 }
 
 func number(t *testing.T, name string, otherwise float64) float64 {
@@ -158,7 +177,7 @@ func buildBefore(root string) (*build, error) {
 	}
 	b, err := compile("the previous release", tree, filepath.Join(dir, "bin"))
 	if err == nil {
-		b.first = commit == firstRelease
+		b.first, b.second = commit == firstRelease, strings.HasPrefix(commit, secondRelease)
 	}
 	return b, err
 }
@@ -171,7 +190,7 @@ func compile(name, tree, dir string) (*build, error) {
 	}
 	part := dir + ".part"
 	defer os.RemoveAll(part)
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", part+string(filepath.Separator), "./cmd/...")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-o", part+string(filepath.Separator), "./cmd/...")
 	cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "PWD="+tree)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("building %s: %w\n%s", name, err, out)

@@ -47,7 +47,10 @@ func TestServersAreReplacedOneByOne(t *testing.T) {
 		plans = plans[:1] // for the sake of time
 	}
 	for _, p := range plans {
-		t.Run(p.String(), func(t *testing.T) { upgrade(t, p) })
+		t.Run(p.String(), func(t *testing.T) {
+			t.Parallel()
+			upgrade(t, p)
+		})
 	}
 	seed := uint64(number(t, envSeed, 1))
 	for deadline := time.Now().Add(time.Duration(number(t, envMinutes, 0) * float64(time.Minute))); time.Now().Before(deadline) && !t.Failed(); seed++ {
@@ -105,11 +108,32 @@ func upgrade(t *testing.T, p plan) {
 	r.odd.checkTimes()
 	c.keepMetrics(names)
 	r.load.finish()
+	sameFormat := older.format(t) == newer.format(t)
+	if sameFormat {
+		r.goBack(p.kill)
+	}
 	for _, n := range c.Nodes {
 		c.stop(n, p.kill)
-		c.refuse(n)
+		if !sameFormat {
+			c.refuse(n)
+		}
 		c.verify(n)
 	}
+}
+
+// goBack starts each node with the previous release again. That release can't tell that a newer one
+// has written the directory, so it must find everything in it.
+func (r *round) goBack(kill bool) {
+	r.t.Helper()
+	for _, n := range r.Nodes {
+		r.stop(n, kill)
+		r.start(n, older)
+	}
+	r.elect()
+	r.store.check()
+	r.producers.retry()
+	r.idle.check()
+	r.healthy()
 }
 
 // refuse starts a stopped node with the server of the previous release, which can't read its data

@@ -41,7 +41,8 @@ func newServer(t *testing.T) *server {
 	set := map[string]string{"node-id": "7", "peers": "7@" + raft, "raft-addr": raft, "advertised-raft-addr": raft, "kafka-addr": s.kafka(),
 		"advertised-kafka-addr": s.kafka(), "one-address": "true", "admin-addr": fmt.Sprintf("127.0.0.1:%d", ports[2]), "data-dir": s.dir, "rack": "r1",
 		"auto-create-topics": "false", "num-partitions": "3", "replication-factor": "1", "memory-limit": "2GiB", "log-format": "json", "log-level": "warn",
-		"peer-tls": "off", "certificate-names": "DEFAULT", "metrics-access": "everyone"}
+		"peer-tls": "off", "certificate-names": "DEFAULT", "metrics-access": "everyone", "console-access": "everyone",
+		"audit-log": filepath.Join(t.TempDir(), "audit.log")}
 	secured := []string{"certs-dir", "peer-names", "bootstrap-user-file"} // need certificates, or close the cluster to this test
 	out, err := exec.Command(older.server, "--help").CombinedOutput()
 	if err != nil {
