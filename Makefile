@@ -43,7 +43,7 @@ test: ## all tests, with short runs of the long ones
 	$(GO) test ./...
 
 long: ## the tests that take too long for a plain "go test", and more of those that repeat
-	CHRONIK_LONG=1 $(GO) test -timeout 30m $$(grep -rlE 'long\.(Test|Or)' --include='*_test.go' . | xargs -n 1 dirname | sort -u)
+	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
 
 docs: ## write the pages of docs/ that are made from code
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/broker ./internal/cli -run TestDocs -count=1
@@ -60,7 +60,7 @@ fmt-check: ## fails if gofmt would change a file
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 
 race: ## the race detector on the packages with goroutines
-	$(GO) test -race -timeout 15m $$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .
 
 fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh

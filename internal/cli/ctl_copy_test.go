@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // A partition that ends with a transaction's marker has no record before its end. New records of
@@ -192,6 +193,7 @@ func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 
 // A new topic's gaps say nothing about the records of the deleted topic with its name.
 func TestConsumeFailsIfItsTopicIsRecreated(t *testing.T) {
+	long.TestOrRace(t)
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, strings.Repeat(strings.Repeat("x", 900_000)+"\n", 8), "produce", "t") // one for each fetch

@@ -72,6 +72,7 @@ func tryOpen(t *testing.T, dir string) (*node.Node, error) {
 	cfg := config.Default()
 	cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "", dir
 	cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
+	cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ import (
 //
 // CHRONIK_GROUP_SEEDS sets the number of seeds.
 func TestGroupsAgreeWithTheLogAboutTransactions(t *testing.T) {
-	long.OneThread(t)
+	long.Test(t)
 	seen := map[string]int{}
 	for seed := range modelSeeds() {
 		runTxnModel(t, uint64(seed), seen)

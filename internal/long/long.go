@@ -1,5 +1,6 @@
-// Package long decides how much tests do. A plain "go test ./..." takes 5 to 10 minutes. With
-// CHRONIK_LONG=1, which "make long" sets, tests that need more run too, and others repeat more.
+// Package long decides how much tests do. A plain "go test ./..." leaves out the slow ones. With
+// CHRONIK_LONG=1 they run too, and others repeat more. "make long" runs just these two kinds, which
+// test/longtests finds by their use of this package.
 package long
 
 import (

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -15,6 +16,7 @@ import (
 // The only replicas of some partitions are damaged, so their new replicas never catch up. A sound
 // partition leaves the same disk all the same.
 func TestMovesOfDamagedPartitionsDoNotBlockOthers(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)
@@ -62,6 +64,7 @@ func configureBroker(t *testing.T, n *testNode, name, key, value string) {
 // A failing disk has damaged the only replicas of as many partitions as may move at a time. A drain
 // takes the sound partition off that disk all the same.
 func TestDamagedPartitionsDoNotStopADrain(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	const movesAtOnce = 16
 	for _, damage := range []string{"records", "log"} {

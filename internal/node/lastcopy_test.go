@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -19,6 +20,7 @@ import (
 // A replica's write-ahead log is damaged, and its segment has the only sound copy of a batch. It is
 // kept until the others have the batch again.
 func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, c := withOrders(t, 20, 0)
 	leader := leaderOf(t, nodes, "orders", 0)
@@ -78,12 +80,14 @@ func TestAFencedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 
 // A partition is to keep only a replica whose repair takes long. The sound ones stay until it ends.
 func TestSoundReplicasStayUntilTheRemainingOneIsRepaired(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	shrinkToADamagedReplica(t, false)
 }
 
 // A new leader has had no report of the damage yet when it goes on with the change.
 func TestSoundReplicasStayUnderANewLeader(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	shrinkToADamagedReplica(t, true)
 }
@@ -137,6 +141,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 // Two of five replicas have the same batch damaged, and only these are to stay. A new leader must
 // know of both before it goes on with the change.
 func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 5, steady)
 	startAll(nodes)
@@ -284,6 +289,7 @@ func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
 // Only its directory's name tells the partition of a replica that has come by a move. Neither a
 // copy of the directory nor an error makes it pass for that of a deleted topic.
 func TestAKeptReplicaIsNotTakenForThatOfADeletedTopic(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for _, fault := range []string{"copy", "unreadable"} {
 		t.Run(fault, func(t *testing.T) {

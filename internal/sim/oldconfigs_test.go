@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -62,6 +63,7 @@ func TestALeaderWithOldMetadataDeletesNoRecords(t *testing.T) {
 // The metadata change all the time, and reach a partition's leader late. The third node always has
 // a later image.
 func TestRetentionGoesOnWhileTheMetadataKeepChanging(t *testing.T) {
+	long.Test(t)
 	s := trial{newScript(3, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
 	t.Cleanup(s.Close)
 	s.serves(3)

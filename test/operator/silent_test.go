@@ -103,6 +103,7 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 // A lost disk had the only replica of one topic, and one of two replicas of another. drain --wait
 // names the topics and says how to go on, and that works.
 func TestDrainNamesWhatIsLost(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := start(t)
 	c.must(`chronik topic create single -p 3 -r 1

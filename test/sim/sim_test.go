@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/leaktest"
 	"github.com/chronik-go/chronik/internal/long"
@@ -55,6 +54,9 @@ func TestMain(m *testing.M) {
 	leaktest.Main(m)
 }
 
+// A plain go test runs the first of the brief clusters, and make long the others.
+const firstBrief, allBrief = 20, 100
+
 // seeds returns the seeds to run, and whether their clusters run briefly. CHRONIK_SIM_SEEDS is a
 // number, or a range such as 100-400.
 func seeds(t *testing.T) (from, count uint64, short bool) {
@@ -67,7 +69,7 @@ func seeds(t *testing.T) (from, count uint64, short bool) {
 	}
 	s := os.Getenv("CHRONIK_SIM_SEEDS")
 	if s == "" {
-		return 1, long.Or[uint64](100, 60), brief
+		return 1, long.Or[uint64](firstBrief, 60), brief
 	}
 	if a, b, ok := strings.Cut(s, "-"); ok {
 		return number(a), number(b) - number(a) + 1, false
@@ -76,16 +78,21 @@ func seeds(t *testing.T) (from, count uint64, short bool) {
 }
 
 // TestSimulation runs clusters under faults, and compares what clients were told with what the
-// replicas hold. A plain go test on a very busy machine runs fewer of them, so that it ends in
-// time.
+// replicas hold.
 func TestSimulation(t *testing.T) {
 	from, count, short := seeds(t)
+	simulate(t, from, count, short)
+}
+
+func TestMoreBriefClusters(t *testing.T) {
+	long.Test(t)
+	simulate(t, firstBrief+1, allBrief-firstBrief, true)
+}
+
+func simulate(t *testing.T, from, count uint64, short bool) {
 	var out strings.Builder
 	c := sim.Campaign{From: from, Seeds: count, Brief: short, Failures: 5, Out: &out}
-	if short {
-		c.For = 5 * time.Minute
-		c.Jobs, c.Worker = 2, worker(t, "alive") // go test starts this package last, and it runs alone
-	}
+	c.Jobs, c.Worker = 2, worker(t, "alive") // go test starts this package last, and it runs alone
 	total := c.Run()
 	if !total.Sound() {
 		t.Errorf("%s", out.String())
@@ -183,10 +190,11 @@ func TestWorkerThatDiesIsAViolation(t *testing.T) {
 // TestPowerCuts lets the power of whole clusters fail a hundred times for each seed. make powercuts
 // does so as often as it is told.
 func TestPowerCuts(t *testing.T) {
-	storms := long.Or[uint64](1, 5)
+	long.Test(t)
+	const storms = 5
 	var out strings.Builder
 	total := sim.Campaign{From: 1, Seeds: storms, Failures: 3, Power: true, Out: &out}.Run()
-	if !total.Sound() || total.Cuts() < 100*int(storms) {
+	if !total.Sound() || total.Cuts() < 100*storms {
 		t.Errorf("%d power cuts of a whole cluster\n%s", total.Cuts(), out.String())
 	}
 	t.Logf("%s", total)
