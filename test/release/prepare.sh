@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Installs what the checks of a release need, and no more: Debian's packages and Helm, which is a Go module.
+# Installs what the checks of a release need, and no more: Debian's packages and Helm 4. Compiling Helm takes
+# minutes, so it comes from conda-forge if micromamba is there.
 set -euo pipefail
 helm=v4.3.2
 
@@ -12,6 +13,10 @@ if [ "${#missing[@]}" != 0 ]; then
   apt-get install -y -q --no-install-recommends "${missing[@]}"
 fi
 bin=$(go env GOPATH)/bin/helm
-if ! [ -x "$bin" ] || ! go version -m "$bin" | grep -q "helm.sh/helm/v4.$helm"; then
+if [[ $("$bin" version --short 2>/dev/null) == v4.* ]]; then exit 0; fi
+built=${XDG_CACHE_HOME:-$HOME/.cache}/chronik/helm
+if command -v micromamba >/dev/null && micromamba create -q -y -p "$built" -c conda-forge kubernetes-helm=4; then
+  install -D "$built/bin/helm" "$bin"
+else
   CGO_ENABLED=0 go install "helm.sh/helm/v4/cmd/helm@$helm"
 fi

@@ -19,7 +19,7 @@ emulator >/dev/null || { echo "skipped: $qemu is not installed (Debian: apt-get 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 for arch in $own $other; do
-  CGO_ENABLED=0 GOARCH=$arch $GO build -o "$dir/$arch" ./cmd/chronik
+  CGO_ENABLED=0 GOARCH=$arch $GO build -trimpath -o "$dir/$arch" ./cmd/chronik
 done
 [ "${1:-}" != -prepare ] || exit 0
 for seed in ${SEEDS:-1 2 3 4 5 6 7 8 9 10}; do

@@ -9,6 +9,7 @@ if [ "$1" = -old ]; then
   shift
 fi
 if [ "${2:-}" = install ]; then
+  [ "$1" != confluent-kafka-go ] || export CGO_ENABLED=1 # it links librdkafka
   go mod download "${options[@]:2}" || { echo "the Go modules cannot be downloaded" >&2; exit 77; }
   go vet "${options[@]}" "./$1" ./matrix
   exec go build "${options[@]}" -o "$CACHE/$1" "./$1"
