@@ -104,6 +104,7 @@ func script(t *testing.T) []step {
 		{args: "quota set user:ann produce=none fetch=none"},
 		{args: "user delete ann"},
 		{args: "txn list"},
+		{args: "txn find-hanging"},
 		{args: "txn describe payments-1", fails: true},
 		{args: "txn abort payments-1", fails: true},
 		{args: "cert ca --ca-dir DIR/ca"},
@@ -154,12 +155,14 @@ func (c *cluster) play(b *build, steps []step) []string {
 var (
 	drawn  = regexp.MustCompile(`"id": ?"[^"]*"|\bid [\w-]{22}|\S*[0-9a-f]{8}-[0-9a-f]{4}-\S*`)
 	digits = regexp.MustCompile(`-?\d[\d.:TZ,]*`)
+	pages  = regexp.MustCompile(`docs/[a-z-]+\.md`)
 	blanks = regexp.MustCompile(` +`)
 )
 
 // shape removes from a text what differs from run to run: random ids, numbers, the column widths
-// that depend on them, and the order of lines.
+// that depend on them, and the order of lines. Advice may name another page of the manual.
 func shape(text string) string {
+	text = pages.ReplaceAllString(text, "PAGE")
 	text = blanks.ReplaceAllString(digits.ReplaceAllString(drawn.ReplaceAllString(text, "ID"), "N"), " ")
 	lines := strings.Split(text, "\n")
 	slices.Sort(lines)

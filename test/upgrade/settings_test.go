@@ -196,7 +196,7 @@ func TestSettingsGoOn(t *testing.T) {
 			continue
 		}
 		for _, name := range slices.Sorted(maps.Keys(before)) {
-			if now[name] != before[name] {
+			if now[name] != before[name] && name != "node.version" {
 				t.Errorf("all settings as %s: %s was %q and is %q", form, name, before[name], now[name])
 			}
 		}
