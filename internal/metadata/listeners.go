@@ -31,8 +31,11 @@ type ListenerGap struct {
 func (g ListenerGap) Common() bool { return len(g.Serving) >= len(g.Lacking)+len(g.Differing) }
 
 // ListenerGaps compares the listeners of all nodes of a cluster. The result is in order of name.
+// It leaves out founders that have not registered yet, whose listeners are unknown.
 func ListenerGaps(nodes map[int32]*Node) (gaps []ListenerGap) {
-	ids := slices.Sorted(maps.Keys(nodes))
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool {
+		return nodes[id].KafkaHost == "" && len(nodes[id].Endpoints) == 0
+	})
 	kinds := map[string][]string{} // by listener, in order of node
 	for _, id := range ids {
 		for _, e := range nodes[id].listeners() {

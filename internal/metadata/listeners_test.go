@@ -7,13 +7,16 @@ import (
 )
 
 func TestNodesThatLackACommonListenerAreAvoided(t *testing.T) {
-	// Blanks separate the nodes, and commas their listeners NAME:KIND. - is the unnamed listener.
+	// Blanks separate the nodes, and commas their listeners NAME:KIND. - is the unnamed listener,
+	// and ? a founder that has not registered yet.
 	for _, c := range []struct {
 		what, nodes string
 		gaps        int
 		avoided     string
 	}{
 		{"all agree", "- - -", 0, "[]"},
+		{"a first start", "A:SSL ? ?", 0, "[]"},
+		{"the last founder is late", "A:SSL A:SSL ?", 0, "[]"},
 		{"the first node gets a listener", "PLAINTEXT:PLAINTEXT,B:SSL - -", 1, "[]"},
 		{"the last node lacks it", "A,B:SSL A,B:SSL A", 1, "[3]"},
 		{"a second node joins without it", "A,B A", 1, "[2]"},
@@ -27,7 +30,9 @@ func TestNodesThatLackACommonListenerAreAvoided(t *testing.T) {
 		for i, listeners := range strings.Fields(c.nodes) {
 			n := &Node{ID: int32(i + 1)}
 			for l := range strings.SplitSeq(listeners, ",") {
-				if name, kind, _ := strings.Cut(l, ":"); l != "-" {
+				if name, kind, _ := strings.Cut(l, ":"); l == "-" {
+					n.KafkaHost, n.KafkaPort = "host", 9092
+				} else if l != "?" {
 					n.Endpoints = append(n.Endpoints, Endpoint{Listener: name, Kind: kind})
 				}
 			}
