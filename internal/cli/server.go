@@ -114,7 +114,7 @@ func serve(cfg *config.Node, log *slog.Logger, stdout, stderr io.Writer) int {
 		started()
 		super.tell("READY=1", "STATUS=serving Kafka clients on "+n.KafkaAddr())
 		fmt.Fprintf(stdout, "chronik ready: kafka %s, data %s, node %d\n", n.KafkaAddr(), cfg.DataDir, cfg.ID())
-		if at := consoleURL(n); at != "" {
+		if at := consoleURL(n.AdminAddr()); at != "" && n.ConsoleAccess() != config.ConsoleOff {
 			fmt.Fprintf(stdout, "console: %s\n", at)
 		}
 		select {
@@ -147,13 +147,13 @@ func serve(cfg *config.Node, log *slog.Logger, stdout, stderr io.Writer) int {
 	return code
 }
 
-// consoleURL returns where a browser on this machine finds the console, empty if there is none.
-func consoleURL(n *node.Node) string {
-	host, port, err := net.SplitHostPort(n.AdminAddr())
-	if err != nil || n.ConsoleAccess() == config.ConsoleOff {
+// consoleURL returns where a browser on this machine finds an admin address, or "" for none.
+func consoleURL(admin string) string {
+	host, port, err := net.SplitHostPort(admin)
+	if err != nil {
 		return ""
 	}
-	if ip, err := netip.ParseAddr(host); err == nil && (ip.IsLoopback() || ip.IsUnspecified()) {
+	if ip, err := netip.ParseAddr(host); err == nil && (host == "127.0.0.1" || ip == netip.IPv6Loopback() || ip.IsUnspecified()) {
 		host = "localhost"
 	}
 	return "http://" + net.JoinHostPort(host, port)
