@@ -126,3 +126,36 @@ func TestForeignNamesAreNoDamageAndStayUntilTheirPartitionGoes(t *testing.T) {
 		})
 	}
 }
+
+// A month or a version looks like the directory of a replica: PARTITION.LOG.
+func TestAForeignFolderIsNotTakenForADeletedTopic(t *testing.T) {
+	dir := t.TempDir()
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "4") // its logs have the ids 2 to 5
+	must(t, "", "topic", "delete", "t", "--execute")
+	awaitRemoval := func() {
+		eventually(t, func() error {
+			if _, err := os.Stat(filepath.Join(dir, "topics", "t")); err == nil {
+				return errors.New("the deleted topic still has its directory")
+			}
+			return nil
+		})
+	}
+	awaitRemoval()
+	closeLeft(t, n)
+	foreign := []string{"reports/2026.2/sales.csv", "reports/1.3", ".snapshot/1.4/notes.txt"}
+	for _, name := range append(foreign, "t/3.5/0000000000000000/00000000000000000000.log") {
+		path := filepath.Join(dir, "topics", name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n = openLeft(t, dir)
+	awaitRemoval()
+	closeLeft(t, n)
+	for _, name := range foreign {
+		if _, err := os.Stat(filepath.Join(dir, "topics", name)); err != nil {
+			t.Error(err)
+		}
+	}
+}

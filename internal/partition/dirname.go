@@ -3,8 +3,12 @@ package partition
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // DirName returns the path of a replica's directory below ManagerConfig.Dir: TOPIC/PARTITION.LOG.
@@ -24,4 +28,14 @@ func ParseDirName(name string) (index int32, log uint64, ok bool) {
 func IsDirName(name string) bool {
 	_, _, ok := ParseDirName(name)
 	return ok
+}
+
+// mayBeReplica reports whether dir is a directory that is empty or holds a generation. Its name
+// does not tell, because a month or a version, such as 2026.10, has the same form.
+func mayBeReplica(fsys vfs.FS, dir string) bool {
+	names, err := fsys.List(dir)
+	return err == nil && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {
+		_, ok := store.ParseName(name)
+		return ok
+	}))
 }

@@ -374,7 +374,7 @@ func (m *Manager) removed(log uint64, files trash) func(error) {
 
 // Directories lists the replicas' directories on the disk by the ids of their logs, whether the
 // replicas are open or not. It fails if it can't list one of img's topics, and prefers these
-// topics' directories to copies under other names.
+// topics' directories to copies under other names. It leaves out foreign files and folders.
 func (m *Manager) Directories(img *metadata.Image) (map[uint64]string, error) {
 	topics, err := m.cfg.FS.List(m.cfg.Dir)
 	if err != nil {
@@ -383,13 +383,15 @@ func (m *Manager) Directories(img *metadata.Image) (map[uint64]string, error) {
 	dirs := map[uint64]string{}
 	for _, topic := range topics {
 		names, err := m.cfg.FS.List(filepath.Join(m.cfg.Dir, topic))
-		exists := img.Topics.At(topic) != nil // if not, it may be a stray file
-		if err != nil && exists && !isNotExist(err) {
+		t := img.Topics.At(topic) // without one, it may be a stray file
+		if err != nil && t != nil && !isNotExist(err) {
 			return nil, fmt.Errorf("%w: %w", ErrStorage, err)
 		}
 		for _, n := range names {
-			if _, id, ok := ParseDirName(n); ok && (exists || dirs[id] == "") {
-				dirs[id] = filepath.Join(m.cfg.Dir, topic, n)
+			index, id, ok := ParseDirName(n)
+			dir, exists := filepath.Join(m.cfg.Dir, topic, n), t != nil && int(index) < len(t.Partitions)
+			if ok && (exists || dirs[id] == "" && mayBeReplica(m.cfg.FS, dir)) {
+				dirs[id] = dir
 			}
 		}
 	}
