@@ -159,7 +159,7 @@ func ParseDuration(s string) (time.Duration, error) {
 // unit returns the unit that a config's name implies: one of timeUnits, or bytes if it is 0. counts
 // is false for other numbers.
 func (d *Def) unit() (unit time.Duration, counts bool) {
-	if d.Type != Int && d.Type != Short && d.Type != Long {
+	if d.Type != Int && d.Type != Short && d.Type != Long && d.Type != Double {
 		return 0, false
 	}
 	name := d.Name[strings.LastIndexByte(d.Name, '.')+1:]
@@ -236,6 +236,9 @@ func (d *Def) fromUnits(value string, unit time.Duration) (string, error) {
 	text := strings.TrimSpace(value)
 	if _, err := strconv.ParseInt(text, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) || text == "" {
 		return value, nil // Validate says whether it is in range
+	}
+	if _, err := strconv.ParseFloat(text, 64); err == nil && d.Type == Double {
+		return value, nil
 	}
 	if unit == 0 {
 		n, err := ParseBytes(text)

@@ -68,6 +68,7 @@ func TestTypedValuesBecomeKafkas(t *testing.T) {
 		{Topics, "min.cleanable.dirty.ratio", "0.1", "0.1"}, {Topics, "preallocate", "True", "True"},
 		{Brokers, "log.retention.hours", "7d", "168"}, {Brokers, "log.retention.minutes", "1h", "60"}, {Brokers, "offsets.retention.minutes", "2 weeks", "20160"},
 		{Brokers, ScrubRate, "8MiB", "8388608"}, {Brokers, LeaderThrottledRate, "10MB", "10000000"}, {Brokers, CleanerMapBytes, "128M", "134217728"},
+		{Brokers, CleanerRate, "20MiB", "20971520"}, {Brokers, CleanerRate, "1.5E7", "1.5E7"}, {Brokers, CleanerRate, "-0.5", "-0.5"},
 		{Brokers, OAuthSkew, "1m", "60"}, {Brokers, "num.partitions", "3", "3"}, {Groups, "consumer.session.timeout.ms", "50s", "50000"},
 	} {
 		d, ok := c.table.Lookup(c.name)
