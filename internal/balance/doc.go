@@ -37,7 +37,7 @@ type Node struct {
 	// Absent says that it leaves only because it has been away for long. It may return.
 	Absent bool
 	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further
-	// replica or leadership.
+	// leadership. It gets a further replica only in place of a lost one that has no other node.
 	Avoided bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64

@@ -157,10 +157,10 @@ func (p *planner) node(id int32) *load {
 func (p *planner) full() bool { return len(p.plan.Moves) >= p.most }
 
 // takes says whether a node may get a replica of so many bytes, with its disk at most at mark
-// afterwards.
+// afterwards. That may be an avoided node.
 func (n *load) takes(bytes int64, mark int64) bool {
 	memory := n.MostReplicas == 0 || n.replicas < n.MostReplicas
-	return n.receives() && memory && n.fits(bytes, mark)
+	return n.Up && !n.Leaving && memory && n.fits(bytes, mark)
 }
 
 // fits says whether a disk is at most at mark with its incoming replicas and so many more bytes.
@@ -230,12 +230,17 @@ func with(nodes []int32, i int, id int32) []int32 {
 }
 
 // place returns the best node for a replica that takes the place of the i-th, or nil if no node has
-// space.
+// space. It passes over avoided nodes.
 func (p *planner) place(part *Partition, i int, mark int64) *load {
+	return p.placeAmong(part, i, mark, false)
+}
+
+// placeAmong is place among either the avoided nodes or the others.
+func (p *planner) placeAmong(part *Partition, i int, mark int64, avoided bool) *load {
 	var best *load
 	var bestKey [5]int
 	for _, n := range p.nodes {
-		if slices.Contains(part.Nodes, n.ID) || !n.takes(part.toCopy(n.ID), mark) {
+		if n.Avoided != avoided || slices.Contains(part.Nodes, n.ID) || !n.takes(part.toCopy(n.ID), mark) {
 			continue
 		}
 		copies := 1
@@ -315,11 +320,15 @@ func (p *planner) mayDrop(part *Partition, n *load) bool {
 func (n *Node) drained() bool { return n.Leaving && !n.Absent }
 
 // refuge is place for a partition that must move: it takes a well filled disk if there is no other.
+// A replica that can't be reached goes to an avoided node at last, because the partition lacks it.
 func (p *planner) refuge(part *Partition, i int) *load {
 	if to := p.place(part, i, targetMark); to != nil {
 		return to
 	}
-	return p.place(part, i, evacuationMark)
+	if to := p.place(part, i, evacuationMark); to != nil || p.node(part.Nodes[i]).Up {
+		return to
+	}
+	return p.placeAmong(part, i, evacuationMark, true)
 }
 
 // avoidFullDisk replaces a node without space in the target of a change that stands still and keeps
@@ -380,7 +389,7 @@ func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 			best = j
 		}
 	}
-	if n := p.node(nodes[best]); n == nil || n.Leaving || n.Avoided || n.leaders > p.node(nodes[0]).leaders+p.slack(func(n *load) int { return n.leaders }) {
+	if n := p.node(nodes[best]); n == nil || n.Leaving || n.Avoided || n.leaders > p.node(nodes[0]).leads()+p.slack(func(n *load) int { return n.leaders }) {
 		return nodes
 	}
 	nodes[0], nodes[best] = nodes[best], nodes[0]

@@ -358,3 +358,20 @@ func TestNothingMovesToAnAvoidedNode(t *testing.T) {
 		t.Error("nothing moves once the node is no longer avoided")
 	}
 }
+
+func TestAnAvoidedNodeReplacesALostReplicaIfNoOtherCan(t *testing.T) {
+	for want, nodes := range map[int32][]Node{4: up(1, 2, 3, 4), 5: up(1, 2, 3, 4, 5)} {
+		s := State{Nodes: nodes, Partitions: topic("t", 12, 3, 1, 2, 3)}
+		s.node(4).Avoided = true
+		s.node(3).Up, s.node(3).Leaving, s.node(3).Absent = false, true, true
+		plan := Make(s, 100)
+		if len(plan.Moves) != 12 {
+			t.Errorf("%d of 12 replicas are replaced, and %d are stuck", len(plan.Moves), len(plan.Stuck))
+		}
+		for _, m := range plan.Moves {
+			if !slices.Contains(m.Nodes, want) || m.Nodes[0] == 4 {
+				t.Errorf("partition %d moves to %v, want node %d and a leader that is not avoided", m.Index, m.Nodes, want)
+			}
+		}
+	}
+}

@@ -57,7 +57,7 @@ func (b *Balancer) ImageChanged() {
 	case applies:
 		for _, g := range gaps {
 			if g.Common() && !slices.Contains(g.Serving, b.Node) {
-				b.Logger.Warn("the node is registered without a listener of the others, so it gets no partitions, and leads none while others can: add the listener with --kafka-addr",
+				b.Logger.Warn("the node is registered without a listener of the others, so it gets and leads partitions only if no other node can: add the listener with --kafka-addr",
 					"listener", g.Listener, "protocol", g.Protocol, "nodes", g.Serving)
 			}
 		}

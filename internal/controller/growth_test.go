@@ -169,3 +169,17 @@ func TestInternalTopicsGrowWhileTheVotesCannotMove(t *testing.T) {
 		t.Errorf("the offsets stay on the nodes %v", got)
 	}
 }
+
+// With two replicas, the groups of all clients would stop whenever one of two nodes is down.
+func TestInternalTopicsGrowOntoAnAvoidedNodeIfThereIsNoOther(t *testing.T) {
+	for nodes, want := range map[int][]int32{3: {1, 2, 3}, 4: {1, 2, 4}} {
+		img := testImage(nodes)
+		img.Nodes[3].Endpoints = []metadata.Endpoint{{Listener: "OTHER", Host: "h", Port: 9092}}
+		c := newFakeCluster(t, img, 1).ctl(1)
+		mustCreate(t, c, NewTopic{Name: "__consumer_offsets", Partitions: 1, ReplicationFactor: 1})
+		moves := c.moreReplicas(c.machine.Image(), "__consumer_offsets", 3)
+		if len(moves) != 1 || !slices.Equal(slices.Sorted(slices.Values(moves[0].Nodes)), want) {
+			t.Errorf("%d nodes: %+v, want %v", nodes, moves, want)
+		}
+	}
+}

@@ -189,7 +189,7 @@ func (p *placer) extend(nodes []int32, factor, rotate int) []int32 {
 	}
 	for len(nodes) < factor {
 		s := p.best(nodes, racks, false, rotate)
-		if s == nil || !s.live || s.drains || s.avoided {
+		if s == nil || !s.live || s.drains {
 			break
 		}
 		racks[s.rack]++
@@ -251,11 +251,13 @@ func (p *placer) best(taken []int32, racks map[string]int, leader bool, rotate i
 			continue
 		}
 		dead := 0
-		if s.drains || s.avoided {
-			dead = 1
-		}
-		if !s.live {
+		switch {
+		case !s.live:
+			dead = 3
+		case s.drains:
 			dead = 2
+		case s.avoided:
+			dead = 1
 		}
 		turn := ((i-rotate)%len(p.nodes) + len(p.nodes)) % len(p.nodes)
 		key := [6]int{dead, racks[s.rack], s.topicReplicas, s.replicas, turn}

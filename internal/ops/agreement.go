@@ -89,7 +89,7 @@ func (a *agreement) judgeListeners(j *judge) {
 		if g.Common() {
 			say = j.bad
 			if len(metadata.Avoided(a.gaps)) > 0 {
-				meanwhile = " Until then no partitions move there, and other nodes lead where they can."
+				meanwhile = " Until then only missing replicas go there, and other nodes lead where they can."
 			}
 		}
 		setting := fmt.Sprintf("--kafka-addr '%s://HOST:PORT?name=%s'", cmp.Or(strings.ToLower(g.Protocol), "PROTOCOL"), g.Listener)

@@ -32,10 +32,13 @@ func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) 
 		}
 		for len(to) < 3 {
 			free := slices.DeleteFunc(slices.Clone(o.nodes), func(n *Node) bool {
-				return !n.Up || n.Draining || o.Avoids(n.ID) || slices.Contains(to, n.ID)
+				return !n.Up || n.Draining || slices.Contains(to, n.ID)
 			})
 			if len(free) == 0 {
 				break
+			}
+			if usable := slices.DeleteFunc(slices.Clone(free), func(n *Node) bool { return o.Avoids(n.ID) }); len(usable) > 0 {
+				free = usable
 			}
 			best := slices.MinFunc(free, func(a, b *Node) int {
 				return cmp.Or(inRack(a)-inRack(b), a.Replicas+added[a.ID]-b.Replicas-added[b.ID])

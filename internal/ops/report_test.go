@@ -52,6 +52,14 @@ func TestMoreReplicasGoToOtherRacksAndEmptierNodes(t *testing.T) {
 	}
 }
 
+func TestMoreReplicasGoToAnAvoidedNodeLast(t *testing.T) {
+	o := troubled()
+	o.agreement.gaps = []metadata.ListenerGap{{Serving: []int32{1, 2, 5}, Lacking: []int32{3, 4}}}
+	if _, rows := o.MoreReplicas("single"); len(rows) != 1 || fmt.Sprint(rows[0].To) != "[1 2 4]" {
+		t.Errorf("%+v", rows)
+	}
+}
+
 // Behind one address, the drained node seems to hold everything and to be the only one.
 func TestADrainBehindOneAddressIsNoFault(t *testing.T) {
 	o := troubled()
