@@ -26,21 +26,18 @@ const (
 // ConsumerProtocolSubscription. It calls topic for each topic to which the member subscribes, and
 // owned for each partition that it has. Both may be nil. A name is valid during the call only.
 //
-// A subscription may end where one of an earlier version ends, because some clients name a later
-// version than they write.
-//
 // The layers that decode requests do not interpret these bytes, so nothing has checked the lengths
 // in them. ReadSubscription therefore allocates no memory by these lengths.
 func ReadSubscription(b []byte, topic func(name string), owned func(name string, partition int32)) (rack *string, err error) {
 	r := kbin.Reader{Src: b}
 	version := readTopics(&r, topic)
-	if version >= 1 && len(r.Src) > 0 {
+	if version >= 1 {
 		readNamed(&r, owned)
 	}
-	if version >= 2 && len(r.Src) > 0 {
+	if version >= 2 {
 		r.Int32() // generation
 	}
-	if version >= 3 && len(r.Src) > 0 {
+	if version >= 3 {
 		rack = r.NullableString()
 	}
 	return rack, r.Complete()

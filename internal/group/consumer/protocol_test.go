@@ -76,23 +76,6 @@ func TestHostileSubscriptionAllocatesNothing(t *testing.T) {
 	}
 }
 
-func TestASubscriptionMayNameALaterVersionThanItHas(t *testing.T) {
-	known := NewTopics(1, []Topic{{Name: "t", Partitions: 1}})
-	for has := range int16(4) {
-		m := kmsg.ConsumerMemberMetadata{Version: has, Topics: []string{"t"},
-			OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: []int32{0}}}}
-		for b := m.AppendTo(nil); b[1] <= 4; b[1]++ {
-			topics, owned, _, err := classicSubscription(known, []Protocol{{"range", b}})
-			if err != nil || len(topics) != 1 || len(owned) != min(int(has), 1) || Revokes(b, nil) != (has > 0) {
-				t.Errorf("version %d named %d: %v, %v, %v", has, b[1], topics, owned, err)
-			}
-			if _, err := ReadSubscription(b[:len(b)-1], nil, nil); err == nil {
-				t.Errorf("version %d named %d: a part of a field is accepted", has, b[1])
-			}
-		}
-	}
-}
-
 // FuzzSubscription compares the decoders with kmsg.
 func FuzzSubscription(f *testing.F) {
 	rack := "r1"
@@ -100,7 +83,6 @@ func FuzzSubscription(f *testing.F) {
 		m := kmsg.ConsumerMemberMetadata{Version: version, Topics: []string{"a", "t", ""}, UserData: []byte("u"), Generation: 4, Rack: &rack,
 			OwnedPartitions: []kmsg.ConsumerMemberMetadataOwnedPartition{{Topic: "t", Partitions: []int32{0, 2, -1}}, {Topic: "", Partitions: []int32{}}}}
 		f.Add(m.AppendTo(nil))
-		f.Add(append([]byte{0, 3}, m.AppendTo(nil)[2:]...))
 	}
 	a := kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: "t", Partitions: []int32{1}}}}
 	f.Add(a.AppendTo(nil))
@@ -117,12 +99,7 @@ func FuzzSubscription(f *testing.F) {
 		var owned, assigned []named
 		rack, err := ReadSubscription(b, func(name string) { topics = append(topics, name) }, func(name string, p int32) { owned = append(owned, named{name, p}) })
 		var want kmsg.ConsumerMemberMetadata
-		wantErr := want.ReadFrom(b)
-		for v := min(want.Version, 3) - 1; err == nil && wantErr != nil && v >= 0; v-- { // it may be of an earlier version
-			want = kmsg.ConsumerMemberMetadata{}
-			wantErr = want.ReadFrom(append([]byte{0, byte(v)}, b[2:]...))
-		}
-		if (err == nil) != (wantErr == nil) {
+		if wantErr := want.ReadFrom(b); (err == nil) != (wantErr == nil) {
 			t.Fatalf("%v, kmsg: %v", err, wantErr)
 		}
 		if err == nil {
