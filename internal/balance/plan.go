@@ -321,11 +321,12 @@ func (n *Node) drained() bool { return n.Leaving && !n.Absent }
 
 // refuge is place for a partition that must move: it takes a well filled disk if there is no other.
 // A replica that can't be reached goes to an avoided node at last, because the partition lacks it.
+// An only replica does not, because that node would have to lead.
 func (p *planner) refuge(part *Partition, i int) *load {
 	if to := p.place(part, i, targetMark); to != nil {
 		return to
 	}
-	if to := p.place(part, i, evacuationMark); to != nil || p.node(part.Nodes[i]).Up {
+	if to := p.place(part, i, evacuationMark); to != nil || p.node(part.Nodes[i]).Up || len(part.Nodes) == 1 {
 		return to
 	}
 	return p.placeAmong(part, i, evacuationMark, true)

@@ -375,3 +375,19 @@ func TestAnAvoidedNodeReplacesALostReplicaIfNoOtherCan(t *testing.T) {
 		}
 	}
 }
+
+// Node 2 is lost while it gets the only replica from node 1, which still serves all clients.
+func TestAnOnlyReplicaDoesNotMoveToAnAvoidedNode(t *testing.T) {
+	s := State{Nodes: up(1, 2, 3), Partitions: []Partition{
+		{Topic: "t", Nodes: []int32{2}, Changing: true, Gaining: []int32{2}, Losing: []int32{1}},
+	}}
+	s.node(1).Leaving, s.node(3).Avoided = true, true
+	s.node(2).Up, s.node(2).Leaving, s.node(2).Absent = false, true, true
+	if plan := Make(s, 100); len(plan.Moves) != 0 || len(plan.Stuck) != 1 {
+		t.Errorf("the plan is %+v", plan)
+	}
+	s.node(3).Avoided = false
+	if plan := Make(s, 100); len(plan.Moves) != 1 {
+		t.Errorf("once the node is no longer avoided, the plan is %+v", plan)
+	}
+}
