@@ -127,6 +127,9 @@ func (w *avroWriter) measure(in *avroInput, n *avro.SchemaNode, space string, de
 	case "bytes", "string":
 		in.checkScale(n, in.take(in.long()))
 	case "fixed":
+		if n.Size == 0 { // in a union, each byte of the value would become a Go map
+			in.parts += mapParts
+		}
 		in.checkScale(n, in.take(int64(n.Size)))
 	case "record", "error":
 		in.parts += mapParts

@@ -68,6 +68,7 @@ func TestCostlyValuesAreRefusedWithLittleMemory(t *testing.T) {
 		{"nested arrays that claim many items", fmt.Sprintf(tree, "array", "items"), bytes.Repeat(count(20_000), 10_000), "nested deeper"},
 		{"nested maps that claim many items", fmt.Sprintf(tree, "map", "values"), bytes.Repeat(append(count(4000), 0), 10_000), "nested deeper"},
 		{"many records in one byte", `{"type":"array","items":` + chain + `}`, array(10_000, "\x00"), "too large"},
+		{"unions of one byte", `{"type":"array","items":["null",{"type":"fixed","name":"F","size":0}]}`, array(1_040_000, "\x02"), "too large"},
 		{"a nested schema", strings.Repeat(`{"type":"array","items":`, 990) + `"int"` + strings.Repeat("}", 990), nil, "incomplete"},
 	} {
 		var before, after runtime.MemStats
