@@ -56,6 +56,15 @@ func (d *driver) config() *sarama.Config {
 	return c
 }
 
+// admin returns the admin client without connections, so that its next call makes a new one. Sarama
+// 1.43 would go on writing to the connection of a node that was killed.
+func (d *driver) admin() sarama.ClusterAdmin {
+	for _, b := range d.client.Brokers() {
+		_ = b.Close() // fails if it is not connected
+	}
+	return d.adm
+}
+
 func (d *driver) Idempotent() bool { return idempotent }
 func (d *driver) Close() error     { return d.adm.Close() }
 
@@ -307,11 +316,11 @@ func (d *driver) CreateTopic(_ context.Context, topic string, partitions, replic
 	for k, v := range configs {
 		detail.ConfigEntries[k] = &v
 	}
-	return d.adm.CreateTopic(topic, detail, false)
+	return d.admin().CreateTopic(topic, detail, false)
 }
 
 func (d *driver) DescribeTopic(_ context.Context, topic string) (partitions, replicas int, err error) {
-	topics, err := d.adm.DescribeTopics([]string{topic})
+	topics, err := d.admin().DescribeTopics([]string{topic})
 	if err != nil {
 		return 0, 0, err
 	}
@@ -322,23 +331,23 @@ func (d *driver) DescribeTopic(_ context.Context, topic string) (partitions, rep
 	return len(t.Partitions), len(t.Partitions[0].Replicas), nil
 }
 
-func (d *driver) DeleteTopic(_ context.Context, topic string) error { return d.adm.DeleteTopic(topic) }
+func (d *driver) DeleteTopic(_ context.Context, topic string) error { return d.admin().DeleteTopic(topic) }
 
 func (d *driver) UnknownTopic(err error) bool {
 	return errors.Is(err, sarama.ErrUnknownTopicOrPartition)
 }
 
 func (d *driver) AddPartitions(_ context.Context, topic string, total int) error {
-	return d.adm.CreatePartitions(topic, int32(total), nil, false)
+	return d.admin().CreatePartitions(topic, int32(total), nil, false)
 }
 
 func (d *driver) Nodes(context.Context) (int, error) {
-	b, _, err := d.adm.DescribeCluster()
+	b, _, err := d.admin().DescribeCluster()
 	return len(b), err
 }
 
 func (d *driver) describe(resource sarama.ConfigResourceType, of, name string) (string, error) {
-	entries, err := d.adm.DescribeConfig(sarama.ConfigResource{Type: resource, Name: of, ConfigNames: []string{name}})
+	entries, err := d.admin().DescribeConfig(sarama.ConfigResource{Type: resource, Name: of, ConfigNames: []string{name}})
 	if err != nil {
 		return "", err
 	}
@@ -359,12 +368,12 @@ func (d *driver) BrokerConfig(_ context.Context, node int32, name string) (strin
 }
 
 func (d *driver) SetTopicConfig(_ context.Context, topic, name, value string) error {
-	return d.adm.IncrementalAlterConfig(sarama.TopicResource, topic,
+	return d.admin().IncrementalAlterConfig(sarama.TopicResource, topic,
 		map[string]sarama.IncrementalAlterConfigsEntry{name: {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: &value}}, false)
 }
 
 func (d *driver) Groups(context.Context) ([]string, error) {
-	groups, err := d.adm.ListConsumerGroups()
+	groups, err := d.admin().ListConsumerGroups()
 	var out []string
 	for g := range groups {
 		out = append(out, g)
@@ -373,7 +382,7 @@ func (d *driver) Groups(context.Context) ([]string, error) {
 }
 
 func (d *driver) DescribeGroup(_ context.Context, group string) (string, int, error) {
-	g, err := d.adm.DescribeConsumerGroups([]string{group})
+	g, err := d.admin().DescribeConsumerGroups([]string{group})
 	if err != nil {
 		return "", 0, err
 	}
@@ -384,7 +393,7 @@ func (d *driver) DescribeGroup(_ context.Context, group string) (string, int, er
 }
 
 func (d *driver) DeleteGroup(_ context.Context, group string) error {
-	return d.adm.DeleteConsumerGroup(group)
+	return d.admin().DeleteConsumerGroup(group)
 }
 
 func (d *driver) Committed(_ context.Context, group, topic string) (map[int32]int64, error) {
@@ -392,7 +401,7 @@ func (d *driver) Committed(_ context.Context, group, topic string) (map[int32]in
 	if err != nil {
 		return nil, err
 	}
-	r, err := d.adm.ListConsumerGroupOffsets(group, map[string][]int32{topic: parts})
+	r, err := d.admin().ListConsumerGroupOffsets(group, map[string][]int32{topic: parts})
 	if err != nil {
 		return nil, err
 	}
@@ -407,5 +416,5 @@ func (d *driver) Committed(_ context.Context, group, topic string) (map[int32]in
 }
 
 func (d *driver) DeleteRecords(_ context.Context, topic string, partition int32, before int64) error {
-	return d.adm.DeleteRecords(topic, map[int32]int64{partition: before})
+	return d.admin().DeleteRecords(topic, map[int32]int64{partition: before})
 }
