@@ -43,8 +43,8 @@ func (p plan) String() string {
 func TestServersAreReplacedOneByOne(t *testing.T) {
 	needsBuilds(t)
 	plans := []plan{{order: []int{0, 1, 2}, away: true, producers: 150}, {order: []int{2, 0, 1}, kill: true, producers: 150}}
-	if older.first {
-		plans = plans[:1] // for the sake of time
+	if (older.first || older.second) && number(t, envMinutes, 0) == 0 {
+		plans = plans[:1] // the short form has both for the release before only
 	}
 	for _, p := range plans {
 		t.Run(p.String(), func(t *testing.T) {
