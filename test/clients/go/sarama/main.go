@@ -331,7 +331,9 @@ func (d *driver) DescribeTopic(_ context.Context, topic string) (partitions, rep
 	return len(t.Partitions), len(t.Partitions[0].Replicas), nil
 }
 
-func (d *driver) DeleteTopic(_ context.Context, topic string) error { return d.admin().DeleteTopic(topic) }
+func (d *driver) DeleteTopic(_ context.Context, topic string) error {
+	return d.admin().DeleteTopic(topic)
+}
 
 func (d *driver) UnknownTopic(err error) bool {
 	return errors.Is(err, sarama.ErrUnknownTopicOrPartition)
