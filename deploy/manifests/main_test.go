@@ -12,7 +12,7 @@ func TestUnknownFieldsAreErrors(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		strings.Replace(good, "clusterIP", "clusterIp2", 1): "clusterIp2",
-		strings.Replace(good, "ConfigMap", "Secret", 1):     "v1 Secret",
+		strings.Replace(good, "ConfigMap", "Widget", 1):     "v1 Widget",
 		"": "there are none",
 	} {
 		if _, err := check(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
