@@ -67,6 +67,13 @@ type StateMachine interface {
 	Close() error
 }
 
+// LocalKeeper is implemented by a StateMachine whose checkpoints have a local part.
+type LocalKeeper interface {
+	// LocalFor returns the local part for the checkpoint that installs the staged snapshot at an
+	// index. It must not be older than any that Replica.CheckpointLocal was given. The shard calls it.
+	LocalFor(index uint64) []byte
+}
+
 // Translator is implemented by a StateMachine whose snapshots have changed since the first release.
 type Translator interface {
 	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. That is 0

@@ -9,11 +9,11 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// checkpoint is a request of Checkpoint or CheckpointSynced to the log.
+// checkpoint is a request of CheckpointLocal to the log.
 type checkpoint struct {
-	index, term uint64
-	state       []byte
-	done        func(error)
+	index, term  uint64
+	state, local []byte
+	done         func(error)
 }
 
 // Checkpoint tells the log that the state machine's state at index is durable outside the log, so
@@ -28,7 +28,14 @@ func (r *Replica) Checkpoint(index, term uint64, state []byte) {
 // the log or of the shard, and must not block. nil means that a restart begins at this checkpoint
 // or a later one, so files that only older checkpoints need may be deleted.
 func (r *Replica) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
-	cp := checkpoint{index: index, term: term, state: state, done: done}
+	r.CheckpointLocal(index, term, state, nil, done)
+}
+
+// CheckpointLocal is CheckpointSynced with a local part (wal.Checkpoint.Local). The log gets such
+// checkpoints in the order of the calls, also at one index. If a snapshot has overtaken this one,
+// done gets an error.
+func (r *Replica) CheckpointLocal(index, term uint64, state, local []byte, done func(error)) {
+	cp := checkpoint{index: index, term: term, state: state, local: local, done: done}
 	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {
 		if index > r.raftApplied {
 			// Raft has not been told yet that the entries up to index are applied, and may still
@@ -51,7 +58,7 @@ func (r *Replica) writeCheckpoint(cp checkpoint) {
 		}
 		return
 	}
-	r.svc.cfg.Log.Checkpoint(r.logID, wal.Checkpoint{Index: cp.index, Term: cp.term, ConfState: cs, State: cp.state}, cp.done)
+	r.svc.cfg.Log.Checkpoint(r.logID, wal.Checkpoint{Index: cp.index, Term: cp.term, ConfState: cs, State: cp.state, Local: cp.local}, cp.done)
 	r.confs.trim(cp.index)
 }
 

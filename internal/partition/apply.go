@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -79,8 +78,8 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 	return bytes, nil
 }
 
-// appendBatches appends an entry's batches to the segments. Batches that a catch-up has already
-// fetched are only compared. The headers of all batches are left in entryHeaders, and the markers
+// appendBatches appends an entry's batches to the segments. Batches that are there
+// already are only compared. The headers of all batches are left in entryHeaders, and the markers
 // in entryMarkers.
 func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	data, check := e.Data, store.CheckBatch
@@ -96,7 +95,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	}
 	g.Appending.Lock()
 	defer g.Appending.Unlock()
-	logEnd, next := g.EndOffset(), p.st.end
+	logEnd, next := g.State().End, p.st.end
 	skip := 0
 	for rest := data; len(rest) > 0; {
 		h, err := check(rest)
@@ -107,7 +106,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 			return 0, &store.UnusableError{Dir: p.store.Dir(), Offset: next, Reason: fmt.Sprintf("a committed batch has base offset %d", h.BaseOffset)}
 		}
 		if h.BaseOffset < logEnd {
-			if err := p.compare(g, &h, logEnd); err != nil {
+			if err := compare(g, &h, logEnd); err != nil {
 				return 0, err
 			}
 			skip += h.Size()
@@ -130,12 +129,11 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	add := func(b []byte) error { // b is the end of data: all of it, or the part that a full disk has not taken
 		rest := at
 		rest.Off += int64(len(data) - len(b))
-		return g.AppendPlaced(b, rest, doubtful)
+		return g.Append(b, rest, doubtful)
 	}
 	if err := p.append(g, data, add); err != nil {
 		return 0, p.storageFailed("appending to", err)
 	}
-	p.producerSnapshots.note(g.Log)
 	return len(data), nil
 }
 
@@ -154,7 +152,7 @@ func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) er
 	if p.freeReserve() { // otherwise another partition may just have freed it
 		p.logger.Error("the disk is full: a committed batch goes into the reserve")
 	}
-	skip, err := store.SkipTo(data, g.EndOffset(), 0)
+	skip, err := store.SkipTo(data, g.State().End, 0)
 	if err != nil || skip == len(data) {
 		return err
 	}
@@ -165,38 +163,17 @@ func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) er
 func (p *Partition) freeReserve() bool { return p.m.cfg.FreeReserve != nil && p.m.cfg.FreeReserve() }
 
 // compare checks that a committed batch is the one that the segments hold at its offset.
-func (p *Partition) compare(g *store.Generation, h *record.Header, logEnd int64) error {
-	if h.BaseOffset < g.StartOffset() {
-		return nil // deleted after it was first applied; the command that did so is still to be applied again
-	}
-	if h.LastOffset() < logEnd {
-		have, crc, ok := g.BatchAt(h.BaseOffset)
-		if h.LastOffset() < g.CleanPoint().Holes {
-			// The batch was fetched, ahead of the log, from a replica that had compacted it. Its
-			// remainder has the same offsets.
-			if !ok || have.LastOffsetDelta == h.LastOffsetDelta && have.LeaderEpoch == h.LeaderEpoch {
-				return nil
-			}
-		}
-		same := ok && have.BaseOffset == h.BaseOffset && have.Length == h.Length && crc == h.CRC
-		if same && have.LeaderEpoch == h.LeaderEpoch {
-			return nil
-		}
-		if !ok || same || !sound(g, h) {
-			// The batch can't be read, or a field that no CRC covers has changed. Such damage is
-			// repaired like any other.
-			p.health.Report(integrity.Damage{From: h.BaseOffset, To: h.LastOffset() + 1, Rough: true, File: g.Dir(), Reason: "a batch applied before a restart is not what it was"})
-			return nil
-		}
+func compare(g *store.Generation, h *record.Header, logEnd int64) error {
+	have, ok, err := g.BatchAt(h.LastOffset())
+	sameOffsets := have.BaseOffset == h.BaseOffset && have.LastOffsetDelta == h.LastOffsetDelta && have.LeaderEpoch == h.LeaderEpoch
+	switch {
+	case h.LastOffset() >= logEnd:
+	case err != nil: // a later command has deleted it, or the read has flagged it for a repair
+		return nil
+	case have == *h, h.LastOffset() < g.State().Holes && (!ok || sameOffsets):
+		return nil
 	}
 	return &store.UnusableError{Dir: g.Dir(), Offset: h.BaseOffset, Reason: "the segment differs from the committed log"}
-}
-
-// sound reports whether the segments have a valid batch at the offset of h. Its content may differ
-// from h.
-func sound(g *store.Generation, h *record.Header) bool {
-	b, _, err := g.ReadNext(h.BaseOffset, g.EndOffset(), 1, false, nil)
-	return err == nil && len(b) > 0
 }
 
 // commitState moves the applied state past an entry.
@@ -248,11 +225,14 @@ func (p *Partition) publish() {
 func (p *Partition) moveLogStart() error {
 	start := p.st.start
 	err := p.store.With(func(l *segment.Log) error {
-		l.SetStartOffset(start)
+		l.SetStart(start)
 		return nil
 	})
 	if err == nil && start > p.logStart.Load() {
 		p.logStart.Store(start)
+	}
+	if p.health.Unfit() { // the damage may lie below the new start
+		p.m.enqueue(p, taskRepair)
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"errors"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -13,8 +12,8 @@ import (
 
 // Each replica compacts its log on its own (docs/internals/raft.md, rule 2). Compaction changes
 // files only: not the raft log, the applied state, the high watermark or the sums that replicas
-// compare. It is limited to records that no restart applies again, and that are below the high
-// watermark. A replica that catches up from here is told which offsets may be missing
+// compare. It is limited to the records below the last stable offset.
+// A replica that catches up from here is told which offsets may be missing
 // (catchup.Chunk).
 
 // CleanState describes the pending compaction work in a partition.
@@ -25,63 +24,20 @@ type CleanState struct {
 	Due, Urgent bool
 }
 
-// rollOld begins a new segment if the active one has reached its age or holds copies of compacted
-// records, because the active segment is not compacted.
-func (u *upkeep) rollOld(now time.Time, cfg segment.Config) {
-	p := u.p
-	if cfg.SegmentAge <= 0 {
-		return
-	}
-	g := p.store.Acquire()
-	defer p.store.Release()
-	if g == nil {
-		return
-	}
-	g.Appending.Lock()
-	defer g.Appending.Unlock()
-	rolled, err := g.RollOld(now, cfg)
-	if err != nil {
-		p.logger.Error("beginning a new segment", "error", err)
-	}
-	if rolled {
-		p.m.markDirty(p, 0) // only flushed segments below a durable checkpoint are compacted
-	}
-}
-
-// compactable says whether compaction waits for a durable checkpoint: the topic is compacted, and
-// the log has sealed segments above the last one. end is the offset that the next checkpoint would
-// cover.
-func (u *upkeep) compactable(l *segment.Log, end int64) bool {
-	return u.savedEnd.Load() < end && u.p.m.topicConfig(u.p.topic).Compaction.Enabled && l.SealedEnd() > u.savedEnd.Load()
-}
-
 // askCleaned asks how far the other replicas have compacted, if tombstones or markers wait for
 // that. It also asks after each pass that has kept some: DeleteAt is the time of the youngest one,
 // and never comes in a log that keeps getting new ones.
 func (u *upkeep) askCleaned(now time.Time) {
 	waits := false
 	_ = u.p.store.With(func(l *segment.Log) error {
-		at := l.CleanPoint()
-		waits = at.Horizon > 0 || at.DeleteAt >= 0 && (now.UnixMilli() >= at.DeleteAt || at.Clean != u.askedClean)
-		u.askedClean = at.Clean
+		at := l.State()
+		waits = at.Horizon > 0 || at.DeleteAt >= 0 && (now.UnixMilli() >= at.DeleteAt || at.DurableClean != u.askedClean)
+		u.askedClean = at.DurableClean
 		return nil
 	})
 	if waits {
 		u.p.prover.Cleaned.Ask()
 	}
-}
-
-// saveSealed asks for a checkpoint if compaction waits for one. Usually the next flush brings it,
-// but nothing is flushed if the topic's configuration has changed to compaction after the last
-// write.
-func (u *upkeep) saveSealed() {
-	p := u.p
-	_ = p.store.With(func(l *segment.Log) error {
-		if u.compactable(l, p.hw.Load()) {
-			p.m.markDirty(p, 0)
-		}
-		return nil
-	})
 }
 
 // PauseCompaction lets no pass begin on this replica until resume is called, once. A pass that is
@@ -98,51 +54,26 @@ func (p *Partition) PauseCompaction() (resume func()) {
 // paused.
 func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	cfg := p.m.topicConfig(p.topic).Compaction
-	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil || len(p.Damage()) > 0 {
+	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil {
 		return st, false
 	}
 	if p.upkeep.compactionPauses.Load() > 0 {
 		return st, false
 	}
-	err := p.store.With(func(l *segment.Log) (err error) {
-		if st.Cleanable, err = l.Cleanable(p.upkeep.cleanLimit(), now, cfg.MinLag); err != nil {
-			return err
-		}
-		if st.Unsure >= 0 {
-			p.times.Want(st.Unsure)
-		}
+	err := p.store.With(func(l *segment.Log) error {
+		st.Cleanable = l.Cleanable(p.stable.Load(), now, cfg.MinLag)
 		// After a repair, a copy or a partial pass, compacted files may count as dirty. Their
 		// tombstones stay on all replicas until a pass here has covered them.
-		unfinished := st.From < l.CleanPoint().Holes
+		unfinished := st.From < l.State().Holes
 		st.Due = st.Dirty > 0 && (unfinished || st.Ratio() > cfg.MinDirtyRatio)
-		if st.Dirty > 0 && cfg.MaxLag > 0 {
-			oldest, err := l.OldestDirty()
-			if err != nil {
-				return err
-			}
-			st.Urgent = oldest >= 0 && now.UnixMilli()-oldest > cfg.MaxLag.Milliseconds()
-		}
+		st.Urgent = cfg.MaxLag > 0 && st.Oldest >= 0 && now.UnixMilli()-st.Oldest > cfg.MaxLag.Milliseconds()
 		if st.DeleteAt >= 0 && now.UnixMilli() >= st.DeleteAt && p.prover.Cleaned.ByAll() >= p.upkeep.tombstonesWait.Load() {
 			st.Urgent = true
 		}
 		st.Due = st.Due || st.Urgent
 		return nil
 	})
-	if errors.Is(err, multiraft.ErrStopped) { // The partition is being opened or closed.
-		return st, false
-	}
-	if err != nil {
-		p.logger.Warn("compaction cannot read a log", "error", p.health.ReportReadError(-1, err))
-		return st, false
-	}
-	return st, true
-}
-
-// cleanLimit returns the offset up to which the log may be compacted: everything below is
-// committed, the outcome of its transactions is known, and it is covered by the checkpoint with
-// which a restart begins.
-func (u *upkeep) cleanLimit() int64 {
-	return min(u.savedEnd.Load(), u.p.stable.Load())
+	return st, err == nil // else the partition is being opened or closed
 }
 
 // Clean is a compaction of a partition under way.
@@ -161,17 +92,12 @@ func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error
 		p.store.Release()
 		return nil, multiraft.ErrStopped
 	}
-	var err error
-	c.job, err = c.gen.Clean(compact.Options{
-		Limit: p.upkeep.cleanLimit(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
+	c.job = c.gen.Clean(compact.Options{
+		Limit: p.stable.Load(), MinLag: cfg.Compaction.MinLag, Now: now, DeleteRetention: cfg.Compaction.DeleteRetention,
 		KeepTombstones: p.prover.Cleaned.ByAll(), Map: keys, MaxInflated: record.MaxInflated,
 		KeepBatch: p.upkeep.lastOfProducer,
-		Removing:  p.producerSnapshots.noteRemoval,
 	})
 	p.store.Release()
-	if err != nil {
-		return nil, p.health.ReportReadError(-1, err)
-	}
 	return c, nil
 }
 
@@ -206,13 +132,13 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	}
 	swaps := c.job.Progress().Swaps
 	done, err = c.job.Step(max)
-	if c.job.Progress().Swaps > swaps {
-		p.producerSnapshots.tidy(g.Log)
+	if done || c.job.Progress().Swaps > swaps {
+		p.m.enqueue(p, taskFlush) // the old files take their space until then
 	}
 	if err != nil {
 		c.job.Abort()
-		p.upkeep.stopIfFailed(g.Log) // at once: the files may no longer agree with the log in memory
-		return false, p.health.ReportReadError(-1, err)
+		p.upkeep.stopIfFailed(g.Log)
+		return false, p.health.Explain(err)
 	}
 	if done {
 		p.upkeep.tombstonesWait.Store(c.job.Progress().Waits)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/defaults"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -52,6 +53,8 @@ type Limits struct {
 	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written
 	// only once (extent.go). Default 16 MiB: every file costs something.
 	ExtentSegment int64
+	// Seals has the sizes of blocks and pages in new replicas. Default seal.Standard.
+	Seals seal.Geometry
 	// FinishTime is how long Close flushes partitions. Unflushed records stay in the write-ahead
 	// log. Default 3 s.
 	FinishTime time.Duration

@@ -6,8 +6,8 @@
 //
 //   - A partition's log is its segments, which hold committed batches only (package segment).
 //   - The write-ahead log holds the raft entries of all groups of a node (package wal). A replica's
-//     checkpoint there is its state without the records (checkpoint.go), as of a raft index. A
-//     restart applies the entries after that index again.
+//     checkpoint there is its state without the records (checkpoint.go), as of a raft index, and
+//     the manifest of its files. A restart applies the entries after that index again.
 //   - A snapshot mark is the record in the write-ahead log that replaces a replica's checkpoint and
 //     entries by a snapshot of the leader's state (wal.KindInstall).
 //   - A raft shard is the worker that drives Raft groups, and an applier the one that applies their
@@ -42,7 +42,7 @@
 // A partition's files are in <dir>/<topic>/<partition>.<log id>/<generation>/. The log id names the
 // replica in the write-ahead log. There is one generation, except while a replica fetches a full
 // copy: then a second directory, named by the snapshot's index, is filled and made durable beside
-// the first. The replica's checkpoint says which one counts (chooseGeneration), so that the new one
+// the first. The replica's manifest says which one counts, so that the new one
 // replaces the old one at the moment at which the snapshot mark is durable.
 //
 // # Locks, in the order in which they are taken

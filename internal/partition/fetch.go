@@ -87,7 +87,7 @@ type abortsVersion struct {
 }
 
 func abortsVersionOf(p *Partition, l *segment.Log) abortsVersion {
-	return abortsVersion{l, l.Replaced(), p.prover.Cleaned.ByAll()}
+	return abortsVersion{l, l.State().Repairs, p.prover.Cleaned.ByAll()}
 }
 
 // fetch is Fetch, or fails with errCopied.
@@ -136,10 +136,10 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	if req.Span {
 		span = &res.Span
 	}
-	records, next, err := p.health.Read(req.Offset, end, req.MaxBytes, req.Exact, req.Buf, span)
+	records, next, err := p.health.Read(segment.Request{Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact, Buf: req.Buf, Span: span})
 	if err == nil && req.Committed && next > req.Offset && p.lastAbort.Load() > req.Offset {
 		err = p.store.With(func(l *segment.Log) (err error) {
-			res.Aborted, err = p.health.Aborted(l, req.Offset, next, p.lastAbort.Load())
+			res.Aborted, err = l.Aborted(req.Offset, next)
 			if abortsVersionOf(p, l) != before {
 				return errCopied
 			}
@@ -163,7 +163,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 // readError translates an error of the segments to this package's.
 func (p *Partition) readError(offset, hw int64, err error) error {
 	var oe *segment.OffsetError
-	err = p.health.ReportReadError(offset, err)
+	err = p.health.Explain(err)
 	switch {
 	case errors.Is(err, multiraft.ErrStopped), errors.Is(err, ErrDamaged):
 		return err

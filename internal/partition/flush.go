@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
@@ -16,21 +17,32 @@ type upkeep struct {
 	unwritten atomic.Int64 // bytes appended since the kernel was asked to write
 	// readAt is Partition.Written at the last fetch of records, 0 if there was none.
 	readAt atomic.Int64
-	// savedStart and savedEnd are the log's start and end in the last checkpoint that is known to
-	// be durable.
-	savedStart, savedEnd atomic.Int64
-	savedIndex           atomic.Int64 // raft index of a durable checkpoint
-	saveWanted           atomic.Bool  // the write-ahead log waits for a checkpoint
-	syncWanted           atomic.Bool  // tombstones wait for savedIndex to rise
-	olderEntries         olderEntries
-	tombstonesWait       atomic.Int64 // compact.Progress.Waits of the last compaction
-	compactionPauses     atomic.Int32 // calls of PauseCompaction that are in force
+	// durable is a flush whose checkpoint is durable, and whose old files have yet to be removed.
+	durable          atomic.Pointer[store.Flushed]
+	savedIndex       atomic.Int64 // raft index of a durable checkpoint
+	saveWanted       atomic.Bool  // the write-ahead log waits for a checkpoint
+	syncWanted       atomic.Bool  // files or tombstones wait for a durable checkpoint
+	olderEntries     olderEntries
+	tombstonesWait   atomic.Int64 // compact.Progress.Waits of the last compaction
+	compactionPauses atomic.Int32 // calls of PauseCompaction that are in force
 
 	// The manager's step alone uses these.
-	savedAt      time.Time // of the last checkpoint given to the write-ahead log
-	removedBelow int64     // log start up to which files have been removed
-	retentionAt  time.Time // when retention was last looked at
-	askedClean   int64     // segment.CleanPoint.Clean at the last call of askCleaned
+	savedAt       time.Time // of the last checkpoint given to the write-ahead log
+	manifestBytes int       // of the last flush
+	retentionAt   time.Time // when retention was last looked at
+	askedClean    int64     // segment.State.DurableClean at the last call of askCleaned
+}
+
+// changed is segment.Env.Changed.
+func (u *upkeep) changed() {
+	u.saveDurably()
+	u.p.m.enqueue(u.p, taskRepair)
+}
+
+// saveDurably has the next checkpoint synced, and asks for one.
+func (u *upkeep) saveDurably() {
+	u.syncWanted.Store(true)
+	u.p.m.markDirty(u.p, 0)
 }
 
 // flush makes the segments durable up to the last applied entry. Only then does it give the
@@ -53,7 +65,7 @@ func (u *upkeep) flush() {
 	u.unflushed.Store(0)
 	now := p.m.cfg.Clock.Now()
 	p.mu.Lock()
-	index, term, start, end := p.st.index, p.st.term, p.st.start, p.st.end
+	index, term := p.st.index, p.st.term
 	p.st.ages = p.aging.ages(now)
 	due := u.saveDue(now)
 	var encode func() []byte
@@ -61,42 +73,34 @@ func (u *upkeep) flush() {
 		encode = p.st.encoder()
 	}
 	p.mu.Unlock()
-	g.SetMixed(u.olderEntries.settle(r.Status(), term, now))
-	if end > 0 {
-		err := p.store.Flush(g, end)
-		if segment.DiskFull(err) && start > u.savedStart.Load() && p.freeReserve() {
-			err = p.store.Flush(g, end) // files can be removed only after this, so the disk would stay full
-		}
-		if segment.DiskFull(err) {
-			p.logger.Error("no room to flush; trying again later", "error", err)
-			p.m.markDirty(p, 0)
-			return
-		} else if err != nil {
-			p.storageFailed("flushing", err)
-			return
-		}
+	u.olderEntries.settle(r.Status(), term, now)
+	synced := due && u.syncWanted.Swap(false) // before the manifest is taken, like dirty
+	flushed, err := p.store.Flush(g)
+	if err != nil {
+		p.storageFailed("flushing", err)
+		return
 	}
+	u.manifestBytes = len(flushed.Manifest)
 	if !due {
 		p.m.markDirty(p, 0)
 		return
 	}
 	u.savedAt = now
 	u.saveWanted.Store(false)
-	// A checkpoint costs an fsync of its own only if something waits for it to be durable: files
-	// below the log start may be removed only once no restart can begin at an older log start, and
-	// segments may be compacted only below the records that no restart applies again.
+	// A checkpoint costs an fsync of its own only if something waits for it to be durable.
 	var durable func(error)
-	if u.syncWanted.Swap(false) || start > u.savedStart.Load() || u.compactable(g.Log, end) {
+	if synced {
 		durable = func(err error) {
-			if err == nil {
-				raise(&u.savedStart, start)
-				raise(&u.savedEnd, end)
-				raise(&u.savedIndex, int64(index))
-				p.m.enqueue(p, taskRemoveOld)
+			if err != nil { // a snapshot has overtaken it
+				u.saveDurably()
+				return
 			}
+			raise(&u.savedIndex, int64(index))
+			u.durable.Store(flushed)
+			p.m.enqueue(p, taskRemoveOld)
 		}
 	}
-	r.CheckpointSynced(index, term, encode(), durable)
+	r.CheckpointLocal(index, term, encode(), flushed.Manifest, durable)
 }
 
 const (
@@ -106,6 +110,9 @@ const (
 	// savedPerSecond bounds the writing of larger states, of all partitions together, in bytes of
 	// memory that producers take on the node.
 	savedPerSecond = 2 << 20
+	// manifestPerSecond bounds the writing of a partition's manifest, in bytes. That is about a
+	// thousand segments.
+	manifestPerSecond = 64 << 10
 )
 
 // saveDue says whether this flush is followed by a checkpoint. With a large state not every flush
@@ -113,22 +120,14 @@ const (
 // apply. mu is held.
 func (u *upkeep) saveDue(now time.Time) bool {
 	p := u.p
+	if !u.saveWanted.Load() && !p.m.ending.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
+		return false
+	}
 	if p.st.producers.quiet.size <= smallArchive || u.saveWanted.Load() || p.m.ending.Load() {
 		return true
 	}
 	pause := time.Duration(p.m.stats.producerBytes.Load()/(savedPerSecond/1000)) * time.Millisecond
 	return now.Sub(u.savedAt) >= pause
-}
-
-// renewPoint asks for a flush if a power cut has left an old recovery point. Compaction and the
-// scrubber stop at that point, and an idle follower has no other reason to flush.
-func (u *upkeep) renewPoint() {
-	_ = u.p.store.With(func(l *segment.Log) error {
-		if segment.PointBehind(l) {
-			u.p.m.markDirty(u.p, 0)
-		}
-		return nil
-	})
 }
 
 // raise sets v to n unless it is higher.
@@ -178,10 +177,9 @@ func (u *upkeep) removeRetired() {
 
 // stopIfFailed stops the node if background work has made the log fail (docs/internals/raft.md,
 // rule 11). The next append would do that too, but may never come. Until a restart such a log can't
-// be repaired, compacted or trimmed, and its files may disagree with its state in memory. A lost
-// file or directory only fences the replica.
+// be repaired, compacted or trimmed.
 func (u *upkeep) stopIfFailed(l *segment.Log) {
-	if err := segment.Failure(l); err != nil {
+	if err := l.State().Failure; err != nil {
 		_ = u.p.storageFailed("changing the files of", err)
 	}
 }
@@ -189,8 +187,7 @@ func (u *upkeep) stopIfFailed(l *segment.Log) {
 // maintain does the periodic work:
 //
 //  1. Stop the node if the segments have failed. Give them the topic's present configuration.
-//  2. If the topic is compacted, make its records ready for that: see rollOld, saveSealed and
-//     askCleaned.
+//  2. If the topic is compacted, close an old active segment, and see askCleaned.
 //  3. Note which producers are quiet.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start, and a full copy that entries had overtaken before it
@@ -202,16 +199,17 @@ func (u *upkeep) maintain() {
 	_ = p.store.With(func(l *segment.Log) error {
 		u.stopIfFailed(l)
 		l.SetConfig(cfg.Segment)
+		if cfg.Compaction.Enabled && l.CloseOld(now) {
+			p.m.markDirty(p, 0)
+		}
 		return nil
 	})
 	if cfg.Compaction.Enabled {
-		u.rollOld(now, cfg.Segment)
-		u.saveSealed()
 		u.askCleaned(now)
 	}
 	p.aging.noteQuiet()
 	p.server.Tidy(now)
-	if p.leading.Load() != 0 {
+	if p.leading.Load() != 0 && !p.health.Diverged() { // wrong records have wrong times
 		if due := u.retentionAt.Add(p.m.cfg.Limits.RetentionInterval); !now.Before(due) {
 			u.retentionAt = now
 			if start := u.retention(now, &cfg); start > p.logStart.Load() {
@@ -232,12 +230,7 @@ func (u *upkeep) maintain() {
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
-		oldest, unsure := p.health.RetentionStart(l, now, cfg.Segment)
-		if unsure >= 0 {
-			p.times.Want(unsure)
-			u.retentionAt = time.Time{} // the search goes on with the next maintenance
-		}
-		start = min(oldest, p.hw.Load())
+		start = min(l.RetentionStart(now, cfg.Segment), p.hw.Load())
 		over := int64(0)
 		if cfg.Segment.RetentionBytes >= 0 {
 			over = l.Size() - cfg.Segment.RetentionBytes
@@ -250,26 +243,14 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	return start
 }
 
-// removeOld removes the files below the log start of the last durable checkpoint. A restart needs
-// the files above it, even if the log start has moved on.
+// removeOld removes the files that the last durable checkpoint omits.
 func (u *upkeep) removeOld() {
-	p := u.p
-	_ = p.store.With(func(l *segment.Log) error {
-		start := min(p.logStart.Load(), u.savedStart.Load())
-		if start == u.removedBelow && len(l.Bases(0, start+1)) < 2 { // a repair may have added files
-			return nil
-		}
-		p.producerSnapshots.noteRemoval(true)
-		err := l.RemoveBelow(start)
-		p.producerSnapshots.noteRemoval(false)
-		if err != nil {
-			p.logger.Error("removing old segments", "error", err)
-			return nil
-		}
-		p.producerSnapshots.tidy(l)
-		if start < l.EndOffset() || l.Size() == 0 { // else the write-ahead log still uses the last file
-			u.removedBelow = start
-		}
-		return nil
-	})
+	flushed := u.durable.Swap(nil)
+	if flushed == nil {
+		return
+	}
+	if err := flushed.Durable(); err != nil {
+		u.p.logger.Error("removing old segments", "error", err)
+		u.durable.CompareAndSwap(nil, flushed) // the next maintenance tries again
+	}
 }

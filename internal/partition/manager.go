@@ -82,8 +82,7 @@ type ManagerConfig struct {
 	// that is kept in reserve. It is called for every batch.
 	Writable func(internal bool) error
 	// FreeReserve frees the disk space that is kept in reserve, and says whether there was any. It
-	// is called when a full disk refuses a committed entry, or a flush that must come before files
-	// are removed.
+	// is called when a full disk refuses a committed entry.
 	FreeReserve func() bool
 	// OnFatal is called when a disk has failed, so that the node must stop. It must not block.
 	OnFatal func(error)
@@ -159,7 +158,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.cond.L = &m.mu
 	// A late answer to a session from before a restart must not match a new one.
 	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))
-	m.integrity.FS, m.integrity.Clock, m.integrity.Sessions = cfg.FS, cfg.Clock, &m.sessions
+	m.integrity.Clock, m.integrity.Sessions = cfg.Clock, &m.sessions
 	m.integrity.PeerVersion = cfg.PeerVersion
 	m.integrity.ChunkBytes, m.integrity.SourceTimeout = cfg.Limits.DeltaChunkBytes, cfg.Limits.StageTimeout/3
 	m.traffic.most, m.traffic.topics = maxCountedTopics, map[string]*topicCounters{}
@@ -241,7 +240,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	// would cut off records that the log can't apply again. They may be the last copy, which an
 	// operator can save with `log dump`.
 	if !m.cfg.Host.Damaged(p.logID) {
-		if err := p.open(cp, known); err != nil {
+		if err := p.open(&cp, known); err != nil {
 			return err
 		}
 	}
@@ -250,26 +249,21 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 			return errJoin(err, p.Close())
 		}
 	}
-	unfit := p.health.Unfit()
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: Members(part), SM: p,
-		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: unfit,
+		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())
 	}
 	p.replica.Store(&r)
-	if unfit || p.health.Unfit() { // damage may have been found meanwhile
-		r.SetUnfit(true) // the repair takes it back
-		m.enqueue(p, taskRepair)
-	}
+	p.health.Registered()
 	if fault := p.fault.Load(); fault != nil { // storageFailed had no replica to tell
 		r.Fence(*fault)
 	}
 	if p.upkeep.dirty.Load() { // a flush without a replica does nothing, and is not asked for again
 		m.enqueue(p, taskFlush)
 	}
-	p.upkeep.renewPoint()
 	return nil
 }
 
@@ -299,7 +293,7 @@ func (m *Manager) drop(p *Partition) {
 // log is removed, and its files in the background. If the Raft group is not open here, Delete does
 // nothing: see DeleteLogs.
 func (m *Manager) Delete(raftGroup uint64) error {
-	return m.stop(raftGroup, true, func(p *Partition) {
+	return m.stop(raftGroup, func(p *Partition) {
 		m.cfg.Host.Remove(p.logID, m.removed(p.logID, trash{p.store.Dir(), p.store.Free()}))
 	})
 }
@@ -308,11 +302,11 @@ func (m *Manager) Delete(raftGroup uint64) error {
 // partition may be opened at once. done is called once DeleteLogs can remove this one, and must not
 // block.
 func (m *Manager) Stop(raftGroup uint64, done func()) error {
-	return m.stop(raftGroup, false, func(*Partition) { done() })
+	return m.stop(raftGroup, func(*Partition) { done() })
 }
 
 // stop stops the open replica of a Raft group, if there is one, and calls closed once it is closed.
-func (m *Manager) stop(raftGroup uint64, deleted bool, closed func(*Partition)) error {
+func (m *Manager) stop(raftGroup uint64, closed func(*Partition)) error {
 	m.mu.Lock()
 	p := m.byRaftGroup[raftGroup]
 	if p != nil {
@@ -323,7 +317,6 @@ func (m *Manager) stop(raftGroup uint64, deleted bool, closed func(*Partition)) 
 		return nil
 	}
 	m.drop(p)
-	p.deleted.Store(deleted)
 	p.leading.Store(0)
 	p.wakeAll()
 	left := func() {
@@ -456,9 +449,9 @@ func (m *Manager) Partitions() []*Partition {
 type Health struct {
 	Damaged  int   // partitions with damage now
 	Diverged int   // of these, partitions whose records differ from the other replicas'
-	Ranges   int   // of offsets that can't be read now
-	Found    int64 // ranges found damaged since start
-	Repaired int64 // segments rebuilt, or put right in place
+	Ranges   int   // segments with damage now
+	Found    int64 // segments found damaged since start
+	Repaired int64 // segments written again
 	Fetched  int64 // bytes that other replicas sent for that
 	Compared int64 // comparisons with other replicas: of the applied sums, or of a range on disk
 	Unequal  int64 // of these, comparisons that found a difference

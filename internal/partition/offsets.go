@@ -2,12 +2,10 @@ package partition
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
 )
 
@@ -48,7 +46,7 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 		return -1, -1, -1, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
 	if timestamp != TimestampMax {
-		if offset, ts, epoch, err = p.findTime(ctx, timestamp, committed); err != nil || offset >= 0 {
+		if offset, ts, epoch, err = p.findTime(timestamp, committed); err != nil || offset >= 0 {
 			return offset, ts, epoch, err
 		}
 		// Such a record may be committed, and not applied here yet.
@@ -56,36 +54,26 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 	if err := p.Confirm(ctx); err != nil {
 		return -1, -1, -1, err
 	}
-	return p.findTime(ctx, timestamp, committed)
+	return p.findTime(timestamp, committed)
 }
 
 // findTime searches the applied records for the first one at or after a timestamp, or with
 // TimestampMax for the one with the largest timestamp. All results are -1 if there is none.
-func (p *Partition) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
+func (p *Partition) findTime(timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
 	hw := p.Readable(committed)
-	epoch = -1
-	err = p.times.Lookup(ctx, func(l *segment.Log) (err error) {
-		lost := p.health.Missing(l, p.logStart.Load(), timestamp)
-		if timestamp != TimestampMax {
-			offset, ts, epoch, err = l.OffsetForTimestamp(timestamp, hw)
-		} else if offset, ts, err = l.MaxTimestamp(hw); err == nil && offset >= 0 {
-			epoch = epochAt(l, offset, hw)
-		}
-		if err == nil && lost != nil && (timestamp == TimestampMax || offset < 0 || offset >= lost.Damage.From) {
-			return lost
+	var found segment.Found
+	err = p.store.With(func(l *segment.Log) (err error) {
+		if timestamp == TimestampMax {
+			found, err = l.MaxTimestamp(hw)
+		} else {
+			found, err = l.OffsetForTimestamp(timestamp, hw)
 		}
 		return err
 	})
-	if late := ctx.Err(); late != nil && errors.Is(err, late) {
-		return -1, -1, -1, err
-	}
 	if err != nil {
 		return -1, -1, -1, p.readError(-1, hw, err)
 	}
-	if offset < 0 {
-		return -1, -1, -1, nil
-	}
-	return offset, ts, epoch, nil
+	return found.Offset, found.Timestamp, found.Epoch, nil
 }
 
 // earliest returns the log start and the epoch of the record there, -1 if there is none.
@@ -94,27 +82,13 @@ func (p *Partition) earliest() (offset int64, epoch int32) {
 	_ = p.store.With(func(l *segment.Log) error {
 		offset = p.logStart.Load()
 		if hw := p.hw.Load(); offset < hw {
-			epoch = epochAt(l, offset, hw)
+			epoch = l.EpochAt(offset)
 		} else if e := p.LeaderEpoch(); offset == hw && e > 0 {
 			epoch = e // there is no record yet: the next one has this epoch
 		}
 		return nil
 	})
 	return offset, epoch
-}
-
-// epochAt returns the leader epoch of the batch that holds offset, -1 if that can't be read. offset
-// must be below hw.
-func epochAt(l *segment.Log, offset, hw int64) int32 {
-	b, _, err := l.ReadNext(offset, hw, 0, false, nil)
-	if err != nil {
-		return -1
-	}
-	h, err := record.ParseHeader(b)
-	if err != nil {
-		return -1
-	}
-	return h.LeaderEpoch
 }
 
 // Barrier calls done with nil once a quorum has confirmed that this replica leads and everything

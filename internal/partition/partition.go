@@ -27,9 +27,9 @@ type Replica interface {
 	ReadIndex(done func(error))
 	// Status returns the replica's published state.
 	Status() multiraft.Status
-	// CheckpointSynced gives the log a state whose records are durable. done, if set, is called
-	// once the checkpoint is durable too.
-	CheckpointSynced(index, term uint64, state []byte, done func(error))
+	// CheckpointLocal gives the log a state whose records are durable, and the manifest of their
+	// files. done, if set, is called once the checkpoint is durable too.
+	CheckpointLocal(index, term uint64, state, local []byte, done func(error))
 	// SetUnfit keeps the replica out of the leadership, or lets it back; see
 	// multiraft.Replica.SetUnfit.
 	SetUnfit(unfit bool)
@@ -58,9 +58,8 @@ type Partition struct {
 	replica atomic.Pointer[Replica] // nil until it is registered
 
 	parts
-	upkeep            upkeep            // flushing, checkpoints and retention
-	producerSnapshots producerSnapshots // writes Kafka's producer snapshots
-	waiters           waitList          // long polls
+	upkeep  upkeep   // flushing, checkpoints and retention
+	waiters waitList // long polls
 
 	// Published, read without locks.
 	leading       atomic.Uint64 // term in which this replica leads and is ready, 0 if not
@@ -72,8 +71,6 @@ type Partition struct {
 	fault         atomic.Pointer[error] // why the replica is fenced: Apply or Install has failed
 	filling       segment.Filling       // of the extent begun last; only the writer of the write-ahead log uses this
 	closed        atomic.Bool
-	deleted       atomic.Bool  // its files are to be removed
-	unfinished    atomic.Bool  // the node stops and has no time to sync its files
 	written       atomic.Int64 // bytes of record batches applied since it was opened
 
 	// mu is never held over I/O, so that the raft shard never waits for a disk. The applier alone
@@ -303,15 +300,13 @@ func (p *Partition) Close() error {
 	p.wakeAll()
 	p.stager.Close()
 	p.server.Close()
-	p.times.Close()
-	// This runs on the applier, for which other groups wait, so files that are about to be deleted
-	// are closed without a sync. So are those for which there was no time when the node stopped.
-	return p.store.Close(p.deleted.Load() || p.unfinished.Load(), p.repairer.End)
+	p.store.Close(p.repairer.End)
+	return nil
 }
 
 // storageFailed reports an error of the segments, and returns it wrapped with the operation. A
 // disk's content is unknown after a failure, so the node stops, and its next start applies the log
-// again from the last checkpoint (docs/internals/raft.md, rule 11). Damaged or missing files do not
+// again from the last checkpoint (docs/internals/raft.md, rule 11). A lost directory does not
 // stop the node: only this replica is fenced, until it is replaced or the node restarts.
 func (p *Partition) storageFailed(op string, err error) error {
 	var damaged *segment.DamageError

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -15,13 +16,12 @@ import (
 // parts are the jobs that a partition delegates to packages of its own. Each of these packages
 // declares an interface to the partition: integrityEnv and catchupEnv implement them.
 type parts struct {
-	store    *store.Store          // the files
-	health   *integrity.Health     // the known damage, and reads around it
-	repairer *integrity.Repairer   // fetches damaged records again
-	prover   *integrity.Prover     // compares the replicas
-	times    *integrity.TimeChecks // reads the timestamps of records that an older release has written
-	server   *catchup.Server       // sends records to replicas that lack them
-	stager   *catchup.Stager       // fetches the records that a snapshot describes
+	store    *store.Store        // the files
+	health   *integrity.Health   // the known damage
+	repairer *integrity.Repairer // fetches damaged records again
+	prover   *integrity.Prover   // compares the replicas
+	server   *catchup.Server     // sends records to replicas that lack them
+	stager   *catchup.Stager     // fetches the records that a snapshot describes
 
 	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
 	opened  atomic.Bool
@@ -34,20 +34,24 @@ func (p *parts) Opened() bool { return p.opened.Load() }
 // addParts makes the parts of a partition whose files are in dir.
 func (p *Partition) addParts(dir string) {
 	cfg := &p.m.cfg
-	p.store = store.New(store.Config{FS: cfg.FS, Files: cfg.Files, Clock: cfg.Clock, Logger: p.logger, Dir: dir})
+	// The counter begins with the time of the start, so the ids differ, and a simulator repeats them.
+	newID := func() uint64 { return rand.NewPCG(p.m.sessions.Add(1), p.logID<<32^p.self).Uint64() }
+	p.store = store.New(store.Config{
+		FS: cfg.FS, Dir: dir, Seals: cfg.Limits.Seals, Doubtful: p.upkeep.olderEntries.possible,
+		Env: segment.Env{Files: cfg.Files, Clock: cfg.Clock, Logger: p.logger, NewID: newID, Changed: p.upkeep.changed},
+	})
 	integrityConfig := &integrity.Config{
 		Node: &p.m.integrity, Partition: integrityEnv{p}, Store: p.store, Logger: p.logger, Topic: p.topic, Index: p.index,
 	}
 	p.health = integrity.NewHealth(integrityConfig)
 	p.repairer = integrity.NewRepairer(integrityConfig, p.health)
 	p.prover = integrity.NewProver(integrityConfig, p.health)
-	p.times = integrity.NewTimeChecks(integrityConfig, p.health)
 	catchupConfig := &catchup.Config{
 		Node: &p.m.catchup, Partition: catchupEnv{p}, Store: p.store, Logger: p.logger, Topic: p.topic, Index: p.index,
 	}
 	p.server = catchup.NewServer(catchupConfig)
 	p.stager = catchup.NewStager(catchupConfig)
-	p.upkeep.p, p.producerSnapshots.p, p.aging.p = p, p, p
+	p.upkeep.p, p.aging.p = p, p
 	p.joining.p = p
 	p.waiters.init()
 }
@@ -76,7 +80,7 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	}
 }
 
-// Damage is a range of damaged records.
+// Damage is a segment with damage.
 type Damage = integrity.Damage
 
 // Damage returns the known damage of this replica.
@@ -103,15 +107,11 @@ func (e integrityEnv) Copying() bool { return e.stager.Busy() }
 
 func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses.Load() > 0 }
 
-func (e integrityEnv) Fenced() bool      { return e.fault.Load() != nil }
-func (e integrityEnv) SavedStart() int64 { return e.upkeep.savedStart.Load() }
+func (e integrityEnv) Fenced() bool { return e.fault.Load() != nil }
 
 func (e integrityEnv) SavedIndex() uint64 { return uint64(e.upkeep.savedIndex.Load()) }
 
-func (e integrityEnv) SaveDurably() {
-	e.upkeep.syncWanted.Store(true)
-	e.MarkDirty()
-}
+func (e integrityEnv) SaveDurably() { e.upkeep.saveDurably() }
 
 func (e integrityEnv) Raft() integrity.Replica {
 	if r := e.raft(); r != nil {
@@ -134,7 +134,7 @@ func (e integrityEnv) WakeAll()   { e.wakeAll() }
 func (e integrityEnv) StorageFailed(op string, err error) error { return e.storageFailed(op, err) }
 
 func (e integrityEnv) Schedule(s integrity.Step, d time.Duration) {
-	e.schedule([...]task{integrity.Repair: taskRepair, integrity.Prove: taskProof, integrity.ReadTimes: taskTimes}[s], d)
+	e.schedule([...]task{integrity.Repair: taskRepair, integrity.Prove: taskProof, integrity.Flush: taskFlush}[s], d)
 }
 
 // catchupEnv is a partition as package catchup sees it.
@@ -143,11 +143,12 @@ type catchupEnv struct{ *Partition }
 var _ catchup.Partition = catchupEnv{}
 
 func (e catchupEnv) ReadSound(offset, limit int64, maxBytes int) ([]byte, error) {
-	b, _, err := e.health.Read(offset, limit, maxBytes, false, nil, nil)
+	if err := e.health.Refusal(); err != nil {
+		return nil, err
+	}
+	b, _, err := e.health.Read(segment.Request{Offset: offset, Limit: limit, MaxBytes: maxBytes})
 	return b, err
 }
-
-func (e catchupEnv) Suspect(x segment.Lost) { e.health.Suspect(x) }
 
 func (e catchupEnv) SegmentConfig() segment.Config { return e.m.topicConfig(e.topic).Segment }
 func (e catchupEnv) TakeSlot() bool                { return e.m.takeSlot(e.Partition) }

@@ -23,13 +23,11 @@ const (
 	taskStage                      // fetch the records of a snapshot
 	taskRetire                     // remove generations that are not needed any more
 	taskMaintain                   // retention, and the removal of files: see upkeep.maintain
-	taskSnapshots                  // write producer snapshots
 	taskRepair                     // replace damaged records
 	taskProof                      // compare this replica with the others
-	taskTimes                      // read timestamps that an older release has written
 	taskExpire                     // look for idempotent producers that have expired
 	taskSweep                      // remove those from the archive
-	taskRemoveOld                  // remove the files below a log start that has become durable
+	taskRemoveOld                  // remove the files that a durable checkpoint omits
 )
 
 // trash holds the files that a deleted partition leaves.
@@ -162,9 +160,6 @@ func (p *Partition) run(t task) (again task) {
 	if t&taskFlush != 0 {
 		p.upkeep.flush()
 	}
-	if t&taskSnapshots != 0 {
-		p.producerSnapshots.write()
-	}
 	if t&taskMaintain != 0 {
 		p.upkeep.maintain()
 	}
@@ -182,15 +177,6 @@ func (p *Partition) run(t task) (again task) {
 	}
 	if t&taskProof != 0 && p.prover.Step() {
 		again |= taskProof
-	}
-	if t&taskTimes != 0 {
-		more, timed := p.times.Step()
-		if more {
-			again |= taskTimes
-		}
-		if timed {
-			again |= taskMaintain // retention may wait for the segment
-		}
 	}
 	return again
 }
@@ -434,8 +420,8 @@ func (m *Manager) Close() error {
 // got a record each.
 const finishing = 64
 
-// finish flushes partitions for the last time, those with the most to flush first, so that closing
-// them finds nothing to write. Data that is not flushed within Limits.FinishTime stays in the
+// finish flushes partitions for the last time, those with the most to flush first.
+// Data that is not flushed within Limits.FinishTime stays in the
 // write-ahead log, and the next start applies it again.
 func (m *Manager) finish(all []*Partition) {
 	if !m.started { // a simulator steps everything on one thread, in the order that it knows
@@ -457,7 +443,6 @@ func (m *Manager) finish(all []*Partition) {
 					continue
 				}
 				p.stager.Cancel(catchup.ErrSuperseded)
-				p.unfinished.Store(true)
 				if p.upkeep.dirty.Load() {
 					left.Add(1)
 				}
@@ -470,8 +455,7 @@ func (m *Manager) finish(all []*Partition) {
 	}
 }
 
-// finish makes everything durable that closing the partition would, unless its files can't be
-// trusted.
+// finish flushes the partition for the last time, unless its files can't be trusted.
 func (p *Partition) finish() {
 	p.stager.Cancel(catchup.ErrSuperseded)
 	if p.fault.Load() != nil {
@@ -480,5 +464,4 @@ func (p *Partition) finish() {
 	if p.upkeep.dirty.Load() {
 		p.upkeep.flush()
 	}
-	_ = p.store.With((*segment.Log).Settle) // closing the log meets the same error, and returns it
 }

@@ -136,13 +136,11 @@ func newCompaction(v config.Values) Compaction {
 
 func newSegmentConfig(v config.Values) segment.Config {
 	c := segment.Config{
-		SegmentBytes:       v.Int("segment.bytes"),
-		SegmentAge:         v.Duration("segment.ms"),
-		SegmentJitter:      v.Duration("segment.jitter.ms"),
-		IndexIntervalBytes: int32(max(v.Int("index.interval.bytes"), 1)), // 0 means an entry for each batch, and to package segment the default
-		IndexBytes:         int(v.Int("segment.index.bytes")),
-		RetentionBytes:     v.Int("retention.bytes"),
-		RetentionAge:       v.Duration("retention.ms"),
+		SegmentBytes:   v.Int("segment.bytes"),
+		SegmentAge:     v.Duration("segment.ms"),
+		SegmentJitter:  v.Duration("segment.jitter.ms"),
+		RetentionBytes: v.Int("retention.bytes"),
+		RetentionAge:   v.Duration("retention.ms"),
 	}
 	if override := v.Int("internal.segment.bytes"); override > 0 {
 		c.SegmentBytes = override

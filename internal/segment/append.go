@@ -1,212 +1,277 @@
 package segment
 
 import (
-	"fmt"
+	"cmp"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
-// Append adds whole batches. The first must begin at EndOffset and each other where the one before
-// it ends; otherwise Append returns a *SequenceError and writes nothing. Below the offset given to
-// AllowHoles there may be gaps between them. When Append returns, readers see the batches, and it
-// keeps no reference to the slice. They are on disk once a later Flush has returned.
+// The write-ahead log writes the batches of a busy partition to an extent (package extent). Once
+// the first of them is committed, the log links that file as its next segment. Uncommitted batches
+// may follow the segment's end in the file, where no reader looks. If the next batches are not the
+// next ones of the extent, the segment takes the file over. If the write-ahead log does not allow
+// that yet, the segment ends, and a later flush cuts the file (segment.own).
+
+// Append adds committed batches, whose CRCs the caller has checked. They must continue the log,
+// with gaps only below the offset given to AllowHoles. Otherwise Append returns a *SequenceError
+// and writes nothing. Readers see the batches at once, and Append keeps no reference to them.
 //
-// If the disk is full, the log stays usable. EndOffset may then lie behind some of the batches:
-// append the others again once there is space. Any other I/O error is final.
-func (l *Log) Append(batches []byte) error {
-	return l.append(batches, l.times.uncheckedBelow.Load(), extent.Place{}, true)
+// at is their place in an extent, or zero. doubtful says that their leader may not have compared
+// the timestamps in the headers with the records.
+//
+// If the disk is full, some of the batches may have been added: append those from State.End on
+// again. A *files.DamageError says that the directory is lost.
+func (l *Log) Append(batches []byte, at extent.Place, doubtful bool) error {
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	a := appender{log: l, at: at, doubtful: doubtful}
+	return a.run(batches, 0)
 }
 
-// AppendDoubtful is Append for batches that a leader may have accepted without comparing the
-// timestamps in their headers with the records. The log reads the records to find the timestamps.
-// The batches come from another replica, so they must leave space for committed ones
-// (Files.SetRoom).
-func (l *Log) AppendDoubtful(batches []byte) error {
-	if err := l.files.HasRoom(l.dir, int64(len(batches)), false); err != nil {
+// AppendFetched is Append for batches from another replica, which has no others below the offset
+// end. The log ends there afterwards, or later. The first batch of an empty log may begin below the
+// log start. The batches must leave space for committed ones (files.Cache.SetRoom).
+func (l *Log) AppendFetched(batches []byte, end int64) error {
+	if err := l.env.Files.HasRoom(l.dir, int64(len(batches)), false); err != nil {
 		return err
-	}
-	return l.append(batches, allUnchecked, extent.Place{}, false)
-}
-
-// AppendPlaced appends committed batches. If the write-ahead log has written them to an extent, at
-// says where, and they need not be written again. Batches of one extent must be appended in order.
-// With doubtful it treats timestamps like AppendDoubtful.
-func (l *Log) AppendPlaced(batches []byte, at extent.Place, doubtful bool) error {
-	below := l.times.uncheckedBelow.Load()
-	if doubtful {
-		below = allUnchecked
-	}
-	return l.append(batches, below, at, true)
-}
-
-// append implements the Append methods. at is the place of the batches in an extent, zero if they
-// are in none. Below the offset uncheckedBelow, the timestamps in the batch headers were not
-// compared with the records. committed batches may use all space that is left.
-func (l *Log) append(batches []byte, uncheckedBelow int64, at extent.Place, committed bool) error {
-	if len(batches) > 0 {
-		if err := l.makeWay(at, committed); err != nil {
-			return err
-		}
 	}
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	if err := l.usable(); err != nil {
-		return err
+	a := appender{log: l, doubtful: true, fetched: true}
+	return a.run(batches, end)
+}
+
+// AllowHoles prepares the log for batches from a compacted log, by raising Holes and Horizon (see
+// manifest.Cleaning).
+//
+// Such batches never go into a segment that a start continues. After a crash another replica might
+// supply other ones, and two different pages would be valid at one place of the seal.
+func (l *Log) AllowHoles(holes, horizon int64) {
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	c := &l.head.Cleaning
+	if end := l.endLocked(); c.Holes <= end && end < holes {
+		active(l.segs).close(l.head.Geometry)
 	}
+	c.Holes, c.Horizon = max(c.Holes, holes), max(c.Horizon, horizon)
+}
+
+// appender is the state of one append. Log.appendMu is held.
+type appender struct {
+	log               *Log
+	at                extent.Place
+	doubtful, fetched bool
+
+	cfg  Config
+	now  time.Time
+	next int64    // the base of a new segment
+	s    *segment // takes the next batches if they fit; nil if a new segment must
+}
+
+// run appends batches, and a gap up to the offset end.
+func (a *appender) run(batches []byte, end int64) error {
+	l := a.log
+	var shared *extent.File
 	l.mu.RLock()
-	cfg, end, active, holes := l.cfg, l.end, l.activeLocked(), l.cleaned.Holes
-	full := active != nil && len(active.txns.list) >= maxAborted
+	err, holes, empty := l.writableLocked(), l.head.Cleaning.Holes, len(l.segs)+len(l.retired) == 0
+	a.cfg, a.next = l.cfg, l.endLocked()
+	if s := active(l.segs); s != nil && s.damage == nil {
+		a.s, shared = s, s.extent
+	}
 	l.mu.RUnlock()
-	open, err := l.checkBatches(batches, end, holes, uncheckedBelow)
 	if err != nil {
 		return err
 	}
-	there := false
-	if len(batches) > 0 {
-		if active, there, err = l.enter(active, at); err != nil {
-			return l.fail(err)
+	floor := a.next
+	if empty && a.fetched {
+		floor = 0
+	}
+	first, err := checkSequence(batches, record.CheckHeader, sequence{floor, a.next, end, holes})
+	if err != nil {
+		return err
+	}
+	a.next, a.now = first, l.env.Clock.Now()
+	if len(batches) > 0 && a.at.File != nil {
+		if shared == a.at.File && a.s.row.End.Pos == a.at.Off || a.at.Off == 0 && a.link() {
+			a.publish(batches, 0)
+			return nil
 		}
 	}
-	if active == nil && len(batches) > 0 {
-		// The log is empty. Its first segment begins at the log's end even if a gap comes before
-		// the first batch: a restart learns from the segment's name where the log starts.
-		if active, err = l.roll(); err != nil {
-			return l.fail(err)
-		}
+	if shared != nil && !shared.TakeOver(a.s.row.End.Pos) {
+		a.s = nil
+	} else if shared != nil {
+		a.s.unshare(l)
 	}
-	for len(batches) > 0 {
-		n := len(batches)
-		switch {
-		case there:
-		case full:
-			n, full = 0, false
-		default:
-			if n, err = l.fits(active, batches, cfg); err != nil {
-				return l.fail(err)
-			}
-		}
-		if n == 0 {
-			h, _ := record.ParseHeader(batches) // checked before
-			if active, err = l.rollTo(h.BaseOffset); err != nil {
-				return l.fail(err)
-			}
-			continue
-		}
-		inside := contents{unchecked: open.times && uncheckedBelow == allUnchecked}
-		if open.times {
-			inside.maxTs = l.times.maxTsAll(batches[:n], uncheckedBelow)
-		}
-		if open.markers {
-			inside.aborted = l.abortedOf(batches[:n])
-		}
-		if !there {
-			if err := l.write(active, batches[:n]); err != nil {
-				return l.fail(err)
-			}
-		}
-		if err := l.note(active, batches[:n], cfg, inside); err != nil {
+	for len(batches) > 0 || a.next < end {
+		n, err := a.write(batches)
+		if err != nil {
 			return l.fail(err)
+		}
+		if n < len(batches) {
+			a.publish(batches[:n], 0)
+		} else {
+			a.publish(batches, end)
 		}
 		batches = batches[n:]
 	}
 	return nil
 }
 
-// write writes batches, which fit, behind those of s.
-func (l *Log) write(s *segment, batches []byte) error {
-	l.mu.Lock()
-	l.pointCurrent = false
-	shared := s.extent
-	l.mu.Unlock()
-	if shared != nil { // a bug: makeWay takes the file over, or copies it
-		return fmt.Errorf("%w: %s would be written to by a segment", extent.ErrState, shared.Name())
-	}
-	err := s.log.Write(false, batches, s.size)
-	if err == nil {
-		return nil
-	}
-	// The disk may have taken some of the batches. They must go: if another segment follows, a
-	// restart takes all of this file for batches.
-	l.mu.Lock()
-	s.dirty = true
-	l.mu.Unlock()
-	if terr := s.log.Truncate(s.size); terr != nil {
-		return terr
-	}
-	return err
+// sequence has the offsets that batches must keep to.
+type sequence struct {
+	floor, next int64 // the first batch holds next, and does not begin below floor
+	end         int64 // the batches reach this offset
+	holes       int64 // offsets below it may be missing
 }
 
-// contents is the result of reading the records of batches.
-type contents struct {
-	maxTs   []int64 // the largest timestamp of each batch; nil: those in the headers are right
-	aborted []AbortedTxn
-
-	unchecked bool // lookups and restarts must not believe the timestamps in these headers either
-}
-
-// note makes batches visible to readers that were written behind those of s.
-func (l *Log) note(s *segment, batches []byte, cfg Config, inside contents) error {
-	l.mu.Lock()
-	l.pointCurrent = false
-	pos := s.size
-	for rest, i := batches, 0; len(rest) > 0; i++ {
-		h, _ := record.ParseHeader(rest) // checked before
-		at := h.MaxTimestamp
-		if inside.maxTs != nil {
-			at = inside.maxTs[i]
-		}
-		s.indexer.add(h, pos, cfg.IndexIntervalBytes, at)
-		if !s.firstKnown {
-			s.firstTs, s.firstKnown = seal.HeaderTime(h), true
-		}
-		if e, changed := l.epochs.note(h.LeaderEpoch, h.BaseOffset); changed {
-			l.epochs, l.epochsDirty = e, true
-		}
-		s.end = h.LastOffset() + 1
-		s.checked.add(pos, pos+int64(h.Size()), h.BaseOffset-s.base, s.end-s.base)
-		pos += int64(h.Size())
-		rest = rest[h.Size():]
-	}
-	l.noteAbortedLocked(s, inside.aborted)
-	s.size, s.dirty = pos, true
-	l.end = s.end
-	if inside.unchecked { // under mu, so that no recovery point covers the batches without it
-		l.times.uncheckedBelow.Store(l.end)
-	}
-	l.bytes += int64(len(batches))
-	full := len(s.indexer.entries) >= l.files.limits.SpillEntries
-	l.mu.Unlock()
-	if full {
-		if err := l.spill(s); !DiskFull(err) { // else the entries stay in memory until there is space
-			return err
-		}
-	}
-	return nil
-}
-
-// toOpen lists the purposes for which the records of batches must be read.
-type toOpen struct {
-	times   bool // the timestamps in the header of at least one batch can't be believed
-	markers bool // there are markers among them
-}
-
-// checkBatches checks that batches are whole batches that continue the log at offset want. It does
-// not check CRCs: the code that received the batches from a client or a peer has done so.
-func (l *Log) checkBatches(batches []byte, want, holes, uncheckedBelow int64) (open toOpen, err error) {
+// checkSequence checks each batch, and that they keep to q. It returns the first offset that they
+// cover, which is q.next at most.
+func checkSequence(batches []byte, check func([]byte) (record.Header, error), q sequence) (first int64, err error) {
+	first = q.next
 	err = record.Each(batches, func(_ record.Header, b []byte) error {
-		h, err := record.CheckHeader(b)
-		if err != nil {
-			return err
+		h, err := check(b)
+		if err == nil && (h.BaseOffset < q.floor || h.BaseOffset > max(q.next, q.holes) || h.LastOffset() < q.next) {
+			err = &SequenceError{Got: h.BaseOffset, Want: q.next}
 		}
-		open.times = open.times || !seal.Believable(h, uncheckedBelow)
-		open.markers = open.markers || h.IsControl()
-		if !mayFollow(h.BaseOffset, want, holes) {
-			return &SequenceError{Got: h.BaseOffset, Want: want}
-		}
-		want = h.LastOffset() + 1
-		return nil
+		first, q.floor, q.next = min(first, h.BaseOffset), h.LastOffset()+1, h.LastOffset()+1
+		return err
 	})
-	return open, err
+	if err == nil && q.end > max(q.next, q.holes) {
+		err = &SequenceError{Got: q.end, Want: q.next}
+	}
+	return first, err
+}
+
+// link makes the extent the next segment. It returns false if the file can't have another name:
+// some file systems have no links, and the two directories may be on different ones.
+func (a *appender) link() bool {
+	l := a.log
+	s, err := unusedSegment(l, a.next, false)
+	if err == nil {
+		err = a.at.File.Link(s.log.Path())
+	}
+	if err == nil {
+		a.s, s.extent = s, a.at.File
+	} else if !l.linkWarned {
+		l.linkWarned = true
+		l.env.Logger.Warn("records are written twice, because their file can't have a second name", "file", a.at.File.Name(), "name", l.dir, "error", err)
+	}
+	return err == nil
+}
+
+// write writes as many batches as belong into one segment, and returns their size.
+func (a *appender) write(batches []byte) (n int, err error) {
+	if s := a.s; s != nil {
+		if n = a.fits(batches); n > 0 || len(batches) == 0 {
+			err := s.log.Write(false, batches[:n], s.row.End.Pos)
+			if files.DiskFull(err) { // Kafka's tools would stumble over a part of a batch
+				return 0, cmp.Or(s.log.Truncate(s.row.End.Pos), err)
+			}
+			if !a.log.flag(s, badTail(&s.log, s.row.End.Pos, err)) {
+				return n, err
+			}
+		}
+	}
+	if a.s, err = unusedSegment(a.log, a.next, false); err != nil {
+		return 0, err
+	}
+	n = a.fits(batches)
+	if err = a.s.log.Write(true, batches[:n], 0); err != nil {
+		_ = a.s.remove() // or the next start does
+	}
+	return n, err
+}
+
+// fits returns how many bytes of batches belong into the segment. An empty one takes at least one
+// batch. Its age is measured between timestamps or, if one is missing, by the clock.
+func (a *appender) fits(batches []byte) (n int) {
+	size, first, most := a.s.row.End.Pos, a.s.row.First, a.s.maxAge(a.cfg)
+	for h, b := range batchesOf(batches) {
+		ts := seal.HeaderTime(h)
+		age := ts - first
+		if first < 0 || ts < 0 {
+			age = a.now.Sub(a.s.created).Milliseconds()
+		}
+		if size == 0 {
+			first = ts
+		} else if size+int64(len(b)) > a.cfg.SegmentBytes || age > most {
+			break
+		}
+		size, n = size+int64(len(b)), n+len(b)
+	}
+	return n
+}
+
+// maxAge returns segment.ms less a part of segment.jitter.ms, in ms. The segment's id chooses the
+// part.
+func (s *segment) maxAge(cfg Config) int64 {
+	jitter := max(min(cfg.SegmentJitter, cfg.SegmentAge), 1)
+	return (cfg.SegmentAge - time.Duration(s.row.ID%uint64(jitter))).Milliseconds()
+}
+
+// publish shows readers the batches that lie behind the segment's end in its file, and a gap up to
+// the offset end. A new segment joins the log only here, so a failed write leaves no empty one.
+func (a *appender) publish(batches []byte, end int64) {
+	l, s := a.log, a.s
+	b, first := seal.Builder{Geometry: l.head.Geometry, State: s.row.State}, s.row.First
+	epochs := make(manifest.Epochs, 0, 2)
+	for h, batch := range batchesOf(batches) {
+		if b.End.Pos == 0 {
+			first = seal.HeaderTime(h)
+		}
+		newest, err := seal.Newest(h, batch, a.doubtful)
+		l.noteOpaque(h, err)
+		b.Add(h, batch, newest)
+		epochs = epochs.Note(h.LeaderEpoch, h.BaseOffset)
+	}
+	b.End.Offset = max(b.End.Offset, end)
+	a.next = b.End.Offset
+	s.checked.add(s.row.End.Pos, b.End.Pos)
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if last := active(l.segs); last != s {
+		last.close(l.head.Geometry)
+		l.segs, l.newNames = append(l.segs, s), true
+	}
+	s.adopt(&b)
+	s.row.First, s.row.Written, s.dirty = first, a.now.UnixMilli(), true
+	for _, e := range epochs {
+		l.head.Epochs = l.head.Epochs.Note(e.Epoch, max(e.Start, l.head.Start))
+		if l.appended != nil {
+			l.appended = l.appended.Note(e.Epoch, e.Start)
+		}
+	}
+}
+
+// CloseOld closes the active segment if its first batch is older than segment.ms, so that it can be
+// compacted, and reports whether it has done so. If that batch's timestamp is missing or in the
+// future, the time counts since this process made or found the segment.
+//
+// A segment with the last records that another replica has compacted ends at any age. All replicas
+// keep the tombstones among them until a pass has covered it.
+func (l *Log) CloseOld(now time.Time) bool {
+	l.appendMu.Lock()
+	defer l.appendMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := active(l.segs)
+	if s == nil {
+		return false
+	}
+	first, holes := s.row.First, l.head.Cleaning.Holes
+	if first < 0 || first > now.UnixMilli() {
+		first = s.created.UnixMilli()
+	}
+	if now.UnixMilli()-first > s.maxAge(l.cfg) || s.row.Base < holes && holes <= s.row.End.Offset {
+		s.close(l.head.Geometry)
+	}
+	return s.row.Closed
 }

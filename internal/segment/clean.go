@@ -1,8 +1,10 @@
 package segment
 
 import (
+	"bytes"
 	"errors"
 	"math"
+	"slices"
 	"sort"
 
 	"github.com/chronik-go/chronik/internal/record"
@@ -10,149 +12,221 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
-// Clean begins a pass of compaction. The log may be appended to, read and flushed meanwhile. The
-// errors of its steps are *DamageError, *IOError, ErrClosed, and ErrReplaced if segments were
-// replaced meanwhile: then begin another pass.
-func (l *Log) Clean(o compact.Options) (*compact.Pass, error) {
-	replaced := l.Replaced() // first, because a repair moves the beginning of the dirty part back
-	able, err := l.Cleanable(o.Limit, o.Now, o.MinLag)
-	if err != nil {
-		return nil, err
-	}
-	o.Map.Reset(able.To - able.From) // without the lock, because there may be much memory to clear
+// Clean begins a pass of compaction; a log has one at a time. The pass exchanges segments in
+// memory, and each checkpoint makes durable how far it has come. The errors of its steps are
+// *files.DamageError, *files.IOError, ErrClosed, and ErrReplaced after a repair: then begin another
+// pass.
+func (l *Log) Clean(o compact.Options) *compact.Pass {
 	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if l.closed {
-		return nil, ErrClosed
+	able, held := l.cleanableLocked(o.Limit, o.Now, o.MinLag)
+	c := &cleaning{log: l, repairs: l.repairs, held: held, start: l.head.Start, limit: l.cfg.SegmentBytes, out: writer{log: l, canWait: true}}
+	c.sources = l.segs[:segmentAt(l.segs, able.To)]
+	for _, s := range c.sources {
+		c.sealed = append(c.sealed, compact.Segment{Base: s.row.Base, End: s.row.End.Offset, Size: s.row.End.Pos})
 	}
-	c := &cleaning{log: l, replaced: replaced, passed: able.passed, unread: math.MaxInt64, removing: o.Removing}
-	for _, s := range l.segs {
-		if s.base < able.To && s.end <= able.To {
-			c.sources = append(c.sources, s)
-			c.sealed = append(c.sealed, compact.Segment{Base: s.base, End: s.end, Size: s.size})
-		}
-	}
-	if able.passed > 0 {
-		c.unread = able.unread
-	}
-	return compact.Begin(c, able.From, able.To, c.unread, o), nil
+	l.mu.RUnlock()
+	o.Map.Reset(able.To - able.From)
+	return compact.Begin(c, able.From, able.To, held.unread, o)
 }
 
-// cleaning is the compact.Log of one pass.
+// cleaning is the compact.Log of one pass. It skips the blocks below the log start, whose damage
+// nothing repairs.
 type cleaning struct {
-	log      *Log
-	sources  []*segment
-	sealed   []compact.Segment // the sources, as they were when the pass began
-	replaced int               // Log.replaced when the pass began
-	removing func(begin bool)  // compact.Options.Removing
+	log     *Log
+	sources []*segment
+	sealed  []compact.Segment
 
-	passed, unread int64 // those of the CleanPoint when the pass began; 0 and MaxInt64 if not held
-	shrunk         bool  // the batch at unread was rewritten or removed
+	// These are the log's when the pass began.
+	repairs      int
+	held         stall
+	start, limit int64 // the log start and segment.bytes
 
-	in    batchReader
-	base  int64 // offset of the batch that in has read last
-	tally tally // of the batches that in has read of its segment
-	out   output
-
-	copied, written int64 // bytes that out has read, and written
+	in        reader
+	buf, rest []byte // the blocks that were read last, and their batches that Next has yet to return
+	base      int64  // offset of the batch that Next has returned last
+	read      int64  // bytes so far
+	freed     bool   // the batch at held.unread was rewritten or removed
+	out       writer
 }
 
 func (c *cleaning) Sealed() []compact.Segment { return c.sealed }
 
 func (c *cleaning) Deleted(err error) int {
-	segs := c.log.segments()
-	if !errors.Is(replacedIfGone(err), ErrReplaced) || len(segs) == 0 || c.stale() {
-		return 0
+	if st := c.log.State(); errors.Is(err, ErrReplaced) && st.Repairs == c.repairs {
+		return sort.Search(len(c.sealed), func(i int) bool { return c.sealed[i].End > st.Start })
 	}
-	return sort.Search(len(c.sealed), func(i int) bool { return c.sealed[i].End > segs[0].base })
+	return 0
+}
+
+func (c *cleaning) reader(i int) (reader, error) {
+	r := view{log: c.log, segs: c.sources}.reader(c.sealed[i].Base)
+	err := r.seek(c.start)
+	return r, err
 }
 
 func (c *cleaning) Open(i int) (aborted []compact.Aborted, err error) {
-	c.in.open(c.log, c.sources[i])
-	c.tally = tally{}
-	list, err := c.log.Aborted(c.sealed[i].Base, c.sealed[i].End)
-	var outside *OffsetError
-	if errors.As(err, &outside) {
-		return nil, ErrReplaced
+	if c.in, err = c.reader(i); err != nil {
+		return nil, err
 	}
+	c.rest = nil
+	var list []seal.Aborted
+	err = c.log.look(func(v view) (err error) {
+		if !slices.Contains(v.segs, c.in.s) {
+			return ErrReplaced
+		}
+		list, err = v.aborted(c.in.at.Offset, c.sealed[i].End)
+		return err
+	})
 	for _, x := range list {
 		aborted = append(aborted, compact.Aborted{ProducerID: x.ProducerID, First: x.First, Last: x.Last})
 	}
-	return aborted, replacedIfGone(err)
+	return aborted, err
 }
 
-func (c *cleaning) Next() (record.Header, []byte, error) {
-	h, b, err := c.in.batch()
-	if b != nil {
-		c.base = h.BaseOffset
-		c.tally.add(h)
-	}
-	// Stray bytes behind the last offset cost no record, so no repair will remove them. The pass
-	// does, also if it changes no batch: lookups by time fail at them.
-	if damageOf(err) != nil && c.in.next == c.in.end {
-		if _, _, sound, failed := soundFrom(c.log, c.in.s, c.in.pos); !sound {
-			err = failed
-			c.out.differ()
+func (c *cleaning) Next() (h record.Header, b []byte, err error) {
+	for len(c.rest) == 0 {
+		if c.in.done() {
+			return h, nil, nil
 		}
+		if c.buf, err = c.in.read(c.buf[:0], chunkBytes, math.MaxInt64); err != nil {
+			return h, nil, err
+		}
+		c.rest, c.read = c.buf, c.read+int64(len(c.buf))
 	}
-	return h, b, replacedIfGone(err)
+	h, _ = record.ParseHeader(c.rest) // the reader has checked it
+	b, c.rest, c.base = c.rest[:h.Size()], c.rest[h.Size():], h.BaseOffset
+	return h, b, nil
 }
 
-// replacedIfGone returns ErrReplaced for the error of a segment that has left the log, else err.
-func replacedIfGone(err error) error {
-	if errors.Is(err, errNotExist) && damageOf(err) == nil {
+func (c *cleaning) Newest(h record.Header, b []byte) int64 { return c.in.index.Newest(h, b) }
+
+func (c *cleaning) Unreadable(h record.Header, err error) int64 {
+	c.log.noteOpaque(h, err)
+	return seal.HeaderTime(h)
+}
+
+func (c *cleaning) Traffic() (read, written int64) { return c.read, c.out.written }
+
+func (c *cleaning) Replace(i int) compact.Replacement { return &replacement{c: c, first: i, last: i} }
+
+func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
+	l := c.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.repairs != c.repairs {
 		return ErrReplaced
 	}
-	return err
+	p := &l.head.Cleaning
+	p.Clean, p.DeleteAt = max(p.Clean, min(below, unread)), deleteAt
+	if l.stall = (stall{max(c.held.passed, below), unread}); l.stall.passed <= p.Clean || c.freed {
+		l.stall = noStall
+	}
+	l.env.Changed()
+	return l.writableLocked()
 }
 
-// Verify keeps a batch whose offset has changed on the disk out of the new file, whose summary
-// would count the wrong offset as right.
-func (c *cleaning) Verify() error {
-	if wrong, _ := c.log.counted(c.in.s, c.in.size, c.tally); wrong {
-		return &DamageError{File: c.in.s.log.Path(), Reason: headerChanged}
+// replacement is a compact.Replacement. It writes nothing while it equals its only source. At the
+// first difference it falls behind, and reads and checks the equal part again.
+type replacement struct {
+	c           *cleaning
+	first, last int   // indexes of its sources
+	size        int64 // bytes that were added
+	differs     bool
+
+	behind  bool
+	equal   int64  // bytes before the first difference
+	source  reader // of those bytes
+	waiting []byte // the remains of the first batch that differs
+	newest  int64  // their timestamp
+}
+
+func (p *replacement) differ() {
+	if !p.differs {
+		p.differs, p.behind, p.equal = true, true, p.size
+	}
+}
+
+func (p *replacement) Add(b []byte, newest int64, changed bool) error {
+	if changed {
+		p.differ()
+		p.c.freed = p.c.freed || p.c.base == p.c.held.unread
+	}
+	p.size += int64(len(b))
+	if p.behind {
+		p.waiting, p.newest = bytes.Clone(b), newest
+	} else if p.differs {
+		return p.write(b, newest)
 	}
 	return nil
 }
 
-func (c *cleaning) Newest(h record.Header, b []byte) int64 {
-	return c.log.times.maxTs(h, b, c.log.times.uncheckedBelow.Load())
-}
-
-func (c *cleaning) Unreadable(h record.Header, err error) int64 {
-	c.log.times.noteOpaque(h, err)
-	return seal.HeaderTime(h)
-}
-
-func (c *cleaning) Replace(i int) compact.Replacement {
-	base := c.sealed[i].Base
-	c.out = output{c: c, first: i, last: i, base: base, same: true, buf: c.out.buf[:0], indexer: newIndexer(base)}
-	return &c.out
-}
-
-func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
-	l := c.log
-	l.flushMu.Lock()
-	defer l.flushMu.Unlock()
-	if err := l.usable(); err != nil {
+func (p *replacement) write(b []byte, newest int64) error {
+	if len(b) == 0 {
+		return nil
+	}
+	h, err := record.CheckHeader(b)
+	if err != nil {
 		return err
 	}
-	if c.stale() {
-		return ErrReplaced
-	}
-	p := l.CleanPoint()
-	p.Clean, p.DeleteAt = max(p.Clean, min(below, unread)), deleteAt
-	if p.passed, p.unread = max(c.passed, below), unread; p.passed <= p.Clean || c.shrunk {
-		p.passed, p.unread = 0, 0
-	}
-	return l.fail(l.setCleanPoint(p))
+	return p.c.out.add(h, b, newest)
 }
 
-func (c *cleaning) Traffic() (read, written int64) { return c.in.read + c.copied, c.written }
-
-// stale reports whether something else than this pass has replaced segments since it began.
-func (c *cleaning) stale() bool {
-	c.log.mu.RLock()
-	defer c.log.mu.RUnlock()
-	return c.log.replaced != c.replaced
+func (p *replacement) Extend() bool {
+	fits := p.size+p.c.sealed[p.last+1].Size <= p.c.limit
+	if fits {
+		p.last++
+		p.differ()
+	}
+	return fits
 }
+
+func (p *replacement) Behind() bool { return p.behind }
+
+func (p *replacement) CatchUp() (err error) {
+	c, w := p.c, &p.c.out
+	switch {
+	case len(w.segs) == 0:
+		if p.source, err = c.reader(p.first); err != nil {
+			return err
+		}
+		return w.begin(c.sealed[p.first].Base)
+	case w.seal.End.Pos == p.equal:
+		p.behind = false
+		return p.write(p.waiting, p.newest)
+	}
+	buf := scratch.Get().(*[]byte)
+	defer scratch.Put(buf)
+	*buf, err = p.source.read((*buf)[:0], min(chunkBytes, p.equal-w.seal.End.Pos), math.MaxInt64)
+	c.read += int64(len(*buf))
+	for h, b := range batchesOf(*buf) {
+		if err == nil && w.seal.End.Pos < p.equal {
+			err = w.add(h, b, p.source.index.Newest(h, b))
+		}
+	}
+	return err
+}
+
+func (p *replacement) Commit(holes int64) (size int64, swapped bool, err error) {
+	c, l := p.c, p.c.log
+	if !p.differs {
+		return p.size, false, nil
+	}
+	if err := c.out.end(c.sealed[p.last].End); err != nil {
+		return 0, false, err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	// After a trim the new file would bring back bytes that retention has freed.
+	if l.repairs != c.repairs || c.sources[p.first].omittedBy != 0 {
+		return 0, false, ErrReplaced
+	}
+	if err := c.out.installLocked(c.sources[p.first : p.last+1]); err != nil {
+		return 0, false, err
+	}
+	if l.head.Cleaning.Holes = max(l.head.Cleaning.Holes, holes); c.freed {
+		l.stall = noStall // the next pass tries the earlier keys again, also if this one ends early
+	}
+	return p.size, true, nil
+}
+
+func (p *replacement) Drop() { p.c.out.drop() }

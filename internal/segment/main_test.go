@@ -1,206 +1,267 @@
 package segment
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"math/rand/v2"
-	"path/filepath"
+	"math"
+	"slices"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/leaktest"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 func TestMain(m *testing.M) { leaktest.Main(m) }
 
-var quiet = slog.New(slog.NewTextHandler(io.Discard, nil))
+const (
+	dir = "/log"
+	t0  = int64(1_700_000_000_000)
+	all = math.MaxInt64
+)
 
-const t0 = int64(1_700_000_000_000)
+// With these sizes a block has two batches, and a segment three blocks.
+var (
+	tiny  = seal.Geometry{BlockBytes: 130, PageEntries: 2}
+	small = Config{SegmentBytes: 560}
+)
 
-// small makes segments and index intervals that a test fills quickly.
-var small = Config{SegmentBytes: 8 << 10, IndexIntervalBytes: 300}
-
-type opener struct {
-	t     testing.TB
-	fs    vfs.FS
-	dir   string
-	cfg   Config
-	start int64
+func must[T any](v T, err error) T {
+	check(err)
+	return v
 }
 
-func onDisk(t testing.TB, cfg Config) opener {
-	return opener{t: t, fs: vfs.OS{}, dir: filepath.Join(t.TempDir(), "topic-0"), cfg: cfg, start: -1}
-}
-
-func (o opener) open() *Log {
-	o.t.Helper()
-	l, err := Open(NewFiles(o.fs, 64), clock.System{}, o.dir, o.cfg, o.start, 0, quiet)
+func check(err error) {
 	if err != nil {
-		o.t.Fatal(err)
+		panic(err)
 	}
-	return l
 }
 
-// built holds the batches that batchAt has built, because tests with many seeds need the same ones,
-// and creating compressors is slow.
-var built sync.Map // of batchKey to []byte
-
-type batchKey struct {
-	base    int64
-	epoch   int32
-	n, size int
-	codec   record.Codec
-}
-
-// batchAt builds a batch of n records of about size bytes in all. Timestamps grow with the offset,
-// but not steadily. The result is the caller's.
-func batchAt(t testing.TB, base int64, epoch int32, n, size int, codec record.Codec) []byte {
-	t.Helper()
-	key := batchKey{base, epoch, n, size, codec}
-	b, ok := built.Load(key)
-	if !ok {
-		b, _ = built.LoadOrStore(key, buildAt(t, base, epoch, n, size, codec))
-	}
-	return bytes.Clone(b.([]byte))
-}
-
-func buildAt(t testing.TB, base int64, epoch int32, n, size int, codec record.Codec) []byte {
-	t.Helper()
-	rng := rand.New(rand.NewPCG(uint64(base), 7))
-	b := record.NewBuilder()
-	b.BaseOffset, b.LeaderEpoch, b.Codec = base, epoch, codec
-	for i := range n {
-		v := make([]byte, max(1, size/n-10))
-		for j := range v {
-			v[j] = byte(rng.Uint32())
+// history returns n batches from offset 0 on. They have repeated keys, tombstones, timestamps out
+// of order, several leader epochs, and aborted transactions that overlap.
+func history(n, valueBytes int) (batches [][]byte) {
+	var offset int64
+	for i := range int64(n) {
+		ts := t0 + 10*i - i%4*13
+		b := record.NewBuilder().Add(ts, fmt.Append(nil, i%5), make([]byte, valueBytes))
+		if i%3 == 0 {
+			b.Add(ts+1, fmt.Append(nil, "k", i), nil)
+		} else {
+			b.Add(ts-1, []byte("x"), []byte{1})
 		}
-		b.Add(t0+10*(base+int64(i))+int64(rng.IntN(25)), fmt.Appendf(nil, "k%d", base+int64(i)), v)
+		if i%9 == 4 || i%9 == 5 {
+			b.Transactional, b.ProducerID, b.ProducerEpoch, b.BaseSequence = true, i, 0, 0
+		}
+		batch := must(b.Build())
+		switch i % 9 {
+		case 6:
+			batch = must((&record.Marker{ProducerID: i - 1, First: offset - 2, Stable: offset - 4}).Batch(ts))
+		case 8:
+			batch = must((&record.Marker{ProducerID: i - 4, First: offset - 7, Stable: offset + 1}).Batch(ts))
+		}
+		record.SetOffset(batch, offset, int32(1+i/7*2))
+		batches, offset = append(batches, batch), endOf(batch)
 	}
-	out, err := b.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
+	return batches
 }
 
-// fill appends count batches of varying size, one to four records each, and returns all their
-// bytes.
-func fill(t testing.TB, l *Log, count int, epoch int32) []byte {
-	t.Helper()
-	var all []byte
-	for i := range count {
-		end := l.EndOffset()
-		b := batchAt(t, end, epoch, 1+int(end+int64(i))%4, 80+int(end*37)%300, record.Codec(end%5))
-		if err := l.Append(b); err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, b...)
-	}
-	return all
+func header(b []byte) record.Header { return must(record.ParseHeader(b)) }
+func endOf(b []byte) int64          { return header(b).LastOffset() + 1 }
+
+// disk is a simulated disk with bytes that can't be read until their file is removed.
+type disk struct {
+	*vfs.Mem
+	unreadable sync.Map     // of a path to a run
+	read       atomic.Int64 // bytes
 }
 
-// readAll reads [from, limit) as a consumer does.
-func readAll(t testing.TB, l *Log, from, limit int64, maxBytes int) []byte {
-	t.Helper()
-	var all []byte
-	for from < limit {
-		b, err := l.ReadChecked(from, limit, maxBytes, nil)
-		if err != nil {
-			t.Fatalf("read at %d: %v", from, err)
+type diskFile struct {
+	vfs.File
+	d *disk
+}
+
+func (d *disk) OpenReadWrite(name string) (vfs.File, error) {
+	f, err := d.Mem.OpenReadWrite(name)
+	return diskFile{f, d}, err
+}
+
+func (d *disk) Remove(name string) error {
+	d.unreadable.Delete(name)
+	return d.Mem.Remove(name)
+}
+
+func (f diskFile) ReadAt(b []byte, off int64) (int, error) {
+	if bad, ok := f.d.unreadable.Load(f.Name()); ok && off < bad.(run).to && bad.(run).from < off+int64(len(b)) {
+		return 0, syscall.EIO
+	}
+	f.d.read.Add(int64(len(b)))
+	return f.File.ReadAt(b, off)
+}
+
+// WriteAt fails within an unreadable sector, which the kernel would have to read first.
+func (f diskFile) WriteAt(b []byte, off int64) (int, error) {
+	if bad, ok := f.d.unreadable.Load(f.Name()); ok && bad.(run).from < off && off < bad.(run).to {
+		return 0, syscall.EIO
+	}
+	return f.File.WriteAt(b, off)
+}
+
+// put gives a file other bytes, also for those who have it open.
+func (d *disk) put(path string, b []byte) {
+	f := must(d.Create(path))
+	must(f.WriteAt(b, 0))
+	check(f.Close())
+}
+
+func (d *disk) get(path string) []byte { return must(vfs.ReadFile(d.Mem, path, 1<<30)) }
+
+// replica plays the partition and the write-ahead log of one Log.
+type replica struct {
+	*Log
+	disk    *disk
+	saved   []byte // the durable manifest
+	changed atomic.Bool
+	pool    *extent.Pool // of the last extent
+}
+
+var ids atomic.Uint64
+
+func newReplica(g seal.Geometry, start int64) *replica {
+	m := manifest.New(0, start)
+	m.Geometry = g
+	return open(vfs.NewMem(1), m.Append(nil))
+}
+
+func open(mem *vfs.Mem, saved []byte) *replica {
+	return (&replica{disk: &disk{Mem: mem}, saved: saved}).restart()
+}
+
+// restart opens the log as after kill -9.
+func (r *replica) restart() *replica {
+	r.disk.Kill()
+	env := Env{
+		Files: files.NewCache(r.disk, 16), Clock: clock.NewSim(time.UnixMilli(t0)), Logger: slog.New(slog.DiscardHandler),
+		NewID: func() uint64 { return ids.Add(1) }, Changed: func() { r.changed.Store(true) },
+	}
+	r.Log = must(Open(env, dir, small, must(manifest.Decode(r.saved))))
+	return r
+}
+
+func (r *replica) afterPowerCut() *replica {
+	return open(r.disk.CrashCloneWith(vfs.LoseUnsynced()), r.saved)
+}
+
+func (r *replica) append(batches ...[]byte) *replica {
+	for _, b := range batches {
+		check(r.Append(b, extent.Place{}, false))
+	}
+	return r
+}
+
+func (r *replica) checkpoint() *replica {
+	r.changed.Store(false)
+	c := must(r.Flush())
+	r.saved = c.Append(nil)
+	check(r.Durable(c))
+	return r
+}
+
+// extent writes batches to a new extent, and appends the first committed ones.
+func (r *replica) extent(batches [][]byte, committed int) *extent.File {
+	check(r.disk.MkdirAll("/wal"))
+	r.pool = extent.NewPool(extent.Config{
+		FS: r.disk.Mem, Dir: "/wal", Clock: r.env.Clock, Number: func() uint32 { return uint32(ids.Add(1)) }, TidyAfter: func(time.Duration) {},
+	})
+	x := must(r.pool.Take())
+	x.Stage(slices.Concat(batches...))
+	must(x.Write(false))
+	at := extent.Place{File: x}
+	for _, b := range batches[:committed] {
+		check(r.Append(b, at, false))
+		at.Off += int64(len(b))
+	}
+	return x
+}
+
+func (r *replica) pass(limit int64) *compact.Pass {
+	return r.Clean(compact.Options{Limit: limit, Now: time.UnixMilli(t0), DeleteRetention: time.Hour, Map: compact.NewOffsetMap(1 << 16), MaxInflated: 1 << 20})
+}
+
+func finish(p *compact.Pass) (err error) {
+	defer p.Abort()
+	for done := false; !done && err == nil; {
+		done, err = p.Step(200)
+	}
+	return err
+}
+
+func (r *replica) scrub() (sum uint64) {
+	for s := r.Scrub(0, all); ; {
+		out := must(s.Step(400))
+		if sum += out.Sum; out.Done {
+			return sum
 		}
-		if len(b) == 0 {
-			break
-		}
-		if err := record.Each(b, func(h record.Header, _ []byte) error {
-			if h.BaseOffset > from {
-				return fmt.Errorf("batch at %d, wanted %d", h.BaseOffset, from)
+	}
+}
+
+// complete drives a repair as package integrity is to. It asks the peers in turn.
+func complete(x *Repair, peers ...*replica) error {
+	defer x.Abort()
+	for !x.Done() {
+		from, to, err := x.Copy(400)
+		for i := 0; from < to && i < len(peers) && (i == 0 || err != nil); i++ {
+			b, next, failed := peers[i].Read(Request{Offset: from, Limit: to, MaxBytes: 200})
+			if err = failed; err == nil {
+				err = x.Append(b, next, peers[i].State().Cleaning)
 			}
-			from = h.LastOffset() + 1
-			return nil
-		}); err != nil {
-			t.Fatal(err)
 		}
-		all = append(all, b...)
-	}
-	return all
-}
-
-func flush(t testing.TB, l *Log) int64 {
-	t.Helper()
-	end, err := l.Flush()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return end
-}
-
-func closeLog(t testing.TB, l *Log) {
-	t.Helper()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// content returns the bytes of every file of one kind, by name.
-func content(t testing.TB, fsys vfs.FS, dir, ext string) map[string][]byte {
-	t.Helper()
-	names, err := fsys.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	out := map[string][]byte{}
-	for _, name := range names {
-		if filepath.Ext(name) != ext {
-			continue
-		}
-		if out[name], err = readFile(fsys, filepath.Join(dir, name), 1<<30); err != nil {
-			t.Fatal(err)
+		if err != nil {
+			return err
 		}
 	}
-	return out
+	return x.Commit()
 }
 
-func same(a, b map[string][]byte) error {
-	if len(a) != len(b) {
-		return fmt.Errorf("%d files and %d", len(a), len(b))
+func (r *replica) heal(peers ...*replica) (err error) {
+	r.scrub()
+	for _, d := range r.Damage() {
+		err = errors.Join(err, complete(must(r.Repair(d.From)), peers...))
 	}
-	for name := range a {
-		if !bytes.Equal(a[name], b[name]) {
-			return fmt.Errorf("%s differs: %d and %d bytes", name, len(a[name]), len(b[name]))
+	return err
+}
+
+func (r *replica) paths() (paths []string) {
+	for _, name := range must(r.disk.List(dir)) {
+		paths = append(paths, dir+"/"+name)
+	}
+	return paths
+}
+
+// tidy returns an error if the directory has other files or sizes than the manifest says.
+func (r *replica) tidy() error {
+	var want []string
+	for _, row := range must(manifest.Decode(r.saved)).Rows {
+		log := dir + "/" + files.Name(row.Base, row.Ext(manifest.Log))
+		if want = append(want, log); row.Tail.Number > 0 {
+			want = append(want, dir+"/"+files.Name(row.Base, row.Ext(manifest.Seal)))
 		}
+		if n := must(r.disk.Stat(log)).Size; n != row.End.Pos {
+			return fmt.Errorf("%s has %d bytes, want %d", log, n, row.End.Pos)
+		}
+	}
+	if !slices.Equal(r.paths(), want) {
+		return fmt.Errorf("files %v, want %v", r.paths(), want)
 	}
 	return nil
-}
-
-func wantOffsetError(t *testing.T, err error, start, end int64) {
-	t.Helper()
-	var oe *OffsetError
-	if !errors.As(err, &oe) || oe.Start != start || oe.End != end {
-		t.Fatalf("%v, want outside [%d, %d)", err, start, end)
-	}
-}
-
-// latestEpoch returns the leader epoch of the last batch, -1 in a log that never had one.
-func (l *Log) latestEpoch() int32 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if len(l.epochs) == 0 {
-		return -1
-	}
-	return l.epochs[len(l.epochs)-1].epoch
-}
-
-// RemoveOld is RemoveBelow for tests in which the log's start offset does not move meanwhile.
-func (l *Log) RemoveOld() error { return l.RemoveBelow(l.StartOffset()) }
-
-// ReadChecked is ReadNext for tests that do not need the next offset.
-func (l *Log) ReadChecked(offset, limit int64, maxBytes int, buf []byte) ([]byte, error) {
-	b, _, err := l.ReadNext(offset, limit, maxBytes, false, buf)
-	return b, err
 }

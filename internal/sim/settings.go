@@ -92,7 +92,7 @@ func drawSettings(r *rand.Rand) settings {
 		metaEntries:  engine.Pick(r, 3, 20, 1000),
 		scrub:        engine.Pick[time.Duration](r, 1, 5, 60) * time.Second,
 		segment: segment.Config{
-			SegmentBytes: engine.Pick[int64](r, 8<<10, 32<<10, 64<<10), IndexIntervalBytes: 512,
+			SegmentBytes: engine.Pick[int64](r, 8<<10, 32<<10, 64<<10),
 			SegmentAge: engine.Pick(r, 500*ms, time.Hour), RetentionBytes: -1, RetentionAge: -1,
 		},
 		limits: partition.Limits{

@@ -13,7 +13,7 @@ import (
 
 // docs/internals/wal-format.md describes the byte layout. Change both together.
 const (
-	formatVersion = 3 // 1 had no KindPlaced; servers of version 2 trust a segment's records behind the last checkpoint, unless a marker file forbids it
+	formatVersion = 4
 
 	headerMagic = "CHRONWAL"
 	headerSize  = 4096 // one page, so that the first block begins on a page
@@ -264,8 +264,11 @@ func decodeHardState(b []byte) (raftpb.HardState, bool) {
 	return raftpb.HardState{Term: le.Uint64(b), Vote: le.Uint64(b[8:]), Commit: le.Uint64(b[16:])}, true
 }
 
+// hasLocal is set in the length of a ConfState that is followed by Checkpoint.Local.
+const hasLocal = 1 << 31
+
 // encodeBase returns the body of a record with a checkpoint: the damage of the Raft group if there
-// is any, the ConfState, and the state.
+// is any, the ConfState, the local part if there is one, and the state.
 func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 	conf, err := cp.ConfState.Marshal()
 	if err != nil {
@@ -277,26 +280,37 @@ func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 		dmg = le.AppendUint32(dmg, uint32(len(d.File)))
 		dmg = append(append(dmg, d.File...), d.Reason...)
 	}
-	b := make([]byte, 0, 8+len(dmg)+len(conf)+len(cp.State))
+	b := make([]byte, 0, 12+len(dmg)+len(conf)+cp.size())
 	b = le.AppendUint32(b, uint32(len(dmg)))
 	b = le.AppendUint32(b, uint32(len(conf)))
-	b = append(append(append(b, dmg...), conf...), cp.State...)
-	return b, nil
+	b = append(append(b, dmg...), conf...)
+	if len(cp.Local) > 0 {
+		le.PutUint32(b[4:], uint32(len(conf))|hasLocal)
+		b = append(le.AppendUint32(b, uint32(len(cp.Local))), cp.Local...)
+	}
+	return append(b, cp.State...), nil
 }
 
-// decodeBase decodes the output of encodeBase. The checkpoint's State is a copy.
+// decodeBase decodes the output of encodeBase. The checkpoint keeps no reference to b.
 func decodeBase(b []byte, index, term uint64) (Checkpoint, *Damage, error) {
 	cp := Checkpoint{Index: index, Term: term}
 	if len(b) < 8 {
 		return cp, nil, fmt.Errorf("checkpoint body of %d bytes", len(b))
 	}
-	nd, nc := uint64(le.Uint32(b)), uint64(le.Uint32(b[4:]))
+	nd, nc, local := uint64(le.Uint32(b)), uint64(le.Uint32(b[4:])&^hasLocal), le.Uint32(b[4:])&hasLocal != 0
 	if b = b[8:]; nd+nc > uint64(len(b)) {
 		return cp, nil, fmt.Errorf("checkpoint body is too short")
 	}
 	dmg, conf, state := b[:nd], b[nd:nd+nc], b[nd+nc:]
 	if err := cp.ConfState.Unmarshal(conf); err != nil {
 		return cp, nil, fmt.Errorf("ConfState: %w", err)
+	}
+	if local {
+		if len(state) < 4 || uint64(le.Uint32(state))+4 > uint64(len(state)) {
+			return cp, nil, fmt.Errorf("local part is too short")
+		}
+		n := 4 + int(le.Uint32(state))
+		cp.Local, state = append([]byte(nil), state[4:n]...), state[n:]
 	}
 	if len(state) > 0 {
 		cp.State = append([]byte(nil), state...)

@@ -158,7 +158,7 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 	g.resetTo(cp)
 	g.locFirst = cp.Index + 1
 	l.groups[id] = g
-	l.enqueue(&item{kind: KindCreate, group: id, g: g, hs: g.hs, hasHS: true, cp: &cp, sync: true, done: done}, int64(len(cp.State)))
+	l.enqueue(&item{kind: KindCreate, group: id, g: g, hs: g.hs, hasHS: true, cp: &cp, sync: true, done: done}, int64(cp.size()))
 	return g, nil
 }
 
@@ -204,9 +204,11 @@ func (l *Log) Append(w Write) {
 }
 
 // Checkpoint records that a group's state at cp.Index is durable, elsewhere or in cp.State. A
-// restart then begins there, and entries up to cp.Index need not be kept. A checkpoint at or below
-// the group's latest one is ignored. done, if set, is called by Step once the checkpoint is
-// durable. Without done no fsync is requested.
+// restart then begins there, and entries up to cp.Index need not be kept. done, if set, is called
+// by Step once the checkpoint is durable. Without done no fsync is requested.
+//
+// A checkpoint at the index of the group's latest one replaces that if their local parts differ.
+// An earlier one is ignored; if it has a local part, done gets ErrOutOfOrder.
 func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 	it := &item{kind: KindCheckpoint, group: group, cp: &cp, sync: done != nil, done: done}
 	l.mu.Lock()
@@ -221,7 +223,7 @@ func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 	} else {
 		it.g.stageCheckpoint(it)
 	}
-	l.enqueue(it, int64(len(cp.State)))
+	l.enqueue(it, int64(cp.size()))
 }
 
 // MarkDamaged records durably that a group is damaged, for damage that recovery would not detect.

@@ -283,7 +283,7 @@ func (c *carried) capture(l *Log) *item {
 	g.staged++
 	it.writeNo = g.staged
 	l.stats.carried.Add(1)
-	size := int64(len(cp.State)) + 3*recordSize
+	size := int64(cp.size()) + 3*recordSize
 	for i := range it.entries {
 		size += int64(len(it.entries[i].Data)) + recordSize
 	}

@@ -16,7 +16,13 @@ type Checkpoint struct {
 	// State is the data that the state machine needs to restart at Index. The log does not
 	// interpret it.
 	State []byte
+	// Local describes this node's files. Unlike State it is never sent to another node, and it may
+	// change while Index stays the same.
+	Local []byte
 }
+
+// size returns the bytes that the checkpoint holds for its state machine.
+func (cp *Checkpoint) size() int { return len(cp.State) + len(cp.Local) }
 
 // Write is the data that one Raft group asks the log to store. The writes of a Raft group take
 // effect in the order of its Append calls.

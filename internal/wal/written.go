@@ -12,10 +12,10 @@ func (g *Group) publish(it *item, locs []loc) {
 	}
 	switch it.kind {
 	case KindCreate, KindInstall, KindFullBegin:
-		g.w.cpPos, g.w.cpIndex, g.w.cpBytes = it.cpPos, it.cp.Index, len(it.cp.State)
+		g.w.cpPos, g.w.cpIndex, g.w.cpBytes = it.cpPos, it.cp.Index, it.cp.size()
 		g.locs, g.locFirst = nil, it.cp.Index+1
 	case KindCheckpoint:
-		g.w.cpPos, g.w.cpIndex, g.w.cpBytes = it.cpPos, it.cp.Index, len(it.cp.State)
+		g.w.cpPos, g.w.cpIndex, g.w.cpBytes = it.cpPos, it.cp.Index, it.cp.size()
 		if history := g.log.opt.Limits.History; g.locFirst+history < g.w.cpIndex+1 {
 			g.trimLocs(g.w.cpIndex + 1 - history)
 		}

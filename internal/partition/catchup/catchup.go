@@ -24,10 +24,8 @@ type Partition interface {
 	// LogStart and HighWatermark bound the records that other replicas may be sent.
 	LogStart() int64
 	HighWatermark() int64
-	// ReadSound reads committed batches from offset on, below limit, whose CRCs are right.
+	// ReadSound reads committed, checked batches from offset on, below limit.
 	ReadSound(offset, limit int64, maxBytes int) ([]byte, error)
-	// Suspect reports damage somewhere in x. ReadSound refuses x until the damage is located.
-	Suspect(x segment.Lost)
 	// SegmentConfig returns the topic's configuration of segments as it is at the moment.
 	SegmentConfig() segment.Config
 	// TakeSlot takes one of the node's slots for catching up. If it returns false, Stage is

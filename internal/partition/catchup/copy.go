@@ -12,25 +12,27 @@ import (
 
 var probeLed = probe.New("a follower went on by a delta after it had led")
 
-// openGeneration makes the empty directory of a new generation.
+// flushBytes is how much a catch-up appends between two flushes. It bounds the pages of seals that
+// wait in memory.
+const flushBytes = 1 << 30
+
+// openGeneration begins an empty generation, in the place of any that the attempt has filled.
 func (s *Stager) openGeneration(a *attempt) error {
+	s.mu.Lock()
+	if a.gen != nil && !a.finished {
+		s.cfg.Store.Retire(a.gen)
+		a.gen = nil
+	}
+	s.mu.Unlock()
 	s.cfg.Store.Unstage()
 	if err := s.removeRetired(); err != nil {
 		return err
-	}
-	// The directory in use is made durable first: a restart that found only the new one could not
-	// tell why the old one is missing.
-	if err := s.cfg.Store.SyncNames(); err != nil {
-		return s.cfg.Partition.StorageFailed("syncing the directories of", err)
 	}
 	dir := s.cfg.Store.Path(a.target.Index)
 	if err := s.cfg.Node.FS.RemoveAll(dir); err != nil {
 		return s.failure("clearing", err)
 	}
-	if err := s.cfg.Node.FS.MkdirAll(dir); err != nil {
-		return s.failure("making", err)
-	}
-	g, err := s.cfg.Store.OpenLog(a.target.Index, s.cfg.Partition.SegmentConfig(), a.start, 0)
+	g, err := s.cfg.Store.OpenLog(s.cfg.Store.Empty(a.target.Index, a.start), s.cfg.Partition.SegmentConfig())
 	if err != nil {
 		return s.failure("opening", err)
 	}
@@ -45,9 +47,7 @@ func (s *Stager) openGeneration(a *attempt) error {
 	if cancelled {
 		return ErrSuperseded
 	}
-	// Reset makes the first file durable, although it is empty. If there is nothing to fetch, only
-	// the name of this file tells a restart where the log starts.
-	return s.failure("starting", g.Reset(a.start))
+	return nil
 }
 
 // failure wraps an error of the new generation, on which nothing depends yet: the attempt fails,
@@ -102,8 +102,8 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 		return s.takeState(a, c)
 	case c.Status == Unavailable || c.Status == Deferred:
 		return false, nil
-	case c.Status == BelowStart && a.verify && c.Start <= g.EndOffset():
-		a.next, a.verify = g.EndOffset(), false // the source has deleted the batch that was to be compared
+	case c.Status == BelowStart && a.verify && c.Start <= g.State().End:
+		a.next, a.verify = g.State().End, false // the source has deleted the batch that was to be compared
 		return true, nil
 	case c.Status == BelowStart:
 		if c.Start > a.next { // else it answers an earlier request
@@ -127,7 +127,7 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 	case s.lacksTombstones(a, c):
 		return false, nil
 	case a.full:
-		return true, s.appendFull(g, a, c, first)
+		return true, s.appendFull(g, a, c)
 	}
 	return s.appendDelta(g, a, c, first)
 }
@@ -156,123 +156,93 @@ func (s *Stager) lacksTombstones(a *attempt, c *Chunk) bool {
 
 // appendDelta appends to the generation in use.
 func (s *Stager) appendDelta(g *store.Generation, a *attempt, c *Chunk, first int64) (progress bool, err error) {
-	if c.Holes > c.From {
-		if err := g.AllowHoles(min(c.Holes, a.target.End), 0); err != nil {
-			return false, s.inUse("staging into", err)
-		}
-	}
 	g.Appending.Lock()
 	defer g.Appending.Unlock()
-	skip, err := store.SkipTo(c.Batches, g.EndOffset(), c.Holes)
+	skip, err := store.SkipTo(c.Batches, g.State().End, c.Holes)
 	if err != nil || a.verify && !sameLast(g, c) {
 		// This replica's log ends inside one of the leader's batches, or its last batch differs
 		// from the leader's: the logs have diverged.
-		s.cfg.Logger.Error("own log differs from the leader's: fetching a full copy", "end", g.EndOffset(), "batch", first)
+		s.cfg.Logger.Error("own log differs from the leader's: fetching a full copy", "end", g.State().End, "batch", first)
 		a.full, a.begun = true, false
 		return false, nil
 	}
 	a.verify = false
-	if !a.rolled && min(c.Holes, c.End) > g.EndOffset() {
-		// The source's gaps must not go into the active file. If an offset there has risen on the
-		// disk, its batch could fit into such a gap, and readers would get it at the wrong offset.
-		if err := segment.Roll(g.Log); err != nil {
-			return false, s.inUse("staging into", err)
-		}
-		a.rolled = true
+	if c.Holes > c.From {
+		g.AllowHoles(min(c.Holes, a.target.End), 0)
 	}
-	if skip < len(c.Batches) {
-		if a.target.HasLed {
-			probeLed.Reached()
-		}
-		if err := g.AppendDoubtful(c.Batches[skip:]); err != nil {
-			return false, s.inUse("staging into", err)
-		}
+	if skip < len(c.Batches) && a.target.HasLed {
+		probeLed.Reached()
 	}
-	if err := g.Advance(c.End); err != nil {
+	if err := s.append(g, a, c.Batches[skip:], c.End); err != nil {
 		return false, s.inUse("staging into", err)
 	}
-	g.Writeback(false) // else Flush would find all of it, and hold up the log's writes
-	a.next = g.EndOffset()
 	return true, nil
+}
+
+// append appends the source's batches below the offset end.
+func (s *Stager) append(g *store.Generation, a *attempt, batches []byte, end int64) (err error) {
+	if err := g.AppendFetched(batches, end); err != nil {
+		return err
+	}
+	g.Writeback(false) // else Flush would find all of it, and hold up the log's writes
+	a.next = g.State().End
+	if a.unflushed += int64(len(batches)); a.unflushed >= flushBytes {
+		a.unflushed = 0
+		_, err = s.cfg.Store.Flush(g)
+	}
+	return err
 }
 
 // sameLast reports whether a chunk begins with the last batch of this replica's log. Either side
 // may have compacted this batch.
 func sameLast(g *store.Generation, c *Chunk) bool {
 	h, err := record.ParseHeader(c.Batches)
-	if err != nil || h.BaseOffset >= g.EndOffset() {
+	if err != nil || h.BaseOffset >= g.State().End {
 		return true // the source has compacted it away
 	}
-	own, crc, ok := g.BatchAt(h.BaseOffset)
-	if h.LastOffset() < max(c.Holes, g.CleanPoint().Holes) {
-		return !ok || own.LeaderEpoch == h.LeaderEpoch && own.LastOffsetDelta == h.LastOffsetDelta
+	own, ok, err := g.BatchAt(h.LastOffset())
+	switch compacted := h.LastOffset() < max(c.Holes, g.State().Holes); {
+	case err != nil: // it is damaged or trimmed here; one leader gives an offset to one batch
+		return compacted || g.EpochAt(h.LastOffset()) == h.LeaderEpoch
+	case compacted:
+		return !ok || own.LeaderEpoch == h.LeaderEpoch && own.BaseOffset == h.BaseOffset && own.LastOffsetDelta == h.LastOffsetDelta
 	}
-	return ok && own.LeaderEpoch == h.LeaderEpoch && own.Length == h.Length && crc == h.CRC
+	return ok && own == h
 }
 
 // appendFull appends to the new generation. It begins with the batch that holds the log start or,
 // if compaction has removed that, the first one after it.
-func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk, first int64) error {
+func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk) error {
 	a.copying = true
-	own, horizon := g.CleanPoint(), min(c.Horizon, a.target.End)
+	own, horizon := g.State(), min(c.Horizon, a.target.End)
 	if horizon > a.start {
-		horizon = own.HorizonAfter(horizon)
+		horizon = max(horizon, own.Horizon+1)
 	} else if own.Horizon > a.start {
 		horizon = own.Horizon // a lower one could rise unnoticed by a replica that is fetching from here
 	}
-	if err := a.gen.AllowHoles(min(c.Holes, a.target.End), horizon); err != nil {
-		return s.failure("filling", err)
-	}
-	if end := a.gen.EndOffset(); first >= 0 && first < end {
-		if a.next != a.start || end != a.start {
-			return fmt.Errorf("%w: batch at %d, the log ends at %d", ErrMalformed, first, end)
-		}
-		if err := a.gen.Reset(first); err != nil {
-			return s.failure("starting", err)
-		}
-	}
-	err := a.gen.AppendDoubtful(c.Batches)
-	if err == nil {
-		err = a.gen.Advance(c.End)
-	}
-	if err != nil {
-		return s.failure("filling", err)
-	}
-	a.gen.SetStartOffset(a.start)
-	a.gen.Writeback(false)
-	a.next = a.gen.EndOffset()
-	return nil
+	a.gen.AllowHoles(min(c.Holes, a.target.End), horizon)
+	return s.failure("filling", s.append(a.gen, a, c.Batches, c.End))
 }
 
-// complete makes everything that was fetched durable, and finishes the attempt. It removes all
-// generations but the one in use and the new one, so that a restart can tell which of them holds
-// the snapshot's records (partition.chooseGeneration).
+// complete makes everything that was fetched durable, and finishes the attempt. The checkpoint
+// that installs the snapshot gets the manifest of this flush, or of a later one.
 func (s *Stager) complete(g *store.Generation, a *attempt) error {
-	l, keep := g, []uint64{g.Number}
+	l := g
 	if a.full {
-		l, keep = a.gen, append(keep, a.target.Index)
+		l = a.gen
 	}
-	if end := l.EndOffset(); end < a.target.End || a.full && end != a.target.End {
+	if end := l.State().End; end < a.target.End || a.full && end != a.target.End {
 		return fmt.Errorf("%w: staged up to %d of %d", ErrMalformed, end, a.target.End)
 	}
-	end, err := l.Flush()
-	switch {
+	switch _, err := s.cfg.Store.Flush(l); {
 	case err != nil && a.full:
 		return s.failure("flushing", err)
 	case err != nil:
 		return s.inUse("flushing", err)
-	case end < a.target.End:
-		return fmt.Errorf("%w: flushed up to %d of %d", ErrMalformed, end, a.target.End)
 	}
 	s.cfg.Store.Unstage()
 	if err := s.removeRetired(); err != nil {
 		return err
-	}
-	if err := s.cfg.Store.RemoveExcept(keep...); err != nil {
-		return s.failure("making room for", err)
-	}
-	if err := s.cfg.Store.SyncNames(); err != nil {
-		return s.cfg.Partition.StorageFailed("syncing the directories of", err)
 	}
 	s.cfg.Logger.Info("snapshot staged", "index", a.target.Index, "whole", a.full, "end", a.target.End)
 	s.end(a, nil)

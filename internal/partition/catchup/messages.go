@@ -112,7 +112,7 @@ const (
 	// Unavailable: nothing, because the sender can't read the records, or does not have them yet.
 	Unavailable
 	// Deferred: nothing yet. Chunks follow once the sender's leader.replication.throttled.rate
-	// allows, or once it has confirmed its offsets. In that case From is the request's To.
+	// allows. Release 0.3.0 also sends it while it checks a file, with the request's To as From.
 	Deferred
 )
 

@@ -175,13 +175,8 @@ func (s *Server) Step() (more bool) {
 		}
 		return false
 	}
-	done, err := s.confirm(r)
-	if !done && err == nil {
-		s.deferAll()
-		return true
-	}
 	throttled := s.throttles(r)
-	c, next := s.read(r, throttled, err)
+	c, next := s.read(r, throttled)
 	c.Throttleable, c.Throttled = r.peer.Throttleable, throttled
 	body := c.Encode()
 	s.cfg.Node.Rate.Spend(len(body))
@@ -190,38 +185,6 @@ func (s *Server) Step() (more bool) {
 	}
 	r.peer.Send(transport.KindDeltaChunk, body)
 	return s.sent(r, next, c.Last)
-}
-
-// confirm checks a part of the offsets that a request needs, and says whether none is left.
-func (s *Server) confirm(r *Request) (done bool, err error) {
-	if r.State != 0 {
-		return true, nil
-	}
-	err = s.cfg.Store.With(func(l *segment.Log) (err error) {
-		done, err = segment.ConfirmOffsets(l, r.From, s.cfg.Partition.Suspect)
-		return err
-	})
-	return done, err
-}
-
-// deferAll answers each request once while offsets are confirmed: a follower that hears nothing
-// drops its full copy. The answer names the request's end, because a repair would
-// otherwise leave this source at once.
-func (s *Server) deferAll() {
-	s.mu.Lock()
-	var tell []Request
-	for i := range s.queue {
-		if q := &s.queue[i]; !q.deferred {
-			q.deferred = true
-			s.moveCursor(q, q.From)
-			tell = append(tell, *q)
-		}
-	}
-	s.mu.Unlock()
-	for _, q := range tell {
-		c := Chunk{Status: Deferred, Throttleable: q.peer.Throttleable, Throttled: s.throttles(&q), Session: q.Session, From: q.To, Start: s.cfg.Partition.LogStart()}
-		q.peer.Send(transport.KindDeltaChunk, c.Encode())
-	}
 }
 
 // sent removes a request from the queue after its last chunk. After any other chunk it moves the
@@ -302,8 +265,8 @@ func (s *Server) resume() {
 	s.cfg.Partition.Schedule(Serve, 0)
 }
 
-// read reads the next chunk of a request. It has no records if confirmErr is not nil.
-func (s *Server) read(r *Request, throttled bool, confirmErr error) (c Chunk, next int64) {
+// read reads the next chunk of a request.
+func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	size := s.cfg.Node.ChunkBytes
 	if r.KiB > 0 {
 		size = min(size, int(r.KiB)<<10)
@@ -331,7 +294,7 @@ func (s *Server) read(r *Request, throttled bool, confirmErr error) (c Chunk, ne
 	read := s.cfg.Store.Acquire()
 	s.cfg.Store.Release()
 	batches, err := s.cfg.Partition.ReadSound(r.From, to, size)
-	if err == nil && len(batches) == 0 && read != nil && to > read.CleanPoint().Holes {
+	if err == nil && len(batches) == 0 && read != nil && to > read.State().Holes {
 		batches = s.batchAcross(r.From, to)
 	}
 	if err == nil {
@@ -343,11 +306,11 @@ func (s *Server) read(r *Request, throttled bool, confirmErr error) (c Chunk, ne
 		if read == nil || read.Log != l {
 			return segment.ErrReplaced
 		}
-		at := l.CleanPoint()
+		at := l.State()
 		c.Holes, c.Horizon = at.Holes, at.Horizon
 		return nil
 	})
-	err = cmp.Or(err, gone, confirmErr)
+	err = cmp.Or(err, gone)
 	if err == nil && len(batches) == 0 && to <= c.Holes {
 		next = to // compaction has left nothing up to there
 	}

@@ -72,12 +72,12 @@ type attempt struct {
 	arrived    int64         // chunks from the source's node, as of the session's begin or last chunk
 
 	// A full copy is fetched into a new generation, a delta into the one in use.
-	full    bool
-	verify  bool  // the next chunk begins with this replica's last batch, to be compared
-	rolled  bool  // without full: a new segment was begun for compacted batches
-	start   int64 // with full: where the new log starts
-	copying bool  // with full: the first chunk has come
-	horizon int64 // with copying: Chunk.Horizon of the first chunk
+	full      bool
+	verify    bool  // the next chunk begins with this replica's last batch, to be compared
+	unflushed int64 // bytes appended since the last flush
+	start     int64 // with full: where the new log starts
+	copying   bool  // with full: the first chunk has come
+	horizon   int64 // with copying: Chunk.Horizon of the first chunk
 
 	// The Raft group commits without this replica, which therefore may be throttled, and then needs
 	// no slot.
@@ -327,7 +327,7 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 		a.next, a.state = 0, nil
 		return nil
 	}
-	end := g.EndOffset()
+	end := g.State().End
 	a.start = max(a.start, a.target.Start) // the source may have said since that its log starts later
 	if !a.full && end >= a.start {
 		// The delta begins with this replica's last batch. If the leader has the same batch there,
@@ -340,16 +340,13 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 		s.cfg.Logger.Info("catching up by delta", "from", end, "to", a.target.End, "leader", a.source.Node)
 		return nil
 	}
-	if a.target.Index <= g.Number { // a restart could not tell which of the two generations is the newer one
+	if a.target.Index <= g.Number { // the new directory is named after the index
 		return fmt.Errorf("%w: generation %d is not above %d", ErrMalformed, a.target.Index, g.Number)
 	}
 	a.full = true
 	a.start = min(a.start, a.target.End)
 	a.next = a.start
 	s.cfg.Logger.Warn("catching up whole", "own_end", end, "leader_start", a.start, "to", a.target.End, "leader", a.source.Node)
-	if a.gen != nil {
-		return s.failure("starting over", a.gen.Reset(a.start))
-	}
 	return s.openGeneration(a)
 }
 

@@ -142,7 +142,7 @@ func (c *Cleaned) raise(to int64) bool {
 
 // step answers the leader or, on the leader, begins the next round.
 func (c *Cleaned) step() {
-	_ = c.cfg.Store.With(func(l *segment.Log) error { return l.ForgetHorizon(c.ByAll()) })
+	_ = c.cfg.Store.With(func(l *segment.Log) error { l.ForgetHorizon(c.ByAll()); return nil })
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if q := c.question; q != nil {
@@ -224,7 +224,8 @@ func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 	busy := c.cfg.Partition.Copying()
 	now := answered{term: term, round: round}
 	err := c.cfg.Store.With(func(l *segment.Log) error {
-		now.log, now.replaced, now.clean = l, l.Replaced(), l.CleanPoint().Clean
+		st := l.State()
+		now.log, now.replaced, now.clean = l, st.Repairs, st.DurableClean
 		return nil
 	})
 	follows := last.term == term && last.round == round-1 && last.log == now.log && last.replaced == now.replaced

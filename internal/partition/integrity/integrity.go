@@ -2,12 +2,12 @@
 // being served, and repairs them from other replicas.
 //
 // Damage is found in three ways: a read meets it, a scrubber that reads all segments again and
-// again meets it (Scrub), or replicas find that they hold different records (Prover). Health keeps
-// the list, Repairer works it off.
+// again meets it (Scrub), or replicas find that they hold different records (Prover). The log flags
+// it, Health follows the flags, and Repairer works them off.
 //
 // The raft log is not concerned: votes, terms and entries are in the write-ahead log, and damage
 // there fences the replica. A replica whose records are damaged goes on voting, appending and
-// applying. It serves nothing from the damaged range, and keeps out of the leadership as long as
+// applying. It serves nothing from a damaged block, and keeps out of the leadership as long as
 // another replica can have it, across restarts too.
 package integrity
 
@@ -20,7 +20,6 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -32,8 +31,6 @@ type Partition interface {
 	// LogStart and HighWatermark bound the offsets that clients may read.
 	LogStart() int64
 	HighWatermark() int64
-	// SavedStart returns the log start with which a restart begins at the least.
-	SavedStart() int64
 	// SavedIndex returns the raft index with which a restart begins at the least.
 	SavedIndex() uint64
 	// SaveDurably asks for a checkpoint that raises SavedIndex to the applied index.
@@ -82,13 +79,12 @@ const (
 	Repair Step = iota
 	// Prove is Prover.Step.
 	Prove
-	// ReadTimes is TimeChecks.Step.
-	ReadTimes
+	// Flush gives the write-ahead log a checkpoint with the present manifest.
+	Flush
 )
 
 // Node holds the resources that the partitions of a node share.
 type Node struct {
-	FS    vfs.FS
 	Clock clock.Clock
 	// ChunkBytes is how much is read, or fetched from another replica, at a time.
 	ChunkBytes int
@@ -100,7 +96,7 @@ type Node struct {
 	// Sessions numbers the fetches of this node, catch-ups included.
 	Sessions *atomic.Uint64
 
-	// Found counts ranges found damaged, Repaired segments rebuilt or put right in place, and
+	// Found counts the segments that were flagged, Repaired those that were written again, and
 	// Fetched the bytes that other replicas sent for that.
 	Found, Repaired, Fetched atomic.Int64
 	// Compared counts comparisons of sums between replicas, and Unequal those that differed.

@@ -189,17 +189,18 @@ func (x *Prover) receiveAsFollower(m Message, from multiraft.Peer) {
 			x.cfg.Partition.Schedule(Prove, 0)
 		}
 	case RangeDiffers:
-		x.reportDiverged(m.From, m.To)
+		x.reportDiverged(m.To)
 	case AdoptSum:
 		x.adopt = &m
 		x.cfg.Partition.Schedule(Prove, 0)
 	}
 }
 
-// reportDiverged reports that this replica's records are not those of the Raft group.
-func (x *Prover) reportDiverged(from, to int64) {
-	x.health.Report(Damage{From: max(from, x.cfg.Partition.LogStart()), To: to, Diverged: true, File: x.cfg.Store.Dir(),
-		Reason: "the records are not those of the group's other replicas"})
+// reportDiverged reports that some records below the offset to are not those of the Raft group.
+func (x *Prover) reportDiverged(to int64) {
+	if to > x.cfg.Partition.LogStart() {
+		x.health.MarkDiverged()
+	}
 }
 
 // takePoints compares a leader's points with this replica's, and keeps those that it has yet to
@@ -261,14 +262,8 @@ func (x *Prover) Step() (more bool) {
 // a record is unreadable, or if compaction may have changed the range here.
 func (x *Prover) answer(q *request) {
 	sum, to, err := x.sumOnDisk(q.m.From, q.m.To, maxOffset)
-	var damaged *DamageError
-	switch {
-	case errors.Is(err, errOtherEnd): // the leader's last batch ends there, so the records differ
+	if errors.Is(err, errOtherEnd) { // the leader's last batch ends there, so the records differ
 		sum, to, err = sum+1, q.m.To, nil
-	case errors.As(err, &damaged) && x.health.mayDiffer(q.m.From, q.m.To):
-		// The wrong records may go on here, and their repair needs a verdict on all of them. No
-		// other replica gives this sum, so that it adds to no majority.
-		sum, to, err = q.m.Sum+x.cfg.Partition.Raft().ID(), q.m.To, nil
 	}
 	unable := err != nil || to != q.m.To || q.m.From < x.compactedBelow()
 	m := Message{Kind: RangeSum, From: q.m.From, To: q.m.To, Sum: sum, Unable: unable}
@@ -288,7 +283,7 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 		return 0, from, errRange
 	}
 	for next < to && most > 0 {
-		b, _, err := x.health.Read(next, to, int(min(most, int64(x.cfg.Node.ChunkBytes))), false, nil, nil)
+		b, _, err := x.health.Read(segment.Request{Offset: next, Limit: to, MaxBytes: int(min(most, int64(x.cfg.Node.ChunkBytes)))})
 		if err != nil {
 			return sum, next, errors.Join(errRange, err)
 		}
@@ -316,7 +311,7 @@ func (x *Prover) sumOnDisk(from, to, most int64) (sum uint64, next int64, err er
 func (x *Prover) compactedBelow() (below int64) {
 	below = maxOffset // if the store is closed
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
-		below = l.CleanPoint().Holes
+		below = l.State().Holes
 		return nil
 	})
 	return below
@@ -375,7 +370,7 @@ func (x *Prover) Scrubbed(out *segment.Scrubbed) {
 	if read.from >= read.to {
 		return
 	}
-	if read.from > out.From || len(out.Lost) > 0 { // the sum is not that of the range
+	if read.from > out.From || out.Damage != nil { // the sum is not that of the range
 		var err error
 		if read.sum, _, err = x.sumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
 			return

@@ -40,8 +40,6 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	}
 	if out, err = s.read(most); err != nil {
 		s.failed = cmp.Or(s.failed, err)
-		_ = s.health.ReportReadError(-1, err)
-		s.segments.Skip()
 		return out, nil
 	}
 	s.prover.Scrubbed(&out)
@@ -59,32 +57,17 @@ func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 		return segment.Scrubbed{Done: true}, nil
 	}
 	if s.gen == nil {
-		s.segments, s.gen = g.Scrub(), g
-		if lost := segment.DirLost(g.Log); lost != nil && !s.cfg.Partition.Fenced() { // open files do not show it
+		s.segments, s.gen = g.Scrub(0, maxOffset), g
+		if lost := s.cfg.Store.DirLost(g); lost != nil && !s.cfg.Partition.Fenced() { // open files do not show it
 			_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // fences the replica
 		}
 	}
 	out, err = s.segments.Step(most)
-	s.health.scrubbed(g.Log, &out)
+	if out.Damage != nil || out.Done {
+		s.health.Update()
+	}
 	if errors.Is(err, segment.ErrClosed) || errors.Is(err, multiraft.ErrStopped) {
 		return segment.Scrubbed{Done: true}, nil
 	}
 	return out, err
-}
-
-// scrubbed takes the damage that a reading of l has found, and has the timestamps that it has
-// learned written down.
-func (h *Health) scrubbed(l *segment.Log, out *segment.Scrubbed) {
-	for _, x := range out.Lost {
-		if d := damageOf(x); !h.deleted(l, d) {
-			h.Report(d)
-		}
-	}
-	if out.Mended {
-		h.cfg.Node.Found.Add(1)
-		h.cfg.Node.Repaired.Add(1)
-	}
-	if out.Timed || out.Summed {
-		h.cfg.Partition.MarkDirty() // the next flush writes down the segment's checked times or sum
-	}
 }

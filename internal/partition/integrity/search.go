@@ -229,7 +229,7 @@ func (x *Prover) judge(s *stretch, replicas int) {
 		}
 	case outvoted:
 		x.cfg.Logger.Error("this leader's records differ from what the other replicas agree on: it gives up the leadership and fetches them again", "from", s.from, "to", s.to)
-		x.reportDiverged(s.from, s.to)
+		x.reportDiverged(s.to)
 	default:
 		x.cfg.Logger.Error("replicas differ, and no majority of them agrees: asked again with the next pass", "from", s.from, "to", s.to, "answers", len(s.answers))
 	}

@@ -26,14 +26,27 @@ func (s *Store) Staged() (number uint64, since time.Time, ok bool) {
 
 // RaiseStagedHorizon raises the horizon of the generation that waits for Install, if there is one.
 // Only the manager's step calls it, with the generation in use acquired.
-func (s *Store) RaiseStagedHorizon(horizon int64) error {
+func (s *Store) RaiseStagedHorizon(horizon int64) {
 	s.unusedMu.Lock()
 	g := s.staged
 	s.unusedMu.Unlock()
-	if g == nil {
-		return nil
+	if g != nil {
+		g.AllowHoles(0, horizon)
 	}
-	return g.AllowHoles(0, horizon)
+}
+
+// ManifestFor returns the latest manifest of the generation that Install will return for a
+// snapshot's index. It waits for no disk.
+func (s *Store) ManifestFor(index uint64) []byte {
+	s.unusedMu.Lock()
+	defer s.unusedMu.Unlock()
+	switch {
+	case s.staged != nil && s.staged.Number == index:
+		return s.staged.flushed
+	case s.current != nil:
+		return s.current.flushed
+	}
+	return nil
 }
 
 // Install returns the generation to use for an installed snapshot, nil if the store is closed. If a
@@ -46,10 +59,13 @@ func (s *Store) Install(index uint64, replaced func(g *Generation)) *Generation 
 		return nil
 	}
 	s.unusedMu.Lock()
-	defer s.unusedMu.Unlock()
-	if g := s.staged; g != nil && g.Number == index {
+	g := s.staged
+	if g != nil && g.Number == index {
 		s.retired = append(s.retired, s.current)
 		s.current, s.staged = g, nil
+	}
+	s.unusedMu.Unlock()
+	if g == s.current {
 		replaced(g)
 	}
 	return s.current
@@ -81,7 +97,7 @@ func (s *Store) RemoveRetired() error {
 	s.unusedMu.Unlock()
 	var errs []error
 	for _, g := range old {
-		g.Discard()
+		g.Close()
 		errs = append(errs, s.cfg.FS.RemoveAll(s.Path(g.Number)))
 	}
 	return errors.Join(errs...)
@@ -91,29 +107,19 @@ func (s *Store) RemoveRetired() error {
 // called before Close has returned.
 func (s *Store) Free() []segment.OldFile { return s.free }
 
-// Close waits until the files are not in use, calls before, and closes all generations. With
-// discard nothing is synced, because the files are about to be deleted.
-func (s *Store) Close(discard bool, before func()) error {
+// Close waits until the files are not in use, calls before, and closes all generations. It syncs
+// nothing: a start drops what its checkpoint does not list.
+func (s *Store) Close(before func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before()
 	s.unusedMu.Lock()
-	retired, staged := s.retired, s.staged
-	s.retired, s.staged = nil, nil
+	all := append(s.retired, s.current, s.staged)
+	s.retired, s.current, s.staged = nil, nil, nil
 	s.unusedMu.Unlock()
-	for _, g := range retired {
-		g.Discard()
-	}
-	var errs []error
-	for _, g := range []*Generation{s.current, staged} {
-		switch {
-		case g == nil:
-		case discard:
-			s.free = append(s.free, g.Discard()...)
-		default:
-			errs = append(errs, g.Log.Close())
+	for _, g := range all {
+		if g != nil {
+			s.free = append(s.free, g.Close()...)
 		}
 	}
-	s.current = nil
-	return errors.Join(errs...)
 }

@@ -11,36 +11,26 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // Config configures a Store.
 type Config struct {
-	FS     vfs.FS
-	Files  *segment.Files
-	Clock  clock.Clock
-	Logger *slog.Logger
-	Dir    string // the partition's directory, which holds the generations
-}
-
-// Generation is an open segment log and the number of its directory.
-type Generation struct {
-	*segment.Log
-	Number uint64
-	// Appending is held by the goroutine that appends to the log or starts a new segment: the
-	// applier, a catch-up that fetches records ahead of it, and maintenance. It is taken after the
-	// store's lock.
-	Appending sync.Mutex
+	FS  vfs.FS
+	Env segment.Env
+	Dir string // the partition's directory, which holds the generations
+	// Seals has the sizes for new generations; zero is seal.Standard.
+	Seals seal.Geometry
+	// Doubtful returns manifest.Manifest.Doubtful.
+	Doubtful func() bool
 }
 
 // Store holds a partition's generations. Its methods are safe for concurrent use, except those that
@@ -51,11 +41,10 @@ type Store struct {
 	// mu guards which generation is in use. It is read-held while the files of that generation are
 	// worked on, which may take as long as a disk takes: a raft shard must never wait for it.
 	mu      sync.RWMutex
-	current *Generation       // nil before Open and after Close
+	current *Generation       // nil before Use and after Close; changed under unusedMu too
 	free    []segment.OldFile // see Free
 
-	// unusedMu guards the generations that are not in use. No other lock is taken while it is held,
-	// except in Install.
+	// unusedMu guards the generations that are not in use. No other lock is taken while it is held.
 	unusedMu sync.Mutex
 	staged   *Generation // complete and durable, waits for Install
 	stagedAt time.Time
@@ -75,20 +64,12 @@ func (s *Store) Path(number uint64) string {
 	return filepath.Join(s.cfg.Dir, fmt.Sprintf("%016x", number))
 }
 
-// OpenLog opens the segments of a generation, whose directory must exist. start is the log start;
-// the records below durable had been flushed, and missing ones count as damage.
-func (s *Store) OpenLog(number uint64, cfg segment.Config, start, durable int64) (*Generation, error) {
-	l, err := segment.Open(s.cfg.Files, s.cfg.Clock, s.Path(number), cfg, start, durable, s.cfg.Logger)
-	if err != nil {
-		return nil, err
-	}
-	return &Generation{Log: l, Number: number}, nil
-}
-
 // Use puts the first generation into use.
 func (s *Store) Use(g *Generation) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.unusedMu.Lock()
+	defer s.unusedMu.Unlock()
 	s.current = g
 }
 
@@ -116,48 +97,6 @@ func (s *Store) With(f func(l *segment.Log) error) error {
 	return f(g.Log)
 }
 
-// Flush makes the log durable, and then the names of the directories that hold it. It fails if the
-// log does not reach end. Only the manager's step calls it, with the generation acquired.
-func (s *Store) Flush(g *Generation, end int64) error {
-	flushed, err := g.Flush()
-	if err != nil {
-		return err
-	}
-	if flushed < end {
-		return fmt.Errorf("flushed up to offset %d, %d is applied", flushed, end)
-	}
-	if !s.namesDurable {
-		return s.syncTopic() // flushing has synced the partition's own directory
-	}
-	return nil
-}
-
-// SyncNames makes the names of the partition's directories durable. This is put off until there is
-// something in them, so that creating thousands of partitions costs nothing. Only the manager's
-// step calls it.
-func (s *Store) SyncNames() error {
-	if err := s.cfg.FS.SyncDir(s.cfg.Dir); err != nil {
-		return err
-	}
-	if s.namesDurable {
-		return nil
-	}
-	return s.syncTopic()
-}
-
-// syncTopic makes the name of the partition's directory durable, and that of its topic's.
-func (s *Store) syncTopic() error {
-	topicDir := filepath.Dir(s.cfg.Dir)
-	if err := s.cfg.FS.SyncDir(topicDir); err != nil {
-		return err
-	}
-	if err := s.cfg.FS.SyncDir(filepath.Dir(topicDir)); err != nil {
-		return err
-	}
-	s.namesDurable = true
-	return nil
-}
-
 // ParseName returns the number of the generation whose directory has this name. ok is false for
 // any other name.
 func ParseName(name string) (number uint64, ok bool) {
@@ -181,25 +120,4 @@ func (s *Store) Numbers() ([]uint64, error) {
 		}
 	}
 	return numbers, nil
-}
-
-// RemoveExcept removes every generation from the disk but those to keep, durably.
-func (s *Store) RemoveExcept(keep ...uint64) error {
-	numbers, err := s.Numbers()
-	if err != nil {
-		return err
-	}
-	removed := false
-	for _, n := range numbers {
-		if !slices.Contains(keep, n) {
-			if err := s.cfg.FS.RemoveAll(s.Path(n)); err != nil {
-				return err
-			}
-			removed = true
-		}
-	}
-	if !removed {
-		return nil
-	}
-	return s.cfg.FS.SyncDir(s.cfg.Dir)
 }

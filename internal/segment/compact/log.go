@@ -36,16 +36,12 @@ type Log interface {
 	// Deleted returns how many of them, from the first on, retention has deleted since. It is 0
 	// if that can't be the cause of err.
 	Deleted(err error) int
-	// ConfirmAborts checks a part of the lists of aborted transactions. It is called until done.
-	ConfirmAborts() (done bool, err error)
 	// Open begins to read a segment, and returns the aborted transactions with records in it,
 	// ascending by Last.
 	Open(segment int) ([]Aborted, error)
 	// Next returns the next batch of that segment, completely checked, or nil at its end. The batch
 	// is valid until the next call.
 	Next() (record.Header, []byte, error)
-	// Verify compares the batches of a segment that was read to its end with the segment's summary.
-	Verify() error
 	// Newest returns the largest timestamp in a batch.
 	Newest(h record.Header, b []byte) int64
 	// Unreadable reports a batch whose records can't be read, and returns the time that counts for
@@ -54,7 +50,7 @@ type Log interface {
 
 	// Replace begins the file that takes the place of a segment. The one before has ended.
 	Replace(segment int) Replacement
-	// Cleaned makes durable that all keys below an offset were compared, except those of
+	// Cleaned notes that all keys below an offset were compared, except those of
 	// unreadable batches. No such batch begins below the offset unread. deleteAt is when, in ms
 	// since 1970, the tombstones that were kept may all be removed; -1 if there is none.
 	Cleaned(below, unread, deleteAt int64) error
@@ -74,7 +70,7 @@ type Replacement interface {
 	// CatchUp copies a piece of that part.
 	Behind() bool
 	CatchUp() error
-	// Commit puts the file in the place of its sources, durably and atomically, unless it is equal.
+	// Commit puts the file in the place of its sources, atomically, unless it is equal.
 	// Batches may be missing below the offset holes afterwards.
 	Commit(holes int64) (size int64, swapped bool, err error)
 	// Drop removes a file that was not committed.

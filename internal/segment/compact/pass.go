@@ -30,8 +30,6 @@ type Options struct {
 	// KeepBatch reports whether a batch must stay, without records, although none of them survives;
 	// nil keeps none.
 	KeepBatch func(h record.Header) bool
-	// Removing is called before and after files are removed; may be nil.
-	Removing func(begin bool)
 }
 
 // Progress counts the work of a pass so far.
@@ -96,7 +94,7 @@ var errDone = errors.New("cleaned")
 // may find nothing wrong with that batch.
 func Begin(l Log, from, to, unread int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, unreadBefore: unread, sources: l.Sealed()}
-	c.state = c.confirmAborts
+	c.state = c.mapKeys
 	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
 		c.current++
 	}
@@ -167,19 +165,9 @@ func (c *Pass) next() (h record.Header, b []byte, err error) {
 	return h, b, err
 }
 
-// confirmAborts comes before the first phase, which relies on the lists of aborted transactions.
-func (c *Pass) confirmAborts() error {
-	done, err := c.log.ConfirmAborts()
-	if done {
-		c.state = c.mapKeys
-	}
-	return err
-}
-
-// mapKeys puts the keys of one batch into the map. Each segment is read to its end and verified,
-// also if the map is full: a changed offset in the map would remove the latest record of its key.
+// mapKeys puts the keys of one batch into the map.
 func (c *Pass) mapKeys() error {
-	if c.current == len(c.sources) || c.full && !c.reading {
+	if c.current == len(c.sources) || c.full {
 		return c.beginCopy()
 	}
 	h, b, err := c.next()
@@ -188,9 +176,6 @@ func (c *Pass) mapKeys() error {
 	}
 	if b == nil {
 		c.current++
-		return c.log.Verify()
-	}
-	if c.full {
 		return nil
 	}
 	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
@@ -283,9 +268,6 @@ func (c *Pass) copyBatch() error {
 // endSource continues with the next segment in the same file, if it certainly fits, or ends the
 // file.
 func (c *Pass) endSource() error {
-	if err := c.log.Verify(); err != nil {
-		return err
-	}
 	c.done.Segments++
 	c.done.Before += c.sources[c.current].Size
 	if c.current++; c.current == len(c.sources) || c.hurried || !c.out.Extend() {
@@ -312,7 +294,7 @@ func (c *Pass) commit() error {
 	return nil
 }
 
-// finish makes durable how far the log is clean.
+// finish tells the log how far it is clean.
 func (c *Pass) finish() error {
 	if err := c.log.Cleaned(c.end, c.unread, c.deleteAt); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 
 // Cache holds the open files of all logs of a node. It keeps at most maxOpen of them open and
 // closes the least recently used first. A file in use stays open until it is released, so that the
-// bound can be exceeded by as many files as are in use at one moment, or pinned.
+// bound can be exceeded by as many files as are in use at one moment.
 //
 // A .log file with bytes that are not on disk yet must be synced before it may be closed, and a
 // caller that opens another file should not wait for that. So there are two bounds:
@@ -92,7 +92,7 @@ type victim struct {
 func (s *Slot) takeLocked() victim {
 	v := victim{s, s.file, s.mustSync()}
 	s.unlink()
-	s.file, s.pinned = nil, false
+	s.file = nil
 	s.busy = v.sync
 	s.files.open--
 	return v
@@ -139,11 +139,8 @@ func (f *Cache) closeVictims(victims []victim) {
 	}
 }
 
-// link puts a slot whose file is open and unused at the head of its ring, unless it is pinned.
+// link puts a slot whose file is open and unused at the head of its ring.
 func (s *Slot) link() {
-	if s.pinned {
-		return
-	}
 	head := &s.files.clean
 	if s.mustSync() {
 		head = &s.files.dirty
@@ -154,7 +151,7 @@ func (s *Slot) link() {
 
 func (s *Slot) unlink() {
 	if s.next == nil {
-		return // in use, or pinned
+		return // in use
 	}
 	s.prev.next, s.next.prev = s.next, s.prev
 	s.next, s.prev = nil, nil

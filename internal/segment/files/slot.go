@@ -18,8 +18,8 @@ import (
 type Slot struct {
 	files *Cache
 	dir   *string // of the log; all its slots share it
-	base  int64   // of the segment, -1 if the file belongs to none
-	ext   string  // extension; if base is -1, the whole name
+	base  int64   // of the segment
+	ext   string  // the rest of the name
 
 	// Guarded by files.mu.
 	next, prev *Slot // in one of the rings of Cache, if the file is open and unused
@@ -28,9 +28,6 @@ type Slot struct {
 	busy       bool  // the file is being opened, or synced and closed: everyone else waits
 	gone       bool  // the file was removed or replaced: it is not opened again, and its last user closes it
 	closing    bool  // its last user closes it, but it may be opened again
-	pinned     bool  // the file has lost its name, so Cache must not close it
-
-	originals *original // see UseCopy; they are closed when refs is 0
 
 	// sent is when the kernel was last asked to send a part of the file, or when the file was found
 	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
@@ -43,27 +40,9 @@ type Slot struct {
 	faulty atomic.Bool // an open or a read has failed with EIO
 }
 
-// original is a list of files that were in use when a copy took their place.
-type original struct {
-	file vfs.File
-	next *original
-}
-
 // mustSync reports whether the file has to be synced before it is closed. That is so for a .log
-// file with bytes that are not on disk yet, and never for the others:
-//
-//   - An index can be rebuilt. After a restart only those bytes of it are used that Flush has
-//     synced or that match a checksum, and every entry is compared with the log when it is used.
-//     Flush syncs it later through another descriptor. That is enough on every system we know,
-//     although vfs does not promise it.
-//   - A flush syncs recovery-point itself if an old version would do harm.
+// file with bytes that are not on disk yet. A seal is written and synced through one descriptor.
 func (s *Slot) mustSync() bool { return strings.HasSuffix(s.ext, ".log") && s.dirty.Load() }
-
-// Dirty reports whether bytes were written since the last sync.
-func (s *Slot) Dirty() bool { return s.dirty.Load() }
-
-// Base returns the base offset of the file's segment.
-func (s *Slot) Base() int64 { return s.base }
 
 // FS returns the file system of the file.
 func (s *Slot) FS() vfs.FS { return s.files.fs }
@@ -72,8 +51,8 @@ func (s *Slot) FS() vfs.FS { return s.files.fs }
 // the extension.
 func Name(base int64, ext string) string { return fmt.Sprintf("%020d%s", base, ext) }
 
-// Slot returns the slot of a segment's file, without opening it. If base is -1, ext is the whole
-// name. A slot must not be copied once it was used.
+// Slot returns the slot of a segment's file, without opening it. A slot
+// must not be copied once it was used.
 func (f *Cache) Slot(dir *string, base int64, ext string) Slot {
 	return Slot{files: f, dir: dir, base: base, ext: ext}
 }
@@ -94,9 +73,6 @@ func (s *Slot) Path() string { return filepath.Join(*s.dir, s.Name()) }
 
 // Name returns the file's name in its directory.
 func (s *Slot) Name() string {
-	if s.base < 0 {
-		return s.ext
-	}
 	return Name(s.base, s.ext)
 }
 
@@ -164,37 +140,8 @@ func (s *Slot) Release() {
 			victims = f.evictLocked()
 		}
 	}
-	for ; s.refs == 0 && s.originals != nil; s.originals = s.originals.next {
-		victims = append(victims, victim{s: s, file: s.originals.file})
-	}
 	f.mu.Unlock()
 	f.closeVictims(victims)
-}
-
-// Pin keeps the file open until UseCopy, Forget or CloseIdle. It returns false if it is not open.
-func (s *Slot) Pin() bool {
-	s.files.mu.Lock()
-	defer s.files.mu.Unlock()
-	s.unlink()
-	s.pinned = s.file != nil
-	return s.pinned
-}
-
-// UseCopy has the next Acquire open the file again, because its name now leads to a durable copy.
-// Callers that have acquired the original can still read it. Nothing may write meanwhile.
-func (s *Slot) UseCopy() {
-	f := s.files
-	f.mu.Lock()
-	for s.busy {
-		f.ready.Wait()
-	}
-	s.dirty.Store(false)
-	if s.file != nil {
-		s.originals = &original{s.takeLocked().file, s.originals}
-	}
-	s.refs++
-	f.mu.Unlock()
-	s.Release() // closes the original, unless it is in use
 }
 
 // Forget closes the file for good, because it is about to be removed or was replaced. Callers that

@@ -18,7 +18,7 @@ var ErrMalformed = errors.New("the manifest of a replica's files is malformed")
 // Flags are the bits of one field, from the lowest on.
 //
 //	manifest  version (1), Generation*, BlockBytes, PageEntries, Start, LastNumber,
-//	          flags (Diverged), Holes, Horizon, Clean, DeleteAt, list of epoch, list of row
+//	          flags (Diverged, Doubtful), Holes, Horizon, Clean, DeleteAt, list of epoch, list of row
 //	epoch     Epoch, Start
 //	row       ID*, Base, Number, First, Written, Aborts,
 //	          flags (Closed, Shared, Damaged, WrongTimes), mark End, page Tail
@@ -60,7 +60,7 @@ type codec struct {
 func (c *codec) manifest(m *Manifest) {
 	c.word(&m.Generation)
 	c.ints(&m.Geometry.BlockBytes, &m.Geometry.PageEntries, &m.Start, &m.LastNumber)
-	c.flags(&m.Diverged)
+	c.flags(&m.Diverged, &m.Doubtful)
 	c.ints(&m.Cleaning.Holes, &m.Cleaning.Horizon, &m.Cleaning.Clean, &m.Cleaning.DeleteAt)
 	list(c, &m.Epochs, func(e *EpochStart) {
 		epoch := c.value(int64(e.Epoch))

@@ -30,6 +30,15 @@ func (e Epochs) From(start int64) Epochs {
 	return e
 }
 
+// At returns the epoch of the record at an offset, or the first epoch if that begins later. Without
+// epochs it returns -1.
+func (e Epochs) At(offset int64) int32 {
+	if len(e) == 0 {
+		return -1
+	}
+	return e[max(sort.Search(len(e), func(i int) bool { return e[i].Start > offset })-1, 0)].Epoch
+}
+
 // End answers OffsetForLeaderEpoch as Kafka does (KIP-101, KIP-279). It returns the largest epoch
 // that is not above the given one, and the offset behind its last record. An epoch before all known
 // ones ends at the first offset. Without epochs, and for the epoch -1, both results are -1.

@@ -17,6 +17,7 @@ type Manifest struct {
 	Start      int64 // the first offset that may be read
 	LastNumber int64 // the highest Row.Number that was given out
 	Diverged   bool  // the batches differ from those of the other replicas
+	Doubtful   bool  // entries may follow whose leader has not compared timestamps with the records
 	Cleaning   Cleaning
 	Epochs     Epochs
 	Rows       []Row // each begins where the one before ends, and the first one holds Start

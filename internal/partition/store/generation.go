@@ -1,0 +1,128 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+)
+
+// Generation is an open segment log and the number of its directory.
+type Generation struct {
+	*segment.Log
+	Number uint64
+	// Appending is held from a look at the log's end to the append that continues there: by the
+	// applier, and by a catch-up that fetches records ahead of it. It is taken after the store's
+	// lock.
+	Appending sync.Mutex
+
+	flushed []byte // the manifest of the last flush; Store.unusedMu guards it
+}
+
+// BatchAt returns the header of the batch that holds an offset. ok is false if compaction has
+// removed it. Errors are those of segment.Log.Read.
+func (g *Generation) BatchAt(offset int64) (h record.Header, ok bool, err error) {
+	b, _, err := g.Read(segment.Request{Offset: offset, Limit: math.MaxInt64})
+	if err != nil || len(b) == 0 {
+		return h, false, err
+	}
+	h, err = record.ParseHeader(b)
+	return h, err == nil && h.BaseOffset <= offset, err
+}
+
+// Flushed is the result of a flush.
+type Flushed struct {
+	// Manifest is the local part of the next checkpoint. It fits every state that was applied
+	// before the flush.
+	Manifest []byte
+
+	gen   *Generation
+	point *segment.Checkpoint
+}
+
+// Durable deletes the files that only older manifests list. The caller knows that a checkpoint
+// with f.Manifest is durable. After an error it may call Durable again.
+func (f *Flushed) Durable() error {
+	if err := f.gen.Log.Durable(f.point); !errors.Is(err, segment.ErrClosed) {
+		return err
+	}
+	return nil // a full copy has replaced the whole directory
+}
+
+// Empty returns the manifest of a generation without records, which begins at the offset start.
+func (s *Store) Empty(number uint64, start int64) *manifest.Manifest {
+	m := manifest.New(number, start)
+	m.Geometry = cmp.Or(s.cfg.Seals, m.Geometry)
+	return m
+}
+
+// OpenLog opens the generation that a manifest describes: see segment.Open.
+func (s *Store) OpenLog(m *manifest.Manifest, cfg segment.Config) (*Generation, error) {
+	l, err := segment.Open(s.cfg.Env, s.Path(m.Generation), cfg, m)
+	if err != nil {
+		return nil, err
+	}
+	if len(m.Rows) > 0 && len(l.Damage()) == 0 {
+		s.namesDurable = true // by the flush that has returned m
+	}
+	return &Generation{Log: l, Number: m.Generation}, nil
+}
+
+// Flush makes a generation durable, and the names of the directories that hold it. Those wait until
+// it has a segment, so that creating thousands of partitions costs nothing. Only the manager's step
+// calls Flush, with the generation in use acquired. Errors are those of segment.Log.Flush.
+func (s *Store) Flush(g *Generation) (*Flushed, error) {
+	point, err := g.Log.Flush()
+	if err != nil {
+		return nil, err
+	}
+	if topic := filepath.Dir(s.cfg.Dir); len(point.Rows) > 0 && !s.namesDurable {
+		for _, dir := range []string{topic, filepath.Dir(topic)} { // the log has synced the partition's
+			if err := s.cfg.FS.SyncDir(dir); err != nil {
+				return nil, files.WrapSync(dir, err)
+			}
+		}
+		s.namesDurable = true
+	}
+	m := point.Manifest
+	m.Doubtful = s.cfg.Doubtful()
+	f := &Flushed{Manifest: m.Append(nil), gen: g, point: point}
+	s.unusedMu.Lock()
+	defer s.unusedMu.Unlock()
+	g.flushed = f.Manifest
+	return f, nil
+}
+
+// DirLost returns a *segment.DamageError if a generation's directory is gone, and else nil.
+func (s *Store) DirLost(g *Generation) error {
+	if _, err := s.cfg.FS.Stat(g.Dir()); errors.Is(err, fs.ErrNotExist) {
+		return &segment.DamageError{File: g.Dir(), Reason: "directory is missing"}
+	}
+	return nil
+}
+
+// HasRecords reports whether one of these generations has a segment's file that is not empty.
+func (s *Store) HasRecords(numbers []uint64) (bool, error) {
+	for _, n := range numbers {
+		names, err := s.cfg.FS.List(s.Path(n))
+		if err != nil {
+			return false, err
+		}
+		for _, name := range names {
+			if !manifest.IsSegmentFile(name) {
+				continue
+			}
+			if info, err := s.cfg.FS.Stat(filepath.Join(s.Path(n), name)); err != nil || info.Size > 0 {
+				return err == nil, err
+			}
+		}
+	}
+	return false, nil
+}
