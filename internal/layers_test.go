@@ -80,7 +80,7 @@ var layers = rules{
 	inside: map[string][]string{
 		"partition": {"store", "catchup", "integrity"},
 		"multiraft": {"leadership"},
-		"segment":   {"compact", "files", "seal", "manifest", "format4"},
+		"segment":   {"compact", "files", "seal", "manifest", "upgrade", "salvage"},
 		"broker":    {"wire", "capacity", "proxy"},
 		"sim":       {"engine", "checks", "clients", "faults"},
 	},

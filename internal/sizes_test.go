@@ -36,7 +36,6 @@ var ceilings = map[string]size{
 	"node/Core":           {24, 65, 12},
 	"ops/Cluster":         {5, 59, 15},
 	"partition/Partition": {30, 107, 17},
-	"segment/Log":         {27, 157, 28},
 	"sim/clients/Load":    {9, 28, 19},
 	"sim/settings":        {56, 12, 3},
 	"wal/Log":             {26, 92, 13},

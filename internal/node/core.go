@@ -62,6 +62,8 @@ type CoreConfig struct {
 	Logger     *slog.Logger
 	Audit      *auth.Audit           // nil stands for one that writes to Logger
 	Registerer prometheus.Registerer // nil disables metrics
+	// Restored is that of partition.ManagerConfig.
+	Restored bool
 	// Tokens is that of broker.Config.
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Fail stops the node. It must not block, and must not be nil.

@@ -107,9 +107,10 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 		t.Fatal("the file has not changed")
 	}
 	scrubOften(t, c)
-	eventually(t, func() error { // one of the bytes is in a header, which is put right before the scrubber finds the others
-		h, got := bad.core.Load().partitions.Health(), bad.read(t, file)
-		if same := strings.HasPrefix(got, sound); h.Found == 0 || h.Repaired == 0 || h.Damaged > 0 || !same {
+	eventually(t, func() error {
+		h := bad.core.Load().partitions.Health()
+		got, _ := vfs.ReadFile(bad.fs, bad.segmentOf(t, "orders"), 64<<20) // the old file may just have been deleted
+		if same := strings.HasPrefix(string(got), sound); h.Found == 0 || h.Repaired == 0 || h.Damaged > 0 || !same {
 			return fmt.Errorf("node %d: %+v, the segment is what it was: %v", bad.cfg.ID(), h, same)
 		}
 		return nil
@@ -121,7 +122,7 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 		until(t, "the log says "+line, func() bool { return strings.Contains(bad.log.String(), line) })
 	}
 	_, text := get(t, "http://"+bad.AdminAddr()+"/metrics")
-	repaired := bad.core.Load().partitions.Health().Repaired // a header, and the segment
+	repaired := bad.core.Load().partitions.Health().Repaired
 	for _, want := range []string{"chronik_scrub_passes_total", "chronik_damaged_partitions 0", fmt.Sprint("chronik_damage_segments_rebuilt_total ", repaired),
 		`chronik_peer_connections_refused_total{reason="too many connections"} 0`, "chronik_admin_connections 1"} {
 		if !strings.Contains(text, want) {

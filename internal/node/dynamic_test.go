@@ -48,8 +48,6 @@ func dynamicProbes(n *testNode) map[string]struct {
 		"log.roll.jitter.ms":                  {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.SegmentJitter })},
 		"log.segment.bytes":                   {"1048577", topic(func(t *partition.TopicConfig) any { return t.Segment.SegmentBytes })},
 		"log.roll.ms":                         {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.SegmentAge })},
-		"log.index.size.max.bytes":            {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.IndexBytes })},
-		"log.index.interval.bytes":            {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.IndexIntervalBytes })},
 		"log.retention.bytes":                 {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.RetentionBytes })},
 		"log.retention.ms":                    {"777", topic(func(t *partition.TopicConfig) any { return t.Segment.RetentionAge })},
 		"log.cleanup.policy":                  {"compact", topic(func(t *partition.TopicConfig) any { return t.Compaction.Only })},
@@ -146,7 +144,6 @@ func TestZeroAndMinusOneAreKafkas(t *testing.T) {
 		{"retention.ms", "-1", func(c tc) any { return c.Segment.RetentionAge < 0 }, true},        // no limit
 		{"retention.bytes", "0", func(c tc) any { return c.Segment.RetentionBytes }, int64(0)},
 		{"retention.bytes", "-1", func(c tc) any { return c.Segment.RetentionBytes < 0 }, true},
-		{"index.interval.bytes", "0", func(c tc) any { return c.Segment.IndexIntervalBytes }, int32(1)}, // each batch
 		{"segment.jitter.ms", "0", func(c tc) any { return c.Segment.SegmentJitter }, time.Duration(0)},
 		{"max.message.bytes", "0", func(c tc) any { return c.MaxMessageBytes }, 0}, // refuses everything
 		{"message.timestamp.after.max.ms", "0", func(c tc) any { return c.TimestampAfterMaxMs }, int64(0)},

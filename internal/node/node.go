@@ -350,6 +350,7 @@ func (n *Node) run() error {
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, Peers: n.client, Logger: n.log, Audit: n.audit,
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: func(c *Core) { n.core.Store(c) },
+		Restored:   n.marks.Load().Fresh(),
 		Callers:    n.peers.callers.all,
 		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first
 	}

@@ -74,6 +74,9 @@ type ManagerConfig struct {
 	// header's largest timestamp with the records. nil means never. It is called for every entry
 	// that another node has proposed: it must be quick.
 	Doubtful func() bool
+	// Restored says that the nodes may have been restored from copies of different moments. Then
+	// another replica may hold records whose tombstones are gone here.
+	Restored bool
 	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
 	// nil: all nodes run this release.
 	PeerVersion func(node int32) uint32

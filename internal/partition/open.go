@@ -45,6 +45,10 @@ func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
 	if err != nil {
 		return fmt.Errorf("opening %s: %w: %w", p.store.Path(m.Generation), ErrStorage, err)
 	}
+	if holes := m.Cleaning.Holes; p.m.cfg.Restored && holes > m.Cleaning.Horizon {
+		g.AllowHoles(holes, holes)
+		p.upkeep.saveDurably()
+	}
 	p.upkeep.olderEntries.expected.Store(m.Doubtful)
 	raise(&p.upkeep.savedIndex, int64(st.index))
 	p.health.Follow(g.Log)

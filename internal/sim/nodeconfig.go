@@ -98,7 +98,6 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 	c.Configs = func(topic string) partition.TopicConfig {
 		tc := configs(topic)
 		tc.Segment.SegmentBytes, tc.Segment.SegmentAge = s.segment.SegmentBytes, s.segment.SegmentAge
-		tc.Segment.IndexIntervalBytes = s.segment.IndexIntervalBytes
 		tc.Segment.RetentionBytes = s.segment.RetentionBytes
 		if s.segment.RetentionAge != 0 { // 0 leaves the topic's retention.ms in force
 			tc.Segment.RetentionAge = s.segment.RetentionAge

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -93,7 +94,7 @@ func drawSettings(r *rand.Rand) settings {
 		scrub:        engine.Pick[time.Duration](r, 1, 5, 60) * time.Second,
 		segment: segment.Config{
 			SegmentBytes: engine.Pick[int64](r, 8<<10, 32<<10, 64<<10),
-			SegmentAge: engine.Pick(r, 500*ms, time.Hour), RetentionBytes: -1, RetentionAge: -1,
+			SegmentAge:   engine.Pick(r, 500*ms, time.Hour), RetentionBytes: -1, RetentionAge: -1,
 		},
 		limits: partition.Limits{
 			FlushInterval: engine.Pick(r, 100*ms, 400*ms, 2*time.Second),
@@ -115,6 +116,7 @@ func drawSettings(r *rand.Rand) settings {
 		calm:       2 * time.Second,
 	}
 	s.limits.ActiveProducers = []int{1, 2, 4, 0}[s.producers%4] // the others are archived
+	s.limits.Seals = []seal.Geometry{{BlockBytes: 1, PageEntries: 4}, {BlockBytes: 2 << 10, PageEntries: 2}, seal.Standard}[s.beat%3]
 	s.limits.QuietProducers = max(1, s.limits.ActiveProducers/2)
 	s.cleaning, s.cleanerMap = engine.Pick[time.Duration](r, 100, 500, 2000)*ms, engine.Pick(r, 1<<10, 64<<10)
 	s.dirtyRatio, s.tombstones = engine.Pick(r, 0.01, 0.3), engine.Pick(r, 0, 500*ms, time.Hour)

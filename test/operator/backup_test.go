@@ -471,14 +471,3 @@ func TestABadDirectoryDoesNotReplaceTheLastCopy(t *testing.T) {
 		}
 	}
 }
-
-// find refuses -execdir if PATH has a relative or empty entry.
-func TestCompactionsProgressIsDeletedWithAnyPath(t *testing.T) {
-	t.Parallel()
-	block := strings.ReplaceAll(section(t, "backup.md", "### Copies of different moments")[0], "/var/lib/chronik", ".")
-	cmd := exec.Command("bash", "-c", "PATH=$PATH:; touch segment-summaries cleaner-checkpoint\n"+block+"\nls")
-	cmd.Dir = t.TempDir()
-	if out, _ := cmd.CombinedOutput(); string(out) != "segment-summaries\n" {
-		t.Errorf("want only segment-summaries:\n%s", out)
-	}
-}

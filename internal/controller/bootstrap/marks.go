@@ -48,11 +48,12 @@ var ErrOldCopy = errors.New("the data directory is an old copy")
 
 // Marks has the marks of a data directory. It is safe for concurrent use.
 type Marks struct {
-	fs   vfs.FS
-	name string
-	dir  uuid.UUID
-	rand io.Reader
-	log  *slog.Logger
+	fs    vfs.FS
+	name  string
+	dir   uuid.UUID
+	rand  io.Reader
+	log   *slog.Logger
+	fresh bool // see Fresh
 
 	adding sync.Mutex // held while the file is written; taken before mu
 	next   string     // the mark that is to be added, until it is durable; adding guards it
@@ -90,7 +91,7 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 		if !errors.Is(err, fs.ErrNotExist) {
 			log.Warn("can't read the marks that detect an old copy of the data directory: the node starts new ones", "file", m.name, "error", err)
 		}
-		m.state = marksState{Line: m.random(8)}
+		m.state, m.fresh = marksState{Line: m.random(8)}, true
 	}
 	if m.state.Peers == nil {
 		m.state.Peers = map[int32]string{}
@@ -100,6 +101,9 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 	}
 	return m
 }
+
+// Fresh says that the directory had no marks before this start, so nothing shows its age.
+func (m *Marks) Fresh() bool { return m.fresh }
 
 // Refusal is Marks.Err for a data directory, and changes nothing.
 func Refusal(fsys vfs.FS, dir string) error {

@@ -324,7 +324,7 @@ func (p *Process) operation(op vfs.Op, name string) {
 	if !p.Dead && p.Node.w.observer.Operation(p, op, name) {
 		return
 	}
-	if !p.Dead && (strings.Contains(name, ".cleaned") || strings.Contains(name, ".swap")) && p.cutAround(p.Node.w.Noise.CleanCuts, 12) {
+	if !p.Dead && BeginsReplacement(op, name) && p.cutAround(p.Node.w.Noise.CleanCuts, 30) {
 		p.Node.w.Counts["cut armed at a compaction"]++
 	}
 	if p.Dead || p.cut < 0 {
@@ -337,6 +337,12 @@ func (p *Process) operation(op vfs.Op, name string) {
 	p.cut = -1
 	p.CutPower(p.cutKeep)
 	p.Node.RestartIn(p.Node.w.between(10*time.Millisecond, 1500*time.Millisecond))
+}
+
+// BeginsReplacement says whether an operation creates a file of a compaction or a repair. Such a
+// name has a number between the offset and the extension.
+func BeginsReplacement(op vfs.Op, name string) bool {
+	return op == vfs.OpCreate && strings.Count(name[strings.LastIndexByte(name, '/')+1:], ".") == 2 && strings.Contains(name, "/topics/")
 }
 
 // CutPower lets the machine's power fail in the middle of a step. The machine continues with a copy
@@ -527,7 +533,7 @@ func (n *Node) filesIn(dir string, list []string) []string {
 		full := dir + "/" + name
 		if fi, err := n.FS.Stat(full); err == nil && fi.IsDir {
 			list = n.filesIn(full, list)
-		} else if strings.HasSuffix(name, ".log") || strings.HasSuffix(name, ".wal") {
+		} else if strings.HasSuffix(name, ".log") || strings.HasSuffix(name, ".seal") || strings.HasSuffix(name, ".wal") {
 			list = append(list, full)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -447,8 +448,8 @@ func fullDisk(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// flipBits changes bits on the disk of a node. It is the same node in the whole run, so that a
-// majority of the disks is always sound.
+// flipBits changes bits on the disk of a node, or removes files of its segments. It is the same
+// node in the whole run, so that a majority of the disks is always sound.
 func flipBits(w *Nemesis, r *rand.Rand) bool {
 	if w.Workload.Replication < 3 {
 		return false
@@ -465,7 +466,10 @@ func flipBits(w *Nemesis, r *rand.Rand) bool {
 			continue
 		}
 		at := r.Int64N(fi.Size)
-		if n.FS.FlipBit(f, at, uint(r.IntN(8))) == nil {
+		if at%4 == 0 && !strings.HasSuffix(f, ".wal") && n.FS.Remove(f) == nil {
+			n.FlippedBits++
+			w.Log("node %d: %s is lost", n.ID, f)
+		} else if n.FS.FlipBit(f, at, uint(r.IntN(8))) == nil {
 			n.FlippedBits++
 			w.Log("node %d: a bit of %s at %d has changed", n.ID, f, at)
 		}

@@ -56,9 +56,7 @@ var powerFaults = []*fault{
 		return op&(namesChange|vfs.OpTruncate) != 0 && strings.HasSuffix(name, ".wal")
 	}}},
 	{name: "power cut of all at a change of names", moment: &moment{spread: 6, matches: func(op vfs.Op, _ string) bool { return op&namesChange != 0 }}},
-	{name: "power cut of all at a compaction", moment: &moment{spread: 20, matches: func(_ vfs.Op, name string) bool {
-		return strings.Contains(name, ".cleaned") || strings.Contains(name, ".swap")
-	}}},
+	{name: "power cut of all at a compaction", moment: &moment{spread: 40, matches: engine.BeginsReplacement}},
 	{name: "power cut of all in an election", moment: &moment{spread: 40, event: ElectionEvent}},
 	{name: "power cut of all around a snapshot", moment: &moment{spread: 60, event: SnapshotEvent}},
 	{name: "power cut of all in recovery", moment: &moment{early: true}},
