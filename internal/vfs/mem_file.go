@@ -199,14 +199,21 @@ func (f *memFile) StartWriteback(off, n int64) error {
 	return nil
 }
 
-// cached implements Cached.
-func (f *memFile) cached(off, n int64) bool {
+// resident implements Resident.
+func (f *memFile) resident(off, n int64) bool {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
-	if f.dead() || f.ino.data.spoiled || off+n > f.ino.data.size {
+	return !f.dead() && !f.ino.data.spoiled && off+n <= f.ino.data.size
+}
+
+// cached implements Cached, whose caller is about to send the bytes.
+func (f *memFile) cached(off, n int64) bool {
+	if !f.resident(off, n) {
 		return false
 	}
-	f.ino.data.noteSent(off, n, f.m.time()) // the caller of Cached is about to send these bytes
+	f.m.mu.Lock()
+	defer f.m.mu.Unlock()
+	f.ino.data.noteSent(off, n, f.m.time())
 	return true
 }
 

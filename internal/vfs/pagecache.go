@@ -18,6 +18,14 @@ func Cached(f File, off, n int64) bool {
 	return ok && n > 0 && c.cached(off, n)
 }
 
+// Resident is Cached for a caller that will not send the bytes. Only Mem tells the two apart.
+func Resident(f File, off, n int64) bool {
+	if r, ok := f.(interface{ resident(off, n int64) bool }); ok {
+		return r.resident(off, n)
+	}
+	return Cached(f, off, n)
+}
+
 // Evict drops f, which has size bytes, from the page cache, and reports whether all of it is gone.
 // Bytes that the kernel is still sending (Send) stay, however slow the client is. So do bytes that
 // are not on the disk yet.
