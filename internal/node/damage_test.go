@@ -132,9 +132,8 @@ func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
 }
 
 // A follower's records change on its disk, and their CRC is corrected, so that the bytes themselves
-// show no damage. When the leader scrubs, the replicas are compared, and the follower gets the
-// right records. The leader must not change during the test.
-func TestDivergedReplicaIsFoundByTheOthers(t *testing.T) {
+// show no damage. The seal does, and the follower gets the right records.
+func TestAChangedBatchWithARightCRCIsRepaired(t *testing.T) {
 	t.Parallel()
 	nodes, c := withOrders(t, 20, 0, steady)
 	leader := leaderOf(t, nodes, "orders", 0)
@@ -172,20 +171,14 @@ func TestDivergedReplicaIsFoundByTheOthers(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	leader.segmentOf(t, "orders") // only flushed records are compared
 	scrubOften(t, c)
 	eventually(t, func() error {
-		if h := bad.core.Load().partitions.Health(); h.Found == 0 || h.Repaired == 0 || h.Diverged > 0 {
+		got, _ := vfs.ReadFile(bad.fs, bad.segmentOf(t, "orders"), 64<<20) // the old file may just have been deleted
+		if h := bad.core.Load().partitions.Health(); h.Repaired == 0 || h.Damaged > 0 || string(got) != sound {
 			return fmt.Errorf("node %d: %+v", bad.cfg.ID(), h)
 		}
 		return nil
 	})
-	if got := bad.read(t, file); got[:len(sound)] != sound {
-		t.Error("the records are not the group's again")
-	}
-	if !strings.Contains(leader.log.String(), "a follower's records differ from the group's") {
-		t.Error("the leader does not say what it found")
-	}
 }
 
 // spoilLog flips a bit in the body of a Raft group's latest record in a node's write-ahead log.

@@ -272,7 +272,7 @@ func TestReplicaThatFoundNoRoomOpensLater(t *testing.T) {
 	produce(t, c, "orders", 0, "kept")
 	c.Close()
 	n.stop()
-	full := disk.Inject(vfs.Fault{Ops: vfs.OpCreate | vfs.OpOpen | vfs.OpWrite, Match: "/node-1/topics/orders/*/*/*", Count: -1, Err: syscall.ENOSPC})
+	full := disk.Inject(vfs.Fault{Ops: vfs.OpStat, Match: "/node-1/topics/orders/*/*/*", Count: -1, Err: syscall.ENOSPC})
 	n.start()
 	if _, ok := n.core.Load().partitions.Lookup("orders", 0); ok || full.Fired() == 0 {
 		t.Fatal("the partition opens on a full disk: nothing is tested")

@@ -99,7 +99,7 @@ func shrinkToADamagedReplica(t *testing.T, newLeader bool) {
 	file := bad.segmentOf(t, "orders")
 	until(t, "all records are applied", func() bool { return strings.Contains(bad.read(t, file), "value 19") })
 	disk := bad.fs.(*vfs.Mem)
-	slow := disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.log.*"), Count: -1})
+	slow := disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 	if err := disk.FlipBit(file, int64(strings.Index(bad.read(t, file), "value 7")), 4); err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func TestSoundReplicasStayForTwoDamagedOnesUnderANewLeader(t *testing.T) {
 	for _, n := range bad {
 		file, disk := n.segmentOf(t, "orders"), n.fs.(*vfs.Mem)
 		until(t, "the record is applied", func() bool { return strings.Contains(n.read(t, file), "value") })
-		disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.log.*"), Count: -1})
+		disk.Inject(vfs.Fault{Ops: vfs.OpCreate, Match: path.Join(path.Dir(file), "0*.*.log"), Count: -1})
 		if err := disk.FlipBit(file, int64(strings.Index(n.read(t, file), "value")), 4); err != nil {
 			t.Fatal(err)
 		}
