@@ -21,9 +21,9 @@ import (
 
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/ops"
-	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/salvage"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -39,7 +39,7 @@ func logCommand() *cobra.Command {
 			return verifyDir(args[0], cmd.OutOrStdout())
 		},
 	}
-	o := dumpOptions{reported: map[fileByte]bool{}, asked: map[string]bool{}, next: map[string]int64{}}
+	o := dumpOptions{reported: map[fileByte]bool{}, checkpoints: map[string]map[uint64]wal.Checkpoint{}, next: map[string]int64{}}
 	dump := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a partition or segment file, or the entries of a write-ahead log",
@@ -60,7 +60,7 @@ func logCommand() *cobra.Command {
 	f := dump.Flags()
 	f.StringVarP(&o.output, "output", "o", "text", "text, or json with one object on each line")
 	f.Int64Var(&o.from, "from", 0, "the offset to start at; in a write-ahead log, the raft index")
-	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files and ends are named after the last record")
+	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files are named after the last record")
 	f.BoolVar(&o.batches, "batches", false, "print batch headers instead of records")
 	cmd.AddCommand(verify, dump)
 	return cmd
@@ -69,14 +69,17 @@ func logCommand() *cobra.Command {
 // warnRunning prints a warning if a server uses the directory: files that it is writing at the
 // moment may look damaged.
 func warnRunning(dir string, out io.Writer) {
-	for range 4 {
-		if (vfs.OS{}).Locked(filepath.Join(dir, "LOCK")) {
+	for range 6 { // from a segment's file up to the data directory
+		if isRunning(dir) {
 			fmt.Fprintf(out, "a server is running on %s: files that it is writing may look damaged; to be sure, stop it and check again\n", dir)
 			return
 		}
 		dir = filepath.Dir(dir)
 	}
 }
+
+// isRunning reports whether a node uses a data directory.
+func isRunning(dir string) bool { return vfs.OS{}.Locked(filepath.Join(dir, "LOCK")) }
 
 // errEnough ends a dump that has printed as many lines as were asked for.
 var errEnough = errors.New("enough")
@@ -94,10 +97,10 @@ type dumpOptions struct {
 	batches bool
 	out     io.Writer
 	errs    io.Writer // takes notes
-	// reported has the places at which the scan has found damage.
+	// reported has the places at which the scan of a write-ahead log has found damage.
 	reported map[fileByte]bool
-	// asked has the directories whose mark of damage was looked for.
-	asked map[string]bool
+	// checkpoints has the result of soundCheckpoints, by its directory.
+	checkpoints map[string]map[uint64]wal.Checkpoint
 	// next has the offset behind the last printed batch, by the partition's directory.
 	next map[string]int64
 }
@@ -111,7 +114,7 @@ func (o *dumpOptions) dump(path string) error {
 	if !info.IsDir() {
 		switch filepath.Ext(strings.TrimSuffix(path, ".tmp")) {
 		case ".log", ".swap", ".cleaned", ".repaired":
-			return o.segment(path)
+			return o.file(path)
 		case ".wal":
 			if !wal.IsFile(filepath.Base(path)) {
 				return fmt.Errorf("%s: a file of the write-ahead log can only be read under its own name, such as 0000000001.wal", path)
@@ -131,19 +134,18 @@ func (o *dumpOptions) dump(path string) error {
 	// Other entries beside generations or partitions are strays, such as an operator's copies.
 	generation := isGeneration(info.Name())
 	if generation || !slices.ContainsFunc(inner, isReplicaDir) {
+		var names []string // of files: a topic may be named like one
 		for _, e := range entries {
-			if name := filepath.Join(path, e.Name()); !generation && wal.IsFile(e.Name()) && !slices.Contains(inner, name) {
-				return o.wal(path, "")
+			if !slices.Contains(inner, filepath.Join(path, e.Name())) {
+				names = append(names, e.Name())
 			}
 		}
-		plan, err := segment.ReadPlan(vfs.OS{}, path, -1)
-		if err != nil {
-			return err
+		if !generation && slices.ContainsFunc(names, wal.IsFile) {
+			return o.wal(path, "")
 		}
-		// A generation's directory may be empty. A topic may be named like it, or like a segment.
-		isFile := func(s segment.SegmentFile) bool { return !slices.Contains(inner, s.File) }
-		if generation && !slices.ContainsFunc(inner, isReplicaDir) || slices.ContainsFunc(plan.Segments, isFile) {
-			return o.segments(path, plan)
+		// A generation's directory may be empty, and a topic may be named like it.
+		if found := salvage.List(path, names); len(found) > 0 || generation && !slices.ContainsFunc(inner, isReplicaDir) {
+			return o.segments(path, found)
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(inner), isTopicDir) // topics may have any name
@@ -172,67 +174,6 @@ func (o *dumpOptions) dump(path string) error {
 		}
 	}
 	return failed
-}
-
-// segments prints a directory of segments as the next start of the server will see it: with a
-// compacted segment that a crash kept from being put in place, and without those that it replaces.
-func (o *dumpOptions) segments(dir string, plan segment.Plan) error {
-	o.noteMark(dir)
-	start := int64(-1)
-	for _, s := range plan.Segments {
-		if s.End >= 0 && s.End <= o.from {
-			start = s.End
-			continue
-		}
-		if err := o.segment(s.File); err != nil {
-			return err
-		}
-	}
-	return o.lost(dir, start)
-}
-
-// lost prints the damage that the scan of single files can't see: a lost file, or the lost end of
-// one. It leaves out the segments below start.
-func (o *dumpOptions) lost(dir string, start int64) error {
-	if o.most <= 0 {
-		return errEnough
-	}
-	rep, err := segment.VerifyDir(vfs.OS{}, dir, start, -1)
-	if err != nil {
-		return err
-	}
-	var all []*segment.DamageError
-	for i := range rep.Missing {
-		all = append(all, &rep.Missing[i])
-	}
-	for _, f := range rep.Files {
-		for _, x := range f.Lost {
-			all = append(all, x.Error())
-		}
-		if f.Torn >= 0 && !o.reported[fileByte{f.File, f.Torn}] {
-			fmt.Fprintf(o.errs, "%s: records may be missing or wrong from offset %d on, as after a power cut\n", f.File, f.To)
-		}
-	}
-	for _, bad := range all {
-		if !o.reported[fileByte{bad.File, bad.Offset}] {
-			if err := o.damaged(bad); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// noteMark notes, once for a directory, that the server has marked damage there. Records that
-// differ from the other replicas' have right checksums.
-func (o *dumpOptions) noteMark(dir string) {
-	if o.asked[dir] {
-		return
-	}
-	o.asked[dir] = true
-	if marked, err := integrity.Marked(vfs.OS{}, dir); len(marked) > 0 || err != nil {
-		fmt.Fprintf(o.errs, "%s: the server has marked records as damaged, so some may be wrong or missing: `chronik log verify` lists them\n", dir)
-	}
 }
 
 func (o *dumpOptions) damaged(bad *segment.DamageError) error {
@@ -311,52 +252,26 @@ func newRecordLine(offset int64, r record.Record) recordLine {
 // maxDecompressed bounds the size of a batch's records, in bytes. No broker accepts as much.
 const maxDecompressed = 1 << 30
 
-func (o *dumpOptions) segment(name string) error {
-	o.noteMark(filepath.Dir(name))
-	flushed := int64(0)
-	// A file that was copied to another directory has no recovery point either, and is searched.
-	if dir, err := filepath.Abs(filepath.Dir(name)); err == nil && isGeneration(filepath.Base(dir)) && !segment.EverFlushed(vfs.OS{}, dir) {
-		flushed = segment.NeverFlushed
+// batch prints the batch at the byte pos of its file.
+func (o *dumpOptions) batch(h record.Header, b []byte, pos int64) error {
+	if o.batches {
+		l := batchLine{h.BaseOffset, h.LastOffset(), h.LeaderEpoch, h.Count, h.Size(), pos, fmt.Sprintf("%08x", h.CRC), h.Codec().String(),
+			h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.MaxTimestamp, h.IsControl(), h.IsTransactional()}
+		return o.line(fmt.Sprintf("offsets %d-%d  epoch %d  %d records  %d bytes at %d  crc %s  %s  producer %d/%d sequence %d  %s",
+			l.Base, l.Last, l.Epoch, l.Count, l.Size, l.Byte, l.CRC, l.Codec, l.Producer, l.PEpoch, l.Sequence, when(l.Timestamp)), l)
 	}
-	partition := filepath.Dir(name)
-	if isGeneration(filepath.Base(partition)) {
-		partition = filepath.Dir(partition)
-	}
-	return segment.ScanFile(vfs.OS{}, name, -1, math.MaxInt64, flushed, nil, func(h record.Header, b []byte, pos int64, bad *segment.DamageError) error {
-		if bad != nil {
-			o.reported[fileByte{bad.File, bad.Offset}] = true
-			if err := o.damaged(bad); err != nil || b == nil {
-				return err
-			}
-		}
-		if h.LastOffset() < o.from {
+	err := record.Records(b, maxDecompressed, func(r record.Record) error {
+		if h.BaseOffset+int64(r.OffsetDelta) < o.from {
 			return nil
 		}
-		if bad == nil {
-			if h.BaseOffset < o.next[partition] && o.most > 0 {
-				fmt.Fprintf(o.errs, "%s: the offsets go back to %d, so records may be printed twice\n", name, h.BaseOffset)
-			}
-			o.next[partition] = h.LastOffset() + 1
-		}
-		if o.batches {
-			l := batchLine{h.BaseOffset, h.LastOffset(), h.LeaderEpoch, h.Count, h.Size(), pos, fmt.Sprintf("%08x", h.CRC), h.Codec().String(),
-				h.ProducerID, h.ProducerEpoch, h.BaseSequence, h.MaxTimestamp, h.IsControl(), h.IsTransactional()}
-			return o.line(fmt.Sprintf("offsets %d-%d  epoch %d  %d records  %d bytes at %d  crc %s  %s  producer %d/%d sequence %d  %s",
-				l.Base, l.Last, l.Epoch, l.Count, l.Size, l.Byte, l.CRC, l.Codec, l.Producer, l.PEpoch, l.Sequence, when(l.Timestamp)), l)
-		}
-		err := record.Records(b, maxDecompressed, func(r record.Record) error {
-			if h.BaseOffset+int64(r.OffsetDelta) < o.from {
-				return nil
-			}
-			l := newRecordLine(h.BaseOffset+int64(r.OffsetDelta), r)
-			return o.line(fmt.Sprintf("%d  %s  key %s  value %s", l.Offset, when(l.Timestamp), quoted(r.Key), quoted(r.Value)), l)
-		})
-		if errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge) {
-			return o.line(fmt.Sprintf("UNREADABLE  records of offsets %d-%d, as their producer sent them: %v", h.BaseOffset, h.LastOffset(), err),
-				unreadableLine{h.BaseOffset, h.LastOffset(), err.Error()})
-		}
-		return err
+		l := newRecordLine(h.BaseOffset+int64(r.OffsetDelta), r)
+		return o.line(fmt.Sprintf("%d  %s  key %s  value %s", l.Offset, when(l.Timestamp), quoted(r.Key), quoted(r.Value)), l)
 	})
+	if errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge) {
+		return o.line(fmt.Sprintf("UNREADABLE  records of offsets %d-%d, as their producer sent them: %v", h.BaseOffset, h.LastOffset(), err),
+			unreadableLine{h.BaseOffset, h.LastOffset(), err.Error()})
+	}
+	return err
 }
 
 func quoted(b []byte) string {

@@ -77,3 +77,6 @@ func isGeneration(name string) bool {
 	_, ok := store.ParseName(name)
 	return ok
 }
+
+// generations returns the store of a partition's directory, for its names alone.
+func generations(dir string) *store.Store { return store.New(store.Config{FS: vfs.OS{}, Dir: dir}) }

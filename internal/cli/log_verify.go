@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,9 +15,9 @@ import (
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/partition/integrity"
-	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/salvage"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -26,16 +25,18 @@ import (
 // verifier checks a data directory.
 type verifier struct {
 	out         io.Writer
+	dir         string
 	damaged     bool
 	replayed    bool                       // the write-ahead log could be read
 	checkpoints map[uint64]wal.GroupReport // by Raft group
+	newer       map[uint64]wal.Checkpoint  // see droppedMeanwhile
 	found       map[uint64]bool            // the Raft groups that have a directory
 	names       map[uint64]string          // their directories according to the metadata
 	replicas    map[uint64]uint64          // the ids of this node's replicas in them
 }
 
 func verifyDir(dir string, out io.Writer) error {
-	v := &verifier{out: out, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}, replicas: map[uint64]uint64{}}
+	v := &verifier{out: out, dir: dir, checkpoints: map[uint64]wal.GroupReport{}, found: map[uint64]bool{}, names: map[uint64]string{}, replicas: map[uint64]uint64{}}
 	logDir, topics := filepath.Join(dir, "wal"), filepath.Join(dir, "topics")
 	_, errLog := os.Stat(logDir)
 	_, errTopics := os.Lstat(topics)
@@ -184,11 +185,15 @@ func (v *verifier) missingPartitions(dir string) {
 		if group == metadata.MetadataGroup || g.Damage != nil || v.found[group] {
 			continue
 		}
-		if s, err := partition.Summarize(g.Checkpoint.State); err == nil && s.Start < s.End {
+		s, err := partition.Summarize(g.Checkpoint.State)
+		gen, _, _ := s.Directory(v.replicas[group], nil)
+		if m, err := manifest.Decode(g.Checkpoint.Local); err == nil {
+			gen, s.Start, s.End = m.Generation, m.Start, m.End()
+		}
+		if err == nil && s.Start < s.End {
 			where := ""
 			if name, ok := v.names[group]; ok {
-				gen, _, _ := s.Directory(v.replicas[group], nil)
-				where = ": no segments in " + store.New(store.Config{FS: vfs.OS{}, Dir: filepath.Join(dir, name)}).Path(gen)
+				where = ": no segments in " + generations(filepath.Join(dir, name)).Path(gen)
 			}
 			v.bad("group %d: its partition has no directory in %s, and had the offsets %d to %d%s", group, dir, s.Start, s.End-1, where)
 		}
@@ -212,7 +217,7 @@ func (v *verifier) partition(topic, dir string) error {
 		v.note("%s: the write-ahead log has no group %d: if it was deleted, the next start removes %s; if its log was lost, the next start reports that", name, group, dir)
 		return nil
 	}
-	disk := store.New(store.Config{FS: vfs.OS{}, Dir: dir})
+	disk := generations(dir)
 	numbers, err := disk.Numbers()
 	if err != nil {
 		return err
@@ -230,124 +235,154 @@ func (v *verifier) partition(topic, dir string) error {
 		v.bad("%s: the checkpoint of group %d: %v", name, group, err)
 		return nil
 	}
-	inUse, copied, ok := s.Directory(v.replicas[group], numbers)
-	for _, gen := range numbers {
-		if ok && gen != inUse {
-			v.note("%s: %s is not in use: the next start removes it", name, disk.Path(gen))
+	r, err := filesOf(dir, g.Checkpoint, v.replicas[group])
+	switch {
+	case err != nil:
+		v.bad("%s: %v", name, err)
+	case r.Manifest.End() < s.End:
+		v.bad("%s: the checkpoint ends at offset %d, behind its files in %s", name, s.End, r.dir)
+	case slices.Contains(numbers, r.Manifest.Generation):
+		for _, gen := range numbers {
+			if gen != r.Manifest.Generation {
+				v.unused(name, disk.Path(gen))
+			}
 		}
-	}
-	switch sub := disk.Path(inUse); {
-	case !ok:
-		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, sub, s.End)
-		return nil
-	case !slices.Contains(numbers, inUse):
-		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
-		return nil
-	case s.New:
-		return v.generation(name, sub, g, 0, -1)
-	case copied:
-		// The log may begin later than the snapshot says, if the leader deleted records while it
-		// sent them.
-		if s.Start, err = segment.CopyStart(vfs.OS{}, sub, s.Start, s.End); err != nil {
-			return err
-		}
-		fallthrough
+		return v.generation(name, group, r)
+	case len(r.Manifest.Rows) > 0:
+		v.bad("%s: no segments in %s, the checkpoint ends at offset %d", name, r.dir, r.Manifest.End())
 	default:
-		return v.generation(name, sub, g, s.Start, s.End)
+		fmt.Fprintf(v.out, "ok       %s: no segments yet\n", name)
 	}
+	return nil
 }
 
-// generation checks one directory of segments. start and flushed are the offsets at which the
-// checkpoint says that it begins and ends, or -1.
-func (v *verifier) generation(name, dir string, g wal.GroupReport, start, flushed int64) error {
-	rep, err := segment.VerifyDir(vfs.OS{}, dir, start, flushed)
+func (v *verifier) unused(name, path string) {
+	v.note("%s: %s is not in use: the next start removes it, unless the replica is damaged", name, path)
+}
+
+func (v *verifier) sound(name string, segments int, bytes, batches, start, end int64) {
+	fmt.Fprintf(v.out, "ok       %s: %d segments, %d bytes, %d batches, offsets %d to %d\n", name, segments, bytes, batches, start, end-1)
+}
+
+// generation checks the directory of segments that a checkpoint describes.
+func (v *verifier) generation(name string, group uint64, r *replicaFiles) error {
+	m := r.Manifest
+	if err := v.unlisted(name, r); err != nil {
+		return err
+	}
+	list, err := segment.Inspect(vfs.OS{}, r.dir, m, r.Renames)
 	if err != nil {
 		return err
 	}
-	// Only the term refutes a raised epoch in the last batch, which would refute all new batches.
-	if term := max(g.Hard.Term, g.Checkpoint.Term); uint64(rep.UnsavedEpoch) > term {
-		rep.Missing = append(rep.Missing, segment.DamageError{File: dir, Reason: fmt.Sprintf("a batch has leader epoch %d, and the group has only reached term %d", rep.UnsavedEpoch, term)})
+	if m.Diverged {
+		v.bad("%s: marked by the server: the records in %s differ from those of the other replicas; it fetches them all again", name, r.dir)
 	}
-	return v.report(name, dir, rep)
+	sound := !m.Diverged
+	var bytes, batches int64
+	for _, x := range list {
+		if len(x.Damage) > 0 && v.droppedMeanwhile(group, x.Row) {
+			v.note("%s: the server has deleted or replaced %s during the check", name, x.File)
+			continue
+		}
+		v.file(name, x)
+		sound, bytes, batches = sound && len(x.Damage) == 0, bytes+x.Row.End.Pos, batches+x.Batches
+	}
+	if sound {
+		v.sound(name, len(list), bytes, batches, m.Start, m.End())
+	}
+	return nil
+}
+
+// droppedMeanwhile reports whether a running node has a newer checkpoint that lacks a segment. It
+// writes that before it deletes or reuses the file.
+func (v *verifier) droppedMeanwhile(group uint64, row manifest.Row) bool {
+	dropped := func() bool {
+		m, err := manifest.Decode(v.newer[group].Local)
+		return err == nil && !slices.ContainsFunc(m.Rows, func(r manifest.Row) bool { return r.Base == row.Base && r.Number == row.Number })
+	}
+	if !dropped() && isRunning(v.dir) {
+		v.newer = soundCheckpoints(filepath.Join(v.dir, "wal"))
+	}
+	return dropped()
+}
+
+// unlisted reports the files that a start removes.
+func (v *verifier) unlisted(name string, r *replicaFiles) error {
+	for _, n := range r.Notes {
+		v.note("%s: %s", name, n)
+	}
+	listed := map[string]bool{}
+	for _, row := range r.Manifest.Rows {
+		listed[r.path(&row, manifest.Log)], listed[r.path(&row, manifest.Seal)] = true, true
+	}
+	names, err := vfs.OS{}.List(r.dir)
+	for _, file := range names {
+		path := filepath.Join(r.dir, file)
+		if listed[path] || !manifest.IsSegmentFile(file) {
+			continue
+		}
+		if inner, _ := os.ReadDir(path); len(inner) > 0 { // a start fails to remove it
+			v.bad("%s: the directory %s does not belong here", name, path)
+		} else if salvage.Named(path).Base >= r.Manifest.End() {
+			v.note("%s: %s was begun behind the checkpoint: %s", name, path, replayed)
+		} else {
+			v.unused(name, path)
+		}
+	}
+	return err
+}
+
+const replayed = "the next start takes those records from the write-ahead log"
+
+// file reports on one segment.
+func (v *verifier) file(name string, x segment.Inspected) {
+	for _, d := range x.Damage {
+		cause := *d.Cause
+		if d.From < d.To {
+			cause.Reason = fmt.Sprintf("offsets %d to %d: %s", d.From, d.To-1, cause.Reason)
+		}
+		v.bad("%s: %s", name, strings.TrimPrefix(cause.Error(), "damaged: "))
+	}
+	if x.Row.Damaged && len(x.Damage) == 0 {
+		v.note("%s: %s is sound again: the server has marked it as damaged, and clears the mark when it has checked it", name, x.File)
+	}
+	if x.BadSeal != "" {
+		v.note("%s: %s is damaged or missing; the index is rebuilt when it is needed", name, x.BadSeal)
+	}
+	if x.Surplus > 0 && x.Row.Closed {
+		v.note("%s: %s has %d bytes behind its records, which are never read", name, x.File, x.Surplus)
+	} else if x.Surplus > 0 {
+		v.note("%s: %s goes on behind the checkpoint, from byte %d on: %s", name, x.File, x.Row.End.Pos, replayed)
+	}
 }
 
 // unopened checks a directory of segments whose write-ahead log is damaged. A start does not
 // recover it, and a torn end can't be told from damage to acknowledged records.
 func (v *verifier) unopened(name, dir string) error {
-	rep, err := segment.VerifyDir(vfs.OS{}, dir, -1, -1)
-	if err != nil {
+	names, err := vfs.OS{}.List(dir)
+	list := salvage.List(dir, names)
+	if len(list) == 0 {
 		return err
 	}
-	rep.Removed, rep.Notes = nil, nil
-	for i := range rep.Files {
-		f := &rep.Files[i]
-		if f.Torn >= 0 {
-			rep.Missing = append(rep.Missing, segment.DamageError{File: f.File, Offset: f.Torn, Reason: "damage or an unfinished write, and the write-ahead log may lack the records: save them with `log dump`"})
+	v.note("%s: without a checkpoint, only the checksums of the batches in %s are checked", name, dir)
+	var bytes, batches, end int64
+	sound := true
+	for _, f := range list {
+		err := f.Scan(vfs.OS{}, func(x salvage.Found) error {
+			if x.Damage != nil {
+				sound = false
+				v.bad("%s: %s at byte %d: damage or an unfinished write, and the write-ahead log may lack the records: save them with `log dump`", name, f.Path, x.Pos)
+			} else {
+				bytes, batches, end = bytes+int64(len(x.Batch)), batches+1, max(end, x.Header.LastOffset()+1)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
-		if f.Dropped != "" {
-			v.note("%s: %s was not checked: %s", name, f.File, f.Dropped)
-		}
-		f.Torn, f.Dropped, f.Swap = -1, "", false
 	}
-	return v.report(name, dir, rep)
-}
-
-// report prints the result for a directory of segments, and the damage that the server has marked.
-func (v *verifier) report(name, dir string, rep *segment.DirReport) error {
-	marked, err := integrity.Marked(vfs.OS{}, dir)
-	if err != nil {
-		return err
-	}
-	for _, d := range marked {
-		if d.Rough && d.To == math.MaxInt64 {
-			v.bad("%s: the server's mark of damaged records, %s, can't be read: the server checks the whole log when it starts", name, d.File)
-			continue
-		}
-		v.bad("%s: marked by the server: offsets %d to %d, %s at byte %d: %s; it fetches them again from another replica, if one has them", name, d.From, d.To-1, d.File, d.Byte, d.Reason)
-	}
-	for _, x := range rep.Removed {
-		if inner, _ := os.ReadDir(x.File); len(inner) > 0 { // a start fails to remove it
-			v.bad("%s: the directory %s does not belong here", name, x.File)
-			continue
-		}
-		v.note("%s: %s is left over from work that a crash interrupted, and the next start removes it: %s", name, x.File, x.Why)
-	}
-	for _, n := range rep.Notes {
-		v.note("%s: %s", name, n)
-	}
-	for _, x := range rep.Missing {
-		v.bad("%s: %s", name, strings.TrimPrefix(x.Error(), "damaged: "))
-	}
-	var bytes, batches int64
-	for _, f := range rep.Files {
-		v.file(name, f)
-		bytes, batches = bytes+f.Bytes, batches+f.Batches
-	}
-	wrongIndex := func(f segment.FileReport) bool { return f.WrongTxnIndex != "" }
-	if rep.Sound() && len(marked) == 0 && !slices.ContainsFunc(rep.Files, wrongIndex) {
-		fmt.Fprintf(v.out, "ok       %s: %d segments, %d bytes, %d batches, offsets %d to %d\n", name, len(rep.Files), bytes, batches, rep.Start, rep.End-1)
+	if sound {
+		v.sound(name, len(list), bytes, batches, list[0].Base, end)
 	}
 	return nil
-}
-
-// file reports on one segment.
-func (v *verifier) file(name string, f segment.FileReport) {
-	if f.Dropped != "" {
-		v.note("%s: the next start removes %s: %s", name, f.File, f.Dropped)
-		return
-	}
-	if f.Swap {
-		v.note("%s: %s is a compacted segment that a crash kept from being put in place: the next start removes the segments that it replaces, and renames it to %020d.log", name, f.File, f.Base)
-	}
-	for _, x := range f.Lost {
-		v.bad("%s: %s", name, strings.TrimPrefix(x.Error().Error(), "damaged: "))
-	}
-	if f.Torn >= 0 {
-		v.note("%s: %s ends in an unfinished write, from byte %d on: the next start cuts it off, and the write-ahead log still has its records", name, f.File, f.Torn)
-	}
-	if f.WrongTxnIndex != "" {
-		v.bad("%s: %v; readers of committed records may get aborted ones: stop the server and delete %s, which it then makes again", name, f.Index, f.WrongTxnIndex)
-	} else if f.Index != nil {
-		v.note("%s: %s: %v; the index is rebuilt when it is needed", name, f.File, f.Index)
-	}
 }

@@ -1,0 +1,40 @@
+//go:build unix
+
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"path/filepath"
+
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// replicaFiles are the files of a replica according to its checkpoint.
+type replicaFiles struct {
+	dir      string // of the generation in use
+	Manifest *manifest.Manifest
+	Renames  map[string]string
+	Notes    []string
+}
+
+// filesOf returns the files that a start would use in a partition's directory. self is the id of
+// the replica, or 0 if that is unknown.
+func filesOf(dir string, cp wal.Checkpoint, self uint64) (*replicaFiles, error) {
+	if len(cp.Local) == 0 {
+		return nil, errors.ErrUnsupported
+	}
+	m, err := manifest.Decode(cp.Local)
+	if err != nil {
+		return nil, err
+	}
+	return &replicaFiles{dir: generations(dir).Path(m.Generation), Manifest: m}, nil
+}
+
+// path returns the present path of one of a segment's files.
+func (r *replicaFiles) path(row *manifest.Row, kind string) string {
+	name := files.Name(row.Base, row.Ext(kind))
+	return filepath.Join(r.dir, cmp.Or(r.Renames[name], name))
+}
