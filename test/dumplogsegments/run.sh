@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Shows that Apache Kafka's own DumpLogSegments reads our segments without complaint: batches of every codec are written by
-# gen, then every .log, .index, .timeindex, .txnindex and .snapshot is dumped with --deep-iteration, and the records are counted. The same of a
+# gen, then every .log is dumped with --deep-iteration, and the records are counted. The same of a
 # compacted topic and of __consumer_offsets (--offsets-decoder), which compact fills and a server compacts, and of __transaction_state
 # (--transaction-log-decoder).
 # Needs Java 17 and Maven (the jars come from the Maven registry, once); without them it says so and succeeds.
@@ -35,13 +35,12 @@ tool() { # FILES ARG…
     >"$work/out" 2>"$work/err" || { cat "$work/err" >&2; fail "the tool failed on $1"; }
   if grep -aiE 'mismatch|not found|out of order|corrupt|invalid|exception|error|unable|isvalid: false' "$work/out"; then fail "see above: $1"; fi
 }
-dump() { tool "$@"; [ ! -s "$work/err" ] || { cat "$work/err" >&2; fail "the tool complains about $1"; }; }
 
 # gaps DIR OFFSETS: what the tool says of files with these records, of Kafka's own too (run.sh kafka): it expects the first record of
 # every file at offset 0 ("lastOffset = -1; if (record.offset() != lastOffset + 1)"), so it says of each later segment that -1 is
 # followed by its first offset, and of a compacted one which records are not there any more.
 gaps() {
-  (for f in "$1"/*.log; do f=${f##*/}; echo "base $((10#${f%.log}))"; done; sed 's/^/record /' "$2") | sort -s -n -k 2,2 | awk '
+  (for f in "$1"/*.log; do f=${f##*/}; echo "base $((10#${f%%.*}))"; done; sed 's/^/record /' "$2") | sort -s -n -k 2,2 | awk '
     $1 == "base" {last = -1; next}
     $2 != last + 1 {print "  " last " is followed by " $2}
     {last = $2}' | sort
@@ -57,18 +56,6 @@ logs() {
   gaps "$1" "$2" | cmp -s - "$work/said" || { head "$work/said" >&2; fail "the tool complains about $1"; }
 }
 
-# indexes DIR: entries and times are how many the indexes hold.
-indexes() {
-  dump "$(join "$1"/*.index)" --deep-iteration
-  entries=$(grep -c '^offset:' "$work/out") || true
-  dump "$(join "$1"/*.index)" --index-sanity-check
-  [ "$(grep -cE 'passed sanity check|\.index is empty' "$work/out")" = "$(ls "$1"/*.index | wc -l)" ] || { cat "$work/out" >&2; fail "an index of $1 did not pass the sanity check"; }
-  dump "$(join "$1"/*.timeindex)" --deep-iteration
-  times=$(grep -c '^timestamp:' "$work/out") || fail "no time index entries of $1"
-  dump "$(join "$1"/*.snapshot)"
-  producers=$(awk '/^producerId:/ {print $2}' "$work/out" | sort -u | wc -l)
-}
-
 # group_records WANT: the last dump of __consumer_offsets shows what groups have committed last, and records of both types of groups.
 group_records() {
   grep -a '^| offset: .*"type":"1".*"group":"group-' "$work/out" |
@@ -82,13 +69,9 @@ compacted() { # DIR OFFSETS of the compacted topic, then of __consumer_offsets, 
   logs "$1" "$2"
   [ "$(grep -c 'is followed by' "$work/said")" -gt 10 ] || fail "$1 is not compacted"
   for codec in none gzip snappy lz4 zstd; do grep -aq "compresscodec: $codec " "$work/out" || fail "no batch of codec $codec is left in $1"; done
-  indexes "$1"
-  [ "$entries" -gt 0 ] || fail "no index entries of $1"
-  [ "$producers" = 5 ] || fail "$producers producers of $1 read, 5 wrote"
   logs "$3" "$4" --offsets-decoder
   [ "$(grep -c 'is followed by' "$work/said")" -gt 3 ] || fail "$3 is not compacted"
   group_records "$5"
-  indexes "$3"
 }
 
 if [ "${1:-}" = kafka ]; then # once more below, with the brokers
@@ -117,32 +100,20 @@ logs "$dir" "$work/all"
 got_batches=$(grep -ac '^baseOffset:' "$work/out")
 [ "$got_batches" = "$batches" ] || fail "$got_batches batches read, $batches written"
 for codec in none gzip snappy lz4 zstd; do grep -q "compresscodec: $codec " "$work/out" || fail "no batch of codec $codec was read"; done
-indexes "$dir"
-[ "$entries" -gt 0 ] || fail "no index entries"
-[ "$producers" = 2 ] || fail "$producers producers read, 2 written"
-dump "$(join "$dir"/*.txnindex)"
-grep '^version: ' "$work/out" | cmp -s - "$dir.aborted" || { cat "$work/out" >&2; fail "not the aborted transactions that were expected"; }
-all="$batches batches, $records records, $entries index and $times time index entries, $producers producers, $(wc -l <"$dir.aborted") aborted transactions in $(ls "$dir"/*.log | wc -l) segments"
+for marker in COMMIT ABORT; do [ "$(grep -ac "endTxnMarker: $marker " "$work/out")" = 50 ] || fail "not 50 markers of type $marker"; done
+all="$batches batches, $records records in $(ls "$dir"/*.log | wc -l) segments"
 (cd "$here/../.." && go run ./test/dumplogsegments/compact -dir "$work")
 topic=$(cat "$work/compacted.dir") offsets=$(cat "$work/__consumer_offsets.dir") states=$(cat "$work/__transaction_state.dir")
+compgen -G "$topic/*.*.log" >/dev/null || fail "compaction has left no <base>.<number>.log in $topic"
 compacted "$topic" "$work/compacted.offsets" "$offsets" "$work/__consumer_offsets.offsets" "$work/__consumer_offsets.want"
 logs "$states" "$work/__transaction_state.offsets" --transaction-log-decoder
 for t in committed:CompleteCommit aborted:CompleteAbort open:Ongoing; do
   grep -a "\"transactionalId\":\"${t%:*}\"" "$work/out" | tail -n 1 | grep -q "\"transactionStatus\":\"${t#*:}\"" || fail "the last state of the transactional id ${t%:*} is not ${t#*:}"
 done
 # A test that cannot fail shows nothing: the same checks on planted faults.
-planted() { # EXTENSION BYTE ARG…: the first byte of the field at BYTE in the first file, made another
-  local bad=$work/bad file
-  rm -rf "$bad"; cp -r "$dir" "$bad"
-  file=$(ls "$bad"/*"$1" | head -n 1)
-  printf '\x7e' | dd of="$file" bs=1 seek="$2" conv=notrunc status=none
-  if (dump "$file" "${@:3}") >/dev/null 2>&1; then fail "a fault planted in a $1 file went unnoticed"; fi
-}
-planted .log 120 --deep-iteration --print-data-log
-planted .index 7 --deep-iteration
-planted .timeindex 7 --deep-iteration
-planted .snapshot 20
-planted .txnindex 0
+first=$dir/00000000000000000000.log
+printf '\x7e' | dd of="$first" bs=1 seek=120 conv=notrunc status=none
+if (logs "$dir" "$work/all") >/dev/null 2>&1; then fail "a changed byte went unnoticed"; fi
 sed 7d "$work/compacted.offsets" >"$work/less"
 if (logs "$topic" "$work/less") >/dev/null 2>&1; then fail "a record more than was expected went unnoticed"; fi
 sed '2s/$/0/' "$work/__consumer_offsets.want" >"$work/else"

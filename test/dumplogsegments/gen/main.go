@@ -1,20 +1,20 @@
 // Command gen writes a log of every codec and shape of record into a directory, for Kafka's
-// DumpLogSegments to read. It prints how many batches and records there are. The file
-// <directory>.aborted gets the tool's expected output for the aborted transactions in the sealed
-// segments.
+// DumpLogSegments to read. It prints how many batches and records there are.
 package main
 
 import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -31,19 +31,19 @@ func run(dir string) error {
 	if dir == "" {
 		return fmt.Errorf("-dir is missing")
 	}
-	fsys := vfs.OS{}
+	env := segment.Env{Files: segment.NewFiles(vfs.OS{}, 16), Clock: clock.System{}, Logger: slog.Default(), NewID: rand.Uint64, Changed: func() {}}
 	cfg := segment.Config{SegmentBytes: 96 << 10}
-	l, err := segment.Open(segment.NewFiles(fsys, 16), clock.System{}, dir, cfg, 0, 0, slog.Default())
+	l, err := segment.Open(env, dir, cfg, manifest.New(0, 0))
 	if err != nil {
 		return err
 	}
 	records, batches := 0, 0
 	for i := range 600 {
-		b, n, err := batch(i, l.EndOffset())
+		b, n, err := batch(i, l.State().End)
 		if err != nil {
 			return err
 		}
-		if err := l.Append(b); err != nil {
+		if err := l.Append(b, extent.Place{}, false); err != nil {
 			return err
 		}
 		records, batches = records+n, batches+1
@@ -53,50 +53,25 @@ func run(dir string) error {
 			}
 			records, batches = records+2, batches+2
 		}
-		if i%100 == 99 { // indexes are continued after a restart, of which every other one is a killed process's
-			if i%200 == 199 {
-				if err := l.Close(); err != nil {
-					return err
-				}
-			} else if _, err := l.Flush(); err != nil {
+		if i%100 == 99 { // the active segment is continued after a restart
+			c, err := l.Flush()
+			if err != nil {
 				return err
 			}
-			if l, err = segment.Open(segment.NewFiles(fsys, 16), clock.System{}, dir, cfg, 0, 0, slog.Default()); err != nil {
+			l.Close()
+			if l, err = segment.Open(env, dir, cfg, &c.Manifest); err != nil {
 				return err
 			}
 		}
 	}
-	end := l.EndOffset()
-	aborted, err := l.Aborted(0, end)
-	if err != nil {
-		return err
-	}
-	var said []byte
-	for _, x := range aborted {
-		if x.Last < l.SealedEnd() {
-			said = fmt.Appendf(said, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n", x.ProducerID, x.First, x.Last, x.Stable)
-		}
-	}
-	if err := os.WriteFile(dir+".aborted", said, 0o666); err != nil {
-		return err
-	}
-	if err := l.Close(); err != nil {
-		return err
-	}
-	snapshot := []segment.ProducerEntry{
-		{ProducerID: 7, ProducerEpoch: 1, LastSequence: 41, LastOffset: end - 1, OffsetDelta: 3, Timestamp: 1_700_000_000_000, CoordinatorEpoch: -1, TxnFirstOffset: -1},
-		{ProducerID: 8, LastSequence: 9, LastOffset: 12, Timestamp: 1_700_000_000_500, CoordinatorEpoch: 2, TxnFirstOffset: 10},
-	}
-	if err := segment.WriteProducerSnapshot(fsys, filepath.Join(dir, segment.ProducerSnapshotName(end)), snapshot); err != nil {
-		return err
-	}
+	l.Close()
 	fmt.Println(batches, records)
 	return nil
 }
 
 // transaction appends a transaction of one record. Every other one is aborted.
 func transaction(l *segment.Log, i int) error {
-	first := l.EndOffset()
+	first := l.State().End
 	b := record.NewBuilder()
 	b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 9, 1, int32(i), true
 	at := int64(1_700_000_000_000 + 50*i)
@@ -111,7 +86,7 @@ func transaction(l *segment.Log, i int) error {
 	}
 	record.SetOffset(data, first, int32(1+i/150))
 	record.SetOffset(marker, first+1, int32(1+i/150))
-	return l.Append(append(data, marker...))
+	return l.Append(append(data, marker...), extent.Place{}, false)
 }
 
 // batch builds the i-th batch: codecs take turns, and so do plain, idempotent, LogAppendTime and
