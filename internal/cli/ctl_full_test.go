@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -62,5 +64,20 @@ func TestCommandsForGroupsNameAFullDisk(t *testing.T) {
 	disk.SetCapacity(disk.Used() + 1<<30)
 	if code, out, _ := consumer.code(); code != 0 {
 		t.Errorf("with space again: code %d, %s", code, out)
+	}
+}
+
+// A group must not pass records that the command could not write.
+func TestConsumeDoesNotCommitRecordsThatItCouldNotPrint(t *testing.T) {
+	defer closeLeft(t, openLeft(t, filepath.Join(t.TempDir(), "data")))
+	for topic, value := range map[string]string{"small": "x", "large": strings.Repeat("x", 30_000)} {
+		must(t, "", "topic", "create", topic, "-p", "1")
+		must(t, "first\n"+strings.Repeat(value+"\n", 4), "produce", topic)
+		if execute([]string{"consume", topic, "-g", topic, "-n", "4"}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {
+			t.Errorf("%s: the code is not 1", topic)
+		}
+		if out := must(t, "", "consume", topic, "-g", topic, "-n", "1"); out != "first\n" {
+			t.Errorf("%s: the group goes on with %.10q", topic, out)
+		}
 	}
 }

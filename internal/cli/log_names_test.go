@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,13 +9,11 @@ import (
 
 // A start finds a partition only under the name that the metadata give it.
 func TestLogVerifyChecksTheNamesOfDirectories(t *testing.T) {
-	dir, killed := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, "first\n", "produce", "t")
-	eventually(t, func() error { // a file may be renamed during the copy
-		return errors.Join(os.RemoveAll(killed), os.CopyFS(killed, os.DirFS(dir)))
-	})
+	killed := asKilled(t, dir)
 	closeLeft(t, n)
 	const stray = " is not the name of a partition's directory"
 	topic := filepath.Join(dir, "topics", "t")

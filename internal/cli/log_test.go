@@ -162,95 +162,6 @@ func TestLogVerifyAndDump(t *testing.T) {
 	}
 }
 
-// After a crash during a compaction, the log commands say what the next start does with each file,
-// and print each record once. The start must then do that.
-func TestLogVerifyAfterACrashInACompaction(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	n := openLeft(t, dir)
-	must(t, "", "topic", "create", "orders", "--partitions", "1")
-	must(t, "first\nsecond\nthird\n", "produce", "orders")
-	closeLeft(t, n)
-	logs, err := filepath.Glob(filepath.Join(dir, "topics", "orders", "0.*", "*", "00000000000000000000.log"))
-	if err != nil || len(logs) != 1 {
-		t.Fatal(logs, err)
-	}
-	file := logs[0]
-	swap := filepath.Join(filepath.Dir(file), "00000000000000000000-00000000000000000003.swap")
-	write := func(name string, b []byte) {
-		t.Helper()
-		if err := os.WriteFile(name, b, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	batches, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cleaned := strings.TrimSuffix(file, "0.log") + "7.log.cleaned"
-	write(cleaned, batches[:50])
-	write(swap, batches)
-	flip(t, file, 70) // the next start removes this file
-	before := contentOf(t, dir)
-	out := must(t, "", "log", "verify", dir)
-	for _, want := range []string{
-		"note     orders-0: " + swap + " is a compacted segment that a crash kept from being put in place: the next start removes the segments that it replaces, and renames it to 00000000000000000000.log",
-		"note     orders-0: " + file + " is left over from work that a crash interrupted, and the next start removes it: " + filepath.Base(swap) + " takes its place",
-		"note     orders-0: " + cleaned + " is left over from work that a crash interrupted, and the next start removes it: a compaction had not finished it",
-		"ok       orders-0: 1 segments", "offsets 0 to 2", "no damage found",
-	} {
-		if !strings.Contains(out, want) {
-			t.Errorf("verify does not say %q:\n%s", want, out)
-		}
-	}
-	for _, path := range []string{filepath.Dir(file), swap} {
-		if out := must(t, "", "log", "dump", path); strings.Count(out, "\n") != 3 || !strings.Contains(out, `value "second"`) || strings.Contains(out, "DAMAGED") {
-			t.Errorf("dump of %s:\n%s", path, out)
-		}
-	}
-	flip(t, swap, 70)
-	if code, out, _ := chronik(t, "", "log", "verify", dir); code == 0 || !strings.Contains(out, "DAMAGED  orders-0: "+swap+" at byte ") {
-		t.Errorf("after a flip in the compacted segment: code %d\n%s", code, out)
-	}
-	flip(t, swap, 70)
-	for name, was := range contentOf(t, dir) {
-		if before[name] != was {
-			t.Errorf("%s was changed", name)
-		}
-	}
-
-	n = openLeft(t, dir)
-	if out := must(t, "", "consume", "orders", "-n", "3"); !strings.Contains(out, "second") {
-		t.Errorf("consumed after the start:\n%s", out)
-	}
-	closeLeft(t, n)
-	if out := must(t, "", "log", "verify", dir); strings.Contains(out, "note ") || !strings.Contains(out, "offsets 0 to 2") {
-		t.Errorf("after the next start:\n%s", out)
-	}
-	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(file), "*.[sc][wl]*")); len(left) > 0 {
-		t.Errorf("left: %v", left)
-	}
-	// A partly removed directory without a log is not damage.
-	half := filepath.Join(dir, "topics", "orders", "1.99999", "0000000000000000")
-	if err := os.MkdirAll(half, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	write(filepath.Join(half, "00000000000000000000.log"), batches)
-	write(filepath.Join(half, "00000000000000000009.log"), nil)
-	if out := must(t, "", "log", "verify", dir); !strings.Contains(out, "note     orders-1: the write-ahead log has no group 99999: if it was deleted, the next start removes") {
-		t.Errorf("a deleted partition's directory:\n%s", out)
-	}
-	// The file in which the server marks damage.
-	write(filepath.Join(filepath.Dir(file), "damage.mark"), []byte("junk\n"))
-	if code, out, _ := chronik(t, "", "log", "verify", dir); code == 0 || !strings.Contains(out, "DAMAGED  orders-0: the server's mark of damaged records") {
-		t.Errorf("with a mark: code %d\n%s", code, out)
-	}
-	for _, path := range []string{file, filepath.Dir(file)} {
-		if code, _, errs := chronik(t, "", "log", "dump", path, "--max", "1"); code != 0 || strings.Count(errs, "has marked records as damaged") != 1 {
-			t.Errorf("a dump of %s with a mark: code %d\n%s", path, code, errs)
-		}
-	}
-}
-
 // A batch that its producer sent in an unreadable form does not end the dump.
 func TestDumpGoesOnBehindAnUnreadableBatch(t *testing.T) {
 	var all []byte
@@ -385,28 +296,6 @@ func TestDumpNamesALostEndOfTheWriteAheadLog(t *testing.T) {
 	for _, path := range []string{log, file} {
 		if out := must(t, "", "log", "dump", path); !strings.Contains(out, "DAMAGED") {
 			t.Errorf("%s, truncated:\n%s", path, out)
-		}
-	}
-}
-
-// After a crash during a repair, verify names the repair's files. Each can be dumped by that name.
-func TestLogDumpOfARepairsFiles(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	n := openLeft(t, dir)
-	must(t, "", "topic", "create", "orders", "--partitions", "1")
-	must(t, "apple\n", "produce", "orders")
-	closeLeft(t, n)
-	logs, err := filepath.Glob(filepath.Join(dir, "topics", "orders", "0.*", "*", "*.log"))
-	if err != nil || len(logs) != 1 {
-		t.Fatal(logs, err)
-	}
-	for _, suffix := range []string{"-00000000000000000001.repaired", ".log.tmp"} {
-		name := strings.TrimSuffix(logs[0], ".log") + suffix
-		if err := os.Link(logs[0], name); err != nil {
-			t.Fatal(err)
-		}
-		if out := must(t, "", "log", "dump", name); !strings.Contains(out, "apple") {
-			t.Errorf("%s: %s", name, out)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,15 +15,13 @@ import (
 // changed in the write-ahead log and in the segment.
 func withDamagedLog(t *testing.T) string {
 	t.Helper()
-	dir, crashed := filepath.Join(t.TempDir(), "data"), filepath.Join(t.TempDir(), "data")
+	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)
 	must(t, "", "topic", "create", "t", "-p", "1")
 	for _, v := range []string{"first", "second", "third"} {
 		must(t, v+"\n", "produce", "t")
 	}
-	eventually(t, func() error { // a file may be renamed during the copy
-		return errors.Join(os.RemoveAll(crashed), os.CopyFS(crashed, os.DirFS(dir)))
-	})
+	crashed := asKilled(t, dir)
 	closeLeft(t, n)
 	for name, content := range contentOf(t, crashed) {
 		if at := strings.Index(content, "second"); at >= 0 {
@@ -60,5 +57,68 @@ func TestVerifyPromisesNoRecoveryFromADamagedLog(t *testing.T) {
 	code, out, _ := chronik(t, "", "log", "verify", dir)
 	if code != 1 || strings.Contains(out, "next start") || strings.Contains(out, "ok       t-0") || !strings.Contains(out, "DAMAGED  t-0") {
 		t.Errorf("code %d\n%s", code, out)
+	}
+}
+
+// The manual has the operator of an only replica with a damaged log restart the node, and then save
+// the records with the dump. So that start must not cut off the records behind the checkpoint.
+func TestAStartKeepsTheRecordsOfADamagedLog(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	for _, v := range []string{"first", "second", "third"} {
+		must(t, v+"\n", "produce", "t")
+	}
+	crashed := asKilled(t, dir)
+	closeLeft(t, n)
+	for name, content := range contentOf(t, filepath.Join(crashed, "wal")) {
+		if at := strings.Index(content, "second"); at >= 0 {
+			flip(t, name, int64(at))
+		}
+	}
+	for starts := 1; starts <= 2; starts++ {
+		closeLeft(t, openLeft(t, crashed))
+		if out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t")); strings.Count(out, `value "`) != 3 {
+			t.Fatalf("after start %d:\n%s", starts, out)
+		}
+	}
+}
+
+// A busy partition's segment is a file of the write-ahead log too, so one changed bit damages both.
+// Neither the start nor the dump may take it for the torn end of the segment.
+func TestAStartKeepsTheRecordsBehindDamageInAnExtent(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "flushed\n", "produce", "t")
+	closeLeft(t, n)
+	n = openLeft(t, dir)
+	eventually(t, func() error {
+		must(t, strings.Repeat(strings.Repeat("x", 600_000)+"\n", 8), "produce", "t")
+		if extents, _ := filepath.Glob(filepath.Join(dir, "wal", "*.lane")); len(extents) == 0 {
+			return errors.New("no extent")
+		}
+		return nil
+	})
+	for _, v := range []string{"first", "second", "third", "fourth"} {
+		must(t, v+"\n", "produce", "t")
+	}
+	crashed := asKilled(t, dir)
+	closeLeft(t, n)
+	for name, content := range contentOf(t, crashed) { // the copy has a file for each name
+		if at := strings.Index(content, "second"); at >= 0 {
+			flip(t, name, int64(at))
+		}
+	}
+	for starts := range 3 {
+		if starts > 0 {
+			closeLeft(t, openLeft(t, crashed))
+		}
+		out := must(t, "", "log", "dump", filepath.Join(crashed, "topics", "t"))
+		for _, want := range []string{`"flushed"`, `"first"`, "DAMAGED", `"third"`, `"fourth"`} {
+			if !strings.Contains(out, want) {
+				t.Errorf("after %d starts the dump lacks %s", starts, want)
+			}
+		}
 	}
 }
