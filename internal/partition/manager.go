@@ -267,6 +267,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	if p.upkeep.dirty.Load() { // a flush without a replica does nothing, and is not asked for again
 		m.enqueue(p, taskFlush)
 	}
+	queueForSeals(p)
 	return nil
 }
 

@@ -45,6 +45,9 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 	case timestamp < TimestampMax:
 		return -1, -1, -1, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
+	if err := sealForTime(ctx, p, timestamp); err != nil {
+		return -1, -1, -1, err
+	}
 	if timestamp != TimestampMax {
 		if offset, ts, epoch, err = p.findTime(timestamp, committed); err != nil || offset >= 0 {
 			return offset, ts, epoch, err

@@ -44,6 +44,7 @@ type schedule struct {
 	trash    []trash      // of deleted partitions
 	slots    int          // free slots for catching up
 	slotWait []*Partition // wait for a slot
+	seals    sealQueue
 
 	flushedAt   time.Time // when the last of dirty was
 	maintainAt  time.Time
@@ -92,7 +93,7 @@ func (m *Manager) work() {
 	}
 }
 
-func (m *Manager) pending() bool { return len(m.ready) > 0 || len(m.trash) > 0 }
+func (m *Manager) pending() bool { return len(m.ready) > 0 || len(m.trash) > 0 || m.seals.ready() }
 
 // Ready says whether a step would find something to do.
 func (m *Manager) Ready() bool {
@@ -134,6 +135,8 @@ func (m *Manager) Step() (more bool) {
 		m.mu.Lock()
 		p.scheduled.running = false
 		m.push(p, again)
+	} else if m.seals.ready() {
+		m.seals.step()
 	}
 	more = m.pending()
 	m.mu.Unlock()

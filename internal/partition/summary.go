@@ -1,13 +1,9 @@
 package partition
 
+import "github.com/chronik-go/chronik/internal/segment/upgrade"
+
 // Summary is a checkpoint's description of a partition, for tools that read a data directory.
-type Summary struct {
-	New        bool   // the partition has no checkpoint yet
-	Writer     uint64 // id of the replica that wrote it
-	Generation uint64 // name of the writer's segments' directory, in hex
-	Index      uint64
-	Start, End int64
-}
+type Summary upgrade.Checkpoint
 
 // Summarize reads the state in a checkpoint. An empty one is that of a new partition.
 func Summarize(state []byte) (Summary, error) {
@@ -19,10 +15,9 @@ func Summarize(state []byte) (Summary, error) {
 // fits, ok is false, and gen is the one that it lacks. copied says that gen is the full copy of an
 // installed snapshot. self is 0 if it is unknown: then the replica may or may not be the writer.
 func (s *Summary) Directory(self uint64, gens []uint64) (gen uint64, copied, ok bool) {
-	st := state{replica: s.Writer, generation: s.Generation, index: s.Index, start: s.Start, end: s.End}
-	gen, err := chooseGeneration(&st, s.New, self, gens)
+	gen, copied, err := upgrade.Generation(upgrade.Checkpoint(*s), self, gens)
 	if err != nil && self == 0 && s.Writer != 0 {
 		return s.Directory(s.Writer, gens)
 	}
-	return gen, !s.New && self != s.Writer && gen == s.Index, err == nil
+	return gen, copied, err == nil
 }

@@ -1,52 +1,108 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/upgrade"
 )
 
-// upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none.
+// upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none. An
+// ordinary flush stores it later, so a start waits for no sync. Each partition is upgraded by
+// itself, and again at every start until then.
 func upgradeFiles(p *Partition, st *state, isNew bool, numbers []uint64) (*manifest.Manifest, error) {
-	_, err := chooseGeneration(st, isNew, p.self, numbers)
-	return nil, errors.Join(err, errors.ErrUnsupported)
+	c := upgrade.Checkpoint{New: isNew, Writer: st.replica, Generation: st.generation, Index: st.index, Start: st.start, End: st.end}
+	number, copied, err := upgrade.Generation(c, p.self, numbers)
+	if err != nil {
+		return nil, p.unusable(st.end, err.Error())
+	}
+	dir := p.store.Path(number)
+	plan, err := upgrade.Read(p.m.cfg.FS, dir, number, st.start, st.end)
+	if err == nil {
+		err = plan.Complete()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("upgrading %s: %w: %w", dir, ErrStorage, err)
+	}
+	if copied {
+		plan.AsFullCopy()
+	}
+	plan.Manifest.Geometry = p.store.Empty(number, st.start).Geometry
+	return plan.Manifest, nil
 }
 
-// chooseGeneration returns the number of the generation that holds the records of a checkpoint's
-// state:
-//
-//   - A new partition has generation 0.
-//   - A state that this replica has written names its generation.
-//   - Another replica's state is a snapshot that was installed just before the node stopped. If its
-//     records were fetched as a full copy, they are in the generation numbered by the snapshot's
-//     index. If they were fetched as a delta, they are in the generation that was in use. Its
-//     number is below the snapshot's index, and it is the only such one, because a catch-up removes
-//     all others. A generation with a higher number belongs to a later catch-up that did not
-//     finish.
-//
-// With an error it returns the number under which lost segments can be restored or repaired.
-func chooseGeneration(st *state, isNew bool, self uint64, numbers []uint64) (uint64, error) {
-	switch {
-	case isNew && (len(numbers) == 0 || slices.Contains(numbers, 0)):
-		return 0, nil
-	case isNew:
-		return 0, fmt.Errorf("generation %d without a checkpoint", numbers[0])
-	case st.replica == self:
-		if slices.Contains(numbers, st.generation) || st.end == st.start {
-			return st.generation, nil
+// sealRetry is the pause after a segment could not be read for its seal.
+const sealRetry = time.Minute
+
+// sealQueue has the partitions with files of an earlier release. They take turns, a segment each.
+// One worker at a time builds seals, and only while no other work is ready. Manager.mu guards it.
+type sealQueue struct {
+	waiting []*Partition
+	running bool
+}
+
+func (q *sealQueue) ready() bool { return len(q.waiting) > 0 && !q.running }
+
+// queueForSeals adds a partition to the queue, unless its upgrade is complete.
+func queueForSeals(p *Partition) {
+	pending := false
+	_ = p.store.With(func(l *segment.Log) error {
+		pending = segment.Sealer{Log: l}.Pending()
+		return nil
+	})
+	if m := p.m; pending {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.seals.waiting = append(m.seals.waiting, p)
+		m.cond.Signal()
+	}
+}
+
+// step reads a piece of a segment. Manager.mu is held, and released meanwhile.
+func (q *sealQueue) step() {
+	p := q.waiting[0]
+	q.running = true
+	p.m.mu.Unlock()
+	var busy, sealed bool
+	err := p.store.With(func(l *segment.Log) (err error) {
+		busy, sealed, err = segment.Sealer{Log: l}.Step()
+		return err
+	})
+	if err == nil && !busy {
+		p.upkeep.saveDurably() // the side files wait for that
+	} else if err != nil && !errors.Is(err, multiraft.ErrStopped) {
+		p.logger.Error("reading a segment of an earlier release; trying again", "error", err)
+		p.m.later(sealRetry, func() { queueForSeals(p) })
+	}
+	p.m.mu.Lock()
+	if q.running = false; err != nil || !busy || sealed {
+		q.waiting[0] = nil
+		q.waiting = q.waiting[1:]
+	}
+	if sealed {
+		q.waiting = append(q.waiting, p)
+	}
+}
+
+// sealForTime builds the seals that a lookup by time needs, as long as ctx allows. The lookup
+// itself reports any failure.
+func sealForTime(ctx context.Context, p *Partition, timestamp int64) error {
+	for {
+		busy := false
+		err := p.store.With(func(l *segment.Log) (err error) {
+			busy, err = segment.Sealer{Log: l}.StepForTime(timestamp)
+			return err
+		})
+		if err != nil || !busy {
+			return nil
 		}
-		return st.generation, fmt.Errorf("generation %d is missing", st.generation)
-	case slices.Contains(numbers, st.index):
-		return st.index, nil
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("waiting for the times of stored records: %w", err)
+		}
 	}
-	older := slices.DeleteFunc(slices.Clone(numbers), func(n uint64) bool { return n > st.index })
-	switch {
-	case len(older) == 1:
-		return older[0], nil
-	case len(older) == 0 && st.end == st.start:
-		return 0, nil
-	}
-	return 0, fmt.Errorf("none of %d generations is the one of the snapshot at index %d", len(numbers), st.index)
 }

@@ -53,7 +53,7 @@ func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) 
 	able := Cleanable{From: max(c.Clean, base, held.passed), To: base, DeleteAt: c.DeleteAt, Oldest: record.NoTimestamp}
 	for _, s := range l.segs {
 		row := &s.row
-		if !row.Closed || row.End.Offset > limit || minLag > 0 && row.End.Pos > 0 && s.time() > now.Add(-minLag).UnixMilli() {
+		if !row.Closed || s.unsealed != nil || row.End.Offset > limit || minLag > 0 && row.End.Pos > 0 && s.time() > now.Add(-minLag).UnixMilli() {
 			break
 		}
 		if able.To = row.End.Offset; able.To <= able.From {

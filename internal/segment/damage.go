@@ -82,6 +82,9 @@ func (r *reader) judge(err error) error {
 // withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the seal and
 // runs the lookup again. That ends, because rebuilt pages are in memory.
 func (r *reader) withSeal(lookup func() error) error {
+	if err := r.awaitSeal(); err != nil {
+		return err
+	}
 	err := lookup()
 	for err != nil && int64(len(r.index.Recent)) < r.index.Tail.Number {
 		if err := r.renewSeal(err); err != nil {

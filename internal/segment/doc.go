@@ -21,4 +21,5 @@
 //   - read.go: fetches; cursors.go: what they remember; lookup.go: timestamps and aborts
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair
+//   - unsealed.go: the segments of older releases, until they have seals
 package segment

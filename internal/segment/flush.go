@@ -112,6 +112,9 @@ func (f *flush) collect() {
 	f.newNames, l.newNames = l.newNames, false
 	for i, s := range l.segs {
 		row := s.row
+		if s.unsealed != nil {
+			row = s.unsealed.row
+		}
 		row.Shared, row.Damaged = s.extent != nil, s.damage != nil
 		f.result.Rows[i] = row
 		if s.dirty {
@@ -215,7 +218,7 @@ func (l *Log) Durable(c *Checkpoint) error {
 	}
 	due := slices.DeleteFunc(slices.Clone(l.retired), func(s *segment) bool { return s.omittedBy > c.flush })
 	l.mu.Unlock()
-	var failed error
+	failed := removeSideFiles(l)
 	removed := map[*segment]bool{}
 	for _, s := range due {
 		if free := s.forget(); s.damage == nil { // damage does not change in a retired segment

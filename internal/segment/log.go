@@ -39,6 +39,8 @@ type Log struct {
 	cursors cursors
 	opaque  struct{ next, count atomic.Int64 } // see noteOpaque
 
+	sideFiles atomic.Bool // the directory has some of an older release
+
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable
 

@@ -27,12 +27,23 @@ func (v view) aborted(from, to int64) (list []seal.Aborted, err error) {
 		if at >= r.index.End.Offset {
 			r = v.reader(at)
 		}
+		if r.waits && !r.unsealed.row.Unsealed.MayAbort {
+			at = r.index.End.Offset
+			continue
+		}
 		var next []seal.Aborted
 		if err := r.withSeal(func() (err error) { next, err = r.index.AbortedFrom(at); return err }); err != nil {
 			return nil, err
 		}
 		at = r.index.End.Offset
+		blind := from < r.blind.To
+		if blind && len(next) == 0 {
+			return nil, r.s.damageAt(r.blind)
+		}
 		for _, x := range next {
+			if blind && x.Last >= r.blind.From {
+				return nil, r.s.damageAt(r.blind)
+			}
 			if x.First < to {
 				list = append(list, x)
 			}
@@ -96,6 +107,9 @@ func (l *Log) MaxTimestamp(limit int64) (best Found, err error) {
 func (r *reader) firstSince(ts, from, limit int64) (Found, error) {
 	if r.index.End.Time < ts {
 		return notFound, nil
+	}
+	if err := r.awaitSeal(); err != nil {
+		return notFound, err
 	}
 	r.at = r.index.Before(ts)
 	return r.scan(ts, from, limit, false)

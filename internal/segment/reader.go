@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/seal"
+	"github.com/chronik-go/chronik/internal/segment/upgrade"
 )
 
 // chunkBytes is how much the background work reads or writes at a time.
@@ -22,12 +23,20 @@ type reader struct {
 	s     *segment
 	index seal.Index
 	at    seal.Mark // where the next read begins
+
+	unsealed *unsealed     // the segment's
+	waits    bool          // index has only what manifest.Unsealed says: see awaitSeal
+	blind    upgrade.Range // index may lack the abort markers of these offsets
 }
 
 // newReader returns a reader at the segment's start. Log.mu is held.
 func newReader(l *Log, s *segment) reader {
 	x := seal.Index{Geometry: l.head.Geometry, State: s.row.State, File: s.seal, Recent: s.recent}
-	return reader{log: l, s: s, index: x, at: x.Start()}
+	r := reader{log: l, s: s, index: x, at: x.Start(), unsealed: s.unsealed, waits: s.waits()}
+	if s.unsealed != nil {
+		r.blind = s.unsealed.blind
+	}
+	return r
 }
 
 func (r *reader) done() bool { return r.at.Offset >= r.index.End.Offset }

@@ -93,7 +93,7 @@ func (r *Repair) Copy(most int64) (from, to int64, err error) {
 	if start := r.log.State().Start; start > r.next {
 		r.next, r.trimmed = min(start, r.end), true
 	}
-	if r.Done() || r.own.s == nil {
+	if r.Done() || r.own.s == nil || r.own.unsealed != nil && r.own.unsealed.refuted.Load() {
 		return r.next, r.end, nil
 	}
 	var blockEnd seal.Mark
@@ -174,7 +174,7 @@ func (r *Repair) Commit() error {
 	switch {
 	case !r.Done():
 		return &SequenceError{Got: r.end, Want: r.next}
-	case sameBatches && r.sum != r.own.index.End.Sum:
+	case sameBatches && !r.hasOldSum():
 		return ErrOtherBatches
 	case len(r.old) > 0 && len(w.segs) == 0:
 		if err := w.begin(r.base); err != nil {
@@ -206,6 +206,15 @@ func (r *Repair) Commit() error {
 		l.head.Epochs, l.head.Diverged, l.appended = r.epochs.From(l.head.Start), false, nil
 	}
 	return nil
+}
+
+// hasOldSum compares the new batches with the old segment's row. If an unsealed one differs, its
+// own blocks or its sum may be wrong, so the next repair uses neither.
+func (r *Repair) hasOldSum() bool {
+	if u := r.own.unsealed; u != nil {
+		return !u.row.Unsealed.Summed || r.sum == u.row.End.Sum || u.refuted.Swap(true)
+	}
+	return r.sum == r.own.index.End.Sum
 }
 
 // Abort deletes the new files, unless Commit has installed them.

@@ -29,7 +29,9 @@ func retentionStart(l *Log, now int64, cfg Config) (start int64, future *segment
 	for _, s := range l.segs {
 		rest -= s.row.End.Pos
 		switch age := now - s.time(); {
-		case s.row.End.Pos == 0:
+		case s.waits() && (cfg.RetentionBytes < 0 || rest < cfg.RetentionBytes):
+			return start, nil, 0 // only its seal has a checked time
+		case s.row.End.Pos == 0 && s.unsealed == nil:
 		case cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes, cfg.RetentionAge >= 0 && age > cfg.RetentionAge.Milliseconds():
 			start = s.row.End.Offset
 		case cfg.RetentionAge >= 0 && -age > seal.PlausibleSpread && !s.warned:

@@ -6,6 +6,7 @@ package manifest
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/chronik-go/chronik/internal/segment/seal"
 )
@@ -32,7 +33,21 @@ type Row struct {
 	Closed  bool  // it takes no more batches; only the last row may lack this
 	Shared  bool  // its file is an extent, and may have uncommitted bytes behind the segment
 	Damaged bool  // a block has failed its check, or the file is missing or short
+	// Unsealed is set for a closed segment of an older release that has no seal yet.
+	Unsealed *Unsealed
 }
+
+// Unsealed says how far the State of a row without a seal holds. End.Time is an upper bound or
+// UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must be read.
+type Unsealed struct {
+	Summed   bool // End.Sum and End.Pos are exact; otherwise only the latter is known, roughly
+	MayAbort bool // there may be abort markers, whatever Aborts says
+	// A gap in the offsets [LostFrom, LostTo) is damage, also in a compacted log.
+	LostFrom, LostTo int64
+}
+
+// UnknownTime is above all timestamps.
+const UnknownTime = math.MaxInt64
 
 // Cleaning is the progress of compaction.
 type Cleaning struct {
@@ -79,6 +94,8 @@ func (m *Manifest) check() error {
 			return fmt.Errorf("segment %d has an impossible offset or number", r.Base)
 		case !r.Tail.Within(r.Start(), r.End) || int64(len(r.Tail.Blocks)+len(r.Tail.Aborts)) >= m.Geometry.PageEntries:
 			return fmt.Errorf("segment %d and its last page disagree", r.Base)
+		case r.Unsealed != nil && (!r.Closed || r.Tail.Number > 0):
+			return fmt.Errorf("segment %d has no seal, but is active or has pages", r.Base)
 		case i > 0 && (!m.Rows[i-1].Closed || m.Rows[i-1].End.Offset != r.Base):
 			return fmt.Errorf("segment %d does not follow the one before", r.Base)
 		}

@@ -92,11 +92,24 @@ func (b *Builder) Add(h record.Header, batch []byte, newest int64) {
 	b.reach(b.End.After(h, newest))
 }
 
+// AddDamaged adds a block that ends at a position and an offset, and that no bytes match. Only the
+// segment's last block may be empty.
+func (b *Builder) AddDamaged(pos, offset, newest int64) {
+	b.endBlockAt(1)
+	b.End = Mark{Pos: pos, Offset: offset, Time: max(b.End.Time, newest), Sum: b.End.Sum + 1}
+	b.endBlockAt(1)
+}
+
 // reach moves the end behind one more batch.
 func (b *Builder) reach(end Mark) {
 	b.End = end
-	if end.Pos-b.Tail.last().Pos >= b.BlockBytes {
-		b.Tail.Blocks = append(b.Tail.Blocks, end)
+	b.endBlockAt(b.BlockBytes)
+}
+
+// endBlockAt ends the block if it has so many bytes.
+func (b *Builder) endBlockAt(size int64) {
+	if b.End.Pos-b.Tail.last().Pos >= size {
+		b.Tail.Blocks = append(b.Tail.Blocks, b.End)
 		b.turnAt(b.PageEntries)
 	}
 }
