@@ -91,12 +91,12 @@ func (n *node) Register(partition.Registration) (partition.Replica, error) {
 	return l, nil
 }
 
-func (*leader) Status() multiraft.Status                             { return multiraft.Status{Term: 2, Leader: 1} }
-func (*leader) SetUnfit(bool)                                        {}
-func (*leader) MemberIDs() []uint64                                  { return nil }
-func (*leader) Placed(uint64) extent.Place                           { return extent.Place{} }
-func (*leader) CheckpointSynced(uint64, uint64, []byte, func(error)) {}
-func (l *leader) ID() uint64                                         { return 1 }
+func (*leader) Status() multiraft.Status                                    { return multiraft.Status{Term: 2, Leader: 1} }
+func (*leader) SetUnfit(bool)                                               {}
+func (*leader) MemberIDs() []uint64                                         { return nil }
+func (*leader) Placed(uint64) extent.Place                                  { return extent.Place{} }
+func (*leader) CheckpointLocal(uint64, uint64, []byte, []byte, func(error)) {}
+func (l *leader) ID() uint64                                                { return 1 }
 
 func (l *leader) Peers() []multiraft.Peer { return l.followers }
 

@@ -3,14 +3,15 @@ package segment
 import (
 	"bytes"
 	"errors"
+	"math/rand/v2"
+	"os"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/extent"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 func TestBatchesThatDoNotContinueTheLogAreRefused(t *testing.T) {
@@ -45,40 +46,6 @@ func TestACopyMayBeginAndEndAtEveryOffset(t *testing.T) {
 	}
 }
 
-func TestAnExtentIsWrittenOnceAndNeverChanged(t *testing.T) {
-	h := history(5, 1)
-	for name, c := range map[string]struct {
-		committed, segments int
-		ended, noLinks      bool
-	}{
-		"taken over": {3, 1, true, false}, "still written": {3, 2, false, false}, "with a tail": {2, 2, true, false}, "no links": {3, 1, false, true},
-	} {
-		r := newReplica(tiny, 0)
-		if c.noLinks {
-			r.disk.Inject(vfs.Fault{Ops: vfs.OpLink, Err: syscall.EXDEV})
-		}
-		content := slices.Concat(h[:c.committed], h[:3-c.committed]) // the tail is never committed
-		x := r.extent(content, c.committed)
-		if once := r.disk.Stats().BytesWritten == uint64(x.Size()); once == c.noLinks {
-			t.Errorf("%s: written once: %v", name, once)
-		}
-		if c.ended {
-			check(x.End())
-		}
-		r.append(h[c.committed:]...).checkpoint()
-		if len(r.segs) != c.segments || !bytes.HasPrefix(r.disk.get(x.Name()), slices.Concat(content...)) {
-			t.Errorf("%s: %d segments, or the extent has changed", name, len(r.segs))
-		}
-		after := r.afterPowerCut()
-		check(errors.Join(newModel(0, h).sound(after), after.tidy()))
-		if !c.ended {
-			check(x.End())
-		}
-		r.pool.Release([]*extent.File{x})
-		check(r.checkpoint().tidy())
-	}
-}
-
 func TestASegmentWithoutTimestampsAgesByTheClock(t *testing.T) {
 	r := newReplica(tiny, 0).append(must(record.NewBuilder().Add(-1, nil, nil).Build())).checkpoint().restart()
 	cfg := Config{SegmentAge: time.Minute, RetentionAge: time.Minute, RetentionBytes: -1}
@@ -88,5 +55,68 @@ func TestASegmentWithoutTimestampsAgesByTheClock(t *testing.T) {
 		if r.CloseOld(now) != old || (r.RetentionStart(now, cfg) == 1) != old || (r.Cleanable(all, now, time.Minute).Oldest == t0) != old {
 			t.Errorf("after %v the segment must be old: %v", after, old)
 		}
+	}
+}
+
+// Apache Kafka 4.3.1 has written the file: 300 batches of franz-go, with the codecs in turn and
+// timestamps out of order.
+func TestKafkasBatchesMakeKafkasFile(t *testing.T) {
+	long.OneThread(t)
+	const name = "/00000000000000000000.log"
+	want, r := must(os.ReadFile("testdata/kafka-4.3.1"+name)), newReplica(tiny, 0)
+	r.SetConfig(Config{})
+	for _, b := range batchesOf(want) {
+		r.append(b)
+	}
+	if r = r.checkpoint().afterPowerCut(); !bytes.Equal(r.disk.get(dir+name), want) || r.State().End != 759 {
+		t.Fatalf("other bytes: %+v", r.State())
+	}
+	check(modelOf(r).sound(r))
+}
+
+func TestOneAppendMaySpanSegments(t *testing.T) {
+	h := history(30, 1)
+	one, many := inMemory(small).append(slices.Concat(h...)), inMemory(small).append(h...)
+	if !slices.Equal(one.paths(), many.paths()) || len(one.paths()) < 5 || one.Size() != int64(len(slices.Concat(h...))) {
+		t.Errorf("%d bytes in %v, want %v", one.Size(), one.paths(), many.paths())
+	}
+	check(newModel(0, h).sound(one))
+}
+
+func TestASegmentEndsByTheTimestampsOfItsBatches(t *testing.T) {
+	r := inMemory(Config{SegmentAge: time.Minute})
+	for _, c := range []struct{ ms, base int64 }{{0, 0}, {60_000, 0}, {60_001, 2}, {-90_000, 2}, {130_000, 4}} {
+		if st := r.add(stamped(t0 + c.ms)).checkpoint().restart().State(); st.ClosedEnd != c.base {
+			t.Fatalf("%+v: %+v", c, st)
+		}
+	}
+	if r.clock.Advance(time.Hour); r.add(stamped(-1)).State().ClosedEnd != 5 {
+		t.Error("without a timestamp the clock must count")
+	}
+}
+
+func TestJitterSpreadsTheEndsOfSegments(t *testing.T) {
+	for jitter, shortest := range map[time.Duration]int64{10 * time.Minute: 50, 10 * time.Hour: 1} {
+		r := inMemory(Config{SegmentAge: time.Hour, SegmentJitter: jitter})
+		r.env.NewID = rand.NewPCG(1, 2).Uint64
+		for minute := range int64(1200) {
+			r.add(stamped(t0 + minute*60_000))
+		}
+		var minutes []int64
+		for _, s := range r.segs[:len(r.segs)-1] {
+			minutes = append(minutes, s.row.End.Offset-s.row.Base)
+		}
+		slices.Sort(minutes)
+		if minutes = slices.Compact(minutes); len(minutes) < 6 || minutes[0] < shortest || slices.Max(minutes) > 60 {
+			t.Errorf("with %v the segments last %v minutes", jitter, minutes)
+		}
+	}
+}
+
+// It would never be compacted otherwise.
+func TestATimestampInTheFutureDoesNotKeepASegmentActive(t *testing.T) {
+	r := inMemory(Config{SegmentAge: 10 * time.Minute}).add(stamped(t0 + 50*60_000)).add(stamped(t0))
+	if r.CloseOld(at(9*time.Minute)) || !r.CloseOld(at(11*time.Minute)) {
+		t.Error("the segment must end after ten minutes")
 	}
 }

@@ -30,6 +30,19 @@ type block struct {
 	bytes, offsets run
 }
 
+func newFixture(fill func(*replica) *model) *fixture {
+	f := &fixture{replica: newReplica(tiny, 0)}
+	f.model = fill(f.replica)
+	for _, s := range f.checkpoint().segs {
+		for r := newReader(f.Log, s); !r.done(); {
+			from := r.at
+			must(r.read(nil, -1, all))
+			f.blocks = append(f.blocks, block{s.log.Path(), s.seal.Path(), run{from.Pos, r.at.Pos}, run{from.Offset, r.at.Offset}})
+		}
+	}
+	return f
+}
+
 func eachFixture(t *testing.T, test func(*testing.T, *fixture)) {
 	long.OneThread(t)
 	h := history(30, 1)
@@ -39,16 +52,7 @@ func eachFixture(t *testing.T, test func(*testing.T, *fixture)) {
 		"extent":    func(r *replica) *model { r.append(h[:12]...).extent(h[12:20], 5); return newModel(0, h[:17]) },
 		"compacted": func(r *replica) *model { check(finish(r.append(h...).pass(all))); return modelOf(r) },
 	} {
-		f := &fixture{replica: newReplica(tiny, 0)}
-		f.model = fill(f.replica)
-		for _, s := range f.checkpoint().segs {
-			for r := newReader(f.Log, s); !r.done(); {
-				from := r.at
-				must(r.read(nil, -1, all))
-				f.blocks = append(f.blocks, block{s.log.Path(), s.seal.Path(), run{from.Pos, r.at.Pos}, run{from.Offset, r.at.Offset}})
-			}
-		}
-		t.Run(name, func(t *testing.T) { test(t, f) })
+		t.Run(name, func(t *testing.T) { test(t, newFixture(fill)) })
 	}
 }
 

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"errors"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -140,19 +141,6 @@ func TestEveryOperationMayFail(t *testing.T) {
 	}
 }
 
-func TestRetentionFreesAFullDisk(t *testing.T) {
-	h := history(18, 1)
-	r := newReplica(tiny, 0).append(h...)
-	full := r.disk.Used()
-	r.disk.SetCapacity(full)
-	r.SetStart(12)
-	r.checkpoint()
-	if r.disk.Used() >= full || r.disk.Stats().NoSpace == 0 {
-		t.Errorf("%d of %d bytes are used", r.disk.Used(), full)
-	}
-	check(newModel(12, h).compare(r.afterPowerCut().Log))
-}
-
 func TestOnlyALaterCheckpointDeletesFilesAndReportsProgress(t *testing.T) {
 	h := history(18, 1)
 	r := newReplica(tiny, 0).append(h...)
@@ -195,4 +183,55 @@ func TestAStartKeepsOtherFilesAndAllOfADamagedLog(t *testing.T) {
 	r.scrub()
 	check(newModel(0, h).sound(r))
 	must(r.disk.Stat(first + ".bak"))
+}
+
+// The kernel would report success the second time. With delayed allocation a full disk fails the
+// sync, and the bytes are lost just the same.
+func TestFailedSyncIsFinal(t *testing.T) {
+	h := history(6, 1)
+	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
+		r := newReplica(tiny, 0).append(h[:5]...)
+		r.disk.Inject(vfs.Fault{Ops: vfs.OpSync, Err: cause})
+		_, first := r.Flush()
+		_, second := r.Flush()
+		for i, err := range []error{first, second, r.Append(h[5], extent.Place{}, false), r.State().Failure} {
+			if !errors.Is(err, syscall.EIO) || DiskFull(err) {
+				t.Errorf("%v, call %d: %v", cause, i, err)
+			}
+		}
+		check(newModel(0, h[:5]).compare(r.Log))
+	}
+}
+
+// The next process finds bytes in the page cache that are not on the disk.
+func TestRestartAfterAFailedSyncDoesNotTrustThePageCache(t *testing.T) {
+	long.OneThread(t)
+	h := history(14, 1)
+	for i := range 2 * 11 {
+		r := newReplica(tiny, 0).append(h[:i/2]...).checkpoint().append(h[i/2:]...)
+		r.disk.Inject(vfs.Fault{Ops: vfs.OpSync, Match: []string{"*.log", "*.seal"}[i%2]})
+		if _, err := r.Flush(); err == nil {
+			t.Fatalf("case %d: no sync has failed", i)
+		}
+		if err := newModel(0, h).sound(r.restart().append(h[i/2:]...).checkpoint().afterPowerCut()); err != nil {
+			t.Errorf("case %d: %v", i, err)
+		}
+	}
+}
+
+func TestALogMayHaveMoreFilesThanAreOpen(t *testing.T) {
+	r := inMemory(pairs).write(strings.Repeat("a ", 120)).checkpoint()
+	if len(r.afterPowerCut().offsets()) != 120 || r.env.Files.Open() > 16 {
+		t.Errorf("records are lost, or %d files are open", r.env.Files.Open())
+	}
+}
+
+func TestCloseSyncsNothing(t *testing.T) {
+	r := inMemory(pairs).write("a b c")
+	r.Close()
+	r.Close()
+	_, err := r.Flush()
+	if st := r.disk.Stats(); st.Syncs+st.DirSyncs > 0 || !errors.Is(err, ErrClosed) || !errors.Is(r.AppendFetched(nil, 0), ErrClosed) {
+		t.Errorf("%v, %+v", err, st)
+	}
 }

@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -133,6 +134,12 @@ type replica struct {
 	saved   []byte // the durable manifest
 	changed atomic.Bool
 	pool    *extent.Pool // of the last extent
+	clock   *clock.Sim   // begins at t0 with each start
+
+	// If these are set, they take the place of disk, dir and small.
+	fs     vfs.FS
+	path   string
+	config Config
 }
 
 var ids atomic.Uint64
@@ -143,6 +150,21 @@ func newReplica(g seal.Geometry, start int64) *replica {
 	return open(vfs.NewMem(1), m.Append(nil))
 }
 
+// inMemory returns an empty log with a server's geometry. Its files show the simulated page cache,
+// which a diskFile hides.
+func inMemory(cfg Config) *replica {
+	mem := vfs.NewMem(1)
+	return (&replica{disk: &disk{Mem: mem}, saved: manifest.New(0, 0).Append(nil), fs: mem, config: cfg.WithDefaults()}).restart()
+}
+
+// onDisk is inMemory for the operating system's files. Close the log before a restart.
+func onDisk(t testing.TB, cfg Config) *replica {
+	r := inMemory(cfg)
+	r.fs, r.path = vfs.OS{}, t.TempDir()
+	t.Cleanup(func() { r.Close() })
+	return r.restart()
+}
+
 func open(mem *vfs.Mem, saved []byte) *replica {
 	return (&replica{disk: &disk{Mem: mem}, saved: saved}).restart()
 }
@@ -150,11 +172,12 @@ func open(mem *vfs.Mem, saved []byte) *replica {
 // restart opens the log as after kill -9.
 func (r *replica) restart() *replica {
 	r.disk.Kill()
+	r.clock = clock.NewSim(time.UnixMilli(t0))
 	env := Env{
-		Files: files.NewCache(r.disk, 16), Clock: clock.NewSim(time.UnixMilli(t0)), Logger: slog.New(slog.DiscardHandler),
+		Files: files.NewCache(cmp.Or[vfs.FS](r.fs, r.disk), 16), Clock: r.clock, Logger: slog.New(slog.DiscardHandler),
 		NewID: func() uint64 { return ids.Add(1) }, Changed: func() { r.changed.Store(true) },
 	}
-	r.Log = must(Open(env, dir, small, must(manifest.Decode(r.saved))))
+	r.Log = must(Open(env, cmp.Or(r.path, dir), cmp.Or(r.config, small), must(manifest.Decode(r.saved))))
 	return r
 }
 
@@ -177,12 +200,20 @@ func (r *replica) checkpoint() *replica {
 	return r
 }
 
+// oldFile is written over by the next extent, if it exists.
+const oldFile = "/old"
+
 // extent writes batches to a new extent, and appends the first committed ones.
 func (r *replica) extent(batches [][]byte, committed int) *extent.File {
 	check(r.disk.MkdirAll("/wal"))
 	r.pool = extent.NewPool(extent.Config{
 		FS: r.disk.Mem, Dir: "/wal", Clock: r.env.Clock, Number: func() uint32 { return uint32(ids.Add(1)) }, TidyAfter: func(time.Duration) {},
+		MostReuse: 1 << 20,
 	})
+	if _, err := r.disk.Stat(oldFile); err == nil {
+		must(r.pool.Take()) // an idle pool wants no files
+		r.pool.Reuse(oldFile, time.Time{})
+	}
 	x := must(r.pool.Take())
 	x.Stage(slices.Concat(batches...))
 	must(x.Write(false))

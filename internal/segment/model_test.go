@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/files"
@@ -39,8 +40,8 @@ func newModel(start int64, batches [][]byte) *model {
 	return m
 }
 
-// modelOf takes the batches from the files of a sound log, for the results of compaction. A test in
-// package segment compares those with the results of the old log.
+// modelOf takes the batches from the files of a sound log, for the results of compaction. A world
+// checks those results themselves.
 func modelOf(r *replica) *model {
 	var batches [][]byte
 	for _, s := range r.segs {
@@ -53,13 +54,14 @@ func modelOf(r *replica) *model {
 	return m
 }
 
-func (m *model) between(from, limit int64) (out []byte) {
-	for _, b := range m.batches {
-		if end := endOf(b); end > from && end <= limit {
-			out = append(out, b...)
-		}
-	}
-	return out
+// from returns the batches that end above an offset.
+func (m *model) from(offset int64) [][]byte {
+	return m.batches[sort.Search(len(m.batches), func(i int) bool { return endOf(m.batches[i]) > offset }):]
+}
+
+func (m *model) between(from, limit int64) []byte {
+	rest := m.from(from)
+	return slices.Concat(rest[:max(len(rest)-len(m.from(limit)), 0)]...)
 }
 
 // compare asks for every offset, time and epoch, and returns the first wrong answer. A read may
@@ -73,8 +75,8 @@ func (m *model) compare(l *Log, lost ...run) (wrong error) {
 	expect(l.State().Start == m.start && l.State().End == m.end, nil, false, "the range", l.State().End)
 	for at := m.start; at <= m.end; at++ {
 		first := m.end // a read in a gap needs the batch behind it
-		if rest := m.between(at, all); len(rest) > 0 {
-			first = max(at, header(rest).BaseOffset)
+		if rest := m.from(at); len(rest) > 0 {
+			first = max(at, header(rest[0]).BaseOffset)
 		}
 		excused := slices.ContainsFunc(lost, func(x run) bool { return x.from <= first && at < x.to })
 		for _, q := range []Request{{Limit: m.end, MaxBytes: 1}, {Limit: min(at+5, m.end), MaxBytes: 250}, {Limit: m.end, MaxBytes: 1 << 20}} {

@@ -12,10 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -35,53 +32,6 @@ func TestReadersAtTheEndCheckOnlyNewBytes(t *testing.T) {
 			}
 		}
 	}
-}
-
-func TestOnlyCheckedAndCachedBytesAreSent(t *testing.T) {
-	h := history(30, 20<<10)
-	r, m := newReplica(seal.Standard, 0), newModel(0, h)
-	r.SetConfig(Config{})
-	r.append(h...)
-	sent := func(offset int64) bool {
-		var span files.Span
-		b, next, err := r.Read(Request{Offset: offset, Limit: 45, MaxBytes: 150 << 10, Span: &span})
-		if span.File != nil {
-			defer span.Release()
-			b = make([]byte, span.Size)
-			must(span.File.ReadAt(b, span.Off))
-		}
-		if err != nil || len(b) == 0 || len(b) > 150<<10 || next > 45 || !bytes.Equal(b, m.between(offset, next)) {
-			t.Fatalf("%d bytes from %d to %d: %v", len(b), offset, next, err)
-		}
-		return span.File != nil
-	}
-	for offset := range int64(40) {
-		sent(offset)
-	}
-	if !sent(0) {
-		t.Error("appended bytes are not sent")
-	}
-	if r.Writeback(true); sent(0) || !sent(0) {
-		t.Error("bytes from the disk must be read once, and then be sent")
-	}
-	if flip(r.paths()[0], 50<<10).do(r.disk); sent(0) || len(r.Damage()) != 1 {
-		t.Error("damaged bytes are sent, or are not flagged")
-	}
-}
-
-func TestTimestampsComeFromTheRecordsIfAHeaderIsWrong(t *testing.T) {
-	h, r := history(18, 1), newReplica(tiny, 0)
-	for _, b := range h {
-		if x := header(b); !x.IsControl() {
-			record.Correct(b, &x, &record.Found{MaxTimestamp: x.BaseTimestamp})
-		}
-		check(r.Append(b, extent.Place{}, true))
-	}
-	check(newModel(0, h).sound(r.checkpoint().restart()))
-	check(r.disk.Remove(r.paths()[1]))
-	check(newModel(0, h).compare(r.restart().Log))
-	check(complete(must(r.Repair(0))))
-	check(newModel(0, h).sound(r))
 }
 
 func TestASealIsRebuiltWhileItsSegmentGrows(t *testing.T) {
@@ -168,5 +118,59 @@ func TestReadersBesideAllOtherWork(t *testing.T) {
 	r.Close()
 	if _, _, err := r.Read(Request{}); !errors.Is(err, ErrClosed) || r.env.Files.Open() > 0 {
 		t.Errorf("after Close: %v, and %d open files", err, r.env.Files.Open())
+	}
+}
+
+func TestTheFirstBatchMayBeLargerThanAskedFor(t *testing.T) {
+	large := must(keyed(t0, "a +b").Build()) // than a segment, too
+	r := inMemory(small).place(large).write("c")
+	for offset := range int64(2) {
+		q := Request{Offset: offset, Limit: all, MaxBytes: len(large) - 1, Buf: make([]byte, 64)}
+		if b, next, err := r.Read(q); err != nil || !bytes.Equal(b, large) || next != 2 {
+			t.Errorf("%d bytes up to %d: %v", len(b), next, err)
+		}
+		q.Exact = true
+		if b, next, err := r.Read(q); err != nil || len(b) > 0 || next != offset {
+			t.Errorf("exact: %d bytes up to %d: %v", len(b), next, err)
+		}
+	}
+}
+
+func TestReadsOutsideTheLogAreRefused(t *testing.T) {
+	r := inMemory(pairs).write("a b c d e")
+	r.SetStart(3)
+	r.SetStart(1) // it never goes back
+	for _, offset := range []int64{-1, 0, 2, 6} {
+		_, _, read := r.Read(Request{Offset: offset, Limit: all})
+		_, aborted := r.Aborted(offset, all)
+		for _, err := range []error{read, aborted} {
+			if e, ok := errors.AsType[*OffsetError](err); !ok || *e != (OffsetError{offset, 3, 5}) {
+				t.Errorf("at %d: %v", offset, err)
+			}
+		}
+	}
+}
+
+// A pass replaces and deletes the files before each read of the lookup in turn.
+func TestReadersGoOnThroughASwap(t *testing.T) {
+	for name, lookup := range map[string]func(*replica) int64{
+		"fetch":  func(r *replica) int64 { return header(r.fetch(10)).BaseOffset },
+		"time":   func(r *replica) int64 { return must(r.OffsetForTimestamp(t0+100, all)).Offset },
+		"newest": func(r *replica) int64 { return must(r.MaxTimestamp(11)).Offset },
+	} {
+		for n, reads := 1, 1; reads >= n-1; n++ {
+			r := newReplica(tiny, 0).write("a b a b a b a b a b c a b a b a b").roll().checkpoint().restart()
+			reads = 0
+			r.disk.SetHook(func(op vfs.Op, _ string, _ time.Duration) {
+				if op == vfs.OpRead {
+					if reads++; reads == n {
+						r.compact(rules(0))
+					}
+				}
+			})
+			if got := lookup(r); got != 10 || len(r.Damage()) > 0 {
+				t.Errorf("%s, read %d: offset %d, %v", name, n, got, r.Damage())
+			}
+		}
 	}
 }
