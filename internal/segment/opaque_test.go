@@ -44,10 +44,11 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 				if must(r.OffsetForTimestamp(t0+500, all)) != want || must(r.MaxTimestamp(endOf(b))) != want || must(r.OffsetForTimestamp(t0+501, all)).Timestamp != t0+900 {
 					t.Error("a lookup does not go by the header")
 				}
+				flagged := len(r.Damage()) > 0
 				if p := r.compact(rules(0)); p.Opaque != 1 || p.Records != removed || p.To != r.State().End {
 					t.Errorf("%+v", p)
 				}
-				if r.scrub(); len(r.Damage()) > 0 || !bytes.Equal(r.fetch(2), b) {
+				if r.scrub(); flagged || len(r.Damage()) > 0 || !bytes.Equal(r.fetch(2), b) {
 					t.Errorf("the batch has changed, or is damaged: %v", r.Damage())
 				}
 			}
