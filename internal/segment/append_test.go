@@ -60,7 +60,7 @@ func TestASegmentWithoutTimestampsAgesByTheClock(t *testing.T) {
 
 // Apache Kafka 4.3.1 has written the file: 300 batches of franz-go, with the codecs in turn and
 // timestamps out of order.
-func TestKafkasBatchesMakeKafkasFile(t *testing.T) {
+func TestAppendingKafkasBatchesMakesKafkasFiles(t *testing.T) {
 	long.OneThread(t)
 	const name = "/00000000000000000000.log"
 	want, r := must(os.ReadFile("testdata/kafka-4.3.1"+name)), newReplica(tiny, 0)
