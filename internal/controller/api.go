@@ -199,8 +199,9 @@ func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
 //
 // A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a
 // learner there before Register returns. A node whose id belongs to another data directory is
-// refused with ErrNodeIdentity. Register ignores MetadataReplica and Voter of n.
+// refused with ErrNodeIdentity. Register ignores MetadataReplica, Voter and Version of n.
 func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
+	n.Version = c.cfg.Version
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)
 	if err == nil {
 		err = fromProto(ans.Items[0].Error)

@@ -65,6 +65,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, dama
 		refusal, damage = applyEndChange(b, op.EndChange)
 	case *controllerpb.Command_RemoveNode:
 		refusal, damage = applyRemoveNode(b, op.RemoveNode)
+	case *controllerpb.Command_RequireVersion:
+		b.RequireVersion(op.RequireVersion.Version)
 	case *controllerpb.Command_SetVoters:
 		refusal, damage = applySetVoters(b, op.SetVoters)
 	case *controllerpb.Command_ChangeUsers:

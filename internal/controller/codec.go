@@ -64,7 +64,7 @@ func unseal(magic, what string, b []byte, m proto.Message) error {
 func EncodeImage(img *metadata.Image) ([]byte, error) {
 	out := &controllerpb.Image{
 		ClusterId: img.ClusterID, Index: img.Index,
-		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID,
+		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
 	}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		out.Nodes = append(out.Nodes, nodeProto(img.Nodes[id]))
@@ -157,6 +157,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	img := metadata.Empty()
 	img.ClusterID, img.Index = in.ClusterId, in.Index
 	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
+	img.MinVersion = in.MinVersion
 	if img.NextGroup <= metadata.MetadataGroup || img.NextReplica == 0 || img.NextProducerID < 0 {
 		return nil, fmt.Errorf("next ids %d, %d, %d", img.NextGroup, img.NextReplica, img.NextProducerID)
 	}
@@ -288,7 +289,7 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 func nodeProto(n *metadata.Node) *controllerpb.Node {
 	return &controllerpb.Node{
 		Id: n.ID, Dir: n.Dir[:], KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpointsProto(n.Endpoints),
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsProto(n.Endpoints),
 	}
 }
 
@@ -302,7 +303,7 @@ func nodeFromProto(n *controllerpb.Node) (*metadata.Node, error) {
 	}
 	return &metadata.Node{
 		ID: n.Id, Dir: dir, KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Endpoints: endpointsFromProto(n.Endpoints),
+		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsFromProto(n.Endpoints),
 	}, nil
 }
 

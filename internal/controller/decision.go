@@ -71,7 +71,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 	case *controllerpb.Ask_ChangeQuotas:
 		d.n = len(w.ChangeQuotas.Entities)
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange,
-		*controllerpb.Ask_RemoveNode, *controllerpb.Ask_SetVoters:
+		*controllerpb.Ask_RemoveNode, *controllerpb.Ask_SetVoters, *controllerpb.Ask_RequireVersion:
 		d.n = 1
 	case *controllerpb.Ask_Barrier:
 	default:
@@ -89,7 +89,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 func (d *decision) repeatable() bool {
 	switch d.ask.What.(type) {
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_SetVoters,
-		*controllerpb.Ask_Barrier:
+		*controllerpb.Ask_RequireVersion, *controllerpb.Ask_Barrier:
 		return true
 	}
 	return d.ask.ValidateOnly
@@ -210,6 +210,8 @@ func (r *round) take(d *decision) {
 		cmd = r.endChange(d, w.EndChange)
 	case *controllerpb.Ask_RemoveNode:
 		cmd = r.removeNode(d, w.RemoveNode.Node, mark, done)
+	case *controllerpb.Ask_RequireVersion:
+		cmd = r.requireVersion(d, w.RequireVersion)
 	case *controllerpb.Ask_SetVoters:
 		cmd = r.setVoters(d, w.SetVoters)
 	case *controllerpb.Ask_ChangeUsers:
@@ -311,6 +313,10 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 	}
 	if e := r.checkEndpoints(n); e != nil {
 		item.Error = e.proto()
+		return nil
+	}
+	if n.Version < r.b.MinVersion() { // It may have connected before the version was raised.
+		item.Error = refuse(ErrOlderNode, "the cluster uses features that the release of node %d does not know: upgrade it", n.ID).proto()
 		return nil
 	}
 	old := r.b.Node(n.ID)

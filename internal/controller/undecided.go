@@ -87,6 +87,8 @@ func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 		add("change ACLs")
 	case *controllerpb.Command_ChangeQuotas:
 		add("change quotas")
+	case *controllerpb.Command_RequireVersion:
+		add("keep nodes of older releases out")
 	case *controllerpb.Command_SetVoters:
 		add("have nodes %v vote on the metadata", slices.Sorted(slices.Values(op.SetVoters.Nodes)))
 	}

@@ -29,6 +29,7 @@ type Builder struct {
 	acls                   *auth.ACLs
 	quotas                 *quota.Set
 	hasFirstUsers          bool
+	minVersion             uint32
 
 	nodes        map[int32]*Node // nil value: removed
 	brokers      map[int32]map[string]string
@@ -45,7 +46,7 @@ type Builder struct {
 func NewBuilder(base *Image) *Builder {
 	return &Builder{
 		base: base, clusterID: base.ClusterID, index: base.Index,
-		nextGroup: base.NextGroup, nextReplica: base.NextReplica, nextProducerID: base.NextProducerID,
+		nextGroup: base.NextGroup, nextReplica: base.NextReplica, nextProducerID: base.NextProducerID, minVersion: base.MinVersion,
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
 		topics: base.Topics.Edit(), topicsByID: base.TopicsByID.Edit(), groups: base.Groups.Edit(), groupConfigs: base.GroupConfigs.Edit(),
@@ -255,6 +256,12 @@ func (b *Builder) PutUsers(u *auth.Users, first bool) {
 // HasFirstUsers reports whether the cluster's first administrators were created.
 func (b *Builder) HasFirstUsers() bool { return b.hasFirstUsers }
 
+// MinVersion returns Image.MinVersion.
+func (b *Builder) MinVersion() uint32 { return b.minVersion }
+
+// RequireVersion raises MinVersion.
+func (b *Builder) RequireVersion(v uint32) { b.minVersion = max(b.minVersion, v) }
+
 // ACLs returns the ACLs, nil if there never were any.
 func (b *Builder) ACLs() *auth.ACLs { return b.acls }
 
@@ -276,7 +283,7 @@ func (b *Builder) Build() *Image {
 		ClusterID: b.clusterID, Index: b.index,
 		Nodes: b.base.Nodes, Topics: b.topics.Map(), TopicsByID: b.topicsByID.Map(), Groups: b.groups.Map(),
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
-		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID,
+		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,
 		Requests: b.requests, Retired: b.retired, Users: b.users, ACLs: b.acls, Quotas: b.quotas, HasFirstUsers: b.hasFirstUsers,
 		dotted: b.dotted.Map(), loads: b.base.loads,
 	}

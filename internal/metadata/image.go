@@ -65,6 +65,9 @@ type Node struct {
 	// there.
 	MetadataReplica uint64
 	Voter           bool
+	// Version is that of the protocol between nodes when the node registered last. It is 0 if it is
+	// unknown, because a node of an earlier release has handled the registration.
+	Version uint32
 }
 
 // Endpoint is the address that clients of a listener are told to connect to.
@@ -186,6 +189,9 @@ type Image struct {
 	// HasFirstUsers says that the cluster's first administrators were created. They are not created
 	// again, even if they were deleted since.
 	HasFirstUsers bool
+	// MinVersion is the oldest version of the protocol between nodes that knows all features which
+	// the cluster has used (controller.RequireVersion). Older nodes are refused. It never falls.
+	MinVersion uint32
 }
 
 // Secured reports whether the image has state for access control. Nodes that do not know this state

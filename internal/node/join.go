@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/reconcile"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // join registers a node that did not found the cluster and has none of its metadata yet. It asks
@@ -29,7 +30,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 		}
 	}
 	ctl, err := controller.New(controller.Config{
-		NodeID: c.cfg.ID(), Machine: machine, Caller: c.env.Peers, Peers: func() []int32 { return peers }, Clock: c.env.Clock, Logger: c.log,
+		Version: transport.ProtocolVersion,
+		NodeID:  c.cfg.ID(), Machine: machine, Caller: c.env.Peers, Peers: func() []int32 { return peers }, Clock: c.env.Clock, Logger: c.log,
 		Learned: func(_ uint64, nodes []*metadata.Node) { // --peers may lack the leader
 			for _, n := range nodes {
 				if n.ID == c.cfg.ID() || n.RaftAddr == "" {

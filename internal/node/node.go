@@ -320,6 +320,7 @@ func (n *Node) clusterVersion() (v uint32) {
 	if c := n.core.Load(); c != nil {
 		img := c.metadata.Image()
 		zero = zero || img.Nodes[0] != nil
+		v = max(v, img.MinVersion)
 		if img.Secured() {
 			v = max(v, transport.SecurityVersion)
 		}

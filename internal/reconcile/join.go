@@ -146,6 +146,7 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	}
 	want := *self
 	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
+	want.Version = have.Version // A leader of an earlier release does not store it.
 	if have.Equal(&want) {
 		return
 	}

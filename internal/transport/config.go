@@ -61,6 +61,9 @@ const (
 	// WideBoundsVersion is the first version whose nodes take a config's number beyond their bounds
 	// for the nearest bound. Earlier ones pass it over, and use the default.
 	WideBoundsVersion = 4
+	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
+	// it.
+	ShareVersion = 4
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20
