@@ -57,7 +57,7 @@ func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, e
 		}
 	}
 	r := JoinResult{ProtocolType: consumerProtocol, Protocol: join.Protocols[0].Name, Member: join.Member}
-	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
+	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
 		if c.state.Size() == 0 {
 			return errNoMembers
 		}
@@ -74,11 +74,11 @@ func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, e
 // syncConsumer handles the sync of a classic member in a consumer group.
 func (s *shard) syncConsumer(g *group, req *SyncRequest, done func(SyncResult, error)) error {
 	c := g.consumer
-	if len(c.queue) >= s.coordinator.cfg.Limits.MemberIDs {
+	if c.crowded() {
 		return ErrNotAvailable
 	}
 	var r SyncResult
-	s.enqueue(g, consumerOp{run: func(*consumer.Change) (err error) {
+	g.consumer.enqueue(operation{run: func(*consumer.Change) (err error) {
 		r.Assignment, err = c.state.SyncClassic(s.coordinator.env(), req.Member, req.Instance, req.Generation, req.ProtocolType, req.Protocol)
 		switch {
 		case errors.Is(err, ErrRebalanceInProgress):
@@ -114,11 +114,11 @@ func (s *shard) expectRejoin(g *group, id string) {
 // heartbeatConsumer handles the heartbeat of a classic member in a consumer group.
 func (s *shard) heartbeatConsumer(g *group, req *HeartbeatRequest, done func(error)) {
 	c := g.consumer
-	if len(c.queue) >= s.coordinator.cfg.Limits.MemberIDs {
+	if c.crowded() {
 		s.Reply(func() { done(ErrNotAvailable) })
 		return
 	}
-	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
+	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
 		err := c.state.HeartbeatClassic(ch, s.coordinator.env(), req.Member, req.Instance, req.Generation)
 		switch {
 		case errors.Is(err, ErrRebalanceInProgress):
@@ -139,12 +139,12 @@ func (s *shard) heartbeatConsumer(g *group, req *HeartbeatRequest, done func(err
 // leaveConsumer removes classic members from a consumer group.
 func (s *shard) leaveConsumer(g *group, members []LeaveMember, done func([]error, error)) {
 	c := g.consumer
-	if len(c.queue) >= s.coordinator.cfg.Limits.MemberIDs {
+	if c.crowded() {
 		s.Reply(func() { done(nil, ErrNotAvailable) })
 		return
 	}
 	each := make([]error, len(members))
-	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
+	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
 		for i, l := range members {
 			each[i] = c.state.LeaveClassic(ch, l.Member, l.Instance)
 		}

@@ -4,20 +4,8 @@ import (
 	"errors"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group/consumer"
 )
-
-// session has the timeouts of a member: of its session, and of its next step in a rebalance.
-type session struct {
-	id        string
-	deadline  time.Duration     // when the session ends
-	timer     coord.Timer       // due at deadline or before
-	rebalance coord.Timer       // due when the member's rebalance timeout has passed
-	wait      wait              // the step that the member must take before rebalance is due
-	waitEnd   time.Duration     // when the time for that step ends
-	since     *consumer.Current // the member's assignment when rebalance was set
-}
 
 // wait is the step that a member must take within its rebalance timeout.
 type wait uint8
@@ -55,13 +43,13 @@ func (s *shard) consumerHeartbeat(hb *consumer.Heartbeat, done func(ConsumerAnsw
 	if err != nil {
 		return err
 	}
-	if len(g.consumer.queue) >= s.coordinator.cfg.Limits.MemberIDs {
+	if g.consumer.crowded() {
 		return ErrNotAvailable
 	}
 	var answer ConsumerAnswer
 	var finish func(*consumer.Change) (consumer.Answer, error)
 	c := g.consumer
-	s.enqueue(g, consumerOp{
+	g.consumer.enqueue(operation{
 		member: hb.Member,
 		run: func(ch *consumer.Change) (err error) {
 			return ch.Try(func() (err error) {
@@ -121,7 +109,7 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	case !g.deleteLeftovers(s):
 		return nil, ErrNotAvailable
 	}
-	g.consumer = newConsumerGroup(g.id)
+	g.consumer = newConsumerGroup(s, g)
 	g.consumer.replacesClassic = true
 	return g, nil
 }
@@ -130,20 +118,12 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 // that the member has to give up partitions.
 func (s *shard) renewConsumerSession(g *group, id string) {
 	c := g.consumer
-	se := c.sessions[id]
-	if se == nil {
-		se = &session{id: id}
-		se.timer = coord.NewTimer(func(now time.Duration) { s.checkConsumerTimer(g, se, &se.timer, now); s.updateMemory(g) })
-		se.rebalance = coord.NewTimer(func(now time.Duration) { s.checkConsumerTimer(g, se, &se.rebalance, now); s.updateMemory(g) })
-		c.sessions[id] = se
-	}
-	now, m := s.coordinator.Now(), c.state.Member(id)
+	m := c.state.Member(id)
 	timeout, _ := s.coordinator.cfg.Consumer(g.id)
-	se.deadline = now + timeout
 	if m.Classic != nil {
-		se.deadline = now + time.Duration(m.Classic.SessionTimeout)*time.Millisecond
+		timeout = time.Duration(m.Classic.SessionTimeout) * time.Millisecond
 	}
-	s.SetTimerNoLater(&se.timer, se.deadline)
+	se := c.renew(id, timeout)
 	if m.Classic != nil {
 		return // Classic members do not give up partitions by heartbeats, but join again. See expectRejoin.
 	}
@@ -165,72 +145,13 @@ func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
 	s.SetTimer(&se.rebalance, se.waitEnd)
 }
 
-// checkConsumerTimer is called when a timer of a member is due. It removes the member if its
-// session has ended, or if it has not taken its step of a rebalance in time.
-func (s *shard) checkConsumerTimer(g *group, se *session, t *coord.Timer, now time.Duration) {
-	c := g.consumer
-	if c == nil || c.sessions[se.id] != se {
-		return
-	}
-	// A session ends only when its member's removal is in the log. A change that is being written
-	// may still be undone.
-	if c.state.Member(se.id) == nil && !c.writing {
-		c.endSession(s, se)
-		return
-	}
-	if t == &se.timer && se.deadline > now {
-		s.SetTimer(t, se.deadline)
-		return
-	}
-	sessionTimeout, _ := s.coordinator.cfg.Consumer(g.id)
-	s.SetTimer(t, now+sessionTimeout) // If the removal can't be written, it is tried again then.
-	s.enqueue(g, consumerOp{member: se.id, run: func(ch *consumer.Change) error {
-		if c.sessions[se.id] == se && c.state.Member(se.id) != nil && s.overdue(g, se, t) {
-			c.state.Remove(ch, se.id)
-		}
-		return nil
-	}, done: func(error) {}})
-}
-
-// endSessions ends the sessions without a member, once the outcome of a change is known. If the
-// change has made the group a classic one, it ends all sessions.
-func (c *consumerGroup) endSessions(s *shard, g *group) {
-	if g.consumer == c && len(c.sessions) <= c.state.Size() {
-		return
-	}
-	for id, se := range c.sessions {
-		if g.consumer != c || c.state.Member(id) == nil {
-			c.endSession(s, se)
-		}
-	}
-}
-
-func (c *consumerGroup) endSession(s *shard, se *session) {
-	s.StopTimer(&se.timer)
-	s.StopTimer(&se.rebalance)
-	delete(c.sessions, se.id)
-}
-
-// overdue reports whether a member must be removed because a timer was due. The member's requests
-// that were in the queue at that time have been handled since, and may have made the removal
-// unnecessary.
-func (s *shard) overdue(g *group, se *session, t *coord.Timer) bool {
-	cur := g.consumer.state.Current(se.id)
-	if t == &se.timer {
-		if se.deadline > s.coordinator.Now() {
-			return false
-		}
-		s.log.Info("a member's session has ended", "group", g.id, "member", se.id, "epoch", cur.Epoch)
-		return true
-	}
-	if !t.IsSet() || se.waitEnd > s.coordinator.Now() {
-		return false // The member has taken its step, and may have time for the next one.
-	}
+func (c *consumerGroup) late(se *session) bool {
+	cur := c.state.Current(se.id)
 	if hasRevoked := cur != se.since; se.wait == waitRevoke && hasRevoked {
-		s.StopTimer(t)
+		c.s.StopTimer(&se.rebalance)
 		return false
 	}
 	what := [...]string{"given its partitions back", "joined again", "asked for its assignment"}[se.wait]
-	s.log.Info("a member has not "+what+" in time", "group", g.id, "member", se.id, "epoch", cur.Epoch)
+	c.s.log.Info("a member has not "+what+" in time", "group", c.g.id, "member", se.id, "epoch", cur.Epoch)
 	return true
 }

@@ -108,7 +108,7 @@ func (k consumerKind) listed() Listed {
 
 func (k consumerKind) hasOnlyOffsets() bool      { return false }
 func (k consumerKind) deletable() bool           { return !k.g.consumer.inUse() }
-func (k consumerKind) resume(s *shard)           { s.runQueue(k.g) }
+func (k consumerKind) resume(s *shard)           { k.g.consumer.runQueue() }
 func (k consumerKind) changing() bool            { return k.g.consumer.downgrading }
 func (k consumerKind) checkDeleteOffsets() error { return nil }
 
@@ -135,12 +135,7 @@ func (k consumerKind) loaded(s *shard) {
 	}
 }
 
-func (k consumerKind) unloaded(s *shard) {
-	for _, op := range k.g.consumer.queue {
-		s.Reply(func() { op.done(ErrNotCoordinator) })
-	}
-	k.g.consumer.queue = nil
-}
+func (k consumerKind) unloaded(*shard) { k.g.consumer.failQueue() }
 
 func (k consumerKind) checkCommit(s *shard, req *CommitRequest) error {
 	return s.checkConsumerCommit(k.g, req)
@@ -168,7 +163,7 @@ func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
 	emptySince, known := c.state.EmptySince()
 	if !known && len(k.g.offsets) > 0 { // A new target makes the time count from now.
 		nothing := func(*consumer.Change) error { return nil }
-		s.enqueue(k.g, consumerOp{run: nothing, assigned: nothing, done: func(error) {}})
+		k.g.consumer.enqueue(operation{run: nothing, assigned: nothing, done: func(error) {}})
 		return nil
 	}
 	var topics []string

@@ -153,7 +153,7 @@ func (s *shard) downgrade(g *group) {
 	c := g.consumer
 	c.downgradeTried = c.state.Epoch() // If the write fails, there is one more attempt in each epoch.
 	var classic *classicGroup
-	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
+	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
 		if !c.state.AllClassic() {
 			return ErrNotAvailable
 		}
@@ -178,7 +178,7 @@ func (s *shard) downgrade(g *group) {
 
 // beginAnew has operations that waited in the queue of a consumer group handled again from the
 // beginning, because the group is a classic one now.
-func (s *shard) beginAnew(waiting []consumerOp) {
+func (s *shard) beginAnew(waiting []operation) {
 	for _, op := range waiting {
 		s.Reply(func() { op.done(errNowClassic) })
 	}
@@ -209,10 +209,10 @@ func (s *shard) downgraded(g *group) *classicGroup {
 // group. An offset commit waits for that. Its records would come after those of the classic group
 // in the log, so the classic group must check the commit.
 func (s *shard) afterDowngrade(g *group, f func(error)) error {
-	if len(g.consumer.queue) >= s.coordinator.cfg.Limits.MemberIDs {
+	if g.consumer.crowded() {
 		return ErrNotAvailable
 	}
-	s.enqueue(g, consumerOp{run: func(*consumer.Change) error { return nil }, done: func(err error) {
+	g.consumer.enqueue(operation{run: func(*consumer.Change) error { return nil }, done: func(err error) {
 		if errors.Is(err, errNowClassic) {
 			err = nil
 		}
@@ -225,7 +225,7 @@ func (s *shard) afterDowngrade(g *group, f func(error)) error {
 // done, without the lock.
 func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 	c, classic := g.consumer, s.newClassicGroup(g, s.coordinator.WallTime())
-	s.enqueue(g, consumerOp{run: func(ch *consumer.Change) error {
+	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
 		if c.state.Size() > 0 {
 			return errHasMembers
 		}

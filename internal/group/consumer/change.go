@@ -64,8 +64,8 @@ func (ch *Change) Try(f func() error) error {
 	return err
 }
 
-// write adds a record, and the function that reverts its effect on the group.
-func (ch *Change) write(key, value []byte, undo func()) {
+// Write adds a record, and the function that reverts its effect on the group.
+func (ch *Change) Write(key, value []byte, undo func()) {
 	ch.Records = append(ch.Records, Record{key, value})
 	ch.undo = append(ch.undo, undo)
 }
@@ -81,14 +81,14 @@ func (ch *Change) member(g *Group, id string, m *Member) {
 	if m != nil {
 		value = m.encode()
 	}
-	ch.write(key(kindMember, g.ID, id), value, func() { g.setMember(id, old) })
+	ch.Write(key(kindMember, g.ID, id), value, func() { g.setMember(id, old) })
 }
 
 // epoch sets the group epoch, and the hash of the topics to which members subscribe.
 func (ch *Change) epoch(g *Group, epoch int32, hash int64) {
 	oldEpoch, oldHash, written, needsEpoch := g.epoch, g.hash, g.written, g.needsEpoch
 	g.epoch, g.hash, g.written, g.needsEpoch = epoch, hash, true, false
-	ch.write(key(kindGroup, g.ID, ""), encodeEpoch(epoch, hash), func() {
+	ch.Write(key(kindGroup, g.ID, ""), EncodeEpoch(epoch, hash), func() {
 		g.epoch, g.hash, g.written, g.needsEpoch = oldEpoch, oldHash, written, needsEpoch
 	})
 }
@@ -109,16 +109,16 @@ func (ch *Change) target(g *Group, id string, a Assignment, known bool) {
 	g.setTarget(id, a, known)
 	var value []byte
 	if known {
-		value = encodeTarget(a)
+		value = EncodeTarget(a)
 	}
-	ch.write(key(kindTarget, g.ID, id), value, func() { g.setTarget(id, old, was) })
+	ch.Write(key(kindTarget, g.ID, id), value, func() { g.setTarget(id, old, was) })
 }
 
 func (ch *Change) targetEpoch(g *Group, epoch int32, now int64) {
 	oldEpoch, oldTime, planned := g.targetEpoch, g.targetTime, g.planned
 	g.targetEpoch, g.targetTime = epoch, now
 	g.planned = plannedBytes(g.rows)
-	ch.write(key(kindTargetEpoch, g.ID, ""), encodeEpoch(epoch, now), func() {
+	ch.Write(key(kindTargetEpoch, g.ID, ""), EncodeEpoch(epoch, now), func() {
 		g.targetEpoch, g.targetTime, g.planned = oldEpoch, oldTime, planned
 	})
 }
@@ -134,7 +134,7 @@ func (ch *Change) current(g *Group, id string, c *Current) {
 	if c != nil {
 		value = c.encode()
 	}
-	ch.write(key(kindCurrent, g.ID, id), value, func() { g.setCurrent(id, old) })
+	ch.Write(key(kindCurrent, g.ID, id), value, func() { g.setCurrent(id, old) })
 }
 
 // resolve sets the topics that a regular expression matches, or removes them if r is nil.
@@ -146,7 +146,7 @@ func (ch *Change) resolve(g *Group, expression string, r *Resolved) {
 		r.Topics = slices.Clone(r.Topics) // The room of hidden topics would not count.
 		value = r.encode()
 	}
-	ch.write(key(kindRegex, g.ID, expression), value, func() { g.setResolved(expression, old) })
+	ch.Write(key(kindRegex, g.ID, expression), value, func() { g.setResolved(expression, old) })
 }
 
 // remove removes a member and everything that is known of it.
@@ -162,16 +162,16 @@ func (g *Group) Tombstones(ch *Change) {
 	nothing := func() {}
 	for _, id := range g.ids {
 		for _, kind := range []int16{kindCurrent, kindTarget, kindMember} {
-			ch.write(key(kind, g.ID, id), nil, nothing)
+			ch.Write(key(kind, g.ID, id), nil, nothing)
 		}
 	}
 	for _, expression := range sortedKeys(g.resolved) {
-		ch.write(key(kindRegex, g.ID, expression), nil, nothing)
+		ch.Write(key(kindRegex, g.ID, expression), nil, nothing)
 	}
 	if g.targetEpoch > 0 {
-		ch.write(key(kindTargetEpoch, g.ID, ""), nil, nothing)
+		ch.Write(key(kindTargetEpoch, g.ID, ""), nil, nothing)
 	}
 	if g.written {
-		ch.write(key(kindGroup, g.ID, ""), nil, nothing)
+		ch.Write(key(kindGroup, g.ID, ""), nil, nothing)
 	}
 }

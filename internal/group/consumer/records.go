@@ -63,9 +63,9 @@ func ParseKey(b []byte) (Key, error) {
 
 var errVersion = errors.New("a version of the record that is not known here")
 
-// readVersion begins to read a value. Its version must be 0, because later versions are not
+// ReadVersion begins to read a value. Its version must be 0, because later versions are not
 // compatible (KIP-915).
-func readVersion(b []byte) (*kbin.Reader, error) {
+func ReadVersion(b []byte) (*kbin.Reader, error) {
 	r := &kbin.Reader{Src: b}
 	if v := r.Int16(); v != 0 && r.Ok() {
 		return nil, errVersion
@@ -82,8 +82,8 @@ func tag(b []byte, number uint32, value []byte) []byte {
 	return append(kbin.AppendUvarint(b, uint32(len(value))), value...)
 }
 
-// readTags calls f with each tagged field.
-func readTags(r *kbin.Reader, f func(number uint32, v *kbin.Reader) error) error {
+// ReadTags calls f with each tagged field.
+func ReadTags(r *kbin.Reader, f func(number uint32, v *kbin.Reader) error) error {
 	for n := r.Uvarint(); n > 0 && r.Ok(); n-- {
 		number := r.Uvarint()
 		v := kbin.Reader{Src: r.Span(int(r.Uvarint()))}
@@ -121,10 +121,10 @@ func count(r *kbin.Reader, size int) int {
 	return max(n, 0)
 }
 
-// encodeEpoch encodes a record of kindGroup or kindTargetEpoch. Both have an epoch, and a number in
+// EncodeEpoch encodes a record of kindGroup or kindTargetEpoch. Both have an epoch, and a number in
 // tag 0 unless that is 0: the hash of the topics, or the time of the target. Earlier versions of
 // Kafka do not write the tag.
-func encodeEpoch(epoch int32, tagged int64) []byte {
+func EncodeEpoch(epoch int32, tagged int64) []byte {
 	b := kbin.AppendInt32([]byte{0, 0}, epoch)
 	if tagged == 0 {
 		return noTags(b)
@@ -132,14 +132,14 @@ func encodeEpoch(epoch int32, tagged int64) []byte {
 	return tag(b, 0, kbin.AppendInt64(nil, tagged))
 }
 
-// decodeEpoch decodes the output of encodeEpoch.
-func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
-	r, err := readVersion(b)
+// DecodeEpoch decodes the output of EncodeEpoch.
+func DecodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
+	r, err := ReadVersion(b)
 	if err != nil {
 		return 0, 0, err
 	}
 	epoch = r.Int32()
-	err = readTags(r, func(number uint32, v *kbin.Reader) error {
+	err = ReadTags(r, func(number uint32, v *kbin.Reader) error {
 		if number != 0 {
 			return nil
 		}
@@ -149,28 +149,30 @@ func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
 	return epoch, tagged, errors.Join(err, complete(r))
 }
 
-func encodeTarget(a Assignment) []byte {
-	return noTags(appendPartitions([]byte{0, 0}, a, nil))
+// EncodeTarget encodes the record of a member's target.
+func EncodeTarget(a Assignment) []byte {
+	return noTags(AppendPartitions([]byte{0, 0}, a, nil))
 }
 
-// appendPartitions encodes partitions by topic, with the epochs in since unless that is nil.
-func appendPartitions(b []byte, a Assignment, since []int32) []byte {
+// AppendPartitions encodes partitions by topic, with the epochs in since unless that is nil.
+func AppendPartitions(b []byte, a Assignment, since []int32) []byte {
 	topics, at := 0, 0
 	a.EachTopic(func(TopicID, []int32) { topics++ })
 	b = kbin.AppendCompactArrayLen(b, topics)
 	a.EachTopic(func(topic TopicID, partitions []int32) {
-		b = appendInts(append(b, topic[:]...), partitions)
+		b = AppendInts(append(b, topic[:]...), partitions)
 		if since == nil {
 			b = noTags(b)
 		} else {
-			b = tag(b, 0, appendInts(nil, since[at:at+len(partitions)]))
+			b = tag(b, 0, AppendInts(nil, since[at:at+len(partitions)]))
 		}
 		at += len(partitions)
 	})
 	return b
 }
 
-func appendInts(b []byte, list []int32) []byte {
+// AppendInts encodes an array of numbers.
+func AppendInts(b []byte, list []int32) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(list))
 	for _, n := range list {
 		b = kbin.AppendInt32(b, n)
@@ -178,7 +180,8 @@ func appendInts(b []byte, list []int32) []byte {
 	return b
 }
 
-func readInts(r *kbin.Reader) []int32 {
+// ReadInts decodes the output of AppendInts.
+func ReadInts(r *kbin.Reader) []int32 {
 	list := make([]int32, count(r, 4))
 	for i := range list {
 		list[i] = r.Int32()
@@ -186,18 +189,19 @@ func readInts(r *kbin.Reader) []int32 {
 	return list
 }
 
-func decodeTarget(b []byte) (Assignment, error) {
-	r, err := readVersion(b)
+// DecodeTarget decodes the output of EncodeTarget.
+func DecodeTarget(b []byte) (Assignment, error) {
+	r, err := ReadVersion(b)
 	if err != nil {
 		return nil, err
 	}
-	a, _, err := readPartitions(r)
-	return a, errors.Join(err, readTags(r, nil), complete(r))
+	a, _, err := ReadPartitions(r)
+	return a, errors.Join(err, ReadTags(r, nil), complete(r))
 }
 
-// readPartitions decodes the output of appendPartitions. since is nil unless every partition has an
+// ReadPartitions decodes the output of AppendPartitions. since is nil unless every partition has an
 // epoch.
-func readPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
+func ReadPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 	type owned struct {
 		Partition
 		since int32
@@ -206,13 +210,13 @@ func readPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 	known := true
 	for n := count(r, 18); n > 0 && r.Ok(); n-- {
 		topic := r.Uuid()
-		partitions := readInts(r)
+		partitions := ReadInts(r)
 		var epochs []int32
-		err := readTags(r, func(number uint32, v *kbin.Reader) error {
+		err := ReadTags(r, func(number uint32, v *kbin.Reader) error {
 			if number != 0 {
 				return nil
 			}
-			epochs = readInts(v)
+			epochs = ReadInts(v)
 			return complete(v)
 		})
 		if err != nil {
@@ -238,43 +242,44 @@ func readPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 
 func (c *Current) encode() []byte {
 	b := kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, c.Epoch), c.Previous)
-	b = appendPartitions(append(b, byte(c.State)), c.Assigned, c.Since)
-	return noTags(appendPartitions(b, c.Revoking, nil))
+	b = AppendPartitions(append(b, byte(c.State)), c.Assigned, c.Since)
+	return noTags(AppendPartitions(b, c.Revoking, nil))
 }
 
 func decodeCurrent(b []byte) (*Current, error) {
-	r, err := readVersion(b)
+	r, err := ReadVersion(b)
 	if err != nil {
 		return nil, err
 	}
 	c := &Current{Epoch: r.Int32(), Previous: r.Int32(), State: MemberState(r.Int8())}
 	var err2 error
-	c.Assigned, c.Since, err = readPartitions(r)
-	c.Revoking, _, err2 = readPartitions(r)
-	if err := errors.Join(err, err2, readTags(r, nil), complete(r)); err != nil {
+	c.Assigned, c.Since, err = ReadPartitions(r)
+	c.Revoking, _, err2 = ReadPartitions(r)
+	if err := errors.Join(err, err2, ReadTags(r, nil), complete(r)); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
 func (r *Resolved) encode() []byte {
-	b := appendStrings([]byte{0, 0}, r.Topics)
+	b := AppendStrings([]byte{0, 0}, r.Topics)
 	return noTags(kbin.AppendInt64(kbin.AppendInt64(b, r.Version), r.Time))
 }
 
 func decodeResolved(b []byte) (*Resolved, error) {
-	r, err := readVersion(b)
+	r, err := ReadVersion(b)
 	if err != nil {
 		return nil, err
 	}
-	x := &Resolved{Topics: readStrings(r), Version: r.Int64(), Time: r.Int64()}
-	if err := errors.Join(readTags(r, nil), complete(r)); err != nil {
+	x := &Resolved{Topics: ReadStrings(r), Version: r.Int64(), Time: r.Int64()}
+	if err := errors.Join(ReadTags(r, nil), complete(r)); err != nil {
 		return nil, err
 	}
 	return x, nil
 }
 
-func appendStrings(b []byte, list []string) []byte {
+// AppendStrings encodes an array of strings.
+func AppendStrings(b []byte, list []string) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(list))
 	for _, s := range list {
 		b = kbin.AppendCompactString(b, s)
@@ -282,8 +287,8 @@ func appendStrings(b []byte, list []string) []byte {
 	return b
 }
 
-// readStrings decodes a set of strings, and sorts it.
-func readStrings(r *kbin.Reader) []string {
+// ReadStrings decodes a set of strings, and sorts it.
+func ReadStrings(r *kbin.Reader) []string {
 	list := make([]string, count(r, 1))
 	for i := range list {
 		list[i] = r.CompactString()

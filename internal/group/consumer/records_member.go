@@ -10,7 +10,7 @@ func (m *Member) encode() []byte {
 	b := kbin.AppendCompactNullableString([]byte{0, 0}, m.Instance)
 	b = kbin.AppendCompactNullableString(b, m.Rack)
 	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
-	b = appendStrings(b, m.Topics)
+	b = AppendStrings(b, m.Topics)
 	b = kbin.AppendCompactString(b, m.Regex)
 	b = kbin.AppendInt32(b, m.RebalanceTimeout)
 	b = kbin.AppendCompactNullableString(b, m.Assignor)
@@ -32,17 +32,17 @@ func (c *Classic) append(b []byte) []byte {
 }
 
 func decodeMember(id string, b []byte) (*Member, error) {
-	r, err := readVersion(b)
+	r, err := ReadVersion(b)
 	if err != nil {
 		return nil, err
 	}
 	m := &Member{ID: id, Instance: r.CompactNullableString(), Rack: r.CompactNullableString(), ClientID: r.CompactString(), ClientHost: r.CompactString(),
-		Topics: readStrings(r)}
+		Topics: ReadStrings(r)}
 	if expression := r.CompactNullableString(); expression != nil {
 		m.Regex = *expression
 	}
 	m.RebalanceTimeout, m.Assignor = r.Int32(), r.CompactNullableString()
-	err = readTags(r, func(number uint32, v *kbin.Reader) (err error) {
+	err = ReadTags(r, func(number uint32, v *kbin.Reader) (err error) {
 		if number == 0 {
 			m.Classic, err = readClassic(v)
 		}
@@ -61,10 +61,10 @@ func readClassic(r *kbin.Reader) (*Classic, error) {
 	c := &Classic{SessionTimeout: r.Int32()}
 	for n := count(r, 3); n > 0 && r.Ok(); n-- {
 		p := Protocol{Name: r.CompactString(), Metadata: append([]byte{}, r.CompactBytes()...)}
-		if err := readTags(r, nil); err != nil {
+		if err := ReadTags(r, nil); err != nil {
 			return nil, err
 		}
 		c.Protocols = append(c.Protocols, p)
 	}
-	return c, errors.Join(readTags(r, nil), complete(r))
+	return c, errors.Join(ReadTags(r, nil), complete(r))
 }

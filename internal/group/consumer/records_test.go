@@ -22,10 +22,10 @@ func TestRecordsAreKafkas(t *testing.T) {
 		{"group's key", key(kindGroup, "g", ""), "0003" + "000167"},
 		{"member's key", key(kindMember, "g", "m"), "0005" + "000167" + "00016d"},
 		{"regular expression's key", key(kindRegex, "g", "a.*"), "0010" + "000167" + "0003612e2a"},
-		{"group", encodeEpoch(5, 0), "0000" + "00000005" + "00"},
-		{"group with a hash", encodeEpoch(5, 1), "0000" + "00000005" + "010008" + "0000000000000001"},
-		{"target epoch", encodeEpoch(5, 2), "0000" + "00000005" + "010008" + "0000000000000002"},
-		{"target", encodeTarget(p), "0000" + "02" + hex.EncodeToString(p[0].Topic[:]) + "03" + "00000000" + "00000001" + "00" + "00"},
+		{"group", EncodeEpoch(5, 0), "0000" + "00000005" + "00"},
+		{"group with a hash", EncodeEpoch(5, 1), "0000" + "00000005" + "010008" + "0000000000000001"},
+		{"target epoch", EncodeEpoch(5, 2), "0000" + "00000005" + "010008" + "0000000000000002"},
+		{"target", EncodeTarget(p), "0000" + "02" + hex.EncodeToString(p[0].Topic[:]) + "03" + "00000000" + "00000001" + "00" + "00"},
 		{"current", (&Current{Epoch: 3, Previous: 2, State: Unrevoked, Assigned: p, Since: []int32{3, 3}}).encode(),
 			"0000" + "00000003" + "00000002" + "01" + "02" + hex.EncodeToString(p[0].Topic[:]) + "03" + "00000000" + "00000001" +
 				"010009" + "03" + "00000003" + "00000003" + "01" + "00"},
@@ -44,12 +44,12 @@ func TestRecordsAreKafkas(t *testing.T) {
 }
 
 func TestRecordsOfALaterKafkaWithMoreTagsAreRead(t *testing.T) {
-	b := encodeEpoch(5, 1)
+	b := EncodeEpoch(5, 1)
 	b = append(append(b[:6:6], 2), append(append([]byte{}, b[7:]...), 9, 2, 0xaa, 0xbb)...)
-	if epoch, hash, err := decodeEpoch(b); epoch != 5 || hash != 1 || err != nil {
+	if epoch, hash, err := DecodeEpoch(b); epoch != 5 || hash != 1 || err != nil {
 		t.Errorf("%d, %d, %v", epoch, hash, err)
 	}
-	if _, _, err := decodeEpoch([]byte{0, 1, 0, 0, 0, 5, 0}); err == nil {
+	if _, _, err := DecodeEpoch([]byte{0, 1, 0, 0, 0, 5, 0}); err == nil {
 		t.Error("a record of an unknown version was accepted")
 	}
 }
@@ -90,9 +90,9 @@ func FuzzReplay(f *testing.F) {
 		case parsed.Kind == kindMember:
 			encoded = g.members[parsed.Name].encode()
 		case parsed.Kind == kindGroup:
-			encoded = encodeEpoch(g.epoch, g.hash)
+			encoded = EncodeEpoch(g.epoch, g.hash)
 		case parsed.Kind == kindTargetEpoch:
-			encoded = encodeEpoch(g.targetEpoch, g.targetTime)
+			encoded = EncodeEpoch(g.targetEpoch, g.targetTime)
 		case parsed.Kind == kindRegex:
 			encoded = g.resolved[parsed.Name].encode()
 		}
