@@ -78,7 +78,7 @@ var layers = rules{
 		"cli":     {"node", "ctl", "console"},
 	},
 	inside: map[string][]string{
-		"partition": {"store", "catchup", "integrity"},
+		"partition": {"share", "store", "catchup", "integrity"},
 		"multiraft": {"leadership"},
 		"segment":   {"compact", "files", "seal", "manifest", "upgrade", "salvage"},
 		"broker":    {"wire", "capacity", "proxy"},

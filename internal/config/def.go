@@ -113,7 +113,7 @@ type Def struct {
 	ForAll bool
 	// Internal marks a config that is accepted but never listed.
 	Internal bool
-	// Extra marks a topic config that Kafka lacks. It is listed only if it is set or asked for by
+	// Extra marks a config that Kafka lacks. It is listed only if it is set or asked for by
 	// name, so that tools can copy the list to Kafka.
 	Extra bool
 	// Secret marks a config whose value is never shown.

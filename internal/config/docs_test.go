@@ -205,7 +205,11 @@ func groupsTable() string {
 	t := newDocsTable("name", "default", "accepts", "default from", "meaning")
 	for _, d := range Groups.Defs() {
 		if !d.Inert {
-			t.row(code(d.Name), code(d.Default), accepts(d), code(d.Synonyms[0].Name), d.Doc)
+			from := ""
+			if len(d.Synonyms) > 0 {
+				from = code(d.Synonyms[0].Name)
+			}
+			t.row(code(d.Name), code(d.Default), accepts(d), from, d.Doc)
 		}
 	}
 	return t.String()

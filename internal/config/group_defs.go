@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for share
-// groups and streams groups have no effect. A config that is not set on a group has the value of
+// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for
+// streams groups have no effect. A config that is not set on a group has the value of
 // the broker config behind it.
 var Groups = newTable("group", groupDefs())
 
@@ -19,7 +19,10 @@ func groupDefs() []*Def {
 			Doc: "How long a member of the group may go without a heartbeat before its partitions go to other members, in milliseconds."},
 		{Name: "consumer.heartbeat.interval.ms", Type: Int, Default: "5000", Min: 1, Max: maxInt, Synonyms: syn("group.consumer.heartbeat.interval.ms"),
 			Doc: "How often the members of the group are told to send a heartbeat, in milliseconds."},
+		{Name: ShareRedeliveryDelay, Type: Int, Default: "0", Min: 0, Max: 3_600_000, Extra: true,
+			Doc: "How long a share group holds back a record that was released or whose lock has expired, in milliseconds. The time doubles with each delivery, up to an hour."},
 	}
+	defs = append(defs, shareDefs("group")...)
 	return append(defs, inertDefs("group", defs)...)
 }
 
@@ -28,7 +31,7 @@ func groupBrokerDefs() []*Def {
 	of := func(name, def, doc string) *Def {
 		return &Def{Name: name, Type: Int, Default: def, Doc: doc, ReadOnly: true, Min: 1, Max: maxInt}
 	}
-	var defs []*Def
+	defs := shareDefs("broker")
 	for _, c := range []struct{ what, least, most string }{{"session.timeout.ms", "45000", "60000"}, {"heartbeat.interval.ms", "5000", "15000"}} {
 		defs = append(defs,
 			of("group.consumer.min."+c.what, c.least, fmt.Sprintf("The lowest consumer.%s that can be set on a consumer group.", c.what)),
@@ -71,10 +74,12 @@ func validateGroup(set map[string]string, l Layers) error {
 			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue, Reason: fmt.Sprintf("%s must be at most %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
 		}
 	}
-	session, heartbeat := v.Int("consumer.session.timeout.ms"), v.Int("consumer.heartbeat.interval.ms")
-	if session <= heartbeat {
-		return &Error{Name: "consumer.session.timeout.ms", Value: strconv.FormatInt(session, 10), kind: ErrInvalidValue,
-			Reason: fmt.Sprintf("consumer.session.timeout.ms (%d) must be above consumer.heartbeat.interval.ms (%d)", session, heartbeat)}
+	for _, kind := range []string{"consumer", "share"} {
+		name := kind + ".session.timeout.ms"
+		if session, heartbeat := v.Int(name), v.Int(kind+".heartbeat.interval.ms"); session <= heartbeat {
+			return &Error{Name: name, Value: strconv.FormatInt(session, 10), kind: ErrInvalidValue,
+				Reason: fmt.Sprintf("%s (%d) must be above %s.heartbeat.interval.ms (%d)", name, session, kind, heartbeat)}
+		}
 	}
 	return nil
 }

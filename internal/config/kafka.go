@@ -119,12 +119,13 @@ func inertDefs(kind string, own []*Def) (defs []*Def) {
 var inertReasons = map[string]string{
 	"": "Chronik has nothing that this could set",
 
-	"add.partitions.to.txn.":  "the first batch of a transaction in a partition waits for the coordinator for 10 seconds",
-	"transaction.abort.":      "a transaction is aborted as soon as its time is over",
-	"transaction.partition.":  "a partition always asks the coordinator about a transaction that begins there",
-	"transaction.two.phase.":  "there are no two-phase commits yet",
-	"transaction.state.log.":  "the topic gets one replica on each node, three at most, and every record is on the disks of a majority",
-	"errors.deadletterqueue.": noShareGroups, "group.share.": noShareGroups, "share.": noShareGroups,
+	"add.partitions.to.txn.": "the first batch of a transaction in a partition waits for the coordinator for 10 seconds",
+	"transaction.abort.":     "a transaction is aborted as soon as its time is over",
+	"transaction.partition.": "a partition always asks the coordinator about a transaction that begins there",
+	"transaction.two.phase.": "there are no two-phase commits yet",
+	"transaction.state.log.": "the topic gets one replica on each node, three at most, and every record is on the disks of a majority",
+	"group.share.":           inPartitions, "share.": inPartitions, "group.share.dlq.": noClasses, "share.assign": oneAssignor,
+	"group.share.assign": oneAssignor, "group.share.min.assign": oneAssignor, "group.share.max.assign": oneAssignor,
 	"group.streams.": noStreamsGroups, "streams.": noStreamsGroups,
 	"follower.fetch.last.tiered.": noTiers, "log.local.": noTiers, "log.remote.": noTiers, "remote.": noTiers,
 	"alter.log.dirs.": fixedQuotas, "client.quota.": fixedQuotas, "controller.quota.": fixedQuotas, "quota.": fixedQuotas,
@@ -155,7 +156,8 @@ var inertReasons = map[string]string{
 }
 
 const (
-	noShareGroups   = "there are no share groups yet"
+	inPartitions    = "each partition keeps the state of its share groups itself"
+	oneAssignor     = "share groups have one assignor, which runs at once"
 	noStreamsGroups = "there are no streams groups yet"
 	noTiers         = "there is no tiered storage"
 	fixedQuotas     = "how quotas are counted is fixed"

@@ -152,8 +152,8 @@ func topicTierDefs() []*Def {
 			Doc: "Without effect: there is no tiered storage."},
 		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", Min: -1, Max: maxLong, Inert: true, Synonyms: syn("log.remote.copy.lag.bytes"),
 			Doc: "Without effect: there is no tiered storage."},
-		{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Inert: true,
-			Doc: "Without effect: there are no share groups yet."},
+		{Name: DeadLetterEnable, Type: Boolean, Default: "false",
+			Doc: "Whether share groups may write their dead letters to the topic."},
 		{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Min: 1, Max: 2147483639, Inert: true, Synonyms: syn("max.decompressed.message.bytes"),
 			Doc: "Without effect: a batch may decompress to 1 GiB, a record to 64 MiB."},
 	}

@@ -199,6 +199,9 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		switch c.kind {
 		case commandLogStart:
 			st.start = max(st.start, min(c.arg, st.end))
+			st.shares.Trim(min(c.arg, st.end))
+		case commandShare:
+			p.shares.apply(*c.ops)
 		case commandExpireProducers:
 			st.producers.expire(uint64(c.arg))
 			p.m.enqueue(p, taskSweep)

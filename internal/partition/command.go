@@ -4,18 +4,21 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+
+	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
 // A command is a raft entry that holds no record batch. Byte 16 tells the two apart: there a batch
 // has its magic, 2, and a command has 0x80. Both have their length at byte 8. Big endian:
 //
 //	 0  int64   argument
-//	8  int32   length of the part after byte 12: 12
+//	8  int32   length of the part after byte 12
 //	12  int32   leader epoch
 //	16  uint8   0x80
 //	17  uint8   kind
 //	18  uint16  0
-//	20  uint32  CRC-32C of bytes 0 to 19
+//	20          the body, which only commandShare has
+//	    uint32  CRC-32C of the bytes before
 const (
 	commandSize  = 24
 	commandMark  = 0x80
@@ -30,11 +33,16 @@ const (
 	// commandExpireProducers forgets producers whose last batch is at or below the argument, a raft
 	// index.
 	commandExpireProducers commandKind = 2
+	// commandShare changes share groups. The body has the operations (package share), and the
+	// argument is the term in which they were made.
+	commandShare commandKind = 3
 )
 
 type command struct {
 	kind commandKind
 	arg  int64
+	body string
+	ops  *[]share.Op // the body, once it is decoded
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -44,27 +52,34 @@ func isCommand(data []byte) bool {
 }
 
 func (c command) encode(epoch int32) []byte {
-	b := make([]byte, 0, commandSize)
+	b := make([]byte, 0, commandSize+len(c.body))
 	b = binary.BigEndian.AppendUint64(b, uint64(c.arg))
-	b = binary.BigEndian.AppendUint32(b, commandSize-12)
+	b = binary.BigEndian.AppendUint32(b, uint32(commandSize-12+len(c.body)))
 	b = binary.BigEndian.AppendUint32(b, uint32(epoch))
-	b = append(b, commandMark, byte(c.kind), 0, 0)
+	b = append(append(b, commandMark, byte(c.kind), 0, 0), c.body...)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
 // decodeCommand refuses an unknown command: other replicas may know it, and would apply it.
 func decodeCommand(b []byte) (command, error) {
-	if len(b) != commandSize || !isCommand(b) || binary.BigEndian.Uint32(b[8:]) != commandSize-12 || b[18] != 0 || b[19] != 0 {
+	if len(b) < commandSize || !isCommand(b) || int(binary.BigEndian.Uint32(b[8:])) != len(b)-12 || b[18] != 0 || b[19] != 0 {
 		return command{}, fmt.Errorf("%w: frame of %d bytes", errCommand, len(b))
 	}
-	if crc := crc32.Checksum(b[:20], castagnoli); crc != binary.BigEndian.Uint32(b[20:]) {
+	if crc := crc32.Checksum(b[:len(b)-4], castagnoli); crc != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return command{}, fmt.Errorf("%w: CRC", errCommand)
 	}
-	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b))}
+	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b)), body: string(b[20 : len(b)-4])}
 	switch c.kind {
+	case commandShare:
+		ops, err := share.DecodeOps(b[20 : len(b)-4])
+		if err != nil || len(ops) == 0 {
+			return command{}, fmt.Errorf("%w: operations of share groups", errCommand)
+		}
+		c.ops = &ops
+		return c, nil
 	case commandLogStart, commandExpireProducers:
-		if c.arg < 0 {
-			return command{}, fmt.Errorf("%w: negative argument", errCommand)
+		if c.arg < 0 || c.body != "" {
+			return command{}, fmt.Errorf("%w: negative argument, or a body", errCommand)
 		}
 		return c, nil
 	}

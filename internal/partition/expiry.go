@@ -188,13 +188,15 @@ func (a *aging) count() {
 	}
 }
 
-// stats counts the idempotent producers of all partitions of a node.
+// stats counts the idempotent producers and the deliveries of all partitions of a node.
 type stats struct {
 	producers     atomic.Int64 // known now
 	producerBytes atomic.Int64 // about how much memory they take
 	forgotten     atomic.Int64 // expired
 	refused       atomic.Int64 // batches of new producers for which there was no memory
 	toldRefused   atomic.Int64 // when a refusal was logged last, in ms since 1970
+
+	shares ShareCounts
 }
 
 // producerCount is the share of a partition's producers in the node's figures.

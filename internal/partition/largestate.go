@@ -53,7 +53,7 @@ func decodeLargeState(b []byte) (t catchup.Target, ok bool) {
 func (s *state) most() int {
 	t := s.producers
 	return stateHeader + len(t.byID)*(stateProducerSize+keptBatches*stateBatchSize+transactionSize) +
-		t.quiet.size + 4*len(t.quiet.pages) + 16*maxSamples + 64
+		t.quiet.size + 4*len(t.quiet.pages) + 16*maxSamples + 64 + s.shares.Bytes()
 }
 
 // Snapshot implements multiraft.StateMachine.

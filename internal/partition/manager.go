@@ -96,6 +96,9 @@ type ManagerConfig struct {
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
 	// if there is no answer for a long time. Without Join, batches of transactions are refused.
 	Join func(req JoinRequest, done func(number int64, err error))
+	// DeadRecords is told when a partition that is led here has records that wait for the dead
+	// letters of a share group. It may be nil, and must not block.
+	DeadRecords func(p *Partition, group string)
 	// Throttle bounds the traffic to replicas that catch up, and the traffic that this node's own
 	// replicas receive. If it is nil, only Limits do.
 	Throttle *throttle.Replication

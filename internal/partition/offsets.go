@@ -192,13 +192,14 @@ type commandProposal struct {
 	p    *Partition
 	kind commandKind
 	arg  int64 // -1 with commandLogStart: the high watermark
+	body string
 	done func(error)
 
 	always bool // commandExpireProducers is written even if it changes nothing: see aging.expire
 }
 
 // Size implements multiraft.Proposal.
-func (c *commandProposal) Size() int { return commandSize }
+func (c *commandProposal) Size() int { return commandSize + len(c.body) }
 
 // Done implements multiraft.Proposal.
 func (c *commandProposal) Done(err error) {
@@ -222,10 +223,14 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 		if arg <= p.st.start {
 			return command{}, nil
 		}
+	case commandShare:
+		if uint64(arg) != p.ov.term { // The locks that it ends are gone, and others may hold the records.
+			return command{}, multiraft.ErrNotLeader
+		}
 	case commandExpireProducers:
 		if oldest := p.st.producers.oldest(); !c.always && (oldest == 0 || oldest > uint64(arg)) {
 			return command{}, nil
 		}
 	}
-	return command{kind: c.kind, arg: arg}, nil
+	return command{kind: c.kind, arg: arg, body: c.body}, nil
 }

@@ -25,6 +25,7 @@ type parts struct {
 
 	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
 	opened  atomic.Bool
+	shares  Shares
 }
 
 // Opened reports whether the replica's files were opened, and its state was restored. Until then
@@ -52,7 +53,7 @@ func (p *Partition) addParts(dir string) {
 	p.server = catchup.NewServer(catchupConfig)
 	p.stager = catchup.NewStager(catchupConfig)
 	p.upkeep.p, p.aging.p = p, p
-	p.joining.p = p
+	p.joining.p, p.shares.p = p, p
 	p.waiters.init()
 }
 

@@ -147,7 +147,11 @@ func (p *Partition) Readable(committed bool) int64 {
 func (p *Partition) wakeReadable() {
 	stable, hw := p.stable.Load(), p.hw.Load()
 	p.waiters.wake(func(n *waitNode) bool { return n.committed && n.offset < stable || !n.committed && n.offset < hw })
+	p.shares.wakeReadable()
 }
 
 // wakeAll fires all waiters: the leadership or the readable range has changed.
-func (p *Partition) wakeAll() { p.waiters.wake(func(*waitNode) bool { return true }) }
+func (p *Partition) wakeAll() {
+	p.waiters.wake(func(*waitNode) bool { return true })
+	p.shares.follow()
+}

@@ -1,0 +1,83 @@
+package share
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// The types of acknowledgements, numbered as in Kafka's protocol.
+const (
+	Gap int8 = iota // the offset has no record
+	Accept
+	Release
+	Reject
+	Renew // KIP-1222
+)
+
+// Ack acknowledges the offsets from First to Last, with one type or with one for each.
+type Ack struct {
+	First, Last int64
+	Types       []int8
+}
+
+// CheckAcks returns ErrMalformed unless the acks ascend, and have types up to highest.
+func CheckAcks(acks []Ack, highest int8) error {
+	last := int64(-1)
+	for _, a := range acks {
+		switch {
+		case a.First <= last || a.Last < a.First || a.Last == math.MaxInt64:
+			return fmt.Errorf("%w: offsets must ascend", ErrMalformed)
+		case len(a.Types) != 1 && int64(len(a.Types)) != a.Last-a.First+1:
+			return fmt.Errorf("%w: a batch needs one type, or one for each offset", ErrMalformed)
+		case slices.Min(a.Types) < Gap || slices.Max(a.Types) > highest:
+			return fmt.Errorf("%w: this request allows the types 0 to %d", ErrMalformed, highest)
+		}
+		last = a.Last
+	}
+	return nil
+}
+
+// Tally counts records by the type of their acknowledgement.
+type Tally [Renew + 1]int64
+
+// Acknowledge carries out all acks, which have passed CheckAcks, and adds them to tally. With
+// ErrNotLocked it carries out none. Acks below the start succeed.
+func (q *Queue) Acknowledge(member string, acks []Ack, now time.Duration, tally *Tally) error {
+	var held []run[int8]
+	for _, a := range acks {
+		for at := a.First; at <= a.Last; {
+			h, end := q.holds.at(at)
+			end = min(end, a.Last+1)
+			switch {
+			case h.why == locked && h.member == member:
+				held = a.appendTypes(held, at, end)
+			case end > q.group.start:
+				return fmt.Errorf("offset %d: %w", max(at, q.group.start), ErrNotLocked)
+			}
+			at = end
+		}
+	}
+	for _, r := range held {
+		if tally[r.v] += r.end - r.first; r.v == Renew {
+			q.holds.set(r.first, r.end, hold{locked, member, now + q.Settings.LockDuration})
+		} else {
+			q.endLock(r.first, r.end, [...]Status{Gap: Done, Accept: Done, Release: Available, Reject: Rejected}[r.v])
+		}
+	}
+	return nil
+}
+
+// appendTypes appends the types of the offsets from first to below end.
+func (a *Ack) appendTypes(to []run[int8], first, end int64) []run[int8] {
+	if len(a.Types) == 1 {
+		return append(to, run[int8]{first, end, a.Types[0]})
+	}
+	for at := first + 1; at <= end; at++ {
+		if t := a.Types[first-a.First]; at == end || a.Types[at-a.First] != t {
+			to, first = append(to, run[int8]{first, at, t}), at
+		}
+	}
+	return to
+}

@@ -1,0 +1,257 @@
+// Package share keeps track of which records of one partition the share groups have dealt with
+// (KIP-932). It does no I/O, reads no clock and takes no lock.
+//
+// State is replicated, and changes only by the operations of committed commands. A Queue is the
+// leader's view of one group: it adds the locks, which end with the leader's term.
+//
+//	available  fetched                           locked
+//	locked     accepted, or a gap                done
+//	locked     released, expired, session ended  available with count + 1, or dead at the limit
+//	locked     rejected                          dead
+//	dead       dead letter written               done
+//
+// In a group without dead letters, records are done instead of dead.
+package share
+
+import (
+	"errors"
+	"maps"
+	"slices"
+)
+
+// Errors of requests. Kafka's error codes are in parentheses.
+var (
+	// ErrNoState: the coordinator has not created the group here (UNKNOWN_TOPIC_OR_PARTITION).
+	ErrNoState = errors.New("the share group has no state in this partition")
+	// ErrNotLocked: the member may not acknowledge the record (INVALID_RECORD_STATE).
+	ErrNotLocked = errors.New("the member does not hold the record: it was acknowledged already, or its lock has ended")
+	// ErrMalformed: acknowledgements break the protocol's rules (INVALID_REQUEST).
+	ErrMalformed = errors.New("the acknowledgements are not valid")
+	// ErrFull: the partition takes no further group (POLICY_VIOLATION).
+	ErrFull = errors.New("the partition has too many share groups: delete those that are not used")
+	// ErrOvertaken: a later operation of the coordinator came first (COORDINATOR_NOT_AVAILABLE).
+	ErrOvertaken = errors.New("a later change of the share group has overtaken this one")
+)
+
+const (
+	// MaxGroups bounds the groups of a partition. New ones are also refused at half of maxBytes.
+	MaxGroups = 10_000
+	// At maxRanges of a group, or maxBytes of a partition, only the oldest records are delivered.
+	maxRanges = 10_000
+	maxBytes  = 16 << 20
+	// maxDeleted is how many deleted groups are remembered, so that late calls do not revive them.
+	maxDeleted = 64
+	// groupBytes and rangeBytes are about the sizes in memory, and above those when encoded.
+	groupBytes, rangeBytes = 160, 24
+)
+
+// Status says what has become of a record. It only rises.
+type Status uint8
+
+// A record that is Exhausted or Rejected is dead, and waits for its dead letter.
+const (
+	Available Status = iota
+	Exhausted
+	Rejected
+	Done
+)
+
+// Dead reports whether a record waits for its dead letter.
+func (s Status) Dead() bool { return s == Exhausted || s == Rejected }
+
+// Fate is the replicated state of a record.
+type Fate struct {
+	Status Status
+	Count  int16 // deliveries that have ended; 0 once the record is done
+}
+
+// Mark gives a fate to the offsets from First to below End.
+type Mark struct {
+	First, End int64
+	Fate
+}
+
+// Stamp orders the operations of a group's coordinators, which may arrive late or twice.
+type Stamp struct {
+	Log      uint64 // the Raft group of the coordinator's partition
+	Term     uint64 // in that Raft group
+	Sequence uint64 // within the term
+}
+
+// follows reports whether s is later than o. Stamps of different logs have no order.
+func (s Stamp) follows(o Stamp) bool {
+	return s.Log != o.Log || s.Term > o.Term || s.Term == o.Term && s.Sequence > o.Sequence
+}
+
+// Kind is a kind of operation.
+type Kind uint8
+
+// The kinds of operations. Settle is the leader's, and the others are the coordinator's.
+const (
+	Settle Kind = iota + 1 // changes the fates of records
+	Create                 // begins a group at Start, unless it exists
+	Reset                  // begins a group anew at Start
+	Delete                 // removes a group
+)
+
+// Op is an operation on a group. Applying it twice is the same as applying it once.
+type Op struct {
+	Kind  Kind
+	Group string
+	// Stamp is the coordinator's. With Settle it is that of the group's beginning, so that marks
+	// from before a Reset have no effect after it.
+	Stamp Stamp
+	Start int64
+	Marks []Mark
+}
+
+// Size returns an upper bound for the encoded size in bytes.
+func (op *Op) Size() int { return groupBytes + len(op.Group) + rangeBytes*len(op.Marks) }
+
+type group struct {
+	begun, last Stamp // of the operation that set start, and of the coordinator's last one
+	start       int64 // the first offset that is not done
+	fates       ranges[Fate]
+}
+
+// State has all share groups of a partition. The zero State has none.
+type State struct {
+	groups  map[string]*group
+	deleted []Op // the last operations of the kind Delete, oldest first
+	bytes   int
+}
+
+// Bytes returns about how much memory the state takes, 0 if there has never been a group.
+func (s *State) Bytes() int { return s.bytes }
+
+// Groups returns the ids of the groups, sorted.
+func (s *State) Groups() []string { return slices.Sorted(maps.Keys(s.groups)) }
+
+// Check returns why an operation of the coordinator has no effect, or nil if it has or has had one.
+func (s *State) Check(op *Op) error {
+	g := s.groups[op.Group]
+	later := func(o Stamp) bool { return o != op.Stamp && !op.Stamp.follows(o) }
+	switch {
+	case g != nil && later(g.last), slices.ContainsFunc(s.deleted, func(d Op) bool { return d.Group == op.Group && later(d.Stamp) }):
+		return ErrOvertaken
+	case g == nil && op.Kind != Delete && (len(s.groups) >= MaxGroups || s.bytes >= maxBytes/2):
+		return ErrFull
+	}
+	return nil
+}
+
+// Apply carries out an operation.
+func (s *State) Apply(op *Op) {
+	g := s.groups[op.Group]
+	switch {
+	case op.Kind == Settle:
+		if g != nil && g.begun == op.Stamp {
+			for _, m := range op.Marks {
+				s.update(g, m.First, m.End, m.merge)
+			}
+		}
+	case s.Check(op) != nil, g != nil && g.last == op.Stamp:
+	case op.Kind == Create && g != nil:
+		g.last = op.Stamp
+	case op.Kind == Delete:
+		s.put(op.Group, nil)
+		s.remember(Op{Kind: Delete, Group: op.Group, Stamp: op.Stamp})
+	default:
+		s.put(op.Group, &group{begun: op.Stamp, last: op.Stamp, start: op.Start})
+	}
+}
+
+// merge returns the later of two fates.
+func (f Fate) merge(o Fate) Fate {
+	if f.Status == Done || o.Status == Done {
+		return Fate{Status: Done}
+	}
+	return Fate{max(f.Status, o.Status), max(f.Count, o.Count)}
+}
+
+// put replaces a group, or removes it if g is nil.
+func (s *State) put(id string, g *group) {
+	if old := s.groups[id]; old != nil {
+		s.bytes -= groupBytes + len(id) + rangeBytes*len(old.fates)
+		delete(s.groups, id)
+	}
+	if g == nil {
+		return
+	}
+	if s.groups == nil {
+		s.groups = map[string]*group{}
+	}
+	s.groups[id] = g
+	s.bytes += groupBytes + len(id) + rangeBytes*len(g.fates)
+}
+
+func (s *State) remember(deletion Op) {
+	s.deleted = append(s.deleted, deletion)
+	if s.bytes += deletion.Size(); len(s.deleted) > maxDeleted {
+		s.bytes -= s.deleted[0].Size()
+		s.deleted = slices.Delete(s.deleted, 0, 1)
+	}
+}
+
+// update changes fates, and moves the start past the records that are done.
+func (s *State) update(g *group, first, end int64, f func(Fate) Fate) {
+	before := len(g.fates)
+	g.fates.update(max(first, g.start), end, f)
+	if fate, next := g.fates.at(g.start); fate.Status == Done {
+		g.fates.set(g.start, next, Fate{})
+		g.start = next
+	}
+	s.bytes += rangeBytes * (len(g.fates) - before)
+}
+
+// Trim gives up the records below a new log start. Dead ones still get their dead letters.
+func (s *State) Trim(logStart int64) {
+	for _, g := range s.groups {
+		s.update(g, 0, logStart, func(f Fate) Fate {
+			if f.Status.Dead() {
+				return f
+			}
+			return Fate{Status: Done}
+		})
+	}
+}
+
+// Progress says how far a group has come in a partition.
+type Progress struct {
+	Start int64 // the first offset in the log that is not done
+	Lag   int64 // offsets that are neither done nor dead (KIP-1226)
+	Dead  int64 // records that wait for their dead letters
+}
+
+// Progress returns that of a group in a log with the given offsets, or ErrNoState.
+func (s *State) Progress(id string, logStart, end int64) (Progress, error) {
+	g := s.groups[id]
+	if g == nil {
+		return Progress{}, ErrNoState
+	}
+	p := Progress{Start: max(g.start, logStart)}
+	p.Lag = max(end-p.Start, 0)
+	for _, r := range g.fates {
+		if r.v.Status != Available {
+			p.Lag -= max(r.end-max(r.first, p.Start), 0)
+		}
+		if r.v.Status.Dead() {
+			p.Dead += r.end - r.first
+		}
+	}
+	return p, nil
+}
+
+// Dead returns an operation whose marks are a group's oldest dead records, no more than most.
+func (s *State) Dead(id string, most int64) Op {
+	op := Op{Kind: Settle, Group: id}
+	if g := s.groups[id]; g != nil {
+		op.Stamp = g.begun
+		for _, r := range g.fates {
+			if n := min(r.end-r.first, most); n > 0 && r.v.Status.Dead() {
+				op.Marks, most = append(op.Marks, Mark{r.first, r.first + n, r.v}), most-n
+			}
+		}
+	}
+	return op
+}

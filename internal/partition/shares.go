@@ -1,0 +1,345 @@
+package partition
+
+import (
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// Shares serves the share groups of a partition (package share). Its methods are safe for
+// concurrent use. They call done once, on any goroutine, and done must not block.
+//
+// One command at a time is on its way into the log. The next one carries all operations that have
+// come meanwhile, of all groups.
+type Shares struct {
+	p       *Partition
+	seen    atomic.Uint64 // Partition.leading at the last call of follow
+	led     atomic.Bool   // lead is set
+	watched atomic.Bool   // fetches wait for records
+
+	// Partition.mu guards the rest.
+	lead  *shareLead // nil until a share group needs this leader
+	after []func()   // are called by unlock
+}
+
+// shareLead is what a leader knows of share groups in one term.
+type shareLead struct {
+	term    uint64
+	began   time.Time
+	queues  map[string]*shareQueue
+	watched []*shareQueue // those with waiters
+	pending []shareChange
+	busy    bool // a command is under way, or waits for its next attempt
+	// proposed counts the commands, and applied is the number of the last one that was applied.
+	proposed, applied uint64
+}
+
+type shareQueue struct {
+	*share.Queue
+	lead    *shareLead
+	waiters []*Waiter // the one that has waited longest first
+	timer   clock.Timer
+	due     time.Duration // of timer; 0: not set
+	// The sizes of the last batch that was read, and of each of its records.
+	batchBytes, recordBytes int64
+}
+
+// shareChange is an operation that waits for a command.
+type shareChange struct {
+	op    share.Op
+	queue *shareQueue // whose records wait for it; may be nil
+	done  func(error) // may be nil
+}
+
+const (
+	// shareCommandBytes is the size from which a command takes no further operation.
+	shareCommandBytes = 512 << 10
+	// sharePause is the time before the marks of a failed command are proposed again.
+	sharePause = 100 * time.Millisecond
+)
+
+// ShareCounts count records that share groups have got from the leaders on a node.
+type ShareCounts struct {
+	Delivered, Expired atomic.Int64
+	Acknowledged       [share.Renew + 1]atomic.Int64 // by type
+}
+
+// ShareCounts returns the counters, which the caller only reads.
+func (m *Manager) ShareCounts() *ShareCounts { return &m.stats.shares }
+
+// Shares returns the partition's share groups.
+func (p *parts) Shares() *Shares { return &p.shares }
+
+func (s *Shares) lock() { s.p.mu.Lock() }
+
+// unlock begins the next command if it can, releases the lock, and calls what had to wait for that.
+func (s *Shares) unlock() {
+	if l := s.lead; l != nil && !l.busy && len(l.pending) > 0 {
+		s.propose(l)
+	}
+	after := s.after
+	s.after = nil
+	s.p.mu.Unlock()
+	for _, f := range after {
+		f()
+	}
+}
+
+// answer has done called once the lock is released.
+func (s *Shares) answer(done func(error), err error) {
+	if done != nil {
+		s.after = append(s.after, func() { done(err) })
+	}
+}
+
+func (s *Shares) now(l *shareLead) time.Duration { return s.p.m.cfg.Clock.Now().Sub(l.began) }
+
+// follow is called when the leadership may have changed.
+func (s *Shares) follow() {
+	term := s.p.leading.Load()
+	if s.seen.Swap(term) == term && term != 0 {
+		return
+	}
+	if term == 0 && !s.led.Load() {
+		return
+	}
+	s.lock()
+	defer s.unlock()
+	s.dropEnded()
+	if term == 0 {
+		return
+	}
+	for _, id := range s.p.st.shares.Groups() {
+		s.reportDead(s.p.st.shares.Dead(id, 1))
+	}
+}
+
+// dropEnded forgets the locks of a term that has ended.
+func (s *Shares) dropEnded() {
+	l := s.lead
+	if l == nil || l.term == s.p.leading.Load() {
+		return
+	}
+	for _, id := range slices.Sorted(maps.Keys(l.queues)) {
+		s.dropQueue(id)
+	}
+	for _, c := range l.pending {
+		s.answer(c.done, multiraft.ErrNotLeader)
+	}
+	s.lead = nil
+	s.led.Store(false)
+}
+
+func (s *Shares) dropQueue(id string) {
+	q := s.lead.queues[id]
+	delete(s.lead.queues, id)
+	if q.timer != nil {
+		q.timer.Stop()
+	}
+	for _, w := range q.waiters {
+		w.fire()
+	}
+	s.setWaiters(q, nil)
+}
+
+// leading returns the state of the present term, or multiraft.ErrNotLeader.
+func (s *Shares) leading() (*shareLead, error) {
+	if s.dropEnded(); s.lead != nil {
+		return s.lead, nil
+	}
+	s.led.Store(true) // before the term is read, so that follow can't miss its end
+	term := s.p.leading.Load()
+	if term == 0 {
+		s.led.Store(false)
+		return nil, multiraft.ErrNotLeader
+	}
+	s.lead = &shareLead{term: term, began: s.p.m.cfg.Clock.Now(), queues: map[string]*shareQueue{}}
+	return s.lead, nil
+}
+
+// queue returns the queue of a member's group, with the member's settings.
+func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
+	l, err := s.leading()
+	if err != nil {
+		return nil, err
+	}
+	q := l.queues[m.Group]
+	if q == nil {
+		q = &shareQueue{lead: l, batchBytes: 64 << 10}
+		if q.Queue, err = share.NewQueue(&s.p.st.shares, m.Group); err != nil {
+			return nil, err
+		}
+		l.queues[m.Group] = q
+	}
+	q.Settings = m.Settings
+	return q, nil
+}
+
+// serves reports whether a queue that was found under an earlier lock is still in use.
+func (s *Shares) serves(q *shareQueue) bool { return q.lead == s.lead && q.Valid() }
+
+// changed follows each change of a queue. done, if set, is called once the change is applied.
+func (s *Shares) changed(q *shareQueue, done func(error)) {
+	l := q.lead
+	if op := q.Changes(); len(op.Marks) > 0 {
+		l.pending = append(l.pending, shareChange{op, q, done})
+	} else {
+		s.answer(done, nil)
+	}
+	s.wake(q)
+	due := q.Due()
+	if due == 0 || q.due != 0 && q.due <= due {
+		return
+	}
+	if q.due = due; q.timer != nil {
+		q.timer.Reset(max(due-s.now(l), 0))
+		return
+	}
+	q.timer = s.p.m.cfg.Clock.AfterFunc(max(due-s.now(l), 0), func() {
+		s.lock()
+		defer s.unlock()
+		if q.due = 0; s.serves(q) {
+			s.p.m.stats.shares.Expired.Add(q.Expire(s.now(l)))
+			s.changed(q, nil)
+		}
+	})
+}
+
+// propose makes a command of pending operations.
+func (s *Shares) propose(l *shareLead) {
+	var body []byte
+	n := 0
+	for ; n < len(l.pending) && len(body) < shareCommandBytes; n++ {
+		body = l.pending[n].op.Append(body)
+	}
+	changes := l.pending[:n:n]
+	l.pending, l.busy = append([]shareChange(nil), l.pending[n:]...), true
+	l.proposed++
+	c := &commandProposal{p: s.p, kind: commandShare, arg: int64(l.term), body: string(body), done: func(err error) { s.ended(l, changes, err) }}
+	s.after = append(s.after, func() { s.p.submit(c) })
+}
+
+// ended is called with the outcome of a command.
+func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
+	s.lock()
+	defer s.unlock()
+	for _, c := range changes {
+		outcome := err
+		if err == nil && c.op.Kind != share.Settle {
+			outcome = s.p.st.shares.Check(&c.op)
+		}
+		s.answer(c.done, outcome)
+		switch q := c.queue; {
+		case q == nil || !s.serves(q):
+		case err != nil: // The marks may be committed yet, so their records can't be delivered.
+			l.pending = append(l.pending, shareChange{op: c.op, queue: q})
+		default:
+			q.Applied(&c.op, s.now(l))
+			s.changed(q, nil)
+			s.reportDead(c.op)
+		}
+	}
+	if err == nil {
+		l.busy, l.applied = false, l.proposed
+		return
+	}
+	s.p.m.cfg.Clock.AfterFunc(sharePause, func() {
+		s.lock()
+		defer s.unlock()
+		l.busy = false
+	})
+}
+
+// apply carries out the operations of a committed command. Partition.mu is held.
+func (s *Shares) apply(ops []share.Op) {
+	for i := range ops {
+		if s.p.st.shares.Apply(&ops[i]); s.lead == nil {
+			continue
+		}
+		if q := s.lead.queues[ops[i].Group]; q != nil && !q.Valid() {
+			s.dropQueue(ops[i].Group)
+		}
+	}
+}
+
+func (s *Shares) reportDead(op share.Op) {
+	tell := s.p.m.cfg.DeadRecords
+	if tell != nil && slices.ContainsFunc(op.Marks, func(m share.Mark) bool { return m.Status.Dead() }) {
+		s.after = append(s.after, func() { tell(s.p, op.Group) })
+	}
+}
+
+// ShareMember is a member of a share group, with the group's present settings.
+type ShareMember struct {
+	Group, ID string
+	Settings  share.Settings
+}
+
+// Acknowledge carries out acks that have passed share.CheckAcks. With release it then ends the
+// member's other locks, even if the acks are refused. done, which may be nil, is called once the
+// changes are committed and applied.
+func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, done func(error)) {
+	s.lock()
+	defer s.unlock()
+	q, err := s.queue(m)
+	if err != nil {
+		s.answer(done, err)
+		return
+	}
+	var tally share.Tally
+	if err := q.Acknowledge(m.ID, acks, s.now(q.lead), &tally); err != nil {
+		s.answer(done, err)
+		done = nil
+	}
+	for t, n := range tally {
+		s.p.m.stats.shares.Acknowledged[t].Add(n)
+	}
+	if release {
+		q.Release(m.ID)
+	}
+	s.changed(q, done)
+}
+
+// Commit commits an operation of a group's coordinator, or one that marks dead records as done.
+func (s *Shares) Commit(op share.Op, done func(error)) {
+	s.lock()
+	defer s.unlock()
+	l, err := s.leading()
+	switch {
+	case err != nil:
+	case len(l.pending) > share.MaxGroups:
+		err = multiraft.ErrOverloaded
+	case op.Kind != share.Settle:
+		err = s.p.st.shares.Check(&op)
+	}
+	if err != nil {
+		s.answer(done, err)
+		return
+	}
+	l.pending = append(l.pending, shareChange{op: op, done: done})
+}
+
+// Read calls f with the replicated state and the raft index up to which it is applied. f must be
+// quick, change and keep nothing, and call no method of the partition that takes a lock.
+func (s *Shares) Read(f func(st *share.State, index uint64)) {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	f(&s.p.st.shares, s.p.st.index)
+}
+
+// Progress returns how far a group has come, as applied here, and how many of its records are
+// locked. The error is share.ErrNoState.
+func (s *Shares) Progress(group string) (p share.Progress, locks int64, err error) {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	if s.lead != nil && s.lead.queues[group] != nil {
+		locks = s.lead.queues[group].Locks()
+	}
+	p, err = s.p.st.shares.Progress(group, s.p.st.start, s.p.st.end)
+	return p, locks, err
+}

@@ -1,0 +1,230 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+// ShareTicket is a moment in the term of a leader. If an entry that was proposed after it is
+// committed, the replica still led at that moment.
+type ShareTicket struct {
+	lead     *shareLead
+	end      int64
+	proposed uint64
+}
+
+// Ticket returns the present moment, for Confirm.
+func (s *Shares) Ticket() ShareTicket {
+	s.lock()
+	defer s.unlock()
+	l, err := s.leading()
+	if err != nil {
+		return ShareTicket{}
+	}
+	return ShareTicket{l, s.p.proposedEnd(), l.proposed}
+}
+
+// Delivery has records that are locked for a member. They may be sent once Confirm has succeeded.
+type Delivery struct {
+	Records []byte       // whole batches
+	Locked  []share.Mark // ascending, with their delivery counts
+
+	member string
+	queue  *shareQueue
+}
+
+// maxShareReads bounds the reads of one fetch in a partition whose available records lie apart.
+const maxShareReads = 32
+
+// Lock locks records for a member. They have at most maxBytes, except for the first batch of t. If
+// other fetches than w wait, it leaves them their part. Errors: share.ErrNoState, and those of
+// Fetch.
+func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (Delivery, error) {
+	s.lock()
+	defer s.unlock()
+	q, err := s.queue(m)
+	if err != nil {
+		return Delivery{}, err
+	}
+	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(m.Settings.Committed)
+	n := int64(len(q.waiters))
+	if !slices.Contains(q.waiters, w) {
+		n++
+	}
+	if n > 1 {
+		if ready := q.Ready(end, n*t.Most); ready > 0 {
+			t.Most = min(t.Most, t.Taken+(ready+n-1)/n)
+		}
+	}
+	for from, reads := int64(0), 0; reads < maxShareReads && (t.Taken == 0 || len(d.Records) < maxBytes); reads++ {
+		q.Skip(0, s.p.st.start) // A group may have been set to an offset below the log start.
+		at, ok := q.Reserve(t, from, end)
+		if !ok {
+			break
+		}
+		req := FetchRequest{
+			Offset: at.First, MaxBytes: int(min(int64(maxBytes-len(d.Records)), (at.End-at.First)*q.recordBytes+q.batchBytes)),
+			Exact: t.Taken > 0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: m.Settings.Committed,
+		}
+		s.unlock()
+		var res FetchResult
+		res, err = s.p.Fetch(req)
+		s.lock()
+		if !s.serves(q) {
+			return Delivery{}, multiraft.ErrNotLeader
+		}
+		if q.Unreserve(at); errors.Is(err, ErrOffsetOutOfRange) { // The log start has moved.
+			err = nil
+			continue
+		}
+		if err != nil || len(res.Records) == 0 {
+			if err == nil && !res.More && !req.Exact {
+				q.Skip(at.First, end) // Compaction has left nothing.
+			}
+			break
+		}
+		from = d.add(t, at.First, &res, s.now(q.lead))
+	}
+	if s.changed(q, nil); len(d.Locked) > 0 {
+		err = nil // The next fetch meets it again.
+	}
+	return d, err
+}
+
+// add locks records of the batches that were read from an offset on, and keeps the batches that
+// have any. It returns the offset after the last batch that it has looked at.
+func (d *Delivery) add(t *share.Take, from int64, res *FetchResult, now time.Duration) int64 {
+	q := d.queue
+	if len(d.Records) == 0 {
+		d.Records = res.Records[:0] // Batches move only if one before them is left out.
+	}
+	for rest := res.Records; t.Taken < t.Most; {
+		h, err := record.ParseHeader(rest)
+		if err != nil {
+			break // Fetch returns whole batches, so this is the end.
+		}
+		batch, end, taken := rest[:h.Size()], h.LastOffset()+1, t.Taken
+		if h.IsControl() || h.Count == 0 || wasAborted(&h, res) {
+			q.Skip(from, end)
+		} else {
+			q.Skip(from, h.BaseOffset)
+			d.Locked = q.Lock(t, h.BaseOffset, end, now, d.Locked)
+			q.batchBytes, q.recordBytes = int64(len(batch)), int64(len(batch))/(end-h.BaseOffset)+1
+		}
+		if t.Taken > taken {
+			d.Records = append(d.Records, batch...)
+		}
+		from, rest = end, rest[len(batch):]
+	}
+	return from
+}
+
+func wasAborted(h *record.Header, res *FetchResult) bool {
+	for _, a := range res.Aborted {
+		if h.IsTransactional() && a.ProducerID == h.ProducerID && a.First <= h.BaseOffset && h.BaseOffset <= a.Last {
+			return true
+		}
+	}
+	return false
+}
+
+// Confirm calls done with nil once it is certain that this replica led at some moment after since,
+// in the term of the delivery. Otherwise a deposed leader could deliver records that its successor
+// has seen accepted. The commit of the fetch's own acks proves it, and so does that of the records
+// for which it has waited. Only without these a quorum is asked.
+func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
+	l := d.queue.lead
+	s.lock()
+	proven := l == s.lead && l == since.lead && (l.applied > since.proposed || s.p.st.term == l.term && s.p.st.end > since.end)
+	s.unlock()
+	if proven {
+		done(s.p.stillLeads(l.term))
+		return
+	}
+	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.stillLeads(l.term))) })
+}
+
+// Sent counts a delivery that goes to its member.
+func (s *Shares) Sent(d *Delivery) {
+	s.p.NoteFetched(len(d.Records))
+	for _, m := range d.Locked {
+		s.p.m.stats.shares.Delivered.Add(m.End - m.First)
+	}
+}
+
+// Withdraw ends the locks of a delivery that does not go to its member.
+func (s *Shares) Withdraw(d *Delivery) {
+	s.lock()
+	defer s.unlock()
+	if q := d.queue; s.serves(q) {
+		q.Unlock(d.member, d.Locked)
+		s.changed(q, nil)
+	}
+}
+
+// Watch lets w fire when it is its turn to lock records, or when the leadership or the group ends.
+// Only the first waiter of a group fires. The turn passes on with Unwatch, which must follow. A
+// waiter that waits already keeps its place.
+func (s *Shares) Watch(m *ShareMember, w *Waiter) {
+	s.lock()
+	defer s.unlock()
+	q, err := s.queue(m)
+	if err != nil {
+		w.fire()
+		return
+	}
+	if !slices.Contains(q.waiters, w) {
+		s.setWaiters(q, append(q.waiters, w))
+	}
+	s.wake(q)
+}
+
+// Unwatch undoes Watch. It does nothing if w does not wait.
+func (s *Shares) Unwatch(group string, w *Waiter) {
+	s.lock()
+	defer s.unlock()
+	if s.lead == nil || s.lead.queues[group] == nil {
+		return
+	}
+	q := s.lead.queues[group]
+	s.setWaiters(q, slices.DeleteFunc(q.waiters, func(x *Waiter) bool { return x == w }))
+	s.wake(q)
+}
+
+func (s *Shares) setWaiters(q *shareQueue, waiters []*Waiter) {
+	l := q.lead
+	switch had, has := len(q.waiters) > 0, len(waiters) > 0; {
+	case has && !had:
+		l.watched = append(l.watched, q)
+	case had && !has:
+		l.watched = slices.DeleteFunc(l.watched, func(x *shareQueue) bool { return x == q })
+	}
+	q.waiters = waiters
+	s.watched.Store(len(l.watched) > 0)
+}
+
+func (s *Shares) wake(q *shareQueue) {
+	if len(q.waiters) > 0 && q.Ready(s.p.Readable(q.Settings.Committed), 1) > 0 {
+		q.waiters[0].fire()
+	}
+}
+
+// wakeReadable is called when more records can be read.
+func (s *Shares) wakeReadable() {
+	if !s.watched.Load() {
+		return
+	}
+	s.lock()
+	defer s.unlock()
+	if s.lead != nil {
+		for _, q := range s.lead.watched {
+			s.wake(q)
+		}
+	}
+}
