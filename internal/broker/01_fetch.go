@@ -110,7 +110,7 @@ func handleFetch(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Requ
 	}
 	op := &fetchOp{b: b, rc: rc, req: req, plan: p, committed: req.IsolationLevel == readCommitted}
 	op.wanted = min(max(int(req.MaxBytes), 0), b.cfg.MaxFetchBytes, max(b.cfg.FetchHeldBytes/fetchShare, minFetchBytes))
-	op.limitFetch()
+	op.wanted, op.spent = rc.fetchAllowance(op.wanted)
 	op.maxBytes = op.wanted
 	op.minBytes = min(int(req.MinBytes), op.maxBytes)
 	op.nearby = b.inRack(req.Rack)

@@ -36,7 +36,7 @@ type api struct {
 	// API's file.
 	access []need
 
-	// Either handle or start is set.
+	// Either handle or start is set. An API with start that other nodes ask for has both.
 	handle Handler
 	start  Starter
 	// quick says that the answer waits for nothing, so that internal/server needs no other

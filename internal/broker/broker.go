@@ -107,6 +107,8 @@ type Config struct {
 	// Confirm returns nil once this node's metadata has everything that was decided, on any node,
 	// before the call. nil says that it always has.
 	Confirm func(ctx context.Context) error
+	// RequireVersion is that of the controller. nil says that all nodes run this release.
+	RequireVersion func(ctx context.Context, version uint32) error
 	// PermissionAge bounds how old the metadata may be by which requests are allowed; default 30 s
 	// (current.go).
 	PermissionAge time.Duration
@@ -166,11 +168,11 @@ type Broker struct {
 	missing     missingLeaders
 	refusals    refusals
 	inForce     atomic.Pointer[inForce]
-	front       perImage[int32]    // see frontNode
-	topicNames  perImage[[]string] // see sortedTopics
-	audit       *auth.Audit
-	budgets     budgets // of clients with quotas
-	current     *recency
+	fromImage
+	shares  *Shares
+	audit   *auth.Audit
+	budgets budgets // of clients with quotas
+	current *recency
 	// passwordChecks has a turn for each password that may be checked at a time.
 	passwordChecks chan struct{}
 
@@ -189,6 +191,12 @@ type Broker struct {
 	fetchHeld *capacity.Limit    // buffers under Fetch responses
 	decoded   *capacity.Limit    // large requests
 	answerLimits
+}
+
+// fromImage has values that are computed once for each image.
+type fromImage struct {
+	front      perImage[int32]    // see frontNode
+	topicNames perImage[[]string] // see sortedTopics
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -226,6 +234,7 @@ func New(cfg Config) (*Broker, error) {
 		},
 		proxied: proxiedRequests{answers: capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4))},
 	}
+	b.shares = newShares(b)
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {
 		return nil, fmt.Errorf("broker: %w", err)

@@ -82,7 +82,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 		login = (&loginState{c: c}).take
 	}
 	c.isNew = b.cfg.Cluster.Image().Quotas.ForIP(c.who.host)
-	return login, c.begin, c.hold, func() {}
+	return login, c.begin, c.hold, func() { b.shares.disconnected(c) }
 }
 
 // host returns the client's IP address.
@@ -172,7 +172,7 @@ func notServed(key, version int16, rest []byte) error {
 type call struct {
 	rc     RequestContext
 	req    kmsg.Request
-	handle Handler                                      // nil if the API has a Starter
+	handle Handler                                      // not used if the API has a Starter
 	second func(context.Context) (kmsg.Response, error) // the Starter's second stage
 	size   int64                                        // bytes held of Broker.decoded
 	quick  bool                                         // the second stage waits for nothing
@@ -226,6 +226,10 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 		t.SetThrottle(int32(min((rc.wait+time.Millisecond-1)/time.Millisecond, math.MaxInt32)))
 	}
 	parts, release := encode(resp)
+	if h, ok := resp.(*heldResponse); ok {
+		free := h.free
+		return parts, func() { release(); free() }, nil
+	}
 	if rc.held == 0 {
 		return parts, release, nil
 	}
@@ -415,6 +419,7 @@ func (b *Broker) Drain() { b.draining.once.Do(func() { close(b.draining.ch) }) }
 func (b *Broker) Close() {
 	b.current.close()
 	b.txnCalls.close()
+	b.shares.close()
 	b.forwarded.Close()
 	b.audit.Flush()
 }

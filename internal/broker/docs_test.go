@@ -14,7 +14,7 @@ var apiNotes = map[int16]string{
 	0:  "advertised from 0, because librdkafka drops compression otherwise",
 	1:  "sessions (KIP-227), the nearest replica (KIP-392)",
 	3:  "creates a missing topic only with Create",
-	10: "of groups and transactional ids; share groups are refused (42)",
+	10: "of groups and transactional ids; type 2, which only Kafka's brokers use, is refused (42)",
 	16: "all groups with Describe Cluster",
 	18: "a client that expects another cluster or node is told (129)",
 	19: "Create Cluster counts too",
@@ -32,6 +32,7 @@ var apiNotes = map[int16]string{
 	57: "a cluster always has the highest version of each feature",
 	64: "refused (44) while the node runs or holds replicas",
 	74: "includes groups that have configs",
+	78: "does not wait for `fetch.min.bytes`",
 }
 
 // TestDocs fails when docs/apis.md differs from the APIs that are served. With CHRONIK_WRITE_DOCS

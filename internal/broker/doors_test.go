@@ -170,6 +170,15 @@ func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 		switch r := req.(type) {
 		case *kmsg.ProduceRequest:
 			r.Acks, r.TransactionID = -1, nil
+		case *kmsg.DescribeShareGroupOffsetsRequest:
+			r.Groups[0].Topics[0].Partitions = []int32{9} // the partitions of the fleet would not answer
+		case *kmsg.AlterShareGroupOffsetsRequest: // needs a group without members
+			d.ask(1, &kmsg.ShareGroupHeartbeatRequest{GroupID: r.GroupID, MemberID: "secret", MemberEpoch: -1})
+		case *kmsg.ShareFetchRequest:
+			r.ShareSessionEpoch, r.IsRenewAck, r.MaxWaitMillis, r.Topics[0].Partitions[0].AcknowledgementBatches = 0, false, 0, nil
+		case *kmsg.ShareAcknowledgeRequest:
+			d.ask(version, &kmsg.ShareFetchRequest{GroupID: r.GroupID, MemberID: r.MemberID}) // opens the session
+			r.ShareSessionEpoch = 1
 		case *kmsg.OffsetFetchRequest:
 			r.Groups[0].MemberID = nil
 		case *kmsg.DeleteTopicsRequest:
@@ -225,4 +234,5 @@ var hidden = map[int16]map[need]bool{
 	65: {{auth.Describe, auth.Topic}: true},
 	66: {{auth.Describe, auth.TransactionalID}: true},
 	69: {{auth.Describe, auth.Topic}: true},
+	77: {{auth.Describe, auth.Topic}: true},
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/group/consumer"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -115,6 +116,12 @@ var codes = []struct {
 	{txn.ErrTimeout, kerr.InvalidTransactionTimeout},
 	{txn.ErrTooManyPartitions, kerr.UnknownServerError},
 	{txn.ErrNotFound, kerr.TransactionalIDNotFound},
+	{share.ErrNoState, kerr.UnknownTopicOrPartition},
+	{share.ErrNotLocked, kerr.InvalidRecordState},
+	{share.ErrMalformed, kerr.InvalidRequest},
+	{share.ErrFull, kerr.PolicyViolation},
+	{share.ErrOvertaken, kerr.CoordinatorNotAvailable},
+
 	{consumer.ErrInvalidRequest, kerr.InvalidRequest},
 	{consumer.ErrFencedMemberEpoch, kerr.FencedMemberEpoch},
 	{consumer.ErrStaleMemberEpoch, kerr.StaleMemberEpoch},

@@ -72,6 +72,8 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 		return b.handleReadable(ctx, body)
 	case proxy.MethodJoin:
 		return b.handleJoin(ctx, body)
+	case proxy.MethodShares:
+		return proxy.AnswerShares(body, func(c *proxy.ShareCall) []proxy.ShareResult { return b.shares.answerCall(ctx, c) })
 	case proxy.MethodEnd:
 		return b.handleEnd(ctx, body)
 	default:

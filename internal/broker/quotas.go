@@ -197,19 +197,18 @@ func (rc *RequestContext) mayMutate(strict int16) error {
 	return nil
 }
 
-// limitFetch bounds the bytes of a fetch by the client's remaining quota. If none remains, the
+// fetchAllowance bounds the bytes of a fetch by the client's remaining quota. If that is spent, the
 // client gets an answer without records.
-func (op *fetchOp) limitFetch() {
-	l := op.rc.limit(quota.FetchRate)
+func (rc *RequestContext) fetchAllowance(wanted int) (bytes int, spent bool) {
+	l := rc.limit(quota.FetchRate)
 	if l.Rate == 0 {
-		return
+		return wanted, false
 	}
-	b := op.b
+	b := rc.conn.b
 	now := b.cfg.Clock.Now()
 	if wait := b.budgets.Wait(now, quota.FetchRate, l); wait > 0 {
-		op.rc.throttle(now, wait)
-		op.spent = true
-		return
+		rc.throttle(now, wait)
+		return wanted, true
 	}
-	op.wanted = min(op.wanted, max(1, int(min(b.budgets.Left(now, quota.FetchRate, l), float64(op.wanted)))))
+	return min(wanted, max(1, int(min(b.budgets.Left(now, quota.FetchRate, l), float64(wanted))))), false
 }

@@ -97,8 +97,8 @@ func TestNothingIsAdvertisedBeyondWhatTheCodecReleases(t *testing.T) {
 		if a.request == nil {
 			t.Errorf("API %d has no shape: every request of it would be refused", a.key)
 		}
-		if (a.handle == nil) == (a.start == nil) {
-			t.Errorf("API %d: exactly one of handle and start", a.key)
+		if (a.handle != nil) != (a.start == nil || a.answer != nil) {
+			t.Errorf("API %d: it needs handle or start, and both only if other nodes ask for it", a.key)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -31,13 +30,8 @@ import (
 
 // transactionCalls are the calls of this node to others about transactions.
 type transactionCalls struct {
-	ctx    context.Context // ends when the broker closes
-	cancel context.CancelFunc
-	tasks  clock.Group
-
-	mu     sync.Mutex
-	closed bool
-	ends   map[int32]*endQueue // by node
+	background                     // its mu guards ends too
+	ends       map[int32]*endQueue // by node
 }
 
 // endQueue has the markers for one node that are not sent yet. Those that come while calls are
@@ -56,27 +50,9 @@ type ending struct {
 const maxEndCalls = 8
 
 func newTransactionCalls(clk clock.Clock) *transactionCalls {
-	t := &transactionCalls{tasks: clock.Group{Clock: clk}, ends: map[int32]*endQueue{}}
-	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t := &transactionCalls{ends: map[int32]*endQueue{}}
+	t.init(clk)
 	return t
-}
-
-// start runs f on a goroutine. It returns false if the broker is closed.
-func (t *transactionCalls) start(f func()) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if !t.closed {
-		t.tasks.Go(f)
-	}
-	return !t.closed
-}
-
-func (t *transactionCalls) close() {
-	t.mu.Lock()
-	t.closed = true
-	t.mu.Unlock()
-	t.cancel()
-	t.tasks.Wait()
 }
 
 // transactionPartition returns the partition of __transaction_state that has a transactional id,

@@ -107,7 +107,8 @@ func TestNumbersWithoutAUnitAreCounts(t *testing.T) {
 			if _, counts := d.unit(); counts || d.Inert || d.Type != Int && d.Type != Short && d.Type != Long {
 				continue
 			}
-			known := []string{"node.id", "broker.id", "replicas", "level", "num.partitions", "replication.factor", "max.size", "max.connections", "per.ip", "log.flush.interval.messages", "flush.messages"}
+			known := []string{"node.id", "broker.id", "replicas", "level", "num.partitions", "replication.factor", "max.size", "max.connections", "per.ip", "log.flush.interval.messages", "flush.messages",
+				"count.limit", "record.locks", "share.sessions"}
 			if !slices.ContainsFunc(known, func(end string) bool { return strings.HasSuffix(d.Name, end) }) {
 				t.Errorf("what does %s count?", d.Name)
 			}

@@ -34,7 +34,7 @@ func (c *Coordinator) Describe(id string, done func(Description, error)) {
 		done(d, err)
 	}, func(s *shard, done func(Description, error)) {
 		g, err := s.find(id)
-		if errors.Is(err, ErrNotAvailable) || err == nil && g.consumer != nil {
+		if errors.Is(err, ErrNotAvailable) || err == nil && !g.isClassic() {
 			err = ErrGroupNotFound // There is no classic group with this id.
 		}
 		if err != nil {
@@ -108,6 +108,10 @@ func (c *Coordinator) Delete(id string, done func(error)) {
 	askError(c, id, 0, done, func(s *shard, done func(error)) {
 		g, err := s.find(id)
 		if err == nil && !g.kind().deletable() {
+			if g.share != nil {
+				g.share.delete(done)
+				return
+			}
 			err = ErrNonEmptyGroup
 		}
 		if err == nil && !g.deleteLeftovers(s) {

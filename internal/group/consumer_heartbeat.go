@@ -102,6 +102,8 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 		return nil, err
 	case g.consumer != nil:
 		return g, nil
+	case g.share != nil:
+		return nil, errIsShareGroup
 	case hb.Epoch == 0 && g.classic.state != Empty && len(g.classic.members) == 0:
 		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
 	case hb.Epoch != 0 || g.classic.state != Empty && !s.mayUpgrade(g):

@@ -5,7 +5,7 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// group is a group of either type, with its offsets.
+// group is a group of any type, with its offsets.
 type group struct {
 	id string
 	// classic is the state of a classic group. A group that has only offsets is a classic group.
@@ -14,8 +14,10 @@ type group struct {
 	// has no members, except while a classic group is being changed into a consumer group
 	// (migrate.go).
 	consumer *consumerGroup
-	offsets  map[record.TopicPartition]*offset
-	pending  pendingOffsets
+	// share is the state of a share group, nil for the other types. A share group keeps its type.
+	share   *shareGroup
+	offsets map[record.TopicPartition]*offset
+	pending pendingOffsets
 	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
 	// Coordinator.usedBytes. See memory. peakBytes is the most that was counted since shrink.
 	offsetBytes, countedBytes, peakBytes int
@@ -36,6 +38,7 @@ type group struct {
 const (
 	TypeClassic  = "classic"
 	TypeConsumer = "consumer"
+	TypeShare    = "share"
 )
 
 // hasOnlyOffsets reports whether nothing but offsets, if any, is known of the group.

@@ -50,10 +50,19 @@ type kind interface {
 
 // kind returns the group's present kind.
 func (g *group) kind() kind {
+	if g.share != nil {
+		return g.share
+	}
 	if g.consumer != nil {
 		return consumerKind{g}
 	}
 	return classicKind{g}
+}
+
+// isClassic reports whether the group is of the classic protocol, or has only offsets.
+func (g *group) isClassic() bool {
+	_, is := g.kind().(classicKind)
+	return is
 }
 
 // classicKind is a group of the classic protocol, or one that has only offsets.

@@ -60,6 +60,8 @@ type operation struct {
 	// change has at most one operation per member: the next operation must see the result of this
 	// one's assigned function.
 	member string
+	// alone: no later operation joins the change, so that then finds the group as run has left it.
+	alone bool
 	// run reads or changes the group. An error is the client's answer. It does not undo run's
 	// additions to the change: either run has undone them itself (Change.Try), or they are to be
 	// written in any case, like a new epoch.
@@ -138,7 +140,7 @@ func (m *membership) runOps(w *changeWrite, ops []operation) {
 		for counted = min(counted, len(w.change.Records)); counted < len(w.change.Records); counted++ {
 			size += w.change.Records[counted].Size()
 		}
-		if size >= coord.BatchBytes {
+		if op.alone || size >= coord.BatchBytes {
 			break
 		}
 	}

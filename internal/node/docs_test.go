@@ -26,7 +26,7 @@ const (
 var sections = map[string][]string{
 	"Cluster":      {"build_", "metadata_", "leaderships_", "raft_", "standstill_", "replicas_", "partitions"},
 	"Topics":       {"topic_"},
-	"Groups":       {"group_", "groups_"},
+	"Groups":       {"group_", "groups_", "share_"},
 	"Transactions": {"transactions_"},
 	"Producers":    {"producers"},
 	"Requests":     {"broker_"},

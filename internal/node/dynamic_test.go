@@ -88,6 +88,9 @@ var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.Al
 // effect.
 var balanceConfigs = []string{config.PartitionBalance, config.PartitionAbsence, config.Drain}
 
+// letterConfigs are changed by TestShareGroupCreatesItsTopicForDeadLetters.
+var letterConfigs = []string{config.DeadLetterPrefix, config.DeadLetterAutoCreate}
+
 // Each dynamic broker config that has an effect takes effect at once, both for all brokers and for
 // one. Once it is deleted, the default applies again. A config without an entry in dynamicProbes
 // fails this test.
@@ -97,7 +100,7 @@ func TestDynamicConfigsAreInForceAtOnce(t *testing.T) {
 	probes := dynamicProbes(n)
 	for _, d := range config.Brokers.Defs() {
 		p, ok := probes[d.Name]
-		if d.ReadOnly || d.Internal || d.Inert || slices.Contains(accessConfigs, d.Name) || slices.Contains(balanceConfigs, d.Name) {
+		if d.ReadOnly || d.Internal || d.Inert || slices.Contains(accessConfigs, d.Name) || slices.Contains(balanceConfigs, d.Name) || slices.Contains(letterConfigs, d.Name) {
 			if ok {
 				t.Errorf("%s is read-only and has a probe", d.Name)
 			}

@@ -68,6 +68,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.
 	c.registerTransactions(m)
 	c.registerTopics(reg)
 	c.registerGroups(reg)
+	registerShares(c, reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
@@ -62,6 +63,9 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 		p.commitState(e, nil, nil)
 	case isCommand(e.Data):
 		c, err := decodeCommand(e.Data)
+		if err == nil && c.kind == commandShare {
+			p.shares.entryOps, err = share.DecodeOps(commandBody(e.Data))
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -201,7 +205,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 			st.start = max(st.start, min(c.arg, st.end))
 			st.shares.Trim(min(c.arg, st.end))
 		case commandShare:
-			p.shares.apply(*c.ops)
+			p.shares.apply()
 		case commandExpireProducers:
 			st.producers.expire(uint64(c.arg))
 			p.m.enqueue(p, taskSweep)

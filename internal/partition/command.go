@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-
-	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
 // A command is a raft entry that holds no record batch. Byte 16 tells the two apart: there a batch
@@ -41,8 +39,6 @@ const (
 type command struct {
 	kind commandKind
 	arg  int64
-	body string
-	ops  *[]share.Op // the body, once it is decoded
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -51,12 +47,12 @@ func isCommand(data []byte) bool {
 	return len(data) > markPosition && data[markPosition] == commandMark
 }
 
-func (c command) encode(epoch int32) []byte {
-	b := make([]byte, 0, commandSize+len(c.body))
+func (c command) encode(epoch int32, body ...byte) []byte {
+	b := make([]byte, 0, commandSize+len(body))
 	b = binary.BigEndian.AppendUint64(b, uint64(c.arg))
-	b = binary.BigEndian.AppendUint32(b, uint32(commandSize-12+len(c.body)))
+	b = binary.BigEndian.AppendUint32(b, uint32(commandSize-12+len(body)))
 	b = binary.BigEndian.AppendUint32(b, uint32(epoch))
-	b = append(append(b, commandMark, byte(c.kind), 0, 0), c.body...)
+	b = append(append(b, commandMark, byte(c.kind), 0, 0), body...)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -68,20 +64,16 @@ func decodeCommand(b []byte) (command, error) {
 	if crc := crc32.Checksum(b[:len(b)-4], castagnoli); crc != binary.BigEndian.Uint32(b[len(b)-4:]) {
 		return command{}, fmt.Errorf("%w: CRC", errCommand)
 	}
-	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b)), body: string(b[20 : len(b)-4])}
+	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b))}
 	switch c.kind {
-	case commandShare:
-		ops, err := share.DecodeOps(b[20 : len(b)-4])
-		if err != nil || len(ops) == 0 {
-			return command{}, fmt.Errorf("%w: operations of share groups", errCommand)
-		}
-		c.ops = &ops
-		return c, nil
-	case commandLogStart, commandExpireProducers:
-		if c.arg < 0 || c.body != "" {
-			return command{}, fmt.Errorf("%w: negative argument, or a body", errCommand)
+	case commandLogStart, commandExpireProducers, commandShare:
+		if c.arg < 0 || (c.kind == commandShare) != (len(b) > commandSize) {
+			return command{}, fmt.Errorf("%w: negative argument, or wrong length", errCommand)
 		}
 		return c, nil
 	}
 	return command{}, fmt.Errorf("%w: kind %d; a newer version of the program wrote it", errCommand, c.kind)
 }
+
+// commandBody returns the body of a command that decodeCommand has accepted.
+func commandBody(b []byte) []byte { return b[20 : len(b)-4] }

@@ -192,7 +192,7 @@ type commandProposal struct {
 	p    *Partition
 	kind commandKind
 	arg  int64 // -1 with commandLogStart: the high watermark
-	body string
+	body []byte
 	done func(error)
 
 	always bool // commandExpireProducers is written even if it changes nothing: see aging.expire
@@ -232,5 +232,5 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 			return command{}, nil
 		}
 	}
-	return command{kind: c.kind, arg: arg, body: c.body}, nil
+	return command{kind: c.kind, arg: arg}, nil
 }

@@ -22,6 +22,8 @@ type Shares struct {
 	led     atomic.Bool   // lead is set
 	watched atomic.Bool   // fetches wait for records
 
+	entryOps []share.Op // of the command that is being applied; only the applier uses them
+
 	// Partition.mu guards the rest.
 	lead  *shareLead // nil until a share group needs this leader
 	after []func()   // are called by unlock
@@ -220,7 +222,7 @@ func (s *Shares) propose(l *shareLead) {
 	changes := l.pending[:n:n]
 	l.pending, l.busy = append([]shareChange(nil), l.pending[n:]...), true
 	l.proposed++
-	c := &commandProposal{p: s.p, kind: commandShare, arg: int64(l.term), body: string(body), done: func(err error) { s.ended(l, changes, err) }}
+	c := &commandProposal{p: s.p, kind: commandShare, arg: int64(l.term), body: body, done: func(err error) { s.ended(l, changes, err) }}
 	s.after = append(s.after, func() { s.p.submit(c) })
 }
 
@@ -256,7 +258,9 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 }
 
 // apply carries out the operations of a committed command. Partition.mu is held.
-func (s *Shares) apply(ops []share.Op) {
+func (s *Shares) apply() {
+	ops := s.entryOps
+	s.entryOps = nil
 	for i := range ops {
 		if s.p.st.shares.Apply(&ops[i]); s.lead == nil {
 			continue

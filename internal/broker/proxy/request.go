@@ -42,6 +42,9 @@ const (
 	// MethodConsole is a whole Kafka request of a user of the console. The node that answers checks
 	// the user's permissions. Nodes since transport.ConsoleVersion know it.
 	MethodConsole uint16 = 0x0b07
+	// MethodShares asks partitions about their state of a share group. It is sent only once there
+	// are share groups, and then all nodes know it.
+	MethodShares uint16 = 0x0b08
 )
 
 // Forwarder reaches other nodes; transport.Client is one.

@@ -132,8 +132,8 @@ func EncodeEpoch(epoch int32, tagged int64) []byte {
 	return tag(b, 0, kbin.AppendInt64(nil, tagged))
 }
 
-// DecodeEpoch decodes the output of EncodeEpoch.
-func DecodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
+// decodeEpoch decodes the output of EncodeEpoch.
+func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
 	r, err := ReadVersion(b)
 	if err != nil {
 		return 0, 0, err
@@ -160,19 +160,19 @@ func AppendPartitions(b []byte, a Assignment, since []int32) []byte {
 	a.EachTopic(func(TopicID, []int32) { topics++ })
 	b = kbin.AppendCompactArrayLen(b, topics)
 	a.EachTopic(func(topic TopicID, partitions []int32) {
-		b = AppendInts(append(b, topic[:]...), partitions)
+		b = appendInts(append(b, topic[:]...), partitions)
 		if since == nil {
 			b = noTags(b)
 		} else {
-			b = tag(b, 0, AppendInts(nil, since[at:at+len(partitions)]))
+			b = tag(b, 0, appendInts(nil, since[at:at+len(partitions)]))
 		}
 		at += len(partitions)
 	})
 	return b
 }
 
-// AppendInts encodes an array of numbers.
-func AppendInts(b []byte, list []int32) []byte {
+// appendInts encodes an array of numbers.
+func appendInts(b []byte, list []int32) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(list))
 	for _, n := range list {
 		b = kbin.AppendInt32(b, n)
@@ -180,7 +180,7 @@ func AppendInts(b []byte, list []int32) []byte {
 	return b
 }
 
-// ReadInts decodes the output of AppendInts.
+// ReadInts decodes the output of appendInts.
 func ReadInts(r *kbin.Reader) []int32 {
 	list := make([]int32, count(r, 4))
 	for i := range list {
@@ -189,8 +189,8 @@ func ReadInts(r *kbin.Reader) []int32 {
 	return list
 }
 
-// DecodeTarget decodes the output of EncodeTarget.
-func DecodeTarget(b []byte) (Assignment, error) {
+// decodeTarget decodes the output of EncodeTarget.
+func decodeTarget(b []byte) (Assignment, error) {
 	r, err := ReadVersion(b)
 	if err != nil {
 		return nil, err

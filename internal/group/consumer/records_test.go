@@ -46,10 +46,10 @@ func TestRecordsAreKafkas(t *testing.T) {
 func TestRecordsOfALaterKafkaWithMoreTagsAreRead(t *testing.T) {
 	b := EncodeEpoch(5, 1)
 	b = append(append(b[:6:6], 2), append(append([]byte{}, b[7:]...), 9, 2, 0xaa, 0xbb)...)
-	if epoch, hash, err := DecodeEpoch(b); epoch != 5 || hash != 1 || err != nil {
+	if epoch, hash, err := decodeEpoch(b); epoch != 5 || hash != 1 || err != nil {
 		t.Errorf("%d, %d, %v", epoch, hash, err)
 	}
-	if _, _, err := DecodeEpoch([]byte{0, 1, 0, 0, 0, 5, 0}); err == nil {
+	if _, _, err := decodeEpoch([]byte{0, 1, 0, 0, 0, 5, 0}); err == nil {
 		t.Error("a record of an unknown version was accepted")
 	}
 }

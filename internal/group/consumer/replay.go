@@ -8,7 +8,7 @@ func (g *Group) Replay(k Key, value []byte) error {
 			*g = *New(g.ID)
 			return nil
 		}
-		epoch, hash, err := DecodeEpoch(value)
+		epoch, hash, err := decodeEpoch(value)
 		if err == nil {
 			g.epoch, g.hash, g.written = epoch, hash, true
 		}
@@ -18,7 +18,7 @@ func (g *Group) Replay(k Key, value []byte) error {
 			g.targetEpoch, g.targetTime = 0, 0
 			return nil
 		}
-		epoch, time, err := DecodeEpoch(value)
+		epoch, time, err := decodeEpoch(value)
 		if err == nil {
 			g.targetEpoch, g.targetTime = epoch, time
 		}
@@ -27,7 +27,7 @@ func (g *Group) Replay(k Key, value []byte) error {
 		decode := func(b []byte) (*Member, error) { return decodeMember(k.Name, b) }
 		return replay(value, decode, func(m *Member, _ bool) { g.setMember(k.Name, m) })
 	case kindTarget:
-		return replay(value, DecodeTarget, func(a Assignment, known bool) { g.setTarget(k.Name, a, known) })
+		return replay(value, decodeTarget, func(a Assignment, known bool) { g.setTarget(k.Name, a, known) })
 	case kindCurrent:
 		return replay(value, decodeCurrent, func(c *Current, _ bool) { g.setCurrent(k.Name, c) })
 	case kindRegex:

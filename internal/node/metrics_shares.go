@@ -1,0 +1,80 @@
+package node
+
+import (
+	"cmp"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/broker"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// queueFigures are the sums for a share group over the partitions of a topic that are led here.
+type queueFigures struct {
+	group, topic     string
+	lag, locks, dead int64
+}
+
+// findQueues returns the figures of all pairs of a share group and a topic, the longest queue
+// first.
+func findQueues(partitions *partition.Manager) (all []*queueFigures) {
+	known := map[[2]string]*queueFigures{}
+	for _, p := range partitions.Partitions() {
+		var groups []string
+		if p.Leading() != 0 {
+			p.Shares().Read(func(st *share.State, _ uint64) { groups = st.Groups() })
+		}
+		for _, id := range groups {
+			at, locks, _ := p.Shares().Progress(id) // zero if it was deleted meanwhile
+			key := [2]string{id, p.Topic()}
+			f := known[key]
+			if f == nil {
+				f = &queueFigures{group: id, topic: p.Topic()}
+				known[key], all = f, append(all, f)
+			}
+			f.lag, f.locks, f.dead = f.lag+at.Lag, f.locks+locks, f.dead+at.Dead
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *queueFigures) int { return cmp.Compare(b.lag, a.lag) })
+	return all
+}
+
+// registerShares registers the metrics of share groups.
+func registerShares(c *Core, reg prometheus.Registerer) {
+	var last remembered[[]*queueFigures]
+	queues := func() []*queueFigures {
+		return last.get(c.env.Clock, healthAge, func() []*queueFigures { return findQueues(c.partitions) })
+	}
+	l := &labelled{collect: func(emit func([]string, ...float64)) {
+		all := queues()
+		for _, f := range all[:min(len(all), maxLags)] {
+			if len(f.group) <= maxLabel && utf8.ValidString(f.group) {
+				emit([]string{f.group, f.topic}, float64(f.lag), float64(f.locks))
+			}
+		}
+	}}
+	l.add(prometheus.GaugeValue, "share_lag_records", "Records that a share group has yet to finish, in the partitions of a topic that are led here. "+
+		"Add up the nodes. At most 1000 pairs of a group and a topic have series, those with the most.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_locked_records", "Records that the members of a share group hold, in the partitions of a topic that are led here.", "group", "topic")
+	reg.MustRegister(l)
+
+	m, shares, counts := metrics{reg: reg, subsystem: "share"}, broker.SharesOf(c.broker), c.partitions.ShareCounts()
+	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }
+	m.gauge("dead_letters_waiting", "Records of the partitions led here whose dead letters are not written yet. If they stay, the log says why.", func() (n float64) {
+		for _, f := range queues() {
+			n += float64(f.dead)
+		}
+		return n
+	})
+	m.counter("dead_letters_total", "Dead letters written.", of(shares.LettersWritten))
+	m.gauge("sessions", "Share sessions on this node.", func() float64 { return float64(shares.Sessions()) })
+	m.counter("delivered_records_total", "Records delivered to members of share groups, each time anew.", of(counts.Delivered.Load))
+	m.counter("expired_records_total", "Records whose member has not answered before their locks expired.", of(counts.Expired.Load))
+	for t, name := range []string{"gap", "accept", "release", "reject", "renew"} {
+		m.labels = prometheus.Labels{"type": name}
+		m.counter("acknowledged_records_total", "Records that members of share groups have acknowledged, by type.", of(counts.Acknowledged[t].Load))
+	}
+}
