@@ -32,7 +32,7 @@ var usual = size{fields: 40, methods: 54, files: 13}
 var ceilings = map[string]size{
 	"broker/Broker":       {28, 177, 55},
 	"group/shard":         {10, 108, 16},
-	"multiraft/Replica":   {17, 114, 16},
+	"multiraft/Replica":   {17, 115, 16}, // CheckpointLocal must share the queue of the other checkpoints
 	"node/Core":           {24, 65, 12},
 	"ops/Cluster":         {5, 59, 15},
 	"partition/Partition": {30, 107, 17},

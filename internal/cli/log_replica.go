@@ -4,11 +4,13 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"path/filepath"
 
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/upgrade"
+	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -24,13 +26,35 @@ type replicaFiles struct {
 // the replica, or 0 if that is unknown.
 func filesOf(dir string, cp wal.Checkpoint, self uint64) (*replicaFiles, error) {
 	if len(cp.Local) == 0 {
-		return nil, errors.ErrUnsupported
+		return olderFilesOf(dir, cp, self)
 	}
 	m, err := manifest.Decode(cp.Local)
 	if err != nil {
 		return nil, err
 	}
 	return &replicaFiles{dir: generations(dir).Path(m.Generation), Manifest: m}, nil
+}
+
+// olderFilesOf is filesOf for the checkpoint of an earlier release.
+func olderFilesOf(dir string, cp wal.Checkpoint, self uint64) (*replicaFiles, error) {
+	s, err := partition.Summarize(cp.State)
+	if err != nil {
+		return nil, err
+	}
+	disk := generations(dir)
+	numbers, err := disk.Numbers()
+	if err != nil {
+		return nil, err
+	}
+	number, copied, _ := s.Directory(self, numbers) // without the directory, its files are missing
+	plan, err := upgrade.Read(vfs.OS{}, disk.Path(number), number, s.Start, s.End)
+	if err != nil {
+		return nil, err
+	}
+	if copied {
+		plan.AsFullCopy()
+	}
+	return &replicaFiles{dir: disk.Path(number), Manifest: plan.Manifest, Renames: plan.Renames, Notes: plan.Notes}, nil
 }
 
 // path returns the present path of one of a segment's files.

@@ -90,7 +90,7 @@ func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 	var lost []*segment.DamageError
 	isListed := map[string]bool{}
 	for _, f := range list {
-		if isListed[f.Path] = true; f.Row.Closed && f.End <= o.from {
+		if isListed[f.Path] = true; !f.Row.MayContinue() && f.End <= o.from {
 			continue
 		}
 		if _, err := o.segment(f, 0); os.IsNotExist(err) {

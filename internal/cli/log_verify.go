@@ -349,7 +349,7 @@ func (v *verifier) file(name string, x segment.Inspected) {
 	if x.BadSeal != "" {
 		v.note("%s: %s is damaged or missing; the index is rebuilt when it is needed", name, x.BadSeal)
 	}
-	if x.Surplus > 0 && x.Row.Closed {
+	if x.Surplus > 0 && !x.Row.MayContinue() {
 		v.note("%s: %s has %d bytes behind its records, which are never read", name, x.File, x.Surplus)
 	} else if x.Surplus > 0 {
 		v.note("%s: %s goes on behind the checkpoint, from byte %d on: %s", name, x.File, x.Row.End.Pos, replayed)

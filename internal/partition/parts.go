@@ -35,11 +35,14 @@ func (p *parts) Opened() bool { return p.opened.Load() }
 // addParts makes the parts of a partition whose files are in dir.
 func (p *Partition) addParts(dir string) {
 	cfg := &p.m.cfg
-	// The counter begins with the time of the start, so the ids differ, and a simulator repeats them.
+	// The counter begins with the time of the start, so ids differ, and a simulator repeats them.
 	newID := func() uint64 { return rand.NewPCG(p.m.sessions.Add(1), p.logID<<32^p.self).Uint64() }
 	p.store = store.New(store.Config{
 		FS: cfg.FS, Dir: dir, Seals: cfg.Limits.Seals, Doubtful: p.upkeep.olderEntries.possible,
-		Env: segment.Env{Files: cfg.Files, Clock: cfg.Clock, Logger: p.logger, NewID: newID, Changed: p.upkeep.changed},
+		Env: segment.Env{
+			Files: cfg.Files, Clock: cfg.Clock, Logger: p.logger, NewID: newID, Changed: p.upkeep.changed,
+			Alone: func() bool { return integrity.Alone(integrityEnv{p}) },
+		},
 	})
 	integrityConfig := &integrity.Config{
 		Node: &p.m.integrity, Partition: integrityEnv{p}, Store: p.store, Logger: p.logger, Topic: p.topic, Index: p.index,

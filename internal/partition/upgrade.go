@@ -36,8 +36,12 @@ func upgradeFiles(p *Partition, st *state, isNew bool, numbers []uint64) (*manif
 	return plan.Manifest, nil
 }
 
-// sealRetry is the pause after a segment could not be read for its seal.
-const sealRetry = time.Minute
+const (
+	// sealRetry is the pause after a segment could not be read for its seal.
+	sealRetry = time.Minute
+	// sealPause follows each MiB within a segment, so that clients keep their share of the disk.
+	sealPause = 10 * time.Millisecond
+)
 
 // sealQueue has the partitions with files of an earlier release. They take turns, a segment each.
 // One worker at a time builds seals, and only while no other work is ready. Manager.mu guards it.
@@ -79,11 +83,19 @@ func (q *sealQueue) step() {
 		p.logger.Error("reading a segment of an earlier release; trying again", "error", err)
 		p.m.later(sealRetry, func() { queueForSeals(p) })
 	}
-	p.m.mu.Lock()
-	if q.running = false; err != nil || !busy || sealed {
-		q.waiting[0] = nil
-		q.waiting = q.waiting[1:]
+	if err == nil && busy && !sealed {
+		p.m.later(sealPause, func() {
+			p.m.mu.Lock()
+			defer p.m.mu.Unlock()
+			q.running = false
+			p.m.cond.Signal()
+		})
+		p.m.mu.Lock()
+		return
 	}
+	p.m.mu.Lock()
+	q.running, q.waiting[0] = false, nil
+	q.waiting = q.waiting[1:]
 	if sealed {
 		q.waiting = append(q.waiting, p)
 	}

@@ -27,7 +27,8 @@ type Inspected struct {
 func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]string) ([]Inspected, error) {
 	disk := readOnly{fsys: fsys, renames: renames}
 	env := Env{Files: files.NewCache(disk, 0), Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Changed: func() {}}
-	env.NewID = func() uint64 { return 0 } // no seal is stored
+	env.NewID = func() uint64 { return 0 }  // no seal is stored
+	env.Alone = func() bool { return true } // so that the damaged offsets are named
 	l := &Log{env: env, dir: filepath.Clean(dir), head: *m}
 	defer l.Close()
 	var list []Inspected

@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/segment/manifest"
 )
 
-// Env is what a log needs from its node and its partition. All fields must be set.
+// Env is what a log needs from its node and its partition. Only Alone may be nil.
 type Env struct {
 	Files  *files.Cache
 	Clock  clock.Clock
@@ -24,6 +24,9 @@ type Env struct {
 	// last one: files wait for their deletion, compaction has progressed, a seal was rebuilt, or
 	// Damage has changed. It must neither block nor call the log.
 	Changed func()
+	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not call
+	// the log.
+	Alone func() bool
 }
 
 // Log is one replica's batches. It is safe for concurrent use.

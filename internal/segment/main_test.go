@@ -97,6 +97,11 @@ func (d *disk) OpenReadWrite(name string) (vfs.File, error) {
 	return diskFile{f, d}, err
 }
 
+func (d *disk) Open(name string) (vfs.File, error) {
+	f, err := d.Mem.Open(name)
+	return diskFile{f, d}, err
+}
+
 func (d *disk) Remove(name string) error {
 	d.unreadable.Delete(name)
 	return d.Mem.Remove(name)
@@ -133,6 +138,7 @@ type replica struct {
 	disk    *disk
 	saved   []byte // the durable manifest
 	changed atomic.Bool
+	alone   bool         // it is the only replica
 	pool    *extent.Pool // of the last extent
 	clock   *clock.Sim   // begins at t0 with each start
 
@@ -176,6 +182,7 @@ func (r *replica) restart() *replica {
 	env := Env{
 		Files: files.NewCache(cmp.Or[vfs.FS](r.fs, r.disk), 16), Clock: r.clock, Logger: slog.New(slog.DiscardHandler),
 		NewID: func() uint64 { return ids.Add(1) }, Changed: func() { r.changed.Store(true) },
+		Alone: func() bool { return r.alone },
 	}
 	r.Log = must(Open(env, cmp.Or(r.path, dir), cmp.Or(r.config, small), must(manifest.Decode(r.saved))))
 	return r

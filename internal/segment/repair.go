@@ -204,6 +204,8 @@ func (r *Repair) Commit() error {
 			r.epochs = r.epochs.Note(e.Epoch, e.Start)
 		}
 		l.head.Epochs, l.head.Diverged, l.appended = r.epochs.From(l.head.Start), false, nil
+	} else if r.own.unsealed != nil { // the older release's list may have been lost with the file
+		l.head.Epochs = l.head.Epochs.With(r.epochs).From(l.head.Start)
 	}
 	return nil
 }

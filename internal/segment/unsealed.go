@@ -52,7 +52,7 @@ func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool,
 		} else if err != nil {
 			return 0, false, s.surveyError(err)
 		}
-		u.survey = upgrade.NewSurvey(head, u.row, &s.log, size)
+		u.survey = upgrade.NewSurvey(head, u.row, &s.log, size, l.env.Alone != nil && l.env.Alone())
 	}
 	s.checked.forget() // the survey brings damaged bytes into the page cache too
 	read, result, err := u.survey.Step(most)

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 )
@@ -20,6 +21,16 @@ func (e Epochs) Note(epoch int32, offset int64) Epochs {
 		return e
 	}
 	return append(e, EpochStart{epoch, offset})
+}
+
+// With returns e completed by the epochs of further batches of the same log.
+func (e Epochs) With(more Epochs) (all Epochs) {
+	both := slices.Concat(e, more)
+	slices.SortStableFunc(both, func(a, b EpochStart) int { return cmp.Compare(a.Start, b.Start) })
+	for _, x := range both {
+		all = all.Note(x.Epoch, x.Start)
+	}
+	return all
 }
 
 // From returns the epochs of a log that starts at the offset start.

@@ -37,6 +37,10 @@ type Row struct {
 	Unsealed *Unsealed
 }
 
+// MayContinue reports whether the file may have the log's next batches behind the row's end. An
+// upgrade closes the active segment, and marks it as shared.
+func (r *Row) MayContinue() bool { return !r.Closed || r.Unsealed != nil && r.Shared }
+
 // Unsealed says how far the State of a row without a seal holds. End.Time is an upper bound or
 // UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must be read.
 type Unsealed struct {

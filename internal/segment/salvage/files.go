@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/upgrade"
 )
 
 // Unknown is the End of a file that no other one follows.
@@ -39,9 +40,12 @@ func Named(path string) File {
 // List returns the files with batches among the names in dir, by their offsets. A replacement,
 // which may be unfinished, comes before the files that it replaces.
 func List(dir string, names []string) (list []File) {
+	for _, name := range upgrade.Logs(names) { // those without a number
+		list = append(list, Named(filepath.Join(dir, name)))
+	}
 	for _, name := range names {
-		if manifest.IsSegmentFile(name) && filepath.Ext(name) == manifest.Log {
-			list = append(list, Named(filepath.Join(dir, name)))
+		if f := Named(filepath.Join(dir, name)); f.Number > 0 && manifest.IsSegmentFile(name) && filepath.Ext(name) == manifest.Log {
+			list = append(list, f)
 		}
 	}
 	slices.SortFunc(list, func(a, b File) int { return cmp.Or(cmp.Compare(a.Base, b.Base), cmp.Compare(b.Number, a.Number)) })

@@ -49,10 +49,10 @@ func (f File) Scan(fsys vfs.FS, visit func(Found) error) error {
 	switch {
 	case size < end.Pos:
 		s.damage(fmt.Sprintf("offsets %d to %d: file must have %d bytes", s.next, end.Offset-1, end.Pos))
-	case !s.damaged && s.sum != end.Sum:
+	case !s.damaged && s.sum != end.Sum && (f.Row.Unsealed == nil || f.Row.Unsealed.Summed):
 		s.damage("the batches before this byte do not have the checkpoint's sum, so their offsets or records may be wrong")
 	}
-	if !f.Row.Closed {
+	if f.Row.MayContinue() {
 		s.size = size
 		s.run(false)
 	}

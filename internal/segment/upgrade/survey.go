@@ -16,13 +16,16 @@ import (
 //  1. A batch must have its CRC and its known leader epoch, and continue the offsets.
 //  2. Behind a fault, the survey goes on with the next such batch whose successor confirms its
 //     offsets.
-//  3. If the row's sum differs although nothing has failed, the whole file is damaged.
-//  4. If it differs in a compacted file, any gap may be a changed offset. The file is read again,
-//     and gaps count as faults.
+//  3. If the row's sum differs, nothing proves that the other batches are this partition's. Then
+//     the whole file is damaged, unless a fault explains the sum and there is no other replica.
+//  4. In that case any gap of a compacted file may be a changed offset. The file is read again, and
+//     gaps count as faults.
 type Survey struct {
 	log manifest.Manifest // without Rows
 	row manifest.Row
 	w   window
+	// lenient says that batches count although the sum differs: see step 3.
+	lenient bool
 	pass
 }
 
@@ -55,11 +58,12 @@ func (r *Range) extend(from seal.Mark, to int64) {
 }
 
 // NewSurvey begins with an unsealed row of a log. Its file has size bytes, or -1 if it is lost.
-func NewSurvey(log manifest.Manifest, row manifest.Row, file io.ReaderAt, size int64) *Survey {
-	if row.Unsealed.Summed {
-		size = min(size, row.End.Pos)
-	}
+// alone says that the partition has no other replica.
+func NewSurvey(log manifest.Manifest, row manifest.Row, file io.ReaderAt, size int64, alone bool) *Survey {
 	s := &Survey{log: log, row: row, w: window{file: file, size: size}}
+	if row.Unsealed.Summed {
+		s.w.size, s.lenient = min(size, row.End.Pos), alone && (size <= row.End.Pos || row.Shared)
+	}
 	s.begin(log.Cleaning.Holes)
 	return s
 }
@@ -188,7 +192,7 @@ func (s *Survey) finish() bool {
 		s.skip(want.Offset)
 	}
 	switch differs := u.Summed && s.sum != want.Sum; {
-	case differs && s.Faults.To == 0:
+	case differs && (s.Faults.To == 0 || !s.lenient):
 		s.begin(0)
 		s.pos = want.Pos
 		s.skip(want.Offset)
