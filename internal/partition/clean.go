@@ -138,6 +138,9 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	if err != nil {
 		c.job.Abort()
 		p.upkeep.stopIfFailed(g.Log)
+		if lost := p.store.DirLost(g); lost != nil { // each further pass would lose its output too
+			return false, p.storageFailed("compacting", lost)
+		}
 		return false, p.health.Explain(err)
 	}
 	if done {
