@@ -3,16 +3,15 @@ package partition
 import (
 	"bytes"
 	"errors"
-	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // After a restart entries above the checkpoint are applied again. Batches that the segments hold
@@ -88,7 +87,7 @@ func TestApplyChecksCRCsBeforeAppending(t *testing.T) {
 	if err := nd.p.Apply([]raftpb.Entry{e}); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("got %v", err)
 	}
-	if nd.p.current().EndOffset() != 0 {
+	if nd.p.current().State().End != 0 {
 		t.Fatal("appended")
 	}
 }
@@ -99,7 +98,7 @@ func TestReplayOfOtherBytesThanTheSegmentHoldsFences(t *testing.T) {
 	c.elect(0, false)
 	fetched := makeBatch(t, batchSpec{records: 2, value: "a"})
 	record.SetOffset(fetched, 0, int32(c.term))
-	if err := c.leader.p.current().AppendDoubtful(fetched); err != nil {
+	if err := c.leader.p.current().Append(fetched, extent.Place{}, true); err != nil {
 		t.Fatal(err)
 	}
 	c.send(batchSpec{records: 2, value: "b"})
@@ -140,244 +139,6 @@ func TestApplySkipsRaftsOwnEntries(t *testing.T) {
 	}
 }
 
-// A checkpoint is written after the flush of what it covers, so that records that are missing below
-// it were lost. The replica still starts, since its raft log is complete. It answers that these
-// records, and no others, can't be read.
-func TestSegmentShorterThanItsCheckpointIsDamage(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	c.send(batchSpec{records: 2})
-	c.flow()
-	nd := c.leader
-	nd.m.Pinned(testGroup, 0)
-	c.settle()
-	nd.down(0, true)
-	dir := "/data/t/0.7/0000000000000000"
-	names, err := nd.fs.List(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range names {
-		if err := nd.fs.Remove(dir + "/" + n); err != nil {
-			t.Fatal(err)
-		}
-	}
-	nd.open()
-	c.elect(0, false)
-	c.send(batchSpec{records: 3})
-	c.flow()
-	c.settle()
-	p := nd.p
-	if _, err := p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err, ErrDamaged) || !errors.Is(err, ErrStorage) {
-		t.Fatalf("got %v", err)
-	}
-	if res, err := p.Fetch(FetchRequest{Offset: 2, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); err != nil || len(res.Records) == 0 || res.HighWatermark != 5 {
-		t.Fatalf("got %+v, %v", res, err)
-	}
-	if d := p.Damage(); len(d) != 1 || d[0].From != 0 || d[0].To != 2 {
-		t.Fatalf("damage %+v", d)
-	}
-}
-
-func TestRecordsOfAGroupWhoseLogIsGoneAreNotOverwritten(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	c.send(batchSpec{})
-	c.flow()
-	nd := c.leader
-	nd.down(0, true)
-	nd.known = false
-	if err := nd.tryOpen(); !errors.Is(err, ErrDamaged) {
-		t.Fatalf("got %v", err)
-	}
-}
-
-func TestOpenRefusesAReplicaTheImageDoesNotName(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	topic, part := c.topic()
-	self := part.Replicas[0]
-	self.ID++
-	m, err := NewManager(c.nodes[0].m.cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Open(topic, part, self); err == nil {
-		t.Fatal("accepted")
-	}
-	self = part.Replicas[0]
-	self.Dir[0]++ // a wiped disk under the same node id
-	if err := m.Open(topic, part, self); err == nil {
-		t.Fatal("accepted")
-	}
-}
-
-func TestFlushIsPacedAndPinnedFlushesAtOnce(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	c.send(batchSpec{})
-	c.flow()
-	nd := c.leader
-	c.settle()
-	if nd.lastCP != 0 {
-		t.Fatal("flushed at once")
-	}
-	c.advance(6 * time.Second)
-	if nd.lastCP != 1 || nd.cp.Index != c.lastIndex() {
-		t.Fatalf("%d checkpoints, index %d of %d", nd.lastCP, nd.cp.Index, c.lastIndex())
-	}
-	c.advance(30 * time.Second)
-	if nd.lastCP != 1 {
-		t.Fatal("a clean partition was flushed again")
-	}
-	c.send(batchSpec{})
-	c.flow()
-	nd.m.Pinned(testGroup, c.lastIndex())
-	c.settle()
-	if nd.lastCP != 2 || nd.cp.Index != c.lastIndex() {
-		t.Fatal("the log's hint was not followed")
-	}
-}
-
-// After any power cut the segments reach at least to the checkpoint.
-func TestCheckpointNeverRunsAheadOfTheDisk(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	nd := c.leader
-	for i := range uint64(60) {
-		c.send(batchSpec{records: 3, value: fmt.Sprint(i)})
-		c.flow()
-		nd.m.Step()
-		if i%2 == 0 {
-			nd.m.Pinned(testGroup, 0)
-			nd.m.Step()
-		}
-		clone := nd.fs.CrashClone(i)
-		other := &node{c: c, id: 0, fs: clone, cp: nd.cp, known: true}
-		if err := other.tryOpen(); err != nil {
-			t.Fatalf("step %d: %v", i, err)
-		}
-		other.p, _ = other.m.Lookup("t", 0)
-		other.applied = max(other.cp.Index, 1)
-		other.apply()
-		if !bytes.Equal(other.contents(), nd.contents()) {
-			t.Fatalf("step %d: contents differ", i)
-		}
-		if err := other.p.Close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-func TestFailedFlushStopsTheNodeAndGivesNoCheckpoint(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	c.send(batchSpec{})
-	c.flow()
-	nd := c.leader
-	nd.fs.Inject(vfs.Fault{Ops: vfs.OpSync, Match: "*.log"})
-	nd.m.Pinned(testGroup, 0)
-	c.settle()
-	if nd.fatal == nil || !errors.Is(nd.fatal, ErrStorage) || nd.lastCP != 0 {
-		t.Fatalf("fatal %v, %d checkpoints", nd.fatal, nd.lastCP)
-	}
-}
-
-// retention.ms=0 and retention.bytes=0 are used to purge a topic: the active segment is deleted
-// too, with its file.
-func TestRetentionOfNothingPurges(t *testing.T) {
-	for name, set := range map[string]func(*segment.Config){
-		"retention.ms":    func(s *segment.Config) { s.RetentionAge = 0 },
-		"retention.bytes": func(s *segment.Config) { s.RetentionBytes = 0 },
-	} {
-		c := newCluster(t, 3, nil)
-		c.elect(0, false)
-		for range 100 {
-			c.send(batchSpec{records: 2, value: "0123456789012345678901234567890123456789"})
-		}
-		c.flow()
-		c.advance(3 * time.Minute)
-		if start := c.leader.p.LogStart(); start != 0 {
-			t.Fatalf("%s: -1 moved the log's start to %d", name, start)
-		}
-		set(&c.cfg.Segment)
-		c.advance(61 * time.Second)
-		c.flow()
-		c.advance(2 * time.Minute)
-		c.flow()
-		for _, nd := range c.nodes {
-			if nd.p.LogStart() != 200 || nd.p.HighWatermark() != 200 || nd.p.Size() != 0 {
-				t.Errorf("%s=0: node %d has %d to %d, %d bytes", name, nd.id, nd.p.LogStart(), nd.p.HighWatermark(), nd.p.Size())
-			}
-		}
-		c.send(batchSpec{records: 1})
-		c.flow()
-		if hw := c.leader.p.HighWatermark(); hw != 201 {
-			t.Errorf("%s=0: the next record is at %d", name, hw-1)
-		}
-	}
-}
-
-// Retention may be checked less often than the rest of the maintenance runs.
-func TestRetentionWaitsForItsInterval(t *testing.T) {
-	c := newCluster(t, 1, func(c *cluster) { c.limits.RetentionInterval = 10 * time.Minute })
-	c.elect(0, false)
-	c.advance(61 * time.Second) // the first look is with the first maintenance
-	c.cfg.Segment.RetentionAge = 0
-	c.send(batchSpec{records: 2})
-	c.flow()
-	c.advance(9 * time.Minute)
-	c.flow()
-	if start := c.leader.p.LogStart(); start != 0 {
-		t.Fatalf("after nine minutes the log starts at %d", start)
-	}
-	c.advance(2 * time.Minute)
-	c.flow()
-	if start := c.leader.p.LogStart(); start != 2 {
-		t.Fatalf("after eleven minutes the log starts at %d", start)
-	}
-}
-
-// Retention moves the log start by an entry in the raft log (docs/internals/raft.md, rule 2).
-func TestRetentionIsAnEntryAndFilesGoLater(t *testing.T) {
-	c := newCluster(t, 3, func(c *cluster) { c.cfg.Segment.RetentionBytes = 8 << 10 })
-	c.elect(0, false)
-	for range 200 {
-		c.send(batchSpec{records: 2, value: "0123456789012345678901234567890123456789"})
-	}
-	c.flow()
-	for _, nd := range c.nodes[1:] { // followers never decide
-		nd.m.enqueue(nd.p, taskMaintain)
-		c.settle()
-		if nd.p.LogStart() != 0 {
-			t.Fatal("a follower moved its log start")
-		}
-	}
-	c.advance(61 * time.Second)
-	if len(c.leader.queue) != 1 || c.leader.p.LogStart() != 0 {
-		t.Fatalf("%d proposals, log start %d", len(c.leader.queue), c.leader.p.LogStart())
-	}
-	c.flow()
-	start := c.leader.p.LogStart()
-	for _, nd := range c.nodes {
-		if nd.p.LogStart() != start || start == 0 {
-			t.Fatalf("node %d starts at %d", nd.id, nd.p.LogStart())
-		}
-	}
-	c.agree()
-	c.advance(3 * time.Minute)
-	for _, nd := range c.nodes {
-		if nd.p.Size() > 16<<10 {
-			t.Fatalf("node %d holds %d bytes", nd.id, nd.p.Size())
-		}
-		nd.crash(5, false)
-		nd.apply()
-		if nd.p.LogStart() != start {
-			t.Fatalf("after a power cut node %d starts at %d", nd.id, nd.p.LogStart())
-		}
-	}
-	c.agree()
-}
-
 // A changed segment size applies to the next batch on every replica, without waiting for the next
 // maintenance.
 func TestAChangedSegmentSizeHoldsForTheNextBatch(t *testing.T) {
@@ -387,7 +148,7 @@ func TestAChangedSegmentSizeHoldsForTheNextBatch(t *testing.T) {
 	c.cfg.Segment.SegmentBytes = 1
 	c.fillAll(3)
 	for i, nd := range c.nodes {
-		if n := nd.p.current().Segments(); n != 4 {
+		if n := len(logFiles(t, nd.p)); n != 4 {
 			t.Errorf("node %d has %d segments, one and three of a batch each were expected", i, n)
 		}
 	}
@@ -439,5 +200,45 @@ func TestDiskFullInApplyUsesTheReserve(t *testing.T) {
 	c.flow()
 	if freed == 0 || nd.p.HighWatermark() != 402 || nd.fatal != nil {
 		t.Fatalf("freed %d times, high watermark %d, fatal %v", freed, nd.p.HighWatermark(), nd.fatal)
+	}
+}
+
+// The leader does not check the CRCs of entries that it has prepared itself. A follower does, and
+// so does a leader that reads its entries back from disk.
+func TestOneCRCPassOnTheLeader(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	p := c.leader.p
+	c.send(batchSpec{records: 3})
+	c.propose(false)
+	own := c.pending[0].entry
+	if !p.prepared(&own) {
+		t.Fatal("the leader does not know its own bytes")
+	}
+	copied := own
+	copied.Data = slices.Clone(own.Data)
+	older := own
+	older.Term--
+	shorter := own
+	shorter.Data = own.Data[:len(own.Data)-1]
+	for name, e := range map[string]*raftEntry{"copy": &copied, "older term": &older, "shorter": &shorter} {
+		if p.prepared(e) {
+			t.Errorf("the %s passes for the leader's own bytes", name)
+		}
+	}
+	if c.nodes[1].p.prepared(&own) {
+		t.Error("a follower trusts what it did not check")
+	}
+	copied.Data[len(copied.Data)-1] ^= 1
+	if err := p.Apply([]raftEntry{copied}); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("damaged bytes that are not the prepared ones: %v", err)
+	}
+	d := newCluster(t, 1, nil)
+	d.elect(0, false)
+	d.send(batchSpec{records: 3})
+	d.propose(false)
+	d.depose(false) // as a leader it no longer is, it checks
+	if d.nodes[0].p.prepared(&own) {
+		t.Error("a deposed leader trusts what it prepared")
 	}
 }

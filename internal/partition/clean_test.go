@@ -1,17 +1,22 @@
 package partition
 
 import (
-	"errors"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
-	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // compactedCluster returns two replicas of a compacted topic, of which the second has only applied
@@ -76,7 +81,7 @@ func (nd *node) values() map[int64]string {
 	out := map[int64]string{}
 	hw := nd.p.HighWatermark()
 	for at := nd.p.LogStart(); at < hw; at++ {
-		b, _, err := nd.p.current().ReadNext(at, hw, 1, false, nil)
+		b, _, err := nd.p.current().Read(segment.Request{Offset: at, Limit: hw, MaxBytes: 1})
 		if err != nil || len(b) == 0 {
 			nd.c.t.Fatalf("node %d at offset %d of %d: %d bytes, %v", nd.id, at, hw, len(b), err)
 		}
@@ -201,34 +206,6 @@ func (c *cluster) cleanedByAll() {
 	c.advance(2 * time.Minute)
 }
 
-// cleanAlone compacts a replica as the release before did: tombstones go, whatever the other
-// replicas hold.
-func (nd *node) cleanAlone() compact.Progress {
-	nd.c.t.Helper()
-	done, err := nd.tryCleanAlone()
-	if err != nil {
-		nd.c.t.Fatal(err)
-	}
-	return done
-}
-
-func (nd *node) tryCleanAlone() (done compact.Progress, err error) {
-	log := nd.p.current()
-	pass, err := log.Clean(compact.Options{
-		Limit: nd.p.upkeep.cleanLimit(), Now: nd.c.clk.Now(), KeepTombstones: math.MaxInt64,
-		Map: compact.NewOffsetMap(1 << 16), MaxInflated: record.MaxInflated, KeepBatch: nd.p.upkeep.lastOfProducer,
-	})
-	for ok := false; !ok && err == nil; done = pass.Progress() {
-		if ok, err = pass.Step(1 << 10); err != nil {
-			pass.Abort()
-		}
-	}
-	if done.Tombstones+done.Markers > 0 {
-		err = errors.Join(err, log.AllowHoles(0, log.CleanPoint().Clean))
-	}
-	return done, err
-}
-
 // has says whether a replica has a record.
 func (nd *node) has(record string) bool {
 	for _, v := range nd.values() {
@@ -239,174 +216,28 @@ func (nd *node) has(record string) bool {
 	return false
 }
 
-// A follower has a record that the leader has deleted. The tombstone stays until the follower has
-// caught up and removed the record as well, however long that takes.
-func TestATombstoneStaysUntilAllReplicasHaveRemovedTheRecord(t *testing.T) {
-	long.OneThread(t)
+// A pass counts only once its checkpoint is durable: a power cut before that brings the deleted
+// record back. So its files must stay until then, and the other replica must keep the tombstone.
+func TestCompactionCountsOnceItsCheckpointIsDurable(t *testing.T) {
 	c := compactedCluster(t)
 	l, f := c.nodes[0], c.nodes[1]
-	c.write("gone", []byte("old"))
-	f.apply()
-	c.write("gone", nil)
-	for i := range 200 {
-		c.write(fmt.Sprint("k", i%3), fmt.Appendf(nil, "%060d", i))
-	}
-	c.advance(10 * time.Second)
+	c.deleteKey("gone")
+	f.holdCP = true
 	for range 3 {
-		l.clean()
-		c.advance(24 * time.Hour)
+		c.cleanedByAll()
 	}
-	if l.has("gone=old") || !l.has("gone=") {
-		t.Fatalf("the leader has %v", l.values())
+	if f.has("gone=old") || !l.has("gone=") {
+		t.Fatalf("the follower has the record: %v, the leader its tombstone: %v", f.has("gone=old"), l.has("gone="))
 	}
-	snap, r := c.stage(1, 0)
-	c.fetched(r)
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
+	f.holdCP = false
+	if f.crash(0, true); !f.has("gone=old") {
+		t.Fatal("the pass has outlasted the crash: the test shows nothing")
 	}
-	if g := f.p.current().Number; g != 0 {
-		t.Errorf("the follower has fetched everything again, into generation %d", g)
+	for range 3 {
+		c.cleanedByAll()
 	}
-	c.cfg.Segment.SegmentAge = 7 * 24 * time.Hour
-	c.advance(2 * time.Minute) // ends the segment with the fetched tombstone
-	c.cleanedByAll()
-	if f.has("gone=old") {
-		t.Error("the follower still has the record")
-	}
-	for _, nd := range c.nodes {
-		if st, ok := nd.p.CleanState(c.clk.Now()); !ok || !st.Due {
-			t.Errorf("node %d: nothing says that the tombstone may go: %+v", nd.id, st)
-		}
-		if done := nd.clean(); done.Tombstones != 1 {
-			t.Errorf("node %d: %+v", nd.id, done)
-		}
-	}
-}
-
-// A replica that repairs itself from one that has compacted less may have a deleted record again.
-// Its earlier answers then no longer count.
-func TestARepairedReplicaHoldsUpTombstonesAgain(t *testing.T) {
-	c := compactedCluster(t)
-	l, f := c.nodes[0], c.nodes[1]
-	at := c.leader.p.EndOffset()
-	c.write("gone", []byte("old"))
-	for i := range 30 {
-		c.write(fmt.Sprint("stays", i), fmt.Appendf(nil, "%0100d", i))
-	}
-	c.write("gone", nil)
-	for i := range 200 {
-		c.write(fmt.Sprint("k", i%3), fmt.Appendf(nil, "%060d", i))
-	}
-	f.apply()
-	c.advance(10 * time.Second)
-	f.clean()
-	c.advance(2 * time.Minute) // the leader knows that the follower has compacted
-	f.damageAt(at + 1)
-	c.advance(time.Minute)
-	if len(f.p.Damage()) > 0 || !f.has("gone=old") {
-		t.Fatalf("the repair has not brought the deleted record back: %+v", f.p.Damage())
-	}
-	l.clean()
-	c.advance(5 * time.Minute)
-	if done := l.clean(); done.Tombstones > 0 {
-		t.Error("the leader has removed the tombstone, and the follower still has the record")
-	}
-	c.cleanedByAll()
-	if f.has("gone=old") {
-		t.Error("the follower still has the record")
-	}
-}
-
-// The release before has removed a tombstone on the leader, and a follower still has the record.
-// With a delta the follower would keep it for good, so it fetches a full copy.
-func TestNoRecordComesBackWhoseTombstoneIsGone(t *testing.T) {
-	c := compactedCluster(t)
-	l, f := c.nodes[0], c.nodes[1]
-	c.write("gone", []byte("old"))
-	f.apply()
-	c.write("gone", nil)
-	for i := range 200 {
-		c.write(fmt.Sprint("k", i%3), fmt.Appendf(nil, "%060d", i))
-	}
-	c.advance(10 * time.Second)
-	l.cleanAlone()
-	if done := l.cleanAlone(); done.Tombstones != 1 {
-		t.Fatalf("%+v", done)
-	}
-	snap, r := c.stage(1, 0)
-	c.fetched(r)
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-	if f.has("gone=old") {
-		t.Fatal("the record is back")
-	}
-	for off, v := range l.values() {
-		if got := f.values()[off]; got != v {
-			t.Fatalf("offset %d: %q on the leader, %q on the follower", off, v, got)
-		}
-	}
-	// Once both have compacted beyond the tombstone, nothing has to be fetched again for it.
-	for i := range 100 {
-		c.write("k0", fmt.Appendf(nil, "%060d", i))
-	}
-	f.apply()
-	c.advance(10 * time.Second)
-	c.cleanedByAll()
-	for _, nd := range c.nodes {
-		if at := nd.p.current().CleanPoint(); at.Horizon != 0 {
-			t.Errorf("node %d: %+v", nd.id, at)
-		}
-	}
-}
-
-// The release before has removed a record together with its tombstone on a replica. Another one,
-// from which the replica repairs damage, still has both.
-func TestRepairBringsNoDeletedRecordBack(t *testing.T) {
-	c := compactedCluster(t)
-	f := c.nodes[1]
-	c.write("gone", []byte("old"))
-	at := c.leader.p.EndOffset()
-	c.write("damaged", []byte("here"))
-	c.write("between", []byte("here"))
-	c.write("gone", nil)
-	c.write("behind", []byte("here"))
-	for i := range 200 {
-		c.write(fmt.Sprint("k", i%3), fmt.Appendf(nil, "%060d", i))
-	}
-	f.apply()
-	c.advance(10 * time.Second)
-	f.cleanAlone()
-	if done := f.cleanAlone(); done.Tombstones != 1 {
-		t.Fatalf("%+v", done)
-	}
-	f.damageAt(at)
-	for i := 0; len(f.p.Damage()) > 0; i++ {
-		if c.advance(500 * time.Millisecond); i == 100 {
-			t.Fatalf("still damaged: %+v", f.p.Damage())
-		}
-	}
-	values := f.values()
-	if values[at] != "damaged=here" || values[at-1] == "gone=old" && values[at+2] != "gone=" {
-		t.Errorf("offsets %d to %d: %q, %q, %q, %q", at-1, at+2, values[at-1], values[at], values[at+1], values[at+2])
-	}
-}
-
-// Compaction does not touch records that a restart would apply again.
-func TestCompactionStaysBelowTheCheckpoint(t *testing.T) {
-	c := compactedCluster(t)
-	l := c.nodes[0]
-	l.holdCP = true
-	c.fill(80)
-	c.advance(10 * time.Second) // flushed, and the checkpoint is not durable yet
-	if done := l.clean(); done.Swaps != 0 {
-		t.Fatalf("%+v, checkpoint at %d", done, l.p.upkeep.savedEnd.Load())
-	}
-	l.syncCP(len(l.cps))
-	l.holdCP = false
-	c.advance(10 * time.Second)
-	if done := l.clean(); done.Swaps == 0 {
-		t.Fatalf("%+v, checkpoint at %d", done, l.p.upkeep.savedEnd.Load())
+	if l.has("gone=") || f.has("gone=old") || len(f.unlisted()) > 0 {
+		t.Errorf("the record, its tombstone or the files %v are left", f.unlisted())
 	}
 }
 
@@ -422,41 +253,10 @@ func TestIdlePartitionIsCompactedOnceItsTopicIs(t *testing.T) {
 	l := c.nodes[0]
 	st, ok := l.p.CleanState(c.clk.Now())
 	if !ok || !st.Due || st.Dirty == 0 {
-		t.Fatalf("%+v %v, checkpoint at %d of %d", st, ok, l.p.upkeep.savedEnd.Load(), l.p.HighWatermark())
+		t.Fatalf("%+v %v", st, ok)
 	}
 	if done := l.clean(); done.Swaps == 0 {
 		t.Fatalf("%+v", done)
-	}
-}
-
-// A pass that finds nothing to remove does not delay the tombstones that come after it.
-func TestTombstonesGoSoonAfterAPassThatChangedNothing(t *testing.T) {
-	c := newCluster(t, 1, func(c *cluster) {
-		c.cfg.RequireKeys = true
-		c.cfg.Compaction = Compaction{Enabled: true, Only: true, MinDirtyRatio: 0.01}
-		c.cfg.Segment.SegmentAge = time.Millisecond
-	})
-	c.elect(0, false)
-	l := c.nodes[0]
-	clean := func() (passes int) {
-		for range 3 {
-			c.advance(time.Minute + 10*time.Second)
-			if st, ok := l.p.CleanState(c.clk.Now()); ok && st.Due {
-				l.clean()
-				passes++
-			}
-		}
-		return passes
-	}
-	c.write("a", []byte("stays"))
-	if clean() == 0 {
-		t.Fatal("the first record was not looked at")
-	}
-	c.write("b", nil)
-	c.write("c", []byte("stays"))
-	clean()
-	if got := l.values(); len(got) != 2 {
-		t.Fatalf("the tombstone is still there: %v", got)
 	}
 }
 
@@ -490,5 +290,101 @@ func TestAPassEndsWithThePolicy(t *testing.T) {
 	}
 	if left := len(nd.values()); left != before {
 		t.Errorf("%d of %d records are left, %v", left, before, err)
+	}
+}
+
+// wideBatch returns a zstd batch of 3 MiB. Its records have the keys 0 to n-1, and the same value.
+// Only a window larger than that of package record finds the repetitions.
+func wideBatch(t *testing.T, n byte) []byte {
+	t.Helper()
+	value := make([]byte, 3<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value)
+	builder := record.NewBuilder()
+	for key := range n {
+		builder.Add(1_700_000_000_000, []byte{key}, value)
+	}
+	plain, err := builder.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := zstd.NewWriter(nil, zstd.WithWindowSize(8<<20), zstd.WithEncoderConcurrency(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := w.EncodeAll(plain[record.BatchOverhead:], plain[:record.BatchOverhead:record.BatchOverhead])
+	b[22] |= byte(record.Zstd) // the attributes
+	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-record.LogOverhead))
+	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
+	return b
+}
+
+// Compaction compresses the remaining records of a batch again, and may do so far worse than the
+// producer. The batch must still fit into a message between nodes.
+func TestACompactedBatchStillFitsIntoAMessage(t *testing.T) {
+	long.OneThread(t)
+	c := newCluster(t, 2, func(c *cluster) {
+		c.cfg.MaxMessageBytes = 4 << 20
+		c.cfg.Compaction = Compaction{Enabled: true, Only: true}
+	})
+	c.elect(0, false)
+	l, f := c.nodes[0], c.nodes[1]
+	r := &result{}
+	l.p.Produce(wideBatch(t, 23), r.done)
+	c.write("\x00", []byte("new"))
+	if r.n != 1 || r.res.Err != nil {
+		t.Fatalf("%+v", r)
+	}
+	for range 60 {
+		c.write("k", make([]byte, 100))
+	}
+	c.advance(10 * time.Second)
+	l.clean()
+	c.drop = func(env transport.Envelope) int {
+		if len(env.Body) > transport.MaxBodyBytes {
+			t.Fatalf("the follower can't catch up: a message of %d bytes", len(env.Body))
+		}
+		return 1
+	}
+	snap, staged := c.stage(1, 0)
+	c.fetched(staged)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The old segments are sound, and must stay if the new file is removed or cut.
+func TestCompactionKeepsTheOldFilesIfItsOutputIsLost(t *testing.T) {
+	for _, cut := range []bool{false, true} {
+		t.Run(fmt.Sprint("cut=", cut), func(t *testing.T) {
+			c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+			c.elect(0, false)
+			for i := range 100 {
+				c.write(fmt.Sprint(min(i, 5+i%2)), fmt.Appendf(nil, "%0100d", i))
+			}
+			c.flow()
+			c.advance(10 * time.Second)
+			nd, lost := c.leader, false
+			want := nd.values()[0]
+			pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), c.clk.Now())
+			for done := false; err == nil && !done; {
+				done, err = pass.Step(1)
+				lost = lost || nd.loseOutput(cut)
+			}
+			c.advance(time.Minute)
+			if nd.scrub(); !lost || nd.fatal != nil || len(nd.p.Damage()) > 0 {
+				t.Fatalf("lost: %v; damage: %+v; the node stops with: %v", lost, nd.p.Damage(), nd.fatal)
+			}
+			if done := nd.clean(); done.Swaps == 0 || nd.values()[0] != want {
+				t.Errorf("after the next pass, %+v: %v, want %v", done, nd.values()[0], want)
+			}
+		})
+	}
+}
+
+// tryToClean runs a pass of compaction, which may meet damage.
+func (nd *node) tryToClean() {
+	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), nd.c.clk.Now())
+	for done := false; !done && err == nil; {
+		done, err = pass.Step(1 << 10)
 	}
 }

@@ -1,19 +1,20 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -23,50 +24,6 @@ func damageFlips() int {
 		return n
 	}
 	return 150
-}
-
-// scrub reads all of a node's partition as the scrubber does, and reports what it finds.
-func (nd *node) scrub() {
-	nd.c.t.Helper()
-	for s := nd.p.Scrub(); ; {
-		out, err := s.Step(64 << 10)
-		if err != nil {
-			nd.c.t.Fatalf("scrubbing node %d: %v", nd.id, err)
-		}
-		if out.Done {
-			return
-		}
-	}
-}
-
-// readAll fetches like a consumer up to the high watermark, and checks every CRC. It skips and
-// counts what can't be read.
-func (nd *node) readAll() (unreadable int) {
-	nd.c.t.Helper()
-	for off := nd.p.LogStart(); off < nd.p.HighWatermark(); {
-		res, err := nd.p.Fetch(FetchRequest{Offset: off, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
-		if errors.Is(err, ErrDamaged) {
-			off, unreadable = off+1, unreadable+1
-			continue
-		}
-		if err != nil {
-			return unreadable + 1 // an unfit follower sends its readers to the leader
-		}
-		for b := res.Records; len(b) > 0; {
-			h, err := record.Check(b)
-			if err != nil {
-				nd.c.t.Fatalf("node %d served a damaged batch at %d: %v", nd.id, off, err)
-			}
-			off = h.LastOffset() + 1
-			b = b[h.Size():]
-		}
-	}
-	return unreadable
-}
-
-func (nd *node) flush() {
-	nd.m.Pinned(testGroup, 0)
-	nd.c.settle()
 }
 
 // spoilFile flips a random bit of one of the partition's files, or cuts it short, and says which.
@@ -81,7 +38,7 @@ func (nd *node) spoilFile(rng *rand.Rand) string {
 		name := names[rng.IntN(len(names))]
 		full := path.Join(dir, name)
 		info, err := nd.fs.Stat(full)
-		if err != nil || info.Size == 0 || strings.HasSuffix(name, ".tmp") {
+		if err != nil || info.Size == 0 {
 			continue
 		}
 		if rng.IntN(4) == 0 {
@@ -184,7 +141,7 @@ func TestDamageIsRememberedAcrossARestart(t *testing.T) {
 	}
 	c.drop = nothing // so that no replica can supply the records
 	bad.scrub()
-	c.settle()
+	c.advance(10 * time.Second)
 	want := bad.p.Damage()
 	if len(want) != 1 || !bad.unfit {
 		t.Fatalf("damage %+v, unfit %v", want, bad.unfit)
@@ -193,252 +150,13 @@ func TestDamageIsRememberedAcrossARestart(t *testing.T) {
 	bad.unfit = false
 	bad.open()
 	bad.apply()
-	if got := bad.p.Damage(); len(got) != 1 || got[0] != want[0] || !bad.p.health.Unfit() {
+	if got := bad.p.Damage(); len(got) != 1 || got[0].File != want[0].File || !bad.p.health.Unfit() {
 		t.Fatalf("after a restart: %+v, want %+v", got, want)
 	}
 	c.drop = nil
 	bad.check(t, 0, "flip")
-	if names, _ := bad.fs.List(bad.p.current().Dir()); strings.Contains(strings.Join(names, " "), "damage.mark") {
-		t.Fatalf("the mark stays: %v", names)
-	}
-}
-
-// One answer may hold records for two damaged ranges, and sound ones between them.
-func TestTwoDamagedPlacesInOneSegment(t *testing.T) {
-	c := newCluster(t, 2, func(c *cluster) { c.limits.DeltaChunkBytes = 1 << 20 })
-	c.elect(0, false)
-	c.fillAll(20)
-	bad := c.nodes[1]
-	bad.flush()
-	log := path.Join(bad.p.current().Dir(), "00000000000000000000.log")
-	for _, at := range []int64{100, 2000} {
-		if err := bad.fs.FlipBit(log, at, 3); err != nil {
-			t.Fatal(err)
-		}
-	}
-	bad.check(t, 0, "two flips")
-}
-
-// If the log start lies in the damaged segment, the records below it are copied too. The repair
-// ends, and does not find the same damage again and again.
-func TestDamageInTheSegmentOfTheLogStart(t *testing.T) {
-	for name, batches := range map[string][]int{"above it": {8}, "around it": {4}, "above and below it": {0, 8}} {
-		t.Run(name, func(t *testing.T) {
-			c := newCluster(t, 2, nil)
-			c.elect(0, false)
-			c.fillAll(50)
-			bad := c.nodes[1]
-			bad.flush()
-			raw, err := vfs.ReadFile(bad.fs, path.Join(bad.p.current().Dir(), "00000000000000000000.log"), 1<<20)
-			if err != nil {
-				t.Fatal(err)
-			}
-			var at []int64 // where each batch begins, and an offset in the middle of the fifth
-			var start int64
-			for b := raw; len(b) > 0; {
-				h, err := record.ParseHeader(b)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if len(at) == 4 {
-					start = h.BaseOffset + 1
-					if h.LastOffset() < start {
-						t.Fatal("the batch has one record")
-					}
-				}
-				at = append(at, int64(len(raw)-len(b)))
-				b = b[h.Size():]
-			}
-			flips := make([]int64, len(batches))
-			for i, n := range batches {
-				flips[i] = at[n] + 70
-			}
-			bad.startsAt(start)
-			if bad.p.LogStart() != start {
-				t.Fatalf("log start %d", bad.p.LogStart())
-			}
-			log := path.Join(bad.p.current().Dir(), "00000000000000000000.log")
-			for _, at := range flips {
-				if err := bad.fs.FlipBit(log, at, 3); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if len(flips) == 1 {
-				bad.check(t, 0, name)
-				return
-			}
-			bad.scrub()
-			for range 2000 { // it rests: a bounded number of steps leaves nothing to do
-				if !bad.m.Step() {
-					break
-				}
-			}
-			if bad.m.Step() {
-				t.Error("the repair spins")
-			}
-			if n := bad.readAll(); n == 0 || n > 10 {
-				t.Errorf("%d offsets can't be read", n)
-			}
-		})
-	}
-}
-
-// startsAt deletes the records below an offset, and makes the node's checkpoint with that log start
-// durable.
-func (nd *node) startsAt(offset int64) {
-	c := nd.c
-	c.t.Helper()
-	c.leader.p.DeleteRecords(offset, func(_ int64, err error) {
-		if err != nil {
-			c.t.Error(err)
-		}
-	})
-	c.flow()
-	nd.apply()
-	nd.flush()
-}
-
-// A leader epoch, which no CRC covers, has changed in the segment of the log start, and the list of
-// epochs was made from it. So the batches after it look damaged, until the copy meets the
-// contradiction. The repair then begins with the changed batch. No replica has records below the
-// log start, so that it must not ask for them for ever.
-func TestChangedEpochInTheSegmentOfTheLogStart(t *testing.T) {
-	c := newCluster(t, 2, nil)
-	c.elect(0, false)
-	c.fillAll(50)
-	bad := c.nodes[1]
-	bad.flush()
-	log, raw := bad.firstFile()
-	start, rest := int64(0), raw
-	for i := range 7 {
-		h, err := record.ParseHeader(rest)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if i == 4 {
-			start = h.BaseOffset + 1
-		}
-		rest = rest[h.Size():]
-	}
-	at := int64(len(raw) - len(rest))
-	bad.startsAt(start)
-	bad.changeEpoch(log, at)
-	bad.check(t, 0, "epoch")
-}
-
-// Here the changed batch lies below the log start. No other replica has it, and nothing tells its
-// epoch. It is copied as it is, and does not keep the damaged batches above the log start from
-// being repaired.
-func TestChangedEpochBelowTheLogStart(t *testing.T) {
-	for _, restarted := range []bool{false, true} {
-		c := newCluster(t, 2, nil)
-		c.elect(0, false)
-		c.fillAll(50)
-		bad := c.nodes[1]
-		bad.flush()
-		log, raw := bad.firstFile()
-		var at []int64 // where each batch begins
-		var start int64
-		for b := raw; len(at) < 9; {
-			h, err := record.ParseHeader(b)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if at = append(at, int64(len(raw)-len(b))); len(at) == 5 {
-				start = h.BaseOffset
-			}
-			b = b[h.Size():]
-		}
-		bad.startsAt(start)
-		if restarted {
-			bad.changeEpoch(log, at[2])
-		} else if err := bad.fs.FlipBit(log, at[2]+13, 4); err != nil {
-			t.Fatal(err)
-		}
-		if err := bad.fs.FlipBit(log, at[8]+70, 3); err != nil {
-			t.Fatal(err)
-		}
-		bad.check(t, 0, fmt.Sprintf("restarted %v", restarted))
-	}
-}
-
-// firstFile returns the name and the content of the log's first segment.
-func (nd *node) firstFile() (name string, raw []byte) {
-	nd.c.t.Helper()
-	name = path.Join(nd.p.current().Dir(), "00000000000000000000.log")
-	raw, err := vfs.ReadFile(nd.fs, name, 1<<20)
-	if err != nil {
-		nd.c.t.Fatal(err)
-	}
-	return name, raw
-}
-
-// changeEpoch restarts the node after it has changed a bit of the leader epoch in the batch at a
-// byte of a file, and removed the list of epochs.
-func (nd *node) changeEpoch(log string, at int64) {
-	nd.c.t.Helper()
-	nd.down(1, true)
-	if err := nd.fs.FlipBit(log, at+13, 4); err != nil {
-		nd.c.t.Fatal(err)
-	}
-	if err := nd.fs.Remove(path.Join(path.Dir(log), "leader-epoch-checkpoint")); err != nil {
-		nd.c.t.Fatal(err)
-	}
-	// With the sum, the start would mend the epoch.
-	if err := nd.fs.Remove(path.Join(path.Dir(log), "segment-summaries")); err != nil {
-		nd.c.t.Fatal(err)
-	}
-	nd.open()
-	nd.apply()
-}
-
-// If the last batch of a segment has a wrong epoch, the segments after it look damaged. The records
-// that another replica sends for them show that they are not, and the batch itself is fetched.
-// Otherwise the same segments would be fetched again and again.
-func TestChangedEpochInTheSegmentBeforeOthers(t *testing.T) {
-	c := newCluster(t, 2, nil)
-	c.elect(0, false)
-	c.fillAll(50)
-	bad := c.nodes[1]
-	bad.flush()
-	if bases := bad.p.current().Bases(0, bad.p.current().EndOffset()); len(bases) < 3 {
-		t.Fatalf("segments begin at %v", bases)
-	}
-	log, raw := bad.firstFile()
-	last := 0
-	for at := 0; at < len(raw); {
-		h, err := record.ParseHeader(raw[at:])
-		if err != nil {
-			t.Fatal(err)
-		}
-		last, at = at, at+h.Size()
-	}
-	bad.changeEpoch(log, int64(last))
-	bad.check(t, 0, "epoch")
-}
-
-// The process stops as soon as damage from wrong epochs is repaired. The restart must not read the
-// old epochs from disk, because no mark says any more that they are wrong.
-func TestMendedEpochsOutliveTheProcess(t *testing.T) {
-	c := newCluster(t, 2, nil)
-	c.elect(0, false)
-	c.fillAll(50)
-	bad := c.nodes[1]
-	bad.flush()
-	bad.changeEpoch(path.Join(bad.p.current().Dir(), "00000000000000000000.log"), 0)
-	bad.flush()
-	bad.scrub()
-	if !bad.p.health.Unfit() {
-		t.Fatal("nothing is damaged")
-	}
-	c.settle()
-	if bad.p.health.Unfit() || bad.unfit {
-		t.Fatalf("not repaired at once: %+v", bad.p.Damage())
-	}
-	bad.crash(1, true)
-	bad.scrub()
-	if d := bad.p.Damage(); len(d) > 0 {
-		t.Fatalf("damaged again: %+v", d)
+	if bad.crash(1, true); bad.unfit {
+		t.Fatalf("damaged again: %+v", bad.p.Damage())
 	}
 }
 
@@ -470,81 +188,6 @@ func TestDamageOfTheOnlyCopyDeletesNothing(t *testing.T) {
 	}
 }
 
-func nothing(transport.Envelope) int { return 0 }
-
-// fillAll is fill, and applies the batches on all nodes.
-func (c *cluster) fillAll(n int) {
-	c.t.Helper()
-	c.fill(n)
-	for _, nd := range c.nodes {
-		nd.apply()
-	}
-}
-
-// If a partition is closed during a repair, neither a file nor a descriptor is left behind.
-func TestClosingGivesUpARepair(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.elect(0, false)
-	c.fillAll(60)
-	c.flushAll()
-	nd := c.nodes[2]
-	dir := nd.p.current().Dir()
-	c.drop = nothing
-	nd.damageAt(5)
-	c.settle()
-	unfinished := func() (n int) {
-		names, err := nd.fs.List(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range names {
-			if strings.HasSuffix(name, ".log.tmp") {
-				n++
-			}
-		}
-		return n
-	}
-	if unfinished() != 1 {
-		t.Fatal("nothing is being rebuilt")
-	}
-	nd.stop()
-	if unfinished() != 0 {
-		t.Fatal("a file that was being rebuilt is left")
-	}
-}
-
-// position returns where the batch that holds an offset begins: the file, and the position in it.
-func (nd *node) position(offset int64) (name string, at int64) {
-	nd.c.t.Helper()
-	l := nd.p.current()
-	bases := l.Bases(0, offset+1)
-	base := bases[len(bases)-1]
-	before := []byte{}
-	if offset > base {
-		var err error
-		if before, err = l.ReadRetained(base, offset, 1<<30, nil); err != nil {
-			nd.c.t.Fatal(err)
-		}
-	}
-	return path.Join(l.Dir(), fmt.Sprintf("%020d.log", base)), int64(len(before))
-}
-
-// damageAt changes a bit in the batch at an offset, and has a scrubber find it.
-func (nd *node) damageAt(offset int64) {
-	nd.c.t.Helper()
-	name, at := nd.position(offset)
-	if err := nd.fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
-		nd.c.t.Fatal(err)
-	}
-	nd.scrub()
-	for _, d := range nd.p.Damage() {
-		if d.From <= offset && offset < d.To {
-			return
-		}
-	}
-	nd.c.t.Fatalf("no damage was found at offset %d; damage a file's later batches first", offset)
-}
-
 // The header of the first batch in the active segment has changed on the disk, and the node is
 // started again. The replica must go on applying, and be repaired. It must not stop the whole node,
 // and again at each start.
@@ -554,7 +197,7 @@ func TestADamagedFirstBatchDoesNotStopTheNode(t *testing.T) {
 	c.fillAll(50)
 	c.advance(10 * time.Second) // flushed, and in a checkpoint
 	bad := c.nodes[1]
-	bases := bad.p.current().Bases(0, c.leader.p.EndOffset())
+	bases := bad.bases(0, c.leader.p.EndOffset())
 	active := path.Join(bad.p.current().Dir(), fmt.Sprintf("%020d.log", bases[len(bases)-1]))
 	if err := bad.fs.FlipBit(active, 16, 3); err != nil {
 		t.Fatal(err)
@@ -569,29 +212,161 @@ func TestADamagedFirstBatchDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// A replica has caught up, and is killed before it has written a checkpoint of its own. Then its
-// first file is lost. The replica must not take this for a later log start: it fetches the records
-// again.
-func TestALostFirstFileAfterACatchUpIsNoLaterLogStart(t *testing.T) {
-	c := newCluster(t, 2, nil)
+// withBadPage returns a cluster whose leader can't read a page of a file of its first segment.
+func withBadPage(t *testing.T, nodes int, ext string, at int64) *cluster {
+	c := newCluster(t, nodes, func(c *cluster) {
+		c.cfg.Segment.SegmentBytes = 4 * pageBytes
+	})
 	c.elect(0, false)
-	c.fillAll(80)
-	c.advance(10 * time.Second)
-	f := c.nodes[1]
-	c.fill(40)
-	snap, r := c.stage(1, 0)
-	c.fetched(r)
-	f.mark(snap)
-	name := path.Join(f.p.current().Dir(), "00000000000000000000.log")
-	f.down(1, true)
-	if err := f.fs.Remove(name); err != nil {
-		t.Fatal(err)
+	for i := range 250 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
 	}
-	f.open()
-	if d := f.p.Damage(); len(d) == 0 || f.p.LogStart() != 0 {
-		t.Errorf("the log starts at %d, damage %+v", f.p.LogStart(), d)
+	c.nodes[nodes-1].apply()
+	c.flushAll()
+	nd := c.nodes[0]
+	name, _ := nd.position(0)
+	nd.down(1, true)
+	nd.bad = map[string]byteRange{strings.TrimSuffix(name, ".log") + ext: {at, at + pageBytes}}
+	nd.open()
+	c.elect(0, false)
+	return c
+}
+
+// A disk reports most damage itself: the read of a sector fails. The replica must be repaired as
+// after a wrong checksum, whether a consumer or the scrubber meets the sector.
+func TestAPageThatCannotBeReadIsRepaired(t *testing.T) {
+	for ext, at := range map[string]int64{".log": pageBytes, ".seal": 0} {
+		for _, scrubbed := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/scrubbed=%v", ext, scrubbed), func(t *testing.T) {
+				c := withBadPage(t, 2, ext, at)
+				nd := c.nodes[0]
+				if scrubbed {
+					nd.scrub()
+				} else {
+					nd.unreadable()
+				}
+				c.advance(time.Minute)
+				if len(nd.bad) > 0 || nd.unfit || nd.fatal != nil {
+					t.Fatalf("not repaired: %v, %+v, %v", nd.bad, nd.p.Damage(), nd.fatal)
+				}
+				if got := nd.unreadable(); len(got) > 0 {
+					t.Errorf("%v can't be read", got)
+				}
+				if !bytes.Equal(nd.contents(), c.nodes[1].contents()) {
+					t.Error("the replicas differ")
+				}
+			})
+		}
 	}
-	f.apply()
+}
+
+// Without another replica, a bad page costs only the batches in it.
+func TestAPageThatCannotBeReadCostsNoMoreThanItself(t *testing.T) {
+	c := withBadPage(t, 1, ".log", pageBytes)
+	nd := c.nodes[0]
+	nd.unreadable()
 	c.advance(time.Minute)
-	c.agree()
+	const batchBytes = 171 // at least
+	got := nd.unreadable()
+	if len(got) == 0 || len(got) > pageBytes/batchBytes+2 || got[0] < pageBytes/batchBytes-1 {
+		t.Errorf("%v can't be read", got)
+	}
+}
+
+// The seal lists the aborted transactions, so readers of committed records do not need the marker.
+func TestADamagedMarkerCostsOnlyItsOffset(t *testing.T) {
+	c := withAnAbort(t, 1, 15, false)
+	nd := c.nodes[0]
+	nd.damageAt(abortedAt)
+	nd.crash(1, true)
+	c.elect(0, false)
+	for range 3 {
+		c.advance(time.Minute)
+		q := ask(0)
+		q.Committed = true
+		if res, err := nd.p.Fetch(q); err != nil || len(res.Aborted) != 1 {
+			t.Fatalf("aborted: %+v, %v", res.Aborted, err)
+		}
+		c.advance(time.Second)
+		if got := nd.unreadable(); !slices.Equal(got, []int64{abortedAt}) {
+			t.Fatalf("%v can't be read", got)
+		}
+	}
+}
+
+// The only replica is damaged in two files. A lookup by time meets the second place, and can only
+// name the file. The sound batch at the beginning of that file must become readable again.
+func TestASoundBatchBetweenTwoLostOnesStaysReadable(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	nd, begin := c.nodes[0], c.clk.Now().UnixMilli()
+	for i := range int64(100) {
+		c.send(batchSpec{records: 1, ts: begin + i, value: fmt.Sprintf("%0100d", i)})
+		c.flow()
+	}
+	c.flushAll()
+	nd.damageAt(5)
+	nd.damageAt(60)
+	c.advance(2 * time.Minute)
+	if _, _, _, err := nd.p.findTime(begin+60, false); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("the lookup returns %v", err)
+	}
+	c.advance(2 * time.Minute)
+	if got := nd.unreadable(); len(got) != 2 {
+		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+}
+
+// The mark can't be written, but an inspection needs no space.
+func TestAPassingReadErrorOnAFullDiskHidesNoRecords(t *testing.T) {
+	nd, _ := withYoungRecords(t, 0, 25)
+	nd.fs.SetCapacity(nd.fs.Used())
+	fault := nd.fs.Inject(vfs.Fault{Ops: vfs.OpRead, Match: "*.log", Count: -1})
+	if nd.readAll() == 0 {
+		t.Fatal("no read has failed")
+	}
+	fault.Remove()
+	nd.c.advance(time.Minute)
+	if n := nd.readAll(); n > 0 || nd.unfit {
+		t.Errorf("%d sound records are unreadable; unfit: %v", n, nd.unfit)
+	}
+}
+
+// Each pass meets the same error. It must not hide the damage in later files for ever.
+func TestTheScrubberReadsOnBehindAFileThatDoesNotOpen(t *testing.T) {
+	const damaged = 12
+	for _, ext := range []string{".log", ".seal"} {
+		nd, _ := withYoungRecords(t, 0, 25)
+		name, at := nd.position(damaged)
+		nd.down(1, true)
+		nd.open()
+		nd.flip(name, at+90, 1)
+		nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: fmt.Sprintf("%020d%s", 0, ext), Count: -1, Err: syscall.EACCES})
+		s := nd.p.Scrub()
+		out, err := s.Step(64 << 10)
+		for !out.Done && err == nil {
+			out, err = s.Step(64 << 10)
+		}
+		if d := nd.p.Damage(); len(d) != 1 || d[0].File != name || !errors.Is(err, syscall.EACCES) {
+			t.Errorf("%s: the pass finds %v, and ends with %v", ext, d, err)
+		}
+	}
+}
+
+// A replica whose disk can't open a file must not lead until a repair has replaced the file.
+func TestALeaderWhoseFileDoesNotOpenIsUnfit(t *testing.T) {
+	c := withSecondTerm(t)
+	nd, want := c.leader, c.leader.values()
+	c.advance(20 * time.Second)
+	name, _ := nd.position(0)
+	nd.down(1, true)
+	nd.open()
+	c.elect(0, false)
+	c.flow()
+	nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: name, Count: -1})
+	_, err := nd.p.Fetch(FetchRequest{MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	if err == nil || !nd.unfit {
+		t.Fatalf("the fetch ends with %v; unfit: %v", err, nd.unfit)
+	}
+	nd.wantRepaired(want)
 }

@@ -1,12 +1,18 @@
 package partition
 
 import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/google/uuid"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -81,5 +87,26 @@ func TestALogStaysUntilItsReplicaHasStopped(t *testing.T) {
 	// Later the log is removed like any that has no replica.
 	if m.DeleteLogs([]uint64{7}, nil); len(h.removed) != 2 {
 		t.Errorf("groups %v were removed", h.removed)
+	}
+}
+
+// A topic is created again while the directory of the deleted one is removed. The new one's
+// directory must exist after that.
+func TestATopicIsMadeAgainWhileItsDirectoryGoes(t *testing.T) {
+	long.TestOrRace(t)
+	m := &Manager{cfg: ManagerConfig{FS: vfs.OS{}, Logger: slog.New(slog.DiscardHandler)}}
+	topic := filepath.Join(t.TempDir(), "t")
+	dir := func(i int) string { return filepath.Join(topic, fmt.Sprintf("0.%d", i)) }
+	if err := m.makeDir(filepath.Join(dir(0), "0")); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 3000 {
+		var both sync.WaitGroup
+		both.Go(func() { m.removeDir(dir(i)) })
+		err := m.makeDir(filepath.Join(dir(i+1), "0"))
+		both.Wait()
+		if err != nil {
+			t.Fatalf("round %d: %v", i, err)
+		}
 	}
 }

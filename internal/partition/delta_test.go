@@ -1,9 +1,10 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
-	"syscall"
+	"slices"
 	"testing"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
+	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
-	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
@@ -50,7 +51,7 @@ func (nd *node) install(snap *raftpb.Snapshot) error {
 
 func (nd *node) mark(snap *raftpb.Snapshot) {
 	nd.syncCP(len(nd.cps)) // the mark's fsync covers what was written before it
-	nd.cp = wal.Checkpoint{Index: snap.Metadata.Index, Term: snap.Metadata.Term, State: snap.Data}
+	nd.cp = wal.Checkpoint{Index: snap.Metadata.Index, Term: snap.Metadata.Term, State: snap.Data, Local: nd.p.LocalFor(snap.Metadata.Index)}
 }
 
 // fill commits n batches that only the leader applies. Each call has a producer of its own.
@@ -249,228 +250,6 @@ func TestCloseEndsStaging(t *testing.T) {
 	}
 }
 
-// behindLogStart makes node 1 end below the leader's log start, with records of its own.
-func behindLogStart(t *testing.T) *cluster {
-	c := newCluster(t, 2, nil)
-	c.elect(0, false)
-	c.fill(4)
-	c.nodes[1].apply()
-	c.nodes[1].m.Pinned(testGroup, 0)
-	c.settle()
-	c.fill(60)
-	c.leader.p.DeleteRecords(100, func(_ int64, err error) {
-		if err != nil {
-			t.Error(err)
-		}
-	})
-	c.propose(false)
-	c.commit()
-	c.leader.apply()
-	return c
-}
-
-func TestFollowerBelowTheLogStartIsResynchronisedWhole(t *testing.T) {
-	c := behindLogStart(t)
-	f := c.nodes[1]
-	snap, r := c.stage(1, 0)
-	c.fetched(r)
-	if res, err := f.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true}); err != nil || len(res.Records) == 0 {
-		t.Fatalf("the old state must serve until Install: %v", err)
-	}
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-	if f.p.LogStart() != 100 || f.p.HighWatermark() != 192 {
-		t.Fatalf("log from %d to %d", f.p.LogStart(), f.p.HighWatermark())
-	}
-	c.settle()
-	if names, err := f.fs.List("/data/t/0.7"); err != nil || len(names) != 1 {
-		t.Fatalf("generations left: %v, %v", names, err)
-	}
-	c.fill(3)
-	f.apply()
-	if string(c.nodes[0].encoded()) != string(f.encoded()) {
-		t.Fatal("states differ")
-	}
-	if string(c.nodes[0].from(100)) != string(f.from(100)) {
-		t.Fatal("records differ")
-	}
-	f.crash(9, false)
-	f.apply()
-	if f.p.LogStart() != 100 || f.p.HighWatermark() != c.leader.p.HighWatermark() {
-		t.Fatalf("after a power cut: log from %d to %d", f.p.LogStart(), f.p.HighWatermark())
-	}
-}
-
-func TestLogStartThatPassesTheFetchStartsItOver(t *testing.T) {
-	c := behindLogStart(t)
-	f := c.nodes[1]
-	snap, r := c.stage(1, 0)
-	for range 12 {
-		f.m.Step()
-		if len(c.net) > 0 {
-			c.deliver()
-		}
-		c.nodes[0].m.Step()
-	}
-	c.leader.p.DeleteRecords(180, func(int64, error) {})
-	c.propose(false)
-	c.commit()
-	c.leader.apply()
-	c.fetched(r)
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-	f.apply()
-	if f.p.LogStart() != 180 || f.p.HighWatermark() != 192 {
-		t.Fatalf("log from %d to %d", f.p.LogStart(), f.p.HighWatermark())
-	}
-	if string(c.nodes[0].encoded()) != string(f.encoded()) {
-		t.Fatal("states differ")
-	}
-}
-
-func TestWholeResyncWhenTheLeaderHasDeletedEverything(t *testing.T) {
-	c := behindLogStart(t)
-	c.leader.p.DeleteRecords(-1, func(int64, error) {})
-	c.propose(false)
-	c.commit()
-	c.leader.apply()
-	f := c.nodes[1]
-	snap, r := c.stage(1, 0)
-	c.fetched(r)
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-	c.fill(2)
-	f.apply()
-	if f.p.LogStart() != 192 || f.p.HighWatermark() != 198 {
-		t.Fatalf("log from %d to %d", f.p.LogStart(), f.p.HighWatermark())
-	}
-}
-
-// A power cut at any step of a catch-up, before or after the log's snapshot mark, leaves the old
-// state or the new one.
-func TestPowerCutDuringCatchUpGivesOldStateOrNew(t *testing.T) {
-	scenarios := map[string]func(t *testing.T) *cluster{
-		"whole": behindLogStart,
-		"delta": func(t *testing.T) *cluster {
-			c := newCluster(t, 2, nil)
-			c.elect(0, false)
-			c.fill(4)
-			c.nodes[1].apply()
-			c.nodes[1].m.Pinned(testGroup, 0)
-			c.settle()
-			c.fill(60)
-			return c
-		},
-	}
-	for name, make := range scenarios {
-		t.Run(name, func(t *testing.T) {
-			c := make(t)
-			f := c.nodes[1]
-			oldCP := f.cp
-			snap, r := c.stage(1, 0)
-			seed := uint64(0)
-			check := func(cp wal.Checkpoint, end int64) {
-				t.Helper()
-				for range 2 {
-					seed++
-					n := &node{c: c, id: 1, fs: f.fs.CrashClone(seed), cp: cp, known: true}
-					if err := n.tryOpen(); err != nil {
-						t.Fatalf("seed %d, checkpoint %d: %v", seed, cp.Index, err)
-					}
-					n.p, _ = n.m.Lookup("t", 0)
-					n.applied = cp.Index
-					if n.p.HighWatermark() != end {
-						t.Fatalf("seed %d: high watermark %d, want %d", seed, n.p.HighWatermark(), end)
-					}
-					n.apply()
-					if string(n.encoded()) != string(c.nodes[0].encoded()) {
-						t.Fatalf("seed %d: state differs after replay", seed)
-					}
-					if string(c.nodes[0].from(150)) != string(n.from(150)) {
-						t.Fatalf("seed %d: records differ", seed)
-					}
-					if err := n.p.Close(); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
-			for i := 0; i < 3000 && r.n == 0; i++ {
-				f.m.Step()
-				if i%4 == 0 {
-					check(oldCP, 12)
-				}
-				c.nodes[0].m.Step()
-				if len(c.net) > 0 {
-					c.deliver()
-				}
-			}
-			if r.n != 1 || r.err != nil {
-				t.Fatalf("%+v", r)
-			}
-			check(oldCP, 12) // staged, raft has not taken it
-			f.mark(snap)
-			check(f.cp, 192) // marked, not installed
-			if err := f.p.Install(*snap); err != nil {
-				t.Fatal(err)
-			}
-			f.applied = snap.Metadata.Index
-			for range 10 {
-				check(f.cp, 192)
-				f.m.Step()
-			}
-			if f.cp.Index != snap.Metadata.Index || string(f.cp.State) != string(snap.Data) {
-				t.Fatal("the log takes no second checkpoint at the mark's index")
-			}
-			c.fill(1)
-			f.apply()
-			f.m.Pinned(testGroup, 0)
-			c.settle()
-			if f.cp.Index != c.lastIndex() || string(f.cp.State) == string(snap.Data) {
-				t.Fatal("no checkpoint of its own after the next entry")
-			}
-			check(f.cp, 195)
-		})
-	}
-}
-
-// Nothing depends on the new directory yet, so that an error there ends only the attempt.
-func TestFailedStagingDirectoryDoesNotStopTheNode(t *testing.T) {
-	c := behindLogStart(t)
-	f := c.nodes[1]
-	_, r := c.stage(1, 0)
-	f.fs.Inject(vfs.Fault{Ops: vfs.OpMkdir})
-	c.settle()
-	if r.n != 1 || !errors.Is(r.err, ErrStorage) || f.fatal != nil {
-		t.Fatalf("%+v, fatal %v", r, f.fatal)
-	}
-	snap, again := c.stage(1, 0)
-	c.fetched(again)
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// A sync that fails while a new generation is filled stops the node like any other. Nothing may be
-// flushed through these files again, so that all later attempts would fail too.
-func TestFailedSyncOfAStagedGenerationStopsTheNode(t *testing.T) {
-	for _, file := range []string{"*.log", "leader-epoch-checkpoint.tmp"} {
-		c := behindLogStart(t)
-		f := c.nodes[1]
-		_, r := c.stage(1, 0)
-		f.fs.Inject(vfs.Fault{Ops: vfs.OpSync, Match: file, Err: syscall.EIO})
-		for i := 0; i < 600 && r.n == 0; i++ {
-			c.settle()
-			c.advance(100 * time.Millisecond)
-		}
-		if r.n != 1 || !errors.Is(r.err, ErrStorage) || f.fatal == nil {
-			t.Fatalf("%s: %+v, fatal %v", file, r, f.fatal)
-		}
-	}
-}
-
 func TestDeltaIsRateBounded(t *testing.T) {
 	c := newCluster(t, 2, func(c *cluster) { c.limits.DeltaBytesPerSecond = 4 << 10 })
 	c.elect(0, false)
@@ -522,7 +301,7 @@ func TestStagingSlotsAreBoundedAndPassedOn(t *testing.T) {
 	}
 	_, r := c.stage(1, 0)
 	c.settle()
-	if r.n != 0 || f.p.current().EndOffset() != 0 {
+	if r.n != 0 || f.p.current().State().End != 0 {
 		t.Fatal("staged without a slot")
 	}
 	f.m.releaseSlot()
@@ -578,34 +357,153 @@ func TestAThrottledReplicaHoldsNoSlot(t *testing.T) {
 	}
 }
 
-// A follower's log is not the beginning of the leader's, which can only be damage that no CRC
-// shows. It must not be completed by a delta: the follower fetches a full copy, and gives up its
-// own records.
-func TestFollowerWhoseLogDiffersIsFetchedWhole(t *testing.T) {
-	c := newCluster(t, 2, nil)
+// What a follower is sent to catch up goes into its segments before raft installs the snapshot. So
+// it accepts only sound batches, of the range that it has asked for, without a gap. If anything is
+// wrong with a chunk whose own CRC is right, the attempt ends and leaves nothing behind.
+func TestDeltaChunksAreChecked(t *testing.T) {
+	flip := func(b []byte, at int) []byte {
+		b = slices.Clone(b)
+		b[at] ^= 1
+		return b
+	}
+	for _, tc := range []struct {
+		name    string
+		chunk   func(all []byte, sizes []int) []byte
+		promise int64
+	}{
+		{"a record differs", func(all []byte, sizes []int) []byte { return flip(all[:sizes[0]], sizes[0]-3) }, 0},
+		{"the second batch differs", func(all []byte, sizes []int) []byte { return flip(all[:sizes[0]+sizes[1]], sizes[0]+sizes[1]-3) }, 0},
+		{"a batch is left out", func(all []byte, sizes []int) []byte {
+			return append(slices.Clone(all[:sizes[0]]), all[sizes[0]+sizes[1]:sizes[0]+sizes[1]+sizes[2]]...)
+		}, 0},
+		{"fewer than promised", func(all []byte, sizes []int) []byte { return all[:sizes[0]] }, 1},
+		{"half a batch at the end", func(all []byte, sizes []int) []byte { return all[:sizes[0]+sizes[1]-1] }, 0},
+		{"more than was asked for", func(all []byte, _ []int) []byte { return all }, 0},
+		{"later than was asked for", func(all []byte, sizes []int) []byte { return all[sizes[0] : sizes[0]+sizes[1]] }, 0},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := newCluster(t, 2, nil)
+			c.elect(0, false)
+			c.fill(4)
+			session := uint64(0)
+			c.drop = func(env transport.Envelope) int { // the test speaks for the leader
+				if r, err := catchup.DecodeRequest(env.Body); err == nil {
+					session = r.Session
+				}
+				return 0
+			}
+			f := c.nodes[1]
+			_, r := c.stage(1, 0)
+			c.fill(4)
+			c.settle()
+			all := c.leader.from(0)
+			var sizes []int
+			if err := record.Each(all, func(h record.Header, _ []byte) error { sizes = append(sizes, h.Size()); return nil }); err != nil {
+				t.Fatal(err)
+			}
+			bad := catchup.Chunk{Status: catchup.OK, Last: true, Session: session, Batches: tc.chunk(all, sizes)}
+			if end, err := store.EndOffset(bad.Batches); err == nil {
+				bad.End = end + tc.promise
+			} else {
+				bad.End = 1
+			}
+			f.p.Receive(transport.Envelope{Kind: transport.KindDeltaChunk, Body: bad.Encode()}, c.peer(1, 0))
+			c.settle()
+			if r.n != 1 || !errors.Is(r.err, catchup.ErrMalformed) {
+				t.Errorf("staging: %d answers, %v", r.n, r.err)
+			}
+			if end := f.p.EndOffset(); end != 0 {
+				t.Errorf("the follower's segments end at %d", end)
+			}
+			c.drop = nil
+			snap, again := c.stage(1, 0)
+			c.fetched(again)
+			if err := f.install(snap); err != nil {
+				t.Fatal(err)
+			}
+			c.agree()
+		})
+	}
+}
+
+// A follower lacks four batches. The leader's log was compacted, and has only the last of them,
+// which the follower fetches (catchup.Stager). The node stops before the snapshot is installed.
+// Then another node leads, which still has the entries, so that the follower gets all four from the
+// Raft log.
+func TestRecordsAfterAnInterruptedCatchUpCanBeRead(t *testing.T) {
+	s := newSolo(t, 1, 100, wal.Limits{})
+	s.write(1, 1, makeBatch(t, batchSpec{records: 3}), makeBatch(t, batchSpec{records: 3}))
+	s.work()
+	s.commit(3)
+	s.flush()
+
+	var lacks [][]byte
+	for range 4 {
+		lacks = append(lacks, makeBatch(t, batchSpec{records: 3}))
+	}
+	g := s.p.store.Acquire()
+	last, at := bytes.Clone(lacks[3]), g.State().End+9
+	record.SetOffset(last, at, 1)
+	g.AllowHoles(at+3, 0)
+	err := g.AppendFetched(nil, at) // a chunk without batches
+	if err == nil {
+		err = g.AppendFetched(last, at+3)
+	}
+	if err == nil {
+		_, err = g.Flush()
+	}
+	s.p.store.Release()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.close()
+	s.disk.Kill()
+
+	s.open()
+	s.write(3, 1, lacks...)
+	s.work()
+	s.commit(7)
+	s.flush()
+	s.holds("after a restart")
+}
+
+// answers counts the messages that each node is sent.
+type answers map[int32]int
+
+func (a answers) Send(to int32, _ transport.Envelope) { a[to]++ }
+
+// A partition keeps the requests of a limited number of followers, and one of each.
+func TestDeltaRequestsAreBounded(t *testing.T) {
+	c := newCluster(t, 1, nil)
 	c.elect(0, false)
-	c.fill(5)
-	f := c.nodes[1]
-	f.apply()
-	odd := makeBatch(t, batchSpec{records: 1, value: "not the leader's"})
-	record.SetOffset(odd, 15, 2)
-	if err := f.p.current().Append(odd); err != nil { // ends inside a batch of the leader's
-		t.Fatal(err)
+	c.send(batchSpec{records: 3})
+	c.flow()
+	const bound = 16
+	served := answers{}
+	for i := range uint64(3 * bound) {
+		for range 2 {
+			r := catchup.Request{Chunks: 1, Session: i + 1, From: 0, To: 3}
+			c.leader.p.Receive(transport.Envelope{Kind: transport.KindDeltaRequest, Body: r.Encode()}, multiraft.NewPeer(int32(i), testGroup, 100, 1000+i, served))
+		}
 	}
-	c.fill(40)
-	snap, r := c.stage(1, 0)
+	c.settle()
+	if len(served) != bound {
+		t.Errorf("%d requests were kept, at most %d should be", len(served), bound)
+	}
+	for to, n := range served {
+		if n != 1 {
+			t.Errorf("node %d asked for one chunk, and got %d", to, n)
+		}
+	}
+}
+
+// catchUp lets a follower fetch from the leader, whose Raft log no longer reaches it.
+func (nd *node) catchUp() {
+	c := nd.c
+	c.t.Helper()
+	snap, r := c.stage(nd.id, c.leader.id)
 	c.fetched(r)
-	if f.p.current().Number != 0 || f.p.HighWatermark() != 15 {
-		t.Fatal("visible before it is installed")
+	if err := nd.install(snap); err != nil {
+		c.t.Fatal(err)
 	}
-	if err := f.install(snap); err != nil {
-		t.Fatal(err)
-	}
-	if f.p.current().Number != snap.Metadata.Index {
-		t.Fatalf("generation %d", f.p.current().Number)
-	}
-	c.agree()
-	f.crash(3, false)
-	f.apply()
-	c.agree()
 }

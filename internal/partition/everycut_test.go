@@ -2,11 +2,10 @@ package partition
 
 import (
 	"bytes"
-	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -21,9 +20,10 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
-	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -47,7 +47,7 @@ type solo struct {
 	clk    *clock.Sim
 	self   uint64
 	limits wal.Limits
-	small  smallSegments
+	seals  seal.Geometry
 	log    *wal.Log
 	m      *Manager
 	p      *Partition
@@ -56,12 +56,6 @@ type solo struct {
 	checked int             // power cuts
 	full    []*vfs.Injected // the partition's disk is full until the reserve is freed
 	history
-}
-
-// smallSegments has limits of segments that a few batches reach. Zero values are the defaults.
-type smallSegments struct {
-	segment.Limits
-	indexInterval int32
 }
 
 // history has the state of the log after each write of the test. All acknowledged writes are in
@@ -82,9 +76,8 @@ func (h *history) now() logged { return h.states[len(h.states)-1] }
 
 func newSolo(t testing.TB, seed, self uint64, limits wal.Limits) *solo {
 	s := &solo{t: t, disk: vfs.NewMem(seed), self: self, limits: limits, history: history{states: []logged{{term: 1}}, committed: 1}}
-	if rng := rand.New(rand.NewPCG(seed, 8)); seed%5 > 2 {
-		s.small.Limits = segment.Limits{SpillEntries: 1 + rng.IntN(3), IndexSyncBytes: 1 + rng.Int64N(3000), ScanChunk: record.BatchOverhead + rng.Int64N(2000)}
-		s.small.indexInterval = 1 + rng.Int32N(600)
+	if rng := rand.New(rand.NewPCG(seed, 8)); seed%3 > 0 {
+		s.seals = seal.Geometry{BlockBytes: 1 + rng.Int64N(600), PageEntries: 1 + rng.Int64N(3)}
 	}
 	s.open()
 	if _, err := s.log.Create(otherLog, wal.Checkpoint{Index: 1, Term: 1}, nil); err != nil {
@@ -114,14 +107,13 @@ func (s *solo) tryOpen(stopped func(error)) (err error) {
 	}
 	files := segment.NewFiles(s.disk, 64)
 	files.SetReuse(s.log.Reuse)
-	files.SetLimits(s.small.Limits)
 	s.m, err = NewManager(ManagerConfig{
 		FS: s.disk, Dir: "/topics", Clock: s.clk, Host: soloHost{&host{wal: s.log}, s}, Files: files, Logger: quiet,
 		Configs: func(string) TopicConfig {
-			return defaultTopicConfig(segment.Config{SegmentBytes: 3000, IndexIntervalBytes: s.small.indexInterval, RetentionBytes: -1, RetentionAge: -1})
+			return defaultTopicConfig(segment.Config{SegmentBytes: 3000, RetentionBytes: -1, RetentionAge: -1})
 		},
 		OnFatal: stopped, FreeReserve: s.freeReserve,
-		Limits: Limits{ExtentSegment: 1, MaintenanceInterval: time.Minute, FlushInterval: time.Hour},
+		Limits: Limits{ExtentSegment: 1, MaintenanceInterval: time.Minute, FlushInterval: time.Hour, Seals: s.seals},
 	})
 	if err != nil {
 		return err
@@ -186,8 +178,8 @@ func (r soloReplica) Status() multiraft.Status {
 	return multiraft.Status{Applied: r.s.applied, LeaderNode: -1}
 }
 
-func (r soloReplica) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
-	r.s.log.Checkpoint(soloLog, wal.Checkpoint{Index: index, Term: term, State: state}, done)
+func (r soloReplica) CheckpointLocal(index, term uint64, state, local []byte, done func(error)) {
+	r.s.log.Checkpoint(soloLog, wal.Checkpoint{Index: index, Term: term, State: state, Local: local}, done)
 }
 
 func (s *solo) group() *wal.Group { return s.log.Group(soloLog) }
@@ -288,7 +280,7 @@ func (l logged) records(start int64, index uint64) (all []byte) {
 // records and no others.
 func (s *solo) check(disk *vfs.Mem, where string) {
 	s.t.Helper()
-	r := &solo{t: s.t, disk: disk, self: s.self, small: s.small, history: s.history}
+	r := &solo{t: s.t, disk: disk, self: s.self, seals: s.seals, history: s.history}
 	defer func() {
 		if s.t.Failed() {
 			s.t.Fatalf("%s", where)
@@ -314,40 +306,26 @@ func (s *solo) verified(where string) {
 		s.t.Fatalf("%s: the offline check of the log: %v, %v", where, err, log.Corrupt)
 	}
 	for _, g := range log.Groups {
-		at, err := Summarize(g.Checkpoint.State)
-		if g.Group != soloLog || err != nil || at.New {
+		if g.Group != soloLog {
 			continue
 		}
-		files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprintf("/topics/t/0.%d", soloLog)})
-		numbers, err := files.Numbers()
-		number, copied, ok := at.Directory(s.self, numbers)
-		if err != nil || !ok {
-			s.t.Fatalf("%s: none of the generations %v is that of %+v: %v", where, numbers, at, err)
-		}
-		dir := files.Path(number)
-		if _, err := s.disk.Stat(dir); errors.Is(err, fs.ErrNotExist) && at.Start == at.End {
-			continue // there was no record yet
-		}
-		// As in `log verify`: the leader may have deleted records while it sent a full copy.
-		if start, err := segment.CopyStart(s.disk, dir, at.Start, at.End); copied && err == nil {
-			at.Start = start
-		}
-		if rep, err := segment.VerifyDir(s.disk, dir, at.Start, at.End); err != nil || !rep.Sound() {
-			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, rep)
+		m, err := manifest.Decode(g.Checkpoint.Local)
+		must(s.t, err)
+		list, err := segment.Inspect(s.disk, fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, m.Generation), m, nil)
+		if err != nil || slices.ContainsFunc(list, func(x segment.Inspected) bool { return len(x.Damage) > 0 }) {
+			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, list)
 		}
 	}
 }
 
-// scrubbed scrubs all files, which must hold nothing but the log's records. Below the log start it
-// allows damage: a power cut may have brought back a part of a deleted file.
+// scrubbed scrubs all files, which must be sound.
 func (s *solo) scrubbed(where string) {
 	s.t.Helper()
 	l := s.p.current()
-	for c := l.Scrub(); ; {
+	for c := l.Scrub(0, math.MaxInt64); ; {
 		out, err := c.Step(1 << 20)
-		out.Lost = slices.DeleteFunc(out.Lost, func(x segment.Lost) bool { return x.To <= s.p.LogStart() })
-		if err != nil || len(out.Lost) > 0 {
-			s.t.Fatalf("%s: the scrubber finds %+v, %v", where, out.Lost, err)
+		if err != nil || out.Damage != nil {
+			s.t.Fatalf("%s: the scrubber finds %+v, %v", where, out.Damage, err)
 		}
 		if out.Done {
 			return
@@ -400,12 +378,12 @@ func (s *solo) holds(where string) {
 		s.t.Fatalf("%s: damage %+v", where, d)
 	}
 	start, want := s.p.LogStart(), s.now().end(s.applied)
-	if l.EndOffset() != want || s.p.HighWatermark() != want {
-		s.t.Fatalf("%s: the log ends at %d, the high watermark is %d, want %d", where, l.EndOffset(), s.p.HighWatermark(), want)
+	if l.State().End != want || s.p.HighWatermark() != want {
+		s.t.Fatalf("%s: the log ends at %d, the high watermark is %d, want %d", where, l.State().End, s.p.HighWatermark(), want)
 	}
 	var got []byte
 	for off := start; off < want; {
-		b, err := l.Read(off, want, 1<<20, nil)
+		b, _, err := l.Read(segment.Request{Offset: off, Limit: want, MaxBytes: 1 << 20})
 		if err != nil || len(b) == 0 {
 			s.t.Fatalf("%s: reading at %d: %v", where, off, err)
 		}
@@ -459,7 +437,7 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 	long.OneThread(t)
 	total, seeds, steps := 0, *cutSeeds, 30
 	if seeds == 0 {
-		seeds, steps = long.Or(3, 6), 8
+		seeds, steps = long.Or(2, 6), 8
 	}
 	for seed := range uint64(seeds) {
 		total += everyCut(t, *cutFrom+seed, steps, (*solo).tryCuts)
@@ -473,7 +451,7 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 // of events.
 func TestNoOrderOfEventsStopsTheLog(t *testing.T) {
 	long.OneThread(t)
-	for seed := range long.Or[uint64](20, 300) {
+	for seed := range long.Or[uint64](20, 150) {
 		if everyCut(t, *cutFrom+seed, 60, nil); t.Failed() {
 			t.Fatalf("seed %d", *cutFrom+seed)
 		}

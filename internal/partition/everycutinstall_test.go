@@ -65,7 +65,7 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	at := len(s.states) - 1
 	s.log.Append(wal.Write{
 		Group: soloLog, HardState: raftpb.HardState{Term: next.term, Vote: next.vote, Commit: st.index}, Sync: true,
-		Install: &wal.Checkpoint{Index: st.index, Term: st.term, State: snap.Data},
+		Install: &wal.Checkpoint{Index: st.index, Term: st.term, State: snap.Data, Local: s.p.LocalFor(st.index)},
 		Done: func(err error) {
 			if err == nil {
 				s.acked = at

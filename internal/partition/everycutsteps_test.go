@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -110,8 +111,8 @@ func (s *solo) steps(rng *rand.Rand) []soloStep {
 			g := s.p.store.Acquire()
 			for _, b := range all {
 				b = bytes.Clone(b)
-				record.SetOffset(b, g.EndOffset(), int32(s.now().term))
-				if err := g.AppendDoubtful(b); err != nil {
+				record.SetOffset(b, g.State().End, int32(s.now().term))
+				if err := g.Append(b, extent.Place{}, true); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -73,8 +73,9 @@ func TestABusyPartitionOutlivesTheLossOfItsFirstFile(t *testing.T) {
 		c.mustProduce(0, batchSpec{records: 2, producer: 1, seq: int32(2 * i)})
 	}
 	n, p := c.leader(0)
+	segments := len(logFiles(t, p))
 	g := p.store.Acquire()
-	first, segments := filepath.Join(g.Dir(), "00000000000000000000.log"), g.Segments()
+	first := filepath.Join(g.Dir(), "00000000000000000000.log")
 	for dir := g.Dir(); dir != "/"; dir = filepath.Dir(dir) {
 		if err := n.fs.SyncDir(dir); err != nil {
 			t.Fatal(err)
@@ -121,7 +122,7 @@ func TestACommittedEntryIsWholeAlthoughTheDiskWasFullInItsMiddle(t *testing.T) {
 			}
 		}
 		for from := int64(0); from < 4; {
-			b, next, err := s.p.current().ReadNext(from, 4, 1<<20, false, nil)
+			b, next, err := s.p.current().Read(segment.Request{Offset: from, Limit: 4, MaxBytes: 1 << 20})
 			if err != nil || len(b) == 0 || !bytes.HasPrefix(all, b) {
 				t.Fatalf("after %d operations the disk is full. At offset %d: %d bytes, %v", skip, from, len(b), err)
 			}
@@ -154,12 +155,33 @@ func TestASegmentInAReleasedExtentEndsAtItsAge(t *testing.T) {
 	s.commit(3)
 	s.flush()
 
-	s.p.upkeep.rollOld(s.clk.Now().Add(48*time.Hour), segment.Config{SegmentAge: time.Hour})
-	if end := s.p.current().SealedEnd(); end != s.p.HighWatermark() {
+	s.p.current().SetConfig(segment.Config{SegmentAge: time.Hour})
+	s.p.current().CloseOld(s.clk.Now().Add(48 * time.Hour))
+	if end := s.p.current().State().ClosedEnd; end != s.p.HighWatermark() {
 		t.Fatalf("the sealed segments end at %d, the records at %d", end, s.p.HighWatermark())
 	}
 	s.flush()
 	s.holds("after the segment has ended")
 	s.syncLog()
 	s.check(s.disk.CrashClone(1), "after a power cut")
+}
+
+// A producer sends a little at once every few seconds, and the partition is flushed in between. A
+// segment ends when it is full, not after each burst.
+func TestEachBurstDoesNotCostASegment(t *testing.T) {
+	s := newSolo(t, 1, 100, wal.Limits{})
+	for range 40 {
+		s.write(uint64(len(s.now().entries))+1, 1, makeBatch(t, batchSpec{records: 2, value: "a burst"}))
+		s.work()
+		s.commit(uint64(len(s.now().entries)) + 1)
+		s.flush()
+		s.clk.Advance(6 * time.Second)
+		s.work()
+	}
+	s.holds("after the bursts")
+	l, n := s.p.current(), len(logFiles(t, s.p))
+	if most := int(2*l.Size()/3000) + 2; n > most { // segment.bytes is 3,000
+		t.Errorf("%d bytes are in %d segments, and at most %d are needed", l.Size(), n, most)
+	}
+	s.close()
 }

@@ -63,7 +63,7 @@ func TestFetchStopsAtTheHighWatermark(t *testing.T) {
 	c.fill(20)
 	snap, r := c.stage(1, 0)
 	c.fetched(r)
-	if f.p.current().EndOffset() <= f.p.HighWatermark() {
+	if f.p.current().State().End <= f.p.HighWatermark() {
 		t.Fatal("nothing lies above the high watermark")
 	}
 	req := ask(0)
@@ -443,10 +443,10 @@ func TestDeleteRecords(t *testing.T) {
 	if res, err := c.leader.p.Fetch(ask(103)); err != nil || len(res.Records) == 0 {
 		t.Fatalf("got %v", err)
 	}
-	size := c.leader.p.Size()
+	size := len(logFiles(t, c.leader.p))
 	c.advance(3 * time.Minute)
-	if got := c.leader.p.Size(); got >= size {
-		t.Fatalf("no file was removed: %d bytes, %d before", got, size)
+	if got := len(logFiles(t, c.leader.p)); got >= size {
+		t.Fatalf("no file was removed: %d are left, %d before", got, size)
 	}
 	del(-1, 200, nil)
 	c.nodes[1].crash(1, false)

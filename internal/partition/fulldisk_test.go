@@ -9,11 +9,10 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// The disk is full when a damaged segment has been rebuilt, and small files beside it can't be
-// written. The repair must wait for space. It must not stop the node, neither now nor after each
-// restart.
+// The disk is full while a damaged segment is written again. The repair must wait for space, and
+// must not stop the node.
 func TestAFullDiskDuringARepairDoesNotStopTheNode(t *testing.T) {
-	for _, file := range []string{"segment-summaries*", "cleaner-checkpoint*", "leader-epoch-checkpoint*", "recovery-point", "*.log*"} {
+	for _, file := range []string{"*.seal", "*.log"} {
 		for skip := range 3 {
 			c := newCluster(t, 2, nil)
 			c.elect(0, false)
@@ -64,8 +63,7 @@ func TestAFullDiskDuringACatchUpDoesNotStopTheNode(t *testing.T) {
 	}
 }
 
-// A disk is full, and an operator deletes records to make room. That must free space, although a
-// flush has to write small files first.
+// A disk is full, and an operator deletes records to make room.
 func TestDeletingRecordsFreesAFullDisk(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
@@ -122,7 +120,7 @@ func TestARefusedWriteLeavesNoTraceInARepairedFile(t *testing.T) {
 		f.apply()
 		c.advance(10 * time.Second)
 		f.clean()
-		full := f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log.tmp", Skip: skip, Err: syscall.ENOSPC})
+		full := f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log", Skip: skip, Err: syscall.ENOSPC})
 		f.damageAt(49) // with the gap in front of it, which the source fills with several files
 		c.advance(20 * time.Second)
 		fired = full.Fired() > 0
@@ -147,7 +145,7 @@ func TestAFullFollowerDoesNotHoldUpRetention(t *testing.T) {
 			c.flushAll()
 			f.damageAt(0)
 		}
-		f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log*", Count: -1, Err: syscall.ENOSPC})
+		f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.log", Count: -1, Err: syscall.ENOSPC})
 		for range 30 {
 			if !repair {
 				c.stage(1, 0)

@@ -168,12 +168,12 @@ func FuzzApply(f *testing.F) {
 				nd.crash(1, true) // the segments have what the state has yet to hear of
 			}
 			p := nd.p
-			index, end, logEnd, start := p.st.index, p.st.end, p.current().EndOffset(), p.st.start
+			index, end, logEnd, start := p.st.index, p.st.end, p.current().State().End, p.st.start
 			state, bytesBefore := nd.encoded(), nd.contents()
 			err := p.Apply([]raftEntry{{Index: index + 1, Term: 2, Data: data}})
 			switch {
 			case err != nil:
-				if !bytes.Equal(nd.encoded(), state) || p.current().EndOffset() != logEnd || p.HighWatermark() != end || !bytes.Equal(nd.contents(), bytesBefore) {
+				if !bytes.Equal(nd.encoded(), state) || p.current().State().End != logEnd || p.HighWatermark() != end || !bytes.Equal(nd.contents(), bytesBefore) {
 					t.Fatalf("refused with %v, and half done", err)
 				}
 				if p.refusal() == nil {
@@ -193,7 +193,7 @@ func FuzzApply(f *testing.F) {
 					want = h.LastOffset() + 1
 					return err
 				})
-				if walk != nil || p.st.end != want || p.HighWatermark() != want || p.current().EndOffset() != max(want, logEnd) {
+				if walk != nil || p.st.end != want || p.HighWatermark() != want || p.current().State().End != max(want, logEnd) {
 					t.Fatalf("taken: %v; end %d, want %d", walk, p.st.end, want)
 				}
 				if !bytes.HasSuffix(nd.contents(), data) && !behind {

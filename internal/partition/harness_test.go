@@ -1,11 +1,8 @@
 package partition
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -18,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
-	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -72,7 +69,8 @@ type node struct {
 	c         *cluster
 	id        int
 	fs        *vfs.Mem
-	bad       map[string]int64 // by file, the position of a page that can't be read
+	bad       map[string]byteRange // by file, the bytes that can't be read
+	restored  bool                 // ManagerConfig.Restored
 	cp        wal.Checkpoint
 	known     bool
 	removed   bool
@@ -102,7 +100,7 @@ func newCluster(t *testing.T, n int, change func(c *cluster)) *cluster {
 	t.Helper()
 	c := &cluster{t: t, clk: clock.NewSim(time.UnixMilli(1_700_000_000_000)), term: 1}
 	c.cfg = defaultTopicConfig(segment.Config{SegmentBytes: 4 << 10, RetentionBytes: -1, RetentionAge: -1})
-	c.limits = Limits{DeltaChunkBytes: 1 << 10, MaintenanceInterval: time.Minute}
+	c.limits = Limits{DeltaChunkBytes: 1 << 10, MaintenanceInterval: time.Minute, Seals: seal.Geometry{BlockBytes: 1, PageEntries: 8}}
 	if change != nil {
 		change(c)
 	}
@@ -136,6 +134,7 @@ func (nd *node) tryOpen() error {
 		OnFatal:  func(err error) { nd.fatal = err },
 		Limits:   nd.c.limits,
 		Join:     nd.c.join,
+		Restored: nd.restored,
 	})
 	if err != nil {
 		return err
@@ -191,7 +190,7 @@ func (nd *node) down(seed uint64, kill bool) {
 	nd.m, nd.p = nil, nil
 	nd.fatal = nil
 	for _, w := range nd.cps[:int(seed%uint64(len(nd.cps)+1))] { // written, as the kernel happened to, and nobody was told
-		if w.cp.Index > nd.cp.Index {
+		if w.cp.Index >= nd.cp.Index {
 			nd.cp = w.cp
 		}
 	}
@@ -309,9 +308,9 @@ func (r replicaOf) MemberIDs() (ids []uint64) {
 	return ids
 }
 
-func (r replicaOf) CheckpointSynced(index, term uint64, state []byte, done func(error)) {
+func (r replicaOf) CheckpointLocal(index, term uint64, state, local []byte, done func(error)) {
 	nd := r.nd
-	nd.cps = append(nd.cps, checkpointWrite{wal.Checkpoint{Index: index, Term: term, State: state}, done})
+	nd.cps = append(nd.cps, checkpointWrite{wal.Checkpoint{Index: index, Term: term, State: state, Local: local}, done})
 	nd.lastCP++
 	if !nd.holdCP {
 		nd.syncCP(len(nd.cps))
@@ -319,16 +318,19 @@ func (r replicaOf) CheckpointSynced(index, term uint64, state []byte, done func(
 }
 
 // syncCP makes the first n checkpoints that the partition has given to the log durable. Like the
-// log it ignores those that are not above the latest.
+// log it refuses those that are below the latest.
 func (nd *node) syncCP(n int) {
 	cps := nd.cps[:n]
 	nd.cps = nd.cps[n:]
 	for _, w := range cps {
-		if w.cp.Index > nd.cp.Index {
+		var err error
+		if w.cp.Index >= nd.cp.Index {
 			nd.cp = w.cp
+		} else {
+			err = wal.ErrOutOfOrder
 		}
 		if w.done != nil {
-			w.done(nil)
+			w.done(err)
 		}
 	}
 }
@@ -494,8 +496,8 @@ func (c *cluster) deliver() {
 // advance moves the time on in small steps, and does after each what has become due.
 func (c *cluster) advance(d time.Duration) {
 	c.t.Helper()
-	for d > 0 {
-		step := min(d, 100*time.Millisecond)
+	for most := max(100*time.Millisecond, d/600); d > 0; {
+		step := min(d, most)
 		c.clk.Advance(step)
 		d -= step
 		c.settle()
@@ -529,70 +531,10 @@ func (c *cluster) peer(self, other int) multiraft.Peer {
 	return multiraft.NewPeer(int32(other), testGroup, uint64(100+self), uint64(100+other), wire{c, self})
 }
 
-// Batches.
-
-type batchSpec struct {
-	records  int
-	producer int64 // 0: none
-	epoch    int16
-	seq      int32
-	ts       int64
-	codec    record.Codec
-	value    string
-}
-
-func makeBatch(t testing.TB, s batchSpec) []byte {
-	t.Helper()
-	b := record.NewBuilder()
-	b.ProducerID, b.ProducerEpoch, b.BaseSequence = -1, -1, -1
-	if s.producer > 0 {
-		b.ProducerID, b.ProducerEpoch, b.BaseSequence = s.producer, s.epoch, s.seq
-	}
-	b.Codec = s.codec
-	if s.ts == 0 {
-		s.ts = 1_700_000_000_000
-	}
-	for i := range max(s.records, 1) {
-		b.Add(s.ts+int64(i), []byte(fmt.Sprintf("k%d", i)), []byte(fmt.Sprintf("v%d-%s", i, s.value)))
-	}
-	out, err := b.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-// result receives what a Produce answers. It does not wait.
-type result struct {
-	n   int
-	res ProduceResult
-}
-
-func (r *result) done(res ProduceResult) { r.n++; r.res = res }
-
-func (c *cluster) send(s batchSpec) *result {
-	c.t.Helper()
-	r := &result{}
-	c.leader.p.Produce(makeBatch(c.t, s), r.done)
-	return r
-}
-
-func (r *result) want(t *testing.T, offset int64, err error) {
-	t.Helper()
-	switch {
-	case r.n != 1:
-		t.Fatalf("done called %d times", r.n)
-	case err == nil && (r.res.Err != nil || r.res.BaseOffset != offset):
-		t.Fatalf("got offset %d, %v; want %d", r.res.BaseOffset, r.res.Err, offset)
-	case err != nil && !errors.Is(r.res.Err, err):
-		t.Fatalf("got offset %d, %v; want %v", r.res.BaseOffset, r.res.Err, err)
-	}
-}
-
 // contents reads a node's complete log, also above the high watermark.
 func (nd *node) contents() []byte {
 	nd.c.t.Helper()
-	return nd.from(nd.p.current().StartOffset())
+	return nd.from(nd.p.current().State().Start)
 }
 
 // from reads the log from an offset on. It reads several times, because one read may end with a
@@ -601,8 +543,8 @@ func (nd *node) from(off int64) []byte {
 	nd.c.t.Helper()
 	l := nd.p.current()
 	var out []byte
-	for off < l.EndOffset() {
-		b, err := l.Read(off, l.EndOffset(), 1<<20, nil)
+	for off < l.State().End {
+		b, _, err := l.Read(segment.Request{Offset: off, Limit: l.State().End, MaxBytes: 1 << 20})
 		if err != nil {
 			nd.c.t.Fatalf("node %d at %d: %v", nd.id, off, err)
 		}
@@ -641,15 +583,5 @@ func (c *cluster) agree() {
 }
 
 func newRand(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 1)) }
-
-// snapshot reads the producer snapshot at a base offset.
-func (nd *node) snapshot(base int64) []segment.ProducerEntry {
-	nd.c.t.Helper()
-	out, err := segment.ReadProducerSnapshot(nd.fs, filepath.Join(nd.p.current().Dir(), segment.ProducerSnapshotName(base)))
-	if err != nil {
-		nd.c.t.Fatal(err)
-	}
-	return out
-}
 
 func (nd *node) Damaged(uint64) bool { return false }

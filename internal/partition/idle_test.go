@@ -28,17 +28,17 @@ func (idleHost) Remove(_ uint64, done func(error))               { done(nil) }
 
 type idleReplica struct{}
 
-func (idleReplica) Enqueue(p multiraft.Proposal)                         { p.Done(multiraft.ErrStopped) }
-func (idleReplica) ReadIndex(done func(error))                           { done(multiraft.ErrStopped) }
-func (idleReplica) Status() multiraft.Status                             { return multiraft.Status{IsLeader: true, Ready: true} }
-func (idleReplica) StepDown()                                            {}
-func (idleReplica) SetUnfit(bool)                                        {}
-func (idleReplica) Fence(error)                                          {}
-func (idleReplica) Placed(uint64) extent.Place                           { return extent.Place{} }
-func (idleReplica) Peers() []multiraft.Peer                              { return nil }
-func (idleReplica) ID() uint64                                           { return 0 }
-func (idleReplica) MemberIDs() []uint64                                  { return nil }
-func (idleReplica) CheckpointSynced(uint64, uint64, []byte, func(error)) {}
+func (idleReplica) Enqueue(p multiraft.Proposal)                                { p.Done(multiraft.ErrStopped) }
+func (idleReplica) ReadIndex(done func(error))                                  { done(multiraft.ErrStopped) }
+func (idleReplica) Status() multiraft.Status                                    { return multiraft.Status{IsLeader: true, Ready: true} }
+func (idleReplica) StepDown()                                                   {}
+func (idleReplica) SetUnfit(bool)                                               {}
+func (idleReplica) Fence(error)                                                 {}
+func (idleReplica) Placed(uint64) extent.Place                                  { return extent.Place{} }
+func (idleReplica) Peers() []multiraft.Peer                                     { return nil }
+func (idleReplica) ID() uint64                                                  { return 0 }
+func (idleReplica) MemberIDs() []uint64                                         { return nil }
+func (idleReplica) CheckpointLocal(uint64, uint64, []byte, []byte, func(error)) {}
 
 // idleManager returns a manager with n partitions that hold a few records each, lead, and do
 // nothing.

@@ -1,6 +1,8 @@
 package partition
 
-import "testing"
+import (
+	"testing"
+)
 
 // The files are closed after the request was admitted. With offset 0 as the answer, a consumer that
 // seeks to the beginning would be out of range, and might reset to the end.
@@ -10,9 +12,7 @@ func TestTheEarliestOffsetDoesNotGoBackWhileAPartitionCloses(t *testing.T) {
 	c.fillAll(10)
 	c.leader.startsAt(9)
 	p := c.leader.p
-	if err := p.store.Close(false, func() {}); err != nil {
-		t.Fatal(err)
-	}
+	p.store.Close(func() {})
 	if offset, _, _, err := p.ListOffset(t.Context(), TimestampEarliest, -1, false); err == nil && offset != 9 {
 		t.Errorf("the earliest offset is %d, want 9", offset)
 	}

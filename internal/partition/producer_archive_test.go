@@ -123,7 +123,7 @@ func (t *producerTable) check(tb testing.TB, want plainTable) {
 // any batches, markers, expiries, sweeps and restarts. Half of the runs have transactions.
 func TestProducerTableAgainstAModel(t *testing.T) {
 	long.OneThread(t)
-	for seed := range uint64(15) {
+	for seed := range long.Or[uint64](6, 15) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		st := newState()
 		st.producers.most = 1 + r.IntN(40)

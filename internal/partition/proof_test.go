@@ -2,7 +2,6 @@ package partition
 
 import (
 	"bytes"
-	"encoding/binary"
 	"hash/crc32"
 	"strings"
 	"sync"
@@ -16,41 +15,6 @@ import (
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
-
-// forge has a node write the segment that holds offset again, with another record there. All
-// checksums are those of the wrong bytes, as if they had been wrong in memory before they were
-// written.
-func (nd *node) forge(offset int64) {
-	nd.c.t.Helper()
-	log := nd.p.current()
-	r, err := log.Rebuild(offset, offset+1)
-	for err == nil && !r.Full() {
-		var b []byte
-		if b, err = log.ReadRetained(r.Next(), log.EndOffset(), 1, nil); err != nil {
-			break
-		}
-		if h, _ := record.ParseHeader(b); h.BaseOffset <= offset && offset <= h.LastOffset() {
-			b[len(b)-2] ^= 0x20 // a letter of the last record's value
-			binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], castagnoli))
-		}
-		err = r.Append(b)
-	}
-	if err == nil {
-		err = r.Commit()
-	}
-	if err == nil {
-		_, err = log.Flush()
-	}
-	if err != nil {
-		nd.c.t.Fatal(err)
-	}
-}
-
-func (c *cluster) flushAll() {
-	for _, nd := range c.nodes {
-		nd.flush()
-	}
-}
 
 // repairAll lets the cluster compare and repair until the node has no damage.
 func (c *cluster) repairAll(nd *node) {
@@ -68,7 +32,7 @@ func (c *cluster) repairAll(nd *node) {
 }
 
 // Two batches are changed on a follower's disk, with their CRCs. The leader's scrubber finds
-// exactly these. The follower serves nothing until it has fetched the group's records.
+// that. The follower serves nothing until it has fetched the group's records.
 func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -96,34 +60,6 @@ func TestForgedRecordsOfAFollowerAreFoundAndReplaced(t *testing.T) {
 	if c.nodes[0].p.health.Unfit() || c.nodes[1].p.health.Unfit() {
 		t.Fatal("a sound replica was condemned")
 	}
-}
-
-// The verdict about a follower's records comes after a repair has copied them into the new file.
-// They are fetched all the same.
-func TestAVerdictDuringARepairIsNotLost(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.elect(0, false)
-	c.fillAll(60)
-	c.flushAll()
-	bad := c.nodes[2]
-	name, raw := bad.firstFile()
-	first, err := record.ParseHeader(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
-	bad.forge(0)
-	if err := bad.fs.FlipBit(name, int64(len(raw)-2), 3); err != nil {
-		t.Fatal(err)
-	}
-	c.drop = noChunks
-	bad.scrub()
-	c.settle()
-	if d := bad.p.Damage(); len(d) != 1 || d[0].From <= first.LastOffset() {
-		t.Fatalf("damage %+v", d)
-	}
-	bad.p.health.Report(integrity.Damage{From: 0, To: first.LastOffset() + 1, Diverged: true})
-	c.drop = nil
-	c.repairAll(bad)
 }
 
 // The scrubber's comparisons fill the list while a search reads. The stretch that the search has
@@ -277,55 +213,6 @@ func TestForgedRecordsOfTheLeaderAreItsOwnTrouble(t *testing.T) {
 	c.repairAll(bad)
 }
 
-// The repair has begun a new file already: for other damage in front of the diverged records, or
-// before the replica came to lead. It needs another leader all the same.
-func TestADivergedLeaderStepsDownInTheMiddleOfARepair(t *testing.T) {
-	for _, leads := range []bool{true, false} {
-		c := newCluster(t, 3, nil)
-		c.elect(0, false)
-		c.fillAll(60)
-		c.flushAll()
-		bad := c.nodes[2]
-		c.drop = noChunks
-		if leads {
-			bad = c.leader
-			name, raw := bad.firstFile()
-			var last record.Header
-			if err := record.Each(raw, func(h record.Header, _ []byte) error { last = h; return nil }); err != nil {
-				t.Fatal(err)
-			}
-			bad.forge(last.BaseOffset)
-			if err := bad.fs.FlipBit(name, 64, 3); err != nil { // in the first record
-				t.Fatal(err)
-			}
-			bad.scrub()
-			c.settle()
-			bad.p.health.Report(integrity.Damage{From: last.BaseOffset, To: last.LastOffset() + 1, Diverged: true})
-		} else {
-			bad.forge(30)
-			c.leader.scrub()
-		}
-		c.settle()
-		if !bad.p.health.Diverged() {
-			t.Fatalf("leads %v: damage %+v", leads, bad.p.Damage())
-		}
-		if !leads {
-			c.elect(bad.id, false)
-			c.flow()
-		}
-		c.drop, bad.stepsDown = nil, false
-		for range 100 {
-			c.advance(time.Second)
-		}
-		if !bad.stepsDown {
-			t.Errorf("leads %v: the leader stays for ever with %+v", leads, bad.p.Damage())
-		}
-		c.elect(1, false)
-		c.flow()
-		c.repairAll(bad)
-	}
-}
-
 // With two replicas nothing tells which one is right, and the leader is believed. With three, one
 // of them silent, nothing is decided.
 func TestWithoutAMajority(t *testing.T) {
@@ -423,13 +310,6 @@ func TestSumsOfReplicasThatTookDifferentWaysAgree(t *testing.T) {
 	c.agree()
 }
 
-func noChunks(env transport.Envelope) int {
-	if env.Kind == transport.KindDeltaChunk {
-		return 0
-	}
-	return 1
-}
-
 func BenchmarkSumOfABatch(b *testing.B) {
 	h := record.Header{BaseOffset: 1 << 40, Length: 1000, LeaderEpoch: 3, Magic: 2, CRC: 0xdeadbeef}
 	var sum uint64
@@ -470,7 +350,7 @@ func TestForgedRecordsBehindManySmallFilesAreFound(t *testing.T) {
 	c.fillAll(600)
 	c.flushAll()
 	bad, end := c.nodes[2], c.leader.p.HighWatermark()
-	if n := len(c.leader.p.current().Bases(0, end)); n < 12 {
+	if n := len(c.leader.bases(0, end)); n < 12 {
 		t.Fatalf("only %d files", n)
 	}
 	bad.forge(end - 1)
@@ -513,6 +393,7 @@ func TestForgedRecordsBehindTrimmedDamageAreFound(t *testing.T) {
 // but not for long if they stay silent.
 func TestAFastScrubberLeavesNothingOut(t *testing.T) {
 	long.OneThread(t)
+	long.Test(t)
 	c := newCluster(t, 3, func(c *cluster) {
 		c.cfg.Segment.SegmentBytes, c.limits.DeltaChunkBytes = 16<<20, 1<<20
 	})

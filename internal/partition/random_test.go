@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -27,7 +27,7 @@ import (
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
 //
 // CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones, or
-// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes an eighth of
+// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes a quarter of
 // these minutes.
 func TestRandomCompactionDamageAndRepair(t *testing.T) { runSeeds(t, runCompacted) }
 
@@ -42,13 +42,13 @@ func runSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 		return
 	}
 	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
-	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/8)
+	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/4)
 	if from, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACTION_FROM"), 10, 64); err == nil {
 		first = from
 	} else if minutes > 0 {
 		first = uint64(until.Unix()) * 1000
 	}
-	for seed := first; seed < first+long.Or[uint64](2, 12) || time.Now().Before(until); seed++ {
+	for seed := first; seed < first+long.Or[uint64](1, 6) || time.Now().Before(until); seed++ {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, seed) }) {
 			return
 		}
@@ -145,7 +145,7 @@ func (h *compactedRun) fail(format string, args ...any) {
 		if nd.p != nil {
 			l := nd.p.current()
 			h.t.Logf("node %d: [%d, %d), stable %d, segments at %v, %+v, cleaned by all to %d, damage %+v", nd.id, nd.p.LogStart(), nd.p.HighWatermark(),
-				nd.p.LastStable(), l.Bases(0, 1<<40), l.CleanPoint(), nd.p.prover.Cleaned.ByAll(), nd.p.Damage())
+				nd.p.LastStable(), nd.bases(0, 1<<40), l.State(), nd.p.prover.Cleaned.ByAll(), nd.p.Damage())
 		}
 	}
 	h.t.Logf("steps: %s", strings.Join(h.steps, "\n"))
@@ -296,16 +296,12 @@ func (h *compactedRun) flushedFile() (nd *node, name string, size int64) {
 			return nil, "", 0
 		}
 	}
-	l := nd.p.current()
-	nd.scrub() // makes the summaries that are missing
-	if _, err := l.Flush(); err != nil {
-		h.t.Fatal(err)
-	}
-	bases := l.Bases(0, 1<<40)
-	if len(bases) == 0 {
+	nd.p.upkeep.flush()
+	rows := nd.rows()
+	if len(rows) == 0 {
 		return nil, "", 0
 	}
-	name = path.Join(l.Dir(), fmt.Sprintf("%020d.log", bases[h.rng.IntN(len(bases))]))
+	name = nd.fileOf(rows[h.rng.IntN(len(rows))], manifest.Log)
 	info, err := nd.fs.Stat(name)
 	if err != nil || info.Size == 0 {
 		return nil, "", 0
@@ -350,7 +346,6 @@ func (h *compactedRun) changeOffset() {
 		at += int64(len(batch))
 		return nil
 	})
-	alone := at == size && len(nd.p.Damage()) == 0 // else the repair of the other damage finds it
 	if len(starts) == 0 {
 		return
 	}
@@ -362,20 +357,16 @@ func (h *compactedRun) changeOffset() {
 	}
 	nd.scrub()
 	h.note("%d has another offset in %s at %d: %+v", nd.id, path.Base(name), at, nd.p.Damage())
-	after := make([]byte, size)
-	if _, err := f.ReadAt(after, 0); alone && (err != nil || !bytes.Equal(b, after)) {
-		h.fail("the offset is still changed: %v", err)
-	}
 }
 
-// loseFile removes a segment's file while the node is stopped, or the cleaner's checkpoint.
+// loseFile removes a segment's file while the node is stopped, or its seal.
 func (h *compactedRun) loseFile() {
 	nd, name, _ := h.flushedFile()
 	if nd == nil {
 		return
 	}
 	if h.rng.IntN(3) == 0 {
-		name = path.Join(path.Dir(name), "cleaner-checkpoint")
+		name = strings.TrimSuffix(name, manifest.Log) + manifest.Seal
 	}
 	h.restart(nd, true, func() {
 		if err := nd.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {

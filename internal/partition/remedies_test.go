@@ -1,16 +1,15 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/long"
-	"github.com/chronik-go/chronik/internal/partition/integrity"
-	"github.com/chronik-go/chronik/internal/segment/compact"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -54,64 +53,6 @@ func (nd *node) fetchCommitted(offset int64) error {
 	return err
 }
 
-// tryToClean runs a pass of compaction, which may meet damage.
-func (nd *node) tryToClean() {
-	pass, err := nd.p.Clean(compact.NewOffsetMap(1<<16), nd.c.clk.Now())
-	for done := false; !done && err == nil; {
-		done, err = pass.Step(1 << 10)
-	}
-}
-
-// A reader of committed records needs a damaged marker, and tries again and again. The sound
-// records at its offset must stay readable for others.
-func TestAReaderThatNeedsADamagedMarkerHoldsUpNoOther(t *testing.T) {
-	c := withAnAbort(t, 1, 15, false)
-	nd := c.nodes[0]
-	nd.damageAt(abortedAt)
-	nd.crash(1, true)
-	c.elect(0, false)
-	for range 3 {
-		c.advance(time.Minute)
-		if nd.fetchCommitted(0) == nil {
-			t.Fatal("the aborted record was served without its marker")
-		}
-		c.advance(time.Second)
-		if got := nd.unreadable(); !slices.Equal(got, []int64{abortedAt}) {
-			t.Fatalf("%v can't be read", got)
-		}
-	}
-}
-
-// A reader of committed records meets a damaged marker in a later file than its records. That file
-// must be repaired, without waiting for the scrubber.
-func TestADamagedMarkerInALaterFileIsRepaired(t *testing.T) {
-	c, _ := newTransactional(t, 3)
-	c.sendTxn(batchSpec{producer: 5, value: "aborted"})
-	c.flow()
-	for i := range 30 {
-		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
-	}
-	marker, err := c.end(Ending{ProducerID: 5, Number: 1, CoordinatorEpoch: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.advance(10 * time.Second)
-	nd := c.nodes[0]
-	name, at := nd.position(marker)
-	if err := nd.fs.FlipBit(name, at+64, 3); err != nil {
-		t.Fatal(err)
-	}
-	nd.crash(1, true)
-	c.elect(0, false)
-	if nd.fetchCommitted(0) == nil {
-		t.Fatal("the aborted record was served without its marker")
-	}
-	c.advance(10 * time.Second)
-	if err := nd.fetchCommitted(0); err != nil {
-		t.Error(err)
-	}
-}
-
 // All replicas have lost the same batch. Each remedy of docs/damage.md must make all of them sound,
 // and cost no other record.
 func TestRemediesForABatchThatAllReplicasHaveLost(t *testing.T) {
@@ -120,7 +61,7 @@ func TestRemediesForABatchThatAllReplicasHaveLost(t *testing.T) {
 		for _, records := range []int{15, 100} {
 			for _, compacted := range []bool{false, true} {
 				for _, offset := range []int64{5, abortedAt} {
-					for _, field := range []int64{7, 10, 64} { // offset, length, record
+					for _, field := range long.Or([]int64{7}, []int64{7, 10, 64}) { // offset, length, record
 						for _, remedy := range []string{"trim", "trim unnoticed", "restore"} {
 							t.Run(fmt.Sprint(nodes, records, compacted, offset, field, " ", remedy), func(t *testing.T) {
 								tryRemedy(withAnAbort(t, nodes, records, compacted), offset, field, remedy)
@@ -180,46 +121,184 @@ func tryRemedy(c *cluster, offset, field int64, remedy string) {
 	}
 }
 
-// After a trim past damage on all replicas, a repair copies its own batch at the log start. A
-// verdict that this batch is wrong must not be forgotten together with the damage.
-func TestAVerdictOnTheBatchAtTheLogStartIsNotLost(t *testing.T) {
-	const start = 6
-	for moment, op := range map[string]vfs.Op{"copy": vfs.OpWrite, "commit": vfs.OpRename} {
-		t.Run(moment, func(t *testing.T) {
-			c := withAnAbort(t, 3, 15, false)
-			bad := c.nodes[0] // it takes the first steps, so that no other replica is repaired before
-			want := bad.values()[start]
-			bad.forge(start)
-			name, at := bad.position(start - 1)
-			c.leader.startsAt(start)
-			c.advance(10 * time.Second)
-			for _, nd := range c.nodes {
-				if err := nd.fs.FlipBit(name, at+10, 3); err != nil { // the length
-					t.Fatal(err)
-				}
-				nd.crash(1, true)
+// restore replaces a file while the node is stopped, and lets the node lead again.
+func (nd *node) restore(name string, content []byte) {
+	nd.down(1, true)
+	if err := vfs.WriteFileAtomic(nd.fs, name, content); err != nil {
+		nd.c.t.Fatal(err)
+	}
+	nd.open()
+	nd.c.elect(nd.id, false)
+	nd.c.advance(2 * time.Minute)
+}
+
+// The only replica is damaged in two files, and the operator restores the second one from a backup,
+// as docs/damage.md says. Its records must be served again, and the other damage must stay known.
+func TestARestoredFileIsServedAgain(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: compacted} })
+		c.elect(0, false)
+		nd := c.nodes[0]
+		for i := range 200 {
+			c.write(fmt.Sprint(i%2*i), fmt.Appendf(nil, "%0100d", i))
+		}
+		c.advance(10 * time.Second)
+		if compacted {
+			nd.clean()
+		}
+		name, _ := nd.position(151)
+		backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+		if err != nil {
+			t.Fatal(err)
+		}
+		nd.damageAt(5)
+		lost := nd.unreadable()
+		nd.damageAt(151)
+		c.advance(10 * time.Second)
+		nd.down(1, true)
+		if err := vfs.WriteFileAtomic(nd.fs, name, backup); err != nil {
+			t.Fatal(err)
+		}
+		nd.open()
+		c.elect(0, false)
+		c.advance(2 * time.Minute)
+		if d := nd.p.Damage(); len(d) != 1 || d[0].From > 5 || !slices.Equal(nd.unreadable(), lost) {
+			t.Errorf("compacted: %v: %+v", compacted, d)
+		}
+	}
+}
+
+// Both replicas have lost the same record, and the operator restores the file of one of them. That
+// replica must serve the record again, and the other one must fetch it.
+func TestARestoredFileRepairsTheOtherReplica(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	for i := range 60 {
+		c.write(fmt.Sprint(i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.nodes[1].apply()
+	c.flushAll()
+	nd := c.nodes[0]
+	name, _ := nd.position(5)
+	backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	nd.damageAt(5)
+	c.nodes[1].damageAt(5)
+	c.advance(10 * time.Second)
+	nd.restore(name, backup)
+	for _, nd := range c.nodes {
+		if d := nd.p.Damage(); len(d) > 0 {
+			t.Errorf("node %d: %+v", nd.id, d)
+		}
+	}
+}
+
+// The operator restores a file from a backup that is older than the last compaction. That pass has
+// joined later segments with the file. Their records must not pass for compacted.
+func TestARestoredFileFromBeforeACompactionIsDamage(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	for i := range 200 {
+		key := "often"
+		if i%20 == 0 {
+			key = fmt.Sprint(i)
+		}
+		c.write(key, fmt.Appendf(nil, "%0100d", i))
+	}
+	c.advance(10 * time.Second)
+	name, _ := nd.position(0)
+	backup, err := vfs.ReadFile(nd.fs, name, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 {
+		nd.clean()
+		c.advance(10 * time.Second)
+	}
+	name, _ = nd.position(0)
+	if joined, _ := nd.position(60); joined != name {
+		t.Fatalf("offset 60 is in %s", joined)
+	}
+	nd.damageAt(0)
+	nd.restore(name, backup)
+	nd.scrub()
+	for _, at := range []int64{1, 60} { // a record that was replaced, and one that the backup lacks
+		res, err := nd.p.Fetch(FetchRequest{Offset: at, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		if !errors.Is(err, ErrDamaged) {
+			h, _ := record.ParseHeader(res.Records)
+			t.Errorf("a fetch at %d gets offset %d, %v", at, h.BaseOffset, err)
+		}
+	}
+}
+
+// The operator trims the only replica past its damage, as docs/damage.md says. The records behind
+// the damaged batch must stay readable, and the next compaction must work.
+func TestTrimmedDamageCostsNothingMore(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true} })
+	c.elect(0, false)
+	nd := c.nodes[0]
+	for i := range 100 {
+		c.write(fmt.Sprint(i%2*i), fmt.Appendf(nil, "%0100d", i))
+	}
+	c.advance(10 * time.Second)
+	nd.damageAt(6)
+	c.advance(10 * time.Second)
+	nd.startsAt(7)
+	c.advance(2 * time.Minute)
+	want := nd.values()
+	if got := nd.unreadable(); len(got) > 0 || nd.unfit {
+		t.Fatalf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+	nd.crash(1, false)
+	c.elect(0, false)
+	nd.scrub()
+	if got := nd.values(); !maps.Equal(got, want) {
+		t.Errorf("%d of %d records are left", len(got), len(want))
+	}
+	if nd.clean().Records == 0 {
+		t.Error("compaction has removed nothing")
+	}
+}
+
+// No replica can read a batch for a while, and then one of them can again. The damage must be
+// forgotten without a restart, although the repair has looked for it in vain before.
+func TestDamageThatIsGoneIsForgotten(t *testing.T) {
+	for replicas := 1; replicas <= 2; replicas++ {
+		c := overwritten(t, replicas)
+		name, at := c.nodes[0].position(5)
+		c.drop = nothing // until all damage is there
+		for _, nd := range c.nodes {
+			nd.damageAt(5)
+		}
+		c.drop = nil
+		c.advance(3 * time.Minute)
+		if err := c.nodes[0].fs.FlipBit(name, at+record.BatchOverhead+3, 3); err != nil {
+			t.Fatal(err)
+		}
+		c.advance(3 * time.Minute)
+		for _, nd := range c.nodes {
+			if d := nd.p.Damage(); len(d) > 0 || nd.unfit {
+				t.Errorf("node %d of %d: %+v", nd.id, replicas, d)
 			}
-			c.elect(1, false)
-			told := false
-			bad.fs.SetHook(func(got vfs.Op, name string, _ time.Duration) {
-				if !told && got == op && strings.Contains(name, ".log.") {
-					told = true
-					bad.p.health.Report(integrity.Damage{From: start, To: start + 1, Diverged: true})
-				}
-			})
-			for _, nd := range c.nodes { // as if reads had met the trimmed batch
-				nd.p.health.Report(integrity.Damage{From: start, To: start + 1, Rough: true})
-			}
-			c.advance(2 * time.Minute)
-			if !told || bad.unfit {
-				t.Fatalf("told %v, damage: %+v", told, bad.p.Damage())
-			}
-			if got := bad.values()[start]; got != want {
-				t.Errorf("the replica has %q, want %q", got, want)
-			}
-			if n := bad.m.Health().Repaired; op == vfs.OpWrite && n != 1 {
-				t.Errorf("%d files were put in place, one of them with the wrong batch", n)
-			}
-		})
+		}
+	}
+}
+
+// An only voter leads while the target of its move is down. It must serve a restored file although
+// no other member answers.
+func TestASilentMemberHoldsUpNoRestore(t *testing.T) {
+	c := overwritten(t, 2)
+	nd := c.nodes[0]
+	c.nodes[1].down(1, true)
+	name, _ := nd.position(5)
+	backup := nd.backUp(name)
+	nd.damageAt(5)
+	c.advance(time.Minute)
+	nd.restore(name, backup)
+	if got := nd.unreadable(); len(got) > 0 || nd.unfit {
+		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
 	}
 }

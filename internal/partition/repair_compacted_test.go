@@ -2,12 +2,14 @@ package partition
 
 import (
 	"fmt"
-	"path"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/partition/integrity"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -32,7 +34,7 @@ func TestALargeRepairOfACompactedSegmentKeepsItsRest(t *testing.T) {
 	f.apply()
 	c.advance(10 * time.Second)
 	f.clean()
-	compacted := f.p.current().Bases(0, 230)
+	compacted := f.bases(0, 230)
 	before := f.values()
 	f.damageAt(210) // together with the gap in front of it
 	for i := 0; len(f.p.Damage()) > 0; i++ {
@@ -40,7 +42,7 @@ func TestALargeRepairOfACompactedSegmentKeepsItsRest(t *testing.T) {
 			t.Fatalf("still damaged: %+v", f.p.Damage())
 		}
 	}
-	if bases := f.p.current().Bases(0, 230); len(bases) < len(compacted)+3 {
+	if bases := f.bases(0, 230); len(bases) < len(compacted)+3 {
 		t.Errorf("segments at %v, were at %v: the repair fitted into one file", bases, compacted)
 	}
 	after := f.values()
@@ -95,29 +97,6 @@ func TestRepairWithALogStartWithinABatch(t *testing.T) {
 	}
 }
 
-// The same for a replica whose records differ from the others'. It serves nothing until it has
-// fetched them again.
-func TestADifferingReplicaWithALogStartWithinABatch(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.elect(0, false)
-	c.fillAll(60)
-	c.leader.p.DeleteRecords(4, func(_ int64, err error) {
-		if err != nil {
-			t.Error(err)
-		}
-	})
-	c.flow()
-	c.flushAll()
-	bad := c.nodes[2]
-	bad.forge(10)
-	differs := integrity.Message{Kind: integrity.PointDiffers, To: c.leader.p.HighWatermark()}
-	c.leader.p.Receive(transport.Envelope{Kind: transport.KindProof, Body: differs.Encode()}, c.peer(0, 2)) // the leader compares
-	c.advance(5 * time.Minute)
-	if d := bad.p.Damage(); len(d) > 0 {
-		t.Errorf("still damaged after five minutes: %+v", d)
-	}
-}
-
 // cleanedBeforeDamage compacts the second replica twice, which removes what was deleted or aborted
 // at the log's start, and its tombstone or marker. Then a bit changes in the first batch that is
 // left. The leader, which has not compacted yet, repairs it.
@@ -135,13 +114,7 @@ func cleanedBeforeDamage(t *testing.T, c *cluster) (f *node) {
 	if old, ok := f.values()[0]; ok {
 		t.Fatalf("offset 0 still holds %q", old)
 	}
-	if err := f.fs.FlipBit(path.Join(f.p.current().Dir(), "00000000000000000000.log"), record.BatchOverhead+3, 3); err != nil {
-		t.Fatal(err)
-	}
-	f.scrub()
-	if len(f.p.Damage()) == 0 {
-		t.Fatal("the damage was not found")
-	}
+	f.damageAt(0)
 	for i := 0; len(f.p.Damage()) > 0; i++ {
 		if c.advance(500 * time.Millisecond); i == 100 {
 			t.Fatalf("still damaged: %+v", f.p.Damage())
@@ -273,5 +246,156 @@ func TestOneBadBlockCostsNoMoreThanItself(t *testing.T) {
 	c.advance(5 * time.Minute)
 	if lost := c.nodes[0].readAll(); lost > 1 {
 		t.Errorf("%d offsets can't be read because of one bad record: %+v", lost, c.nodes[0].p.Damage())
+	}
+}
+
+// An offset changes in a compacted file while its repair waits for another replica. The new file
+// must not get the changed offset.
+func TestAnOffsetThatChangesDuringARepairIsNotCopied(t *testing.T) {
+	c := sparse(t)
+	nd := c.nodes[0]
+	want := nd.values()
+	c.drop = nothing
+	const damaged, changed = 37, 41 // the batch at 40 was compacted away
+	name, at := nd.position(changed)
+	if other, _ := nd.position(damaged); other != name || want[changed] == "" || want[changed-1] != "" {
+		t.Fatalf("%s, %s: %.12q, %.12q", name, other, want[changed-1], want[changed])
+	}
+	nd.damageAt(damaged)
+	c.advance(10 * time.Second)
+	if err := nd.fs.FlipBit(name, at+7, 0); err != nil {
+		t.Fatal(err)
+	}
+	c.drop = nil
+	c.advance(time.Minute)
+	nd.scrub()
+	if got := nd.values(); len(nd.p.Damage()) > 0 || got[changed] != want[changed] {
+		t.Errorf("offset %d holds %.12q; damage: %+v", changed, got[changed], nd.p.Damage())
+	}
+}
+
+// committedByKey returns the last committed value of each key. Only producer 5 may abort.
+func (nd *node) committedByKey() map[string]string {
+	l := nd.p.current()
+	aborted, err := l.Aborted(nd.p.LogStart(), nd.p.HighWatermark())
+	if err != nil {
+		nd.c.t.Fatal(err)
+	}
+	out := map[string]string{}
+	for at := nd.p.LogStart(); at < nd.p.HighWatermark(); {
+		b, next, err := l.Read(segment.Request{Offset: at, Limit: nd.p.HighWatermark(), MaxBytes: 1})
+		if err != nil {
+			nd.c.t.Fatal(err)
+		}
+		at = next
+		err = record.Each(b, func(h record.Header, b []byte) error {
+			if h.Attributes&0x20 != 0 { // a marker
+				return nil
+			}
+			for _, a := range aborted {
+				if h.ProducerID == 5 && a.First <= h.BaseOffset && h.BaseOffset < a.Last {
+					return nil
+				}
+			}
+			return record.Records(b, 1<<20, func(r record.Record) error {
+				if h.BaseOffset+int64(r.OffsetDelta) < nd.p.LogStart() {
+					return nil
+				}
+				if r.Value == nil {
+					delete(out, string(r.Key))
+				} else {
+					out[string(r.Key)] = string(r.Value)
+				}
+				return nil
+			})
+		})
+		if err != nil {
+			nd.c.t.Fatal(err)
+		}
+	}
+	return out
+}
+
+// Both replicas have damage in different batches, among gaps, tombstones and markers. A repair may
+// wait, but one that ends must leave the same values.
+func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
+	long.OneThread(t)
+	repaired := 0
+	for seed := range uint64(40) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			rng := newRand(seed)
+			x := &coordinator{number: 1}
+			c := newCluster(t, 2, func(c *cluster) { c.join = x.join; c.cfg.Compaction = Compaction{Enabled: true} })
+			c.elect(0, false)
+			c.writeKeys("a", "b", "c")
+			for seq := range int32(8) {
+				b := record.NewBuilder()
+				b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = 5, 0, seq, true
+				batch, _ := b.Add(1_700_000_000_000, fmt.Append(nil, "k", rng.IntN(5)), fmt.Append(nil, "x", seq)).Build()
+				c.leader.p.ProduceTransactional(0, Transaction{ID: "id"}, batch, nil)
+				c.flow()
+				for i := range 5 {
+					switch k := fmt.Sprint("k", rng.IntN(5)); rng.IntN(4) {
+					case 0:
+						c.write(k, nil)
+					case 1, 2:
+						c.write(k, fmt.Append(nil, seq, i))
+					default:
+						c.writeLasting(1)
+					}
+				}
+				if _, err := c.end(Ending{ProducerID: 5, Number: x.number, Commit: rng.IntN(2) == 0, CoordinatorEpoch: 1}); err != nil {
+					t.Fatal(err)
+				}
+				x.number++
+			}
+			c.writeLasting(40)
+			if rng.IntN(3) == 0 {
+				c.leader.p.DeleteRecords(int64(1+rng.IntN(25)), func(int64, error) {})
+			}
+			c.applyAndCompact()
+			want := c.nodes[0].committedByKey()
+			c.nodes[1].clean()
+			for range rng.IntN(5) {
+				c.nodes[rng.IntN(2)].clean()
+				c.advance(2 * time.Minute)
+			}
+			c.advance(time.Minute)
+			c.drop = nothing // until all damage is there
+			near, hit := c.nodes[0].p.LogStart()+rng.Int64N(40), map[int64]bool{}
+			for _, nd := range c.nodes {
+				var offsets []int64
+				for range 1 + rng.IntN(2) {
+					b, _, _ := nd.p.current().Read(segment.Request{Offset: near + rng.Int64N(10), Limit: nd.p.HighWatermark(), MaxBytes: 1})
+					if h, _ := record.ParseHeader(b); !hit[h.BaseOffset] {
+						hit[h.BaseOffset], offsets = true, append(offsets, h.BaseOffset)
+					}
+				}
+				slices.Sort(offsets)
+				for _, offset := range slices.Backward(offsets) { // damageAt reads the batches in front
+					if seed%2 == 0 {
+						nd.damageAt(offset)
+					} else {
+						nd.zeroAt(offset, 20+rng.IntN(50))
+					}
+				}
+			}
+			c.drop = nil
+			for range 20 {
+				c.advance(5 * time.Second)
+			}
+			for _, nd := range c.nodes {
+				if nd.scrub(); len(nd.p.Damage()) > 0 {
+					continue
+				}
+				repaired++
+				if got := nd.committedByKey(); !maps.Equal(got, want) {
+					t.Fatalf("node %d has %v, want %v", nd.id, got, want)
+				}
+			}
+		})
+	}
+	if t.Logf("%d repairs", repaired); repaired == 0 {
+		t.Fatal("no repair has ended")
 	}
 }

@@ -118,9 +118,7 @@ func TestADeltaBecomesAFullCopyOnASlowLink(t *testing.T) {
 			c.fill(4)
 			c.nodes[1].apply()
 			c.fill(30)
-			if err := c.leader.p.current().AllowHoles(60, 60); err != nil { // as after e197422's compaction
-				t.Fatal(err)
-			}
+			c.leader.p.current().AllowHoles(60, 60) // as after e197422's compaction
 			link := newSlowLink(c, interval)
 			snap, r := c.stage(1, 0)
 			for r.n == 0 {

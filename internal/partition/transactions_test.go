@@ -3,12 +3,14 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"path"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // coordinator stands for the coordinators of all transactions. It answers when the test says so.
@@ -409,5 +411,146 @@ func TestAPartitionWithManyOpenTransactionsOpensAgain(t *testing.T) {
 			continue
 		}
 		nd.p, _ = nd.m.Lookup("t", 0)
+	}
+}
+
+// A coordinator's node stands still for longer than producer.id.expiration.ms, and then sends a
+// marker that its successor has written long ago. The producer's next transaction has the epoch of
+// that marker, also with transaction version 2.
+func TestALateMarkerEndsNoTransactionOfAProducerThatWasForgotten(t *testing.T) {
+	x := &coordinator{number: 1}
+	c := newCluster(t, 3, func(c *cluster) {
+		c.join = x.join
+		c.cfg.ProducerExpiry, c.cfg.ProducerCheck = 10*time.Minute, time.Minute
+	})
+	c.elect(0, true)
+	c.sendTxn(batchSpec{producer: 7}).wantAt(c, 0)
+	late := Ending{ProducerID: 7, Epoch: 1, Commit: true, Number: 1}
+	if o, err := c.end(late); o != 1 || err != nil {
+		t.Fatalf("the marker has offset %d, %v", o, err)
+	}
+	for range 15 {
+		c.advance(time.Minute)
+		c.flow()
+	}
+	if n := c.leader.p.ProducerCount(); n != 0 {
+		t.Fatalf("%d producers are known", n)
+	}
+
+	x.number = 2
+	c.sendTxn(batchSpec{producer: 7, epoch: 1}).wantAt(c, 2)
+	if o, err := c.end(late); o != -1 || err != nil {
+		t.Fatalf("the late marker has offset %d, %v", o, err)
+	}
+	c.stableIs(2)
+	if o, err := c.end(Ending{ProducerID: 7, Epoch: 2, Number: 2}); o != 3 || err != nil {
+		t.Errorf("the second transaction's marker has offset %d, %v", o, err)
+	}
+	c.stableIs(4)
+	if n := len(c.leader.p.ov.begun); n != 0 {
+		t.Errorf("the numbers of %d transactions are kept", n)
+	}
+}
+
+// abortedThenCommitted returns a cluster whose log begins with two transactions of one producer: a
+// record, an abort marker, a record and a commit marker. The follower has compacted once.
+func abortedThenCommitted(t *testing.T) (c *cluster, leader *node) {
+	x := &coordinator{number: 1}
+	c = newCluster(t, 2, func(c *cluster) {
+		c.join = x.join
+		c.cfg.Compaction = Compaction{Enabled: true, Only: true}
+	})
+	c.elect(0, false)
+	for seq, commit := range []bool{false, true} {
+		c.sendTxn(batchSpec{producer: 5, seq: int32(seq), value: "x"})
+		c.flow()
+		if _, err := c.end(Ending{ProducerID: 5, Number: x.number, Commit: commit}); err != nil {
+			t.Fatal(err)
+		}
+		x.number++
+	}
+	for i := range 60 {
+		c.write(fmt.Sprint("stays", i), fmt.Appendf(nil, "%0200d", i))
+	}
+	c.nodes[1].apply()
+	c.advance(10 * time.Second)
+	c.nodes[1].clean()
+	return c, c.nodes[0]
+}
+
+// cleanTwice removes aborted records, and then their markers.
+func (nd *node) cleanTwice() {
+	for range 2 {
+		nd.clean()
+		nd.c.advance(time.Minute)
+	}
+}
+
+// slowFetch fetches the log's first committed records, and calls meanwhile during the read. first
+// is the offset of the first batch in the answer.
+func (nd *node) slowFetch(meanwhile func()) (res FetchResult, first int64) {
+	nd.c.t.Helper()
+	fetch := func() {
+		var err error
+		res, err = nd.p.Fetch(FetchRequest{MaxBytes: 400, Committed: true, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		h, bad := record.ParseHeader(res.Records)
+		if first = h.BaseOffset; err != nil || bad != nil {
+			nd.c.t.Fatal(err, bad)
+		}
+	}
+	fetch() // loads the indexes
+	reads := 0
+	onRead := func(f func()) {
+		nd.fs.SetHook(func(op vfs.Op, name string, _ time.Duration) {
+			if op == vfs.OpRead && path.Ext(name) == ".log" {
+				f()
+			}
+		})
+	}
+	onRead(func() { reads++ })
+	fetch()
+	onRead(func() {
+		if reads--; reads == 0 { // the last one
+			nd.fs.SetHook(nil)
+			meanwhile()
+		}
+	})
+	fetch()
+	return res, first
+}
+
+// A repair brings an abort marker back while a fetch reads the old file. A client that is told of
+// that transaction, and does not get its marker, drops the producer's committed records.
+func TestAFetchDuringARepairNamesNoAbortWithoutItsMarker(t *testing.T) {
+	c, l := abortedThenCommitted(t)
+	l.cleanTwice()
+	if _, ok := l.values()[1]; ok {
+		t.Fatal("the abort marker is still there")
+	}
+	// The first block is unreadable for the repair alone, which fetches it with the gap in front.
+	name, at := l.position(2)
+	damage := func() {
+		l.flip(name, at+record.BatchOverhead, 1)
+		l.scrub()
+		c.settle()
+	}
+	res, first := l.slowFetch(damage)
+	if len(res.Aborted) != 1 || len(l.p.Damage()) > 0 {
+		t.Fatalf("the repair has not brought the marker back: %+v, %+v", res.Aborted, l.p.Damage())
+	}
+	if first != res.Aborted[0].Last {
+		t.Errorf("the answer names %+v, and begins with the committed batch at %d", res.Aborted, first)
+	}
+}
+
+// Compaction removes an aborted record and its marker while a fetch reads the old file.
+func TestAFetchDuringCompactionShowsNoAbortedRecord(t *testing.T) {
+	_, l := abortedThenCommitted(t)
+	res, first := l.slowFetch(l.cleanTwice)
+	if _, ok := l.values()[1]; ok {
+		t.Fatal("the abort marker is still there")
+	}
+	if first == 0 && len(res.Aborted) == 0 {
+		t.Error("the answer has the aborted record, and names no aborted transaction")
 	}
 }

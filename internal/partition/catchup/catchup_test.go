@@ -4,11 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
@@ -43,11 +45,12 @@ func newReplica(t *testing.T, id uint64, clk *clock.Sim) *replica {
 	t.Helper()
 	fs := vfs.NewMem(id)
 	r := &replica{t: t, id: id, clk: clk, fs: fs, value: []byte("value")}
-	r.store = store.New(store.Config{FS: fs, Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), Dir: "/data/t/0.1"})
+	env := segment.Env{Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), NewID: rand.Uint64, Changed: func() {}}
+	r.store = store.New(store.Config{FS: fs, Env: env, Dir: "/data/t/0.1", Doubtful: func() bool { return false }})
 	if err := fs.MkdirAll(r.store.Path(0)); err != nil {
 		t.Fatal(err)
 	}
-	g, err := r.store.OpenLog(0, r.SegmentConfig(), 0, 0)
+	g, err := r.store.OpenLog(r.store.Empty(0, 0), r.SegmentConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +67,7 @@ func newReplica(t *testing.T, id uint64, clk *clock.Sim) *replica {
 	t.Cleanup(func() {
 		r.stager.Close()
 		r.server.Close()
-		_ = r.store.Close(false, func() {})
+		r.store.Close(func() {})
 	})
 	return r
 }
@@ -75,15 +78,14 @@ func (r *replica) log() *store.Generation {
 }
 
 func (r *replica) LogStart() int64      { return r.start }
-func (r *replica) HighWatermark() int64 { return r.log().EndOffset() }
-func (r *replica) Suspect(segment.Lost) {}
+func (r *replica) HighWatermark() int64 { return r.log().State().End }
 
 func (r *replica) ReadSound(offset, limit int64, maxBytes int) (b []byte, err error) {
 	if r.damaged {
 		return nil, errors.New("damaged")
 	}
 	err = r.store.With(func(l *segment.Log) (err error) {
-		b, _, err = l.ReadNext(offset, limit, maxBytes, false, nil)
+		b, _, err = l.Read(segment.Request{Offset: offset, Limit: limit, MaxBytes: maxBytes})
 		return err
 	})
 	if r.afterRead != nil {
@@ -156,8 +158,8 @@ func (r *replica) append(n int) {
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		record.SetOffset(batch, r.log().EndOffset(), 1)
-		if err := r.log().Append(batch); err != nil {
+		record.SetOffset(batch, r.log().State().End, 1)
+		if err := r.log().Append(batch, extent.Place{}, false); err != nil {
 			r.t.Fatal(err)
 		}
 	}
@@ -241,8 +243,8 @@ func TestFullCopyIsStagedUntilItIsInstalled(t *testing.T) {
 	if err := follower.fetch(100); err != nil {
 		t.Fatal(err)
 	}
-	if g := follower.log(); g.Number != 0 || g.EndOffset() != 3 {
-		t.Fatalf("generation %d, which ends at %d, is in use before the snapshot is installed", g.Number, g.EndOffset())
+	if g := follower.log(); g.Number != 0 || g.State().End != 3 {
+		t.Fatalf("generation %d, which ends at %d, is in use before the snapshot is installed", g.Number, g.State().End)
 	}
 	if g := follower.store.Install(100, func(*store.Generation) {}); g.Number != 100 {
 		t.Fatalf("generation %d is in use after the snapshot was installed", g.Number)
@@ -314,10 +316,8 @@ func TestAnAttemptHoldsNoSlotWhileItsSourceCannotRead(t *testing.T) {
 func TestASourceThatIsClosedDuringAReadSendsNoRecords(t *testing.T) {
 	leader, follower := pair(t)
 	follower.append(29)
-	if err := leader.log().AllowHoles(30, 30); err != nil {
-		t.Fatal(err)
-	}
-	leader.afterRead = func() { _ = leader.store.Close(false, func() {}) }
+	leader.log().AllowHoles(30, 30)
+	leader.afterRead = func() { leader.store.Close(func() {}) }
 	follower.stager.Begin(Target{Index: 100, End: 30}, follower.peer(), func(error) {})
 	follower.run()
 	if end := follower.HighWatermark(); end != 29 {
@@ -329,10 +329,8 @@ func TestASourceThatIsClosedDuringAReadSendsNoRecords(t *testing.T) {
 func TestASourceThatIsReplacedDuringAReadSendsNoRecords(t *testing.T) {
 	leader, follower := pair(t)
 	follower.append(29)
-	if err := errors.Join(leader.log().AllowHoles(30, 30), leader.fs.MkdirAll(leader.store.Path(1))); err != nil {
-		t.Fatal(err)
-	}
-	g, err := leader.store.OpenLog(1, leader.SegmentConfig(), 0, 0)
+	leader.log().AllowHoles(30, 30)
+	g, err := leader.store.OpenLog(leader.store.Empty(1, 0), leader.SegmentConfig())
 	if err != nil {
 		t.Fatal(err)
 	}

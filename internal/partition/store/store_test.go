@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"slices"
 	"syscall"
 	"testing"
@@ -19,7 +20,7 @@ func open(t *testing.T, s *Store, number uint64) *Generation {
 	if err := s.cfg.FS.MkdirAll(s.Path(number)); err != nil {
 		t.Fatal(err)
 	}
-	g, err := s.OpenLog(number, segment.Config{SegmentBytes: 1 << 10, RetentionBytes: -1, RetentionAge: -1}, 0, 0)
+	g, err := s.OpenLog(s.Empty(number, 0), segment.Config{SegmentBytes: 1 << 10, RetentionBytes: -1, RetentionAge: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +31,8 @@ func open(t *testing.T, s *Store, number uint64) *Generation {
 // after that.
 func TestInstallReplacesTheGenerationInUse(t *testing.T) {
 	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
-	s := New(Config{FS: fs, Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), Dir: "/data/t/0.1"})
+	env := segment.Env{Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), NewID: rand.Uint64, Changed: func() {}}
+	s := New(Config{FS: fs, Env: env, Dir: "/data/t/0.1", Doubtful: func() bool { return false }})
 	s.Use(open(t, s, 0))
 	s.Stage(open(t, s, 7), clk.Now())
 	told := 0
@@ -46,9 +48,7 @@ func TestInstallReplacesTheGenerationInUse(t *testing.T) {
 	if numbers, err := s.Numbers(); err != nil || !slices.Equal(numbers, []uint64{7}) {
 		t.Fatalf("generations %v on disk, %v", numbers, err)
 	}
-	if err := s.Close(false, func() {}); err != nil {
-		t.Fatal(err)
-	}
+	s.Close(func() {})
 	if err := s.With(func(*segment.Log) error { return nil }); !errors.Is(err, multiraft.ErrStopped) {
 		t.Fatalf("after Close: %v", err)
 	}
@@ -57,7 +57,8 @@ func TestInstallReplacesTheGenerationInUse(t *testing.T) {
 // A generation that can't be removed does not keep the other retired ones on the disk.
 func TestAllRetiredGenerationsAreTried(t *testing.T) {
 	fs, clk := vfs.NewMem(1), clock.NewSim(time.UnixMilli(1_700_000_000_000))
-	s := New(Config{FS: fs, Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), Dir: "/data/t/0.1"})
+	env := segment.Env{Files: segment.NewFiles(fs, 16), Clock: clk, Logger: slog.New(slog.DiscardHandler), NewID: rand.Uint64, Changed: func() {}}
+	s := New(Config{FS: fs, Env: env, Dir: "/data/t/0.1", Doubtful: func() bool { return false }})
 	s.Retire(open(t, s, 3))
 	s.Retire(open(t, s, 7))
 	fs.Inject(vfs.Fault{Ops: vfs.OpRemove, Count: 1, Err: syscall.EIO})
