@@ -17,8 +17,8 @@ import (
 //
 // A member of a share group acknowledges records, and gets further ones locked for it. The session
 // and the acks take effect in the first stage, which also ends the session's long poll. A request
-// with acks does not wait for records, because the client's callbacks wait for its answer. MinBytes
-// and BatchSize have no effect: a member gets records as soon as there are any.
+// with acks does not wait for records, because the client's callbacks wait for its answer.
+// BatchSize has no effect.
 func init() {
 	serve(api{
 		key: 78, min: 1, max: 2, start: startShareFetch, handle: bothStages(startShareFetch),

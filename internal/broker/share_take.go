@@ -24,6 +24,7 @@ type shareTake struct {
 	*shareRequest
 	waiter   *partition.Waiter
 	maxBytes int
+	minBytes int   // fewer are not taken from a node, unless they reach a limit of the request
 	bytes    int   // of the records that were taken
 	held     int64 // of Broker.fetchHeld
 }
@@ -49,7 +50,16 @@ func (t *shareTake) run(ctx context.Context) {
 		}
 		return
 	}
+	if t.fetch.MinBytes > 1 && (t.rc.FromPeer || t.maxWait() > 0) {
+		t.minBytes = int(t.fetch.MinBytes)
+	}
 	for t.allowed(ctx) && t.takeAny(ctx) && t.bytes == 0 && !t.acked {
+		if t.minBytes > 0 && !t.rc.FromPeer {
+			if t.failed() || !t.gather(ctx, until) {
+				t.minBytes = 0
+			}
+			continue
+		}
 		if t.failed() { // The client hears of an error at once, but does not ask again and again.
 			if t.session == nil || !t.session.failing.Load() {
 				break
@@ -72,6 +82,19 @@ func (t *shareTake) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// gatherPause is how often a fetch looks whether its MinBytes have come together.
+const gatherPause = 50 * time.Millisecond
+
+// gather pauses a fetch that has found too few bytes. It holds neither locks nor a turn meanwhile,
+// so other members can take the records. It returns false if the request must end.
+func (t *shareTake) gather(ctx context.Context, until time.Time) bool {
+	clk := t.b.cfg.Clock
+	left := max(until.Sub(clk.Now()), 0)
+	over, stop := clock.After(clk, min(left, gatherPause))
+	defer stop()
+	return clock.Select(clk, t.interrupt, t.b.draining.ch, ctx.Done(), over) == 3 && left > gatherPause
 }
 
 func (t *shareTake) failed() bool {
@@ -133,18 +156,27 @@ type localDelivery struct {
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.work(t.rc.begin())
 	take := share.Take{Member: t.member.ID, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
 		var d partition.Delivery
 		if d, p.err = p.local.Lock(&t.member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
 			continue
 		}
-		t.hold(cap(d.Records))
-		v := &verdict{}
-		p.local.Confirm(&d, p.ticket, v.done)
-		got = append(got, localDelivery{&d, p, v})
+		got, lacking = append(got, localDelivery{&d, p, &verdict{}}), lacking-len(d.Records)
 		if maxBytes -= cap(d.Records); take.Taken >= take.Most || maxBytes <= 0 {
+			lacking = 0
 			break
 		}
+	}
+	if lacking > 0 {
+		for _, d := range got {
+			d.part.local.Withdraw(d.Delivery)
+		}
+		return nil
+	}
+	for _, d := range got {
+		t.hold(cap(d.Records))
+		d.part.local.Confirm(d.Delivery, d.part.ticket, d.confirmed.done)
 	}
 	return got
 }
@@ -183,7 +215,7 @@ func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes int) {
 	t.unwatch() // Others must not wait for their turn meanwhile.
 	req := t.forPeer(parts)
-	req.MaxBytes, req.MaxRecords = int32(maxBytes), t.fetch.MaxRecords
+	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
 	ctx, cancel := clock.WithTimeout(ctx, t.b.cfg.Clock, remoteGrace)
 	defer cancel()
 	answer, err := t.b.askPeer(ctx, t.may, parts[0].node, req)

@@ -14,8 +14,8 @@ import (
 
 // queueFigures are the sums for a share group over the partitions of a topic that are led here.
 type queueFigures struct {
-	group, topic     string
-	lag, locks, dead int64
+	group, topic string
+	lag, locks   int64
 }
 
 // findQueues returns the figures of all pairs of a share group and a topic, the longest queue
@@ -35,7 +35,7 @@ func findQueues(partitions *partition.Manager) (all []*queueFigures) {
 				f = &queueFigures{group: id, topic: p.Topic()}
 				known[key], all = f, append(all, f)
 			}
-			f.lag, f.locks, f.dead = f.lag+at.Lag, f.locks+locks, f.dead+at.Dead
+			f.lag, f.locks = f.lag+at.Lag, f.locks+locks
 		}
 	}
 	slices.SortStableFunc(all, func(a, b *queueFigures) int { return cmp.Compare(b.lag, a.lag) })
@@ -64,8 +64,13 @@ func registerShares(c *Core, reg prometheus.Registerer) {
 	m, shares, counts := metrics{reg: reg, subsystem: "share"}, broker.SharesOf(c.broker), c.partitions.ShareCounts()
 	of := func(f func() int64) func() float64 { return func() float64 { return float64(f()) } }
 	m.gauge("dead_letters_waiting", "Records of the partitions led here whose dead letters are not written yet. If they stay, the log says why.", func() (n float64) {
-		for _, f := range queues() {
-			n += float64(f.dead)
+		for _, p := range c.partitions.Partitions() {
+			if p.Leading() != 0 {
+				p.Shares().Read(func(st *share.State, _ uint64) {
+					_, records := st.Waiting()
+					n += float64(records)
+				})
+			}
 		}
 		return n
 	})

@@ -121,6 +121,7 @@ type worker struct {
 	id    string
 	epoch int32
 	wait  int32 // ms
+	least int32 // bytes
 }
 
 func (j *jobs) worker(n *testNode, id string) *worker {
@@ -147,7 +148,7 @@ func (w *worker) read(into kmsg.Response) {
 
 func (w *worker) beginFetch(most int32) {
 	w.write(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: &w.id, ShareSessionEpoch: w.epoch, MaxBytes: 1 << 20, MaxRecords: most, MaxWaitMillis: w.wait,
-		ShareAcquireMode: 1, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}})
+		MinBytes: w.least, ShareAcquireMode: 1, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}})
 	w.epoch++
 }
 

@@ -85,6 +85,20 @@ func TestShareMembersHoldRecordsOneAtATime(t *testing.T) {
 	})
 }
 
+func TestShareSessionsOfANodeAreBounded(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares, func(c *config.Node) { c.Kafka[config.ShareMaxSessions] = "2" }), 1)
+	j.subscribe()
+	a, b, c := j.worker(j.nodes[0], "a"), j.worker(j.nodes[0], "b"), j.worker(j.nodes[0], "c")
+	j.want("three sessions", []any{a.fetch(1), b.fetch(1), c.fetch(1)}, "[[] [] 133]")
+	j.send(1)
+	j.want("an earlier one", a.fetch(1), "[0-0#1]")
+	a.conn.Close()
+	j.await("after its connection", "[0-0#2]", func() any {
+		c.epoch = 0
+		return c.fetch(1)
+	})
+}
+
 func TestShareGroupsAreAdministered(t *testing.T) {
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.configure(config.ShareOffsetReset, "latest")
@@ -116,6 +130,10 @@ func TestShareGroupsAreAdministered(t *testing.T) {
 		j.want("after it", j.progress(), "[1+4]")
 		_, err := kadm.NewClient(j.c).DeleteRecords(testContext(j.t), kadm.Offsets{"jobs": {0: {Topic: "jobs", At: 2}}})
 		j.want("deleting records", err, nil)
+		p, _ := leaderOf(j.t, j.nodes, "jobs", 0).core.Load().partitions.Lookup("jobs", 0)
+		var stored share.Progress
+		p.Shares().Read(func(st *share.State, _ uint64) { stored, _ = st.Progress("g", 0, 0) })
+		j.want("the start before any fetch", stored.Start, 2)
 		j.want("after that", w.fetch(9), "[2-4#1]")
 		answerOf(j, shareJoin(-1))
 		j.want("deleting offsets", answerOf(j, forget).Topics[0].ErrorCode, 0)
@@ -157,6 +175,41 @@ func TestShareRecordsExpireWaitAndGetDeadLetters(t *testing.T) {
 	r := client(t, j.nodes, kgo.ConsumeTopics("dlq.jobs")).PollFetches(testContext(t)).Records()
 	j.want("letters", fmt.Sprintf("%s, %s %s", r[0].Value, r[1].Value, r[1].Headers[2:5]),
 		"job 0, job 1 [{__dlq.errors.offset 1} {__dlq.errors.group g} {__dlq.errors.delivery.count 2}]")
+}
+
+func TestShareGroupsDeadLettersOutliveIt(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	j.configure(config.DeadLetterTopic, "dlq.jobs")
+	j.configure(config.DeadLetterCopy, "true")
+	j.subscribe()
+	j.send(1)
+	w := j.worker(j.nodes[0], "w")
+	j.want("rejecting", []any{w.fetch(1), w.ack(0, 0, share.Reject)}, "[[0-0#1] 0]")
+	answerOf(j, shareJoin(-1))
+	j.want("deleting the group", answerOf(j, &kmsg.DeleteGroupsRequest{Groups: []string{"g"}}).Groups[0].ErrorCode, 0)
+	j.nodes[0].stop()
+	j.nodes[0].start()
+	becomes(t, j.nodes, 1, "chronik_share_dead_letters_waiting")
+	alter(t, j.nodes, "", set(config.DeadLetterAutoCreate, "true"))
+	becomes(t, j.nodes, 0, "chronik_share_dead_letters_waiting")
+	j.want("the letter", consume(t, j.nodes, "dlq.jobs", 0, 1)[0], "job 0")
+}
+
+func TestShareFetchWaitsForMinBytes(t *testing.T) {
+	inBothModes(t, func(j *jobs, n *testNode) {
+		j.subscribe()
+		w := j.worker(n, "w")
+		w.least, w.wait = 200, 150 // A batch has 73 bytes.
+		j.send(1)
+		began := time.Now()
+		j.want("too few, after the wait", []any{w.fetch(9), time.Since(began) >= 150*time.Millisecond}, "[[0-0#1] true]")
+		w.wait = longPoll
+		w.beginFetch(9)
+		j.send(3)
+		j.want("enough bytes", w.fetched(), "[1-3#1]")
+		j.send(1)
+		j.want("enough records", w.fetch(1), "[4-4#1]")
+	})
 }
 
 func TestShareGroupCreatesItsTopicForDeadLetters(t *testing.T) {

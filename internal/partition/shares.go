@@ -116,7 +116,8 @@ func (s *Shares) follow() {
 	if term == 0 {
 		return
 	}
-	for _, id := range s.p.st.shares.Groups() {
+	waiting, _ := s.p.st.shares.Waiting()
+	for _, id := range waiting {
 		s.reportDead(s.p.st.shares.Dead(id, 1))
 	}
 }
@@ -232,10 +233,15 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 	defer s.unlock()
 	for _, c := range changes {
 		outcome := err
-		if err == nil && c.op.Kind != share.Settle {
+		switch {
+		case err != nil:
+		case c.op.Kind != share.Settle:
 			outcome = s.p.st.shares.Check(&c.op)
+		case c.queue != nil && !c.queue.Valid(): // A reset or deletion may have come first.
+			outcome = share.ErrNoState
 		}
 		s.answer(c.done, outcome)
+		s.reportDead(c.op)
 		switch q := c.queue; {
 		case q == nil || !s.serves(q):
 		case err != nil: // The marks may be committed yet, so their records can't be delivered.
@@ -243,7 +249,6 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 		default:
 			q.Applied(&c.op, s.now(l))
 			s.changed(q, nil)
-			s.reportDead(c.op)
 		}
 	}
 	if err == nil {

@@ -2,6 +2,9 @@ package share
 
 import (
 	"errors"
+	"maps"
+	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 )
@@ -13,7 +16,8 @@ import (
 //	    first offset less the end of the mark before, number of offsets, uint8 status, count
 //
 // A command is a sequence of operations. A state is one too: a Delete for each deleted group that
-// is remembered, then for each group, by id, a Create with its last stamp and a Settle.
+// is remembered, a Settle without a stamp for each group in State.owed, then for each group, by id,
+// a Create with its last stamp and a Settle.
 
 var errEncoding = errors.New("share: malformed operation")
 
@@ -57,6 +61,9 @@ func (s *State) Encode() (b []byte) {
 	for i := range s.deleted {
 		b = s.deleted[i].Append(b)
 	}
+	for _, id := range slices.Sorted(maps.Keys(s.owed)) {
+		b = (&Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], math.MaxInt64)}).Append(b)
+	}
 	var marks []Mark
 	for _, id := range s.Groups() {
 		g := s.groups[id]
@@ -75,6 +82,9 @@ func DecodeState(b []byte) (s State, err error) {
 	ops, err := DecodeOps(b)
 	for ; len(ops) > 0 && ops[0].Kind == Delete; ops = ops[1:] {
 		s.remember(ops[0])
+	}
+	for ; len(ops) > 0 && ops[0].Kind == Settle; ops = ops[1:] {
+		s.owe(ops[0].Group, ops[0].Marks)
 	}
 	for ; len(ops) > 0; ops = ops[2:] {
 		if len(ops) < 2 || ops[0].Kind != Create || ops[1].Kind != Settle {

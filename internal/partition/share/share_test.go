@@ -128,14 +128,17 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 // compare checks a queue against the model, and returns the start.
 func compare(t *testing.T, q *Queue, model []modelRecord) int64 {
 	var want Progress
-	var locks, free int64
+	var locks, free, dead int64
 	for i, r := range model {
 		for to, counts := range map[*int64]bool{&want.Start: r.Status == Done && want.Start == int64(i), &want.Lag: r.Status == Available,
-			&want.Dead: r.Status.Dead(), &locks: r.holder != "", &free: r.free()} {
+			&dead: r.Status.Dead(), &locks: r.holder != "", &free: r.free()} {
 			if counts {
 				*to++
 			}
 		}
+	}
+	if _, got := q.state.Waiting(); got != dead {
+		t.Fatalf("%d dead records; the model has %d", got, dead)
 	}
 	n := int64(len(model))
 	if got, _ := q.state.Progress("g", 0, n); got != want || q.Locks() != locks || q.Ready(n, n) != min(free, q.Settings.MaxLocks-locks) {
@@ -197,5 +200,34 @@ func TestStateIsBounded(t *testing.T) {
 	}
 	if len(q.group.fates) != maxRanges || len(s.Groups()) != MaxGroups || s.Check(&op) != ErrFull || len(s.Encode()) > s.Bytes() {
 		t.Errorf("%d ranges, %d groups, %v, %d bytes of %d", len(q.group.fates), len(s.Groups()), s.Check(&op), len(s.Encode()), s.Bytes())
+	}
+}
+
+func TestDeadRecordsOutliveTheirGroup(t *testing.T) {
+	for _, kind := range []Kind{Reset, Delete} {
+		s, _ := newTestQueue(t, Settings{})
+		without, _ := newTestQueue(t, Settings{})
+		dead := Mark{3, 5, Fate{Rejected, 1}}
+		s.Apply(&Op{Kind: Settle, Group: "g", Stamp: Stamp{1, 1, 1}, Marks: []Mark{dead, {7, 8, Fate{Count: 1}}}})
+		end := &Op{Kind: kind, Group: "g", Stamp: Stamp{1, 1, 2}}
+		s.Apply(end)
+		without.Apply(end)
+		next, err := DecodeState(s.Encode())
+		op := next.Dead("g", 9)
+		if groups, n := next.Waiting(); err != nil || len(groups) != 1 || n != 2 || !slices.Equal(op.Marks, []Mark{dead}) {
+			t.Fatalf("kind %d: %d records of %v wait: %+v, %v", kind, n, groups, op, err)
+		}
+		op.Marks[0].Fate = Fate{Status: Done}
+		if next.Apply(&op); !slices.Equal(next.Encode(), without.Encode()) || next.Bytes() != without.Bytes() {
+			t.Errorf("kind %d: the letters leave %+v, want %+v", kind, next, without)
+		}
+	}
+}
+
+func TestFetchDoesNotReviveADeletedGroup(t *testing.T) {
+	s, q := newTestQueue(t, Settings{})
+	s.Apply(&Op{Kind: Delete, Group: "g", Stamp: Stamp{1, 1, 2}})
+	if _, err := NewQueue(s, "g"); err != ErrNoState || q.Valid() || len(s.Groups()) > 0 {
+		t.Errorf("%v, with the groups %v", err, s.Groups())
 	}
 }

@@ -16,6 +16,7 @@ package share
 import (
 	"errors"
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -99,7 +100,7 @@ type Op struct {
 	Kind  Kind
 	Group string
 	// Stamp is the coordinator's. With Settle it is that of the group's beginning, so that marks
-	// from before a Reset have no effect after it.
+	// from before a Reset have no effect after it. A Settle without a stamp is about State.owed.
 	Stamp Stamp
 	Start int64
 	Marks []Mark
@@ -118,7 +119,10 @@ type group struct {
 type State struct {
 	groups  map[string]*group
 	deleted []Op // the last operations of the kind Delete, oldest first
-	bytes   int
+	// owed has, by group, the records that were dead when it was reset or deleted, until their dead
+	// letters are written.
+	owed  map[string]ranges[Fate]
+	bytes int
 }
 
 // Bytes returns about how much memory the state takes, 0 if there has never been a group.
@@ -144,6 +148,8 @@ func (s *State) Check(op *Op) error {
 func (s *State) Apply(op *Op) {
 	g := s.groups[op.Group]
 	switch {
+	case op.Kind == Settle && op.Stamp == Stamp{}:
+		s.owe(op.Group, op.Marks)
 	case op.Kind == Settle:
 		if g != nil && g.begun == op.Stamp {
 			for _, m := range op.Marks {
@@ -169,11 +175,16 @@ func (f Fate) merge(o Fate) Fate {
 	return Fate{max(f.Status, o.Status), max(f.Count, o.Count)}
 }
 
+func groupSize(id string, fates ranges[Fate]) int {
+	return groupBytes + len(id) + rangeBytes*len(fates)
+}
+
 // put replaces a group, or removes it if g is nil.
 func (s *State) put(id string, g *group) {
 	if old := s.groups[id]; old != nil {
-		s.bytes -= groupBytes + len(id) + rangeBytes*len(old.fates)
+		s.bytes -= groupSize(id, old.fates)
 		delete(s.groups, id)
+		s.owe(id, deadMarks(old.fates, math.MaxInt64))
 	}
 	if g == nil {
 		return
@@ -182,7 +193,7 @@ func (s *State) put(id string, g *group) {
 		s.groups = map[string]*group{}
 	}
 	s.groups[id] = g
-	s.bytes += groupBytes + len(id) + rangeBytes*len(g.fates)
+	s.bytes += groupSize(id, g.fates)
 }
 
 func (s *State) remember(deletion Op) {
@@ -220,7 +231,6 @@ func (s *State) Trim(logStart int64) {
 type Progress struct {
 	Start int64 // the first offset in the log that is not done
 	Lag   int64 // offsets that are neither done nor dead (KIP-1226)
-	Dead  int64 // records that wait for their dead letters
 }
 
 // Progress returns that of a group in a log with the given offsets, or ErrNoState.
@@ -235,23 +245,6 @@ func (s *State) Progress(id string, logStart, end int64) (Progress, error) {
 		if r.v.Status != Available {
 			p.Lag -= max(r.end-max(r.first, p.Start), 0)
 		}
-		if r.v.Status.Dead() {
-			p.Dead += r.end - r.first
-		}
 	}
 	return p, nil
-}
-
-// Dead returns an operation whose marks are a group's oldest dead records, no more than most.
-func (s *State) Dead(id string, most int64) Op {
-	op := Op{Kind: Settle, Group: id}
-	if g := s.groups[id]; g != nil {
-		op.Stamp = g.begun
-		for _, r := range g.fates {
-			if n := min(r.end-r.first, most); n > 0 && r.v.Status.Dead() {
-				op.Marks, most = append(op.Marks, Mark{r.first, r.first + n, r.v}), most-n
-			}
-		}
-	}
-	return op
 }

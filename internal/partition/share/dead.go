@@ -1,0 +1,69 @@
+package share
+
+import "slices"
+
+// Dead returns an operation whose marks are a group's oldest dead records, no more than most. They
+// outlive a reset and the deletion of the group. Once their dead letters are written, the caller
+// commits the operation with the status Done.
+func (s *State) Dead(id string, most int64) Op {
+	op := Op{Kind: Settle, Group: id, Marks: deadMarks(s.owed[id], most)}
+	if g := s.groups[id]; g != nil && len(op.Marks) == 0 {
+		op.Stamp, op.Marks = g.begun, deadMarks(g.fates, most)
+	}
+	return op
+}
+
+func deadMarks(fates ranges[Fate], most int64) (marks []Mark) {
+	for _, r := range fates {
+		if n := min(r.end-r.first, most); n > 0 && r.v.Status.Dead() {
+			marks, most = append(marks, Mark{r.first, r.first + n, r.v}), most-n
+		}
+	}
+	return marks
+}
+
+// Waiting returns the sorted ids of the groups with dead records, and the number of these records.
+func (s *State) Waiting() (groups []string, records int64) {
+	add := func(id string, fates ranges[Fate]) {
+		before := records
+		for _, r := range fates {
+			if r.v.Status.Dead() {
+				records += r.end - r.first
+			}
+		}
+		if records > before {
+			groups = append(groups, id)
+		}
+	}
+	for id, g := range s.groups {
+		add(id, g.fates)
+	}
+	for id, fates := range s.owed {
+		add(id, fates)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups), records
+}
+
+// owe adds the dead records among marks to State.owed, and removes the others from it.
+func (s *State) owe(id string, marks []Mark) {
+	fates := s.owed[id]
+	if len(fates) > 0 {
+		s.bytes -= groupSize(id, fates)
+		delete(s.owed, id)
+	}
+	for _, m := range marks {
+		if !m.Status.Dead() {
+			m.Fate = Fate{}
+		}
+		fates.set(m.First, m.End, m.Fate)
+	}
+	if len(fates) == 0 {
+		return
+	}
+	if s.owed == nil {
+		s.owed = map[string]ranges[Fate]{}
+	}
+	s.owed[id] = fates
+	s.bytes += groupSize(id, fates)
+}
