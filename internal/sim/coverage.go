@@ -31,6 +31,8 @@ var mustHappen = []string{
 	"logins", "deleted users turned away", "connections closed by a busy or outdated node",
 	"wiped nodes refused under their old id", "wiped disks filled again", "nodes joined", "nodes removed", "removed nodes refused", "quorums checked",
 	"replicas told to sleep", "replicas told to wake",
+	"shared records accepted", "shared records released", "shared records rejected", "shared records renewed", "shared records exhausted",
+	"share members hung", "share members vanished", "share acks refused", "share offsets changed", "share states compared",
 }
 
 // mustHappenInStorms are the same for Campaign.Power.

@@ -22,6 +22,9 @@ func (w *world) finish() {
 	w.LastWrites()
 	w.FinishGroups()
 	w.FinishTransactions()
+	if w.shares != nil {
+		w.shares.Finish()
+	}
 	w.LiftThrottles()
 	if w.Failed == nil && w.Change != nil {
 		w.FinishChange()
@@ -64,6 +67,9 @@ func (w *world) finish() {
 	if w.Failed == nil {
 		w.CheckBatches()
 		w.CheckTransactions()
+	}
+	if w.Failed == nil && w.shares != nil {
+		w.shares.Check()
 	}
 }
 

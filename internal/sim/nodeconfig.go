@@ -108,6 +108,9 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 		if tc.Compaction.Only {
 			tc.Segment.RetentionBytes = -1 // as in a server, which does the same to __consumer_offsets
 		}
+		if topic == checks.LetterTopic {
+			tc.Segment.RetentionBytes = -1 // all letters are read in the end
+		}
 		tc.Compaction.MinDirtyRatio, tc.Compaction.DeleteRetention = s.dirtyRatio, s.tombstones
 		return tc
 	}

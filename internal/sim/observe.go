@@ -19,6 +19,9 @@ func (w *world) Observe() {
 	w.Model.CheckReplicas()
 	w.Throttles.Observe()
 	w.Quotas.Observe()
+	if w.shares != nil {
+		w.shares.Observe()
+	}
 	if w.Storm != nil {
 		w.Storm.Observe()
 	}

@@ -14,7 +14,8 @@ import (
 type world struct {
 	*faults.Nemesis
 	set    settings
-	hollow bool // the run has failed because it has not tested anything
+	shares *clients.ShareLoad // nil without share groups
+	hollow bool               // the run has failed because it has not tested anything
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
 	// lost. A test sets it to -1 first.
 	mayBeLostFrom int64
@@ -60,6 +61,8 @@ func newWorld(o Options) *world {
 	w := newWorldOf(o, set, plan)
 	if !o.Bench && !set.busy && draw(9).IntN(3) == 0 {
 		w.StartQuotas()
+	} else if r := draw(12); !o.Bench && !set.busy && o.Seed >= firstShareSeed && r.IntN(3) > 0 {
+		w.startShares(r)
 	}
 	return w
 }

@@ -37,6 +37,14 @@
 //   - The last stable offset never goes back, and is never above the high watermark.
 //   - All replicas list the same aborted transactions, and those follow from the markers.
 //
+// # Share groups
+//
+//   - Each record that the log keeps ends accepted or dead, and each dead one has a dead letter.
+//   - A fetch that begins after an acceptance or rejection was answered does not get the record.
+//   - No two members hold a record in one term, and none gets one of an aborted transaction.
+//   - A delivery count rises with each release, and never exceeds the limit.
+//   - Only an administrator lowers a start, and replicas have equal state at equal indexes.
+//
 // # Permissions and quotas
 //
 //   - A guest is refused every request that no ACL has allowed since Bound before the request, and

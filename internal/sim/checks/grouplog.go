@@ -345,6 +345,7 @@ func (s *GroupLogs) entry(r record.Record) (e groupEntry, err error) {
 			e.group = new(kmsg.GroupMetadataValue)
 			err = e.group.ReadFrom(r.Value)
 		}
+	case 10, 11, 12, 13, 14, 15: // of share groups, which are checked by what they deliver
 	default:
 		err = s.consumerEntry(&e, r)
 	}

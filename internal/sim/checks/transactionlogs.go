@@ -212,17 +212,20 @@ func (s *Transactions) readCommitted(p *Partition, v *partition.Partition, where
 			s.w.Fail("%s, %s: reading committed records at %d of %d: %d bytes (%v)", p, where, at, v.HighWatermark(), len(res.Records), err)
 			return nil
 		}
-		var list []AbortedTransaction
-		for _, a := range res.Aborted {
-			list = append(list, AbortedTransaction{a.ProducerID, a.First})
-		}
-		end, ok := s.Read(p, res.Records, list, where, func(b *TaggedBatch) { got = append(got, b) })
+		end, ok := s.Read(p, res.Records, abortedIn(&res), where, func(b *TaggedBatch) { got = append(got, b) })
 		if !ok {
 			return nil
 		}
 		at = end
 	}
 	return got
+}
+
+func abortedIn(res *partition.FetchResult) (list []AbortedTransaction) {
+	for _, a := range res.Aborted {
+		list = append(list, AbortedTransaction{a.ProducerID, a.First})
+	}
+	return list
 }
 
 // openInLog is a transaction of a producer in a log, whose marker has not come yet.

@@ -50,6 +50,7 @@ type Conn struct {
 	login   func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 	begin   func(ctx context.Context, key, version int16, rest []byte) (finishFunc, bool, error)
 	hold    func(ctx context.Context)
+	closed  func() // nil once it has been called
 	muted   muting
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -118,7 +119,7 @@ func (c *Client) dialAs(node int32, as auth.Connection) *Conn {
 	k := &Conn{c: c, p: n.Process, user: cmp.Or(as.Certificate, anonymous)}
 	k.ctx, k.cancel = context.WithCancel(context.Background())
 	as.Local, as.Remote = simAddr(engine.Host(node)), simAddr("client")
-	k.login, k.begin, k.hold, _ = n.Process.Core.Broker().Connect(as)
+	k.login, k.begin, k.hold, k.closed = n.Process.Core.Broker().Connect(as)
 	return k
 }
 
@@ -134,13 +135,21 @@ func (k *Conn) fail(why error) {
 	if k.p.Dead {
 		k.cancel()
 	} else {
-		k.p.Callback(k.cancel)
+		k.p.Callback(func() { k.cancel(); k.end() })
 	}
 	for _, a := range k.asked {
 		a.done, a.err = true, why
 	}
 	k.asked = nil
 	k.c.Wake()
+}
+
+// end tells the broker of a closed connection, once no request is being begun.
+func (k *Conn) end() {
+	if closed := k.closed; closed != nil && k.ctx.Err() != nil && !k.reading && !k.p.Dead {
+		k.closed = nil
+		closed()
+	}
 }
 
 // send sends a request. Its answer is filled in later, or has an error when the connection breaks.
@@ -204,7 +213,7 @@ func (k *Conn) arrive(r arrived) {
 // read begins the requests in order, as the reader of a connection does. A busy server makes it
 // wait.
 func (k *Conn) read() {
-	defer func() { k.reading = false }()
+	defer func() { k.reading = false; k.end() }()
 	for len(k.arrived) > 0 && !k.broken {
 		if !k.awaitQuota() {
 			return
