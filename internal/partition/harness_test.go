@@ -98,6 +98,14 @@ type checkpointWrite struct {
 
 func newCluster(t *testing.T, n int, change func(c *cluster)) *cluster {
 	t.Helper()
+	c := startCluster(t, n, change)
+	t.Cleanup(c.stop)
+	return c
+}
+
+// startCluster is newCluster for a caller that stops the cluster itself.
+func startCluster(t *testing.T, n int, change func(c *cluster)) *cluster {
+	t.Helper()
 	c := &cluster{t: t, clk: clock.NewSim(time.UnixMilli(1_700_000_000_000)), term: 1}
 	c.cfg = defaultTopicConfig(segment.Config{SegmentBytes: 4 << 10, RetentionBytes: -1, RetentionAge: -1})
 	c.limits = Limits{DeltaChunkBytes: 1 << 10, MaintenanceInterval: time.Minute, Seals: seal.Geometry{BlockBytes: 1, PageEntries: 8}}
@@ -110,12 +118,13 @@ func newCluster(t *testing.T, n int, change func(c *cluster)) *cluster {
 		c.nodes = append(c.nodes, nd)
 		nd.open()
 	}
-	t.Cleanup(func() {
-		for _, nd := range c.nodes {
-			nd.stop()
-		}
-	})
 	return c
+}
+
+func (c *cluster) stop() {
+	for _, nd := range c.nodes {
+		nd.stop()
+	}
 }
 
 func (c *cluster) topic() (*metadata.Topic, *metadata.Partition) {
@@ -188,7 +197,7 @@ func (nd *node) down(seed uint64, kill bool) {
 	nd.m.mu.Unlock()
 	nd.p.closed.Store(true)
 	nd.m, nd.p = nil, nil
-	nd.fatal = nil
+	nd.fatal, nd.places = nil, nil
 	for _, w := range nd.cps[:int(seed%uint64(len(nd.cps)+1))] { // written, as the kernel happened to, and nobody was told
 		if w.cp.Index >= nd.cp.Index {
 			nd.cp = w.cp
