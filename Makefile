@@ -14,7 +14,7 @@ RECORDS ?= 1000000
 LINES ?= 100000
 TOPICS ?= 10000
 
-.PHONY: help build test long docs vet staticcheck fmt-check race fuzz sim sim-otherprocessor sim-otherprocessor-prepare soak walks everycut powercuts compaction cluster chaos coordinators idle proto dump-segments clients clients-prepare conformance sequences promises-kafka bench bench-groups bench-growth bench-tls console console-pictures mutants upgrade monitoring release release-check release-check-prepare
+.PHONY: help build test long docs vet staticcheck fmt-check race fuzz sim sim-otherprocessor sim-otherprocessor-prepare soak walks everycut everyfault powercuts compaction cluster chaos coordinators idle proto dump-segments clients clients-prepare conformance sequences promises-kafka bench bench-groups bench-growth bench-tls console console-pictures mutants upgrade monitoring release release-check release-check-prepare
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -81,6 +81,10 @@ everycut: SEEDS = 4
 everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills and errors
 	$(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation|TestAnyOperationMayFail' -partition.cutseeds $(SEEDS) -partition.cutfrom $(FROM) -count=1 -v -timeout 0
 
+everyfault: ## all cases of damage and power cuts in tiny logs, on one replica and on three; go test runs a sample
+	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/partition -run TestEveryFault -count=1 -v -timeout 0
+	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/segment -count=1 -timeout 0
+
 powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
 	$(GO) run ./cmd/chronik sim --power --cuts $(CUTS) --from $(FROM)
 
@@ -93,7 +97,7 @@ chaos: ## real processes, links, clients and disks broken for MINUTES; SEED repe
 compaction: MINUTES = 60
 compaction: FROM =
 compaction: ## random compaction, damage and repair of replicas for MINUTES, with new seeds or those from FROM on
-	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomOffsetsWithinBatches|TestRandomRestoresOfFiles|TestRandomRepairsThatWait|TestRandomEmptiedDirectories|TestRandomLossesOfOpenFiles|TestRandomSourcesOfRepairs' -count=1 -timeout 0
+	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomLossesOfDirectories|TestRandomLossesOfOpenFiles' -count=1 -timeout 0
 
 cluster: ## real processes, leaders killed -9 CYCLES times under load
 	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m
