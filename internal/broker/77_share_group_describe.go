@@ -43,7 +43,7 @@ func handleShareGroupDescribe(b *Broker, ctx context.Context, rc *RequestContext
 		}
 		if err != nil {
 			*out = kmsg.ShareGroupDescribeResponseGroup{}
-			out.ErrorCode, out.ErrorMessage = b.describeRefusal(rc, err)
+			out.ErrorCode, out.ErrorMessage = b.refusal(rc, err)
 		}
 		out.GroupID, out.AuthorizedOperations = ids[i], math.MinInt32
 		if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {

@@ -70,7 +70,7 @@ func withoutStarts(t *askedStarts, err error) topicStarts {
 func describeStarts(b *Broker, ctx context.Context, rc *RequestContext, g kmsg.DescribeShareGroupOffsetsRequestGroup, out *groupStarts) error {
 	ask := &kmsg.DescribeShareGroupOffsetsRequest{Version: rc.Version, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{g}}
 	d, err := shareDescription(b, ctx, rc, g.GroupID, ask, out, func(r kmsg.Response) []groupStarts { return r.(*kmsg.DescribeShareGroupOffsetsResponse).Groups })
-	if d == nil || err != nil && !errors.Is(err, group.ErrGroupNotFound) {
+	if d == nil || err != nil && !errors.Is(err, group.ErrGroupNotFound) && !errors.Is(err, group.ErrInvalidGroupID) {
 		return err
 	}
 	img, all, listed := b.cfg.Cluster.Image(), g.Topics == nil, map[[16]byte]bool{}

@@ -109,7 +109,38 @@ var allowed = []allowance{
 		reason: "In Chronik any node accepts changes for every other. A broker of Kafka accepts only its own."},
 	{keys: []int16{74}, paths: []string{"ConfigResources"}, steps: []string{": loggers", ": all"},
 		reason: "Kafka also lists every broker as a resource with log levels. Chronik has no log levels to change."},
+
+	{keys: []int16{76, 77, 78, 79, 90, 91, 92}, ours: "text",
+		paths:  []string{"ErrorMessage", "Groups.ErrorMessage", "Topics.Partitions.ErrorMessage", "Topics.Partitions.AcknowledgeErrorMessage"},
+		reason: "Chronik says why; Kafka leaves the message null."},
+	{keys: []int16{76}, paths: []string{"Assignment"}, steps: []string{"the epoch before"},
+		reason: "The member has missed an answer, so Chronik repeats its assignment."},
+	{keys: []int16{76}, paths: []string{"HeartbeatIntervalMillis"}, steps: []string{": an unknown group"},
+		reason: "While the partitions of a new group are prepared, its members are told to ask again soon."},
+	{keys: []int16{78, 79}, paths: []string{"Topics"}, steps: []string{"sessions, v1: nothing new", "sessions, v2: nothing new", "taken, v2: nothing", ": none"},
+		reason: "Chronik answers for each partition that the request names. Kafka may leave out one without news."},
+	{keys: []int16{78, 79}, paths: ackCodes, kafka: "42", ours: "121", steps: []string{"never fetched", "partly fetched"},
+		reason: "The member does not hold these records. A new leader can't know how far the last one has delivered, so the request may be valid."},
+	{keys: []int16{78, 79}, paths: ackCodes, kafka: "3", ours: "6", steps: []string{"at a follower"},
+		reason: "Chronik says that another node leads. Kafka says that it does not know the partition."},
+	{keys: []int16{79}, paths: []string{"NodeEndpoints", "Topics.Partitions.CurrentLeader.LeaderID"}, steps: []string{"at a follower"},
+		reason: "Chronik also names that node."},
+	{keys: []int16{78, 79}, paths: []string{"ErrorCode", "AcquisitionLockTimeoutMillis", "Topics"}, steps: []string{": no group"},
+		reason: "Chronik refuses an empty group id (42). Kafka opens a session, whose fetches fail with an unknown error."},
+	{keys: []int16{78}, paths: []string{"Topics.Partitions.ErrorCode"}, kafka: "-1", ours: "3", steps: []string{"an unknown group"},
+		reason: "The partition has no state of the group, which for Kafka is an unexpected exception."},
+	{keys: []int16{79}, paths: []string{"OwnHeaders"}, steps: []string{"with copies"},
+		reason: "The copy in a dead letter keeps the record's headers, without which a job may be useless. Kafka drops them."},
+	{keys: []int16{90}, paths: []string{"Groups.Topics.Partitions.StartOffset", "Groups.Topics.Partitions.Lag"}, kafka: "-1", ours: "0", steps: []string{"before the first fetch"},
+		reason: "Chronik sets the start when a member subscribes, and Kafka at its first fetch."},
+	{keys: []int16{90}, paths: []string{"Groups.Topics.Partitions.StartOffset"}, kafka: "0", ours: "1", steps: []string{"all topics", "one topic"},
+		reason: "Kafka shows the start from before the last acknowledgement."},
+	{keys: []int16{91}, paths: []string{"Groups.Topics.Partitions.Lag"}, kafka: "-95", ours: "0",
+		reason: "Kafka's lag is negative if the start is beyond the end."},
 }
+
+// ackCodes are the outcomes of acknowledgements in ShareFetch and in ShareAcknowledge.
+var ackCodes = []string{"Topics.Partitions.AcknowledgeErrorCode", "Topics.Partitions.ErrorCode"}
 
 // brokerConfigs returns the paths of a field of several configs.
 func brokerConfigs(field string, names ...string) []string {

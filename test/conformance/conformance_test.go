@@ -47,7 +47,7 @@ func chroniks(t *testing.T, count int, election time.Duration, edit ...func(*con
 		// stays short, because the leaders of a new topic are elected on a tick.
 		cfg.Limits.ElectionTimeout, cfg.Limits.HeartbeatInterval = election, config.DefaultElectionTimeout/10
 		cfg.Kafka = map[string]string{"group.initial.rebalance.delay.ms": "0", "offsets.topic.replication.factor": "3", "transaction.state.log.replication.factor": "3",
-			"log.segment.delete.delay.ms": "500", "min.insync.replicas": "2"}
+			"log.segment.delete.delay.ms": "500", "min.insync.replicas": "2", "group.share.min.record.lock.duration.ms": "1000"}
 		cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
 		for _, e := range edit {
 			e(cfg)

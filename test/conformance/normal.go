@@ -136,7 +136,7 @@ func (n *normalizer) text(name, s string) tree {
 		return place(s)
 	}
 	switch name {
-	case "ErrorMessage", "BatchIndexErrorMessage", "Documentation":
+	case "ErrorMessage", "AcknowledgeErrorMessage", "BatchIndexErrorMessage", "Documentation":
 		if s == "" {
 			return ""
 		}
@@ -234,7 +234,7 @@ func (n *normalizer) bytes(name string, v reflect.Value) tree {
 		return nil
 	}
 	b := v.Bytes()
-	if name != "RecordBatches" {
+	if name != "RecordBatches" && name != "Records" {
 		return hex.EncodeToString(b)
 	}
 	out := []tree{}

@@ -3,7 +3,7 @@
 # Those of an outage are recorded with a broker that is asked to stop, and must be the same with one that is killed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${KAFKA_BROKERS%%,*}"'
+KAFKA_PROPERTIES=group.share.min.record.lock.duration.ms=1000 bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${KAFKA_BROKERS%%,*}"'
 bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${KAFKA_BROKERS%%,*}" -batches batches'
 for how in TERM "KILL -check"; do
   HOW=$how bash test/kafka/kafka.sh with bash -c 'go run ./test/conformance/record -at "${KAFKA_BROKERS%%,*}" -pids "$KAFKA_PIDS" -outage $HOW'
