@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -87,5 +88,52 @@ func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
 			return c.CommitRecords(t.Context(), &kgo.Record{Topic: "a", Partition: 1, Offset: int64(offset), LeaderEpoch: -1})
 		})
 		shows(lag)
+	}
+}
+
+func TestShareGroupsFromTheCommandLine(t *testing.T) {
+	single(t)
+	run := func(line string, wantCode int, want string) {
+		t.Helper()
+		code, out, errs := chronik(t, "", strings.Fields(line)...)
+		if code != wantCode || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), want) {
+			t.Fatalf("chronik %s: code %d, want %d and %q:\n%s%s", line, code, wantCode, want, out, errs)
+		}
+	}
+	must(t, "", "topic", "create", "jobs", "-p", "1")
+	must(t, "a\nb\nc\nd\n", "produce", "jobs")
+	must(t, "", "config", "alter", "group:w", "--set", "share.auto.offset.reset=earliest")
+	run("consume jobs --share w -n 1 --ack release", 0, "a")
+	_, broken := io.Pipe()
+	broken.Close()
+	if execute(strings.Fields("consume jobs --share w --timeout "+bound.String()), nil, broken, io.Discard) == 0 {
+		t.Error("the output is lost, and the command succeeds")
+	}
+	run("consume jobs --share w -n 2", 0, "a b")
+	run("consume jobs --share w -n 1 --ack reject", 0, "c")
+	run("consume jobs --group r -n 1", 0, "a")
+	run("group list --type share", 0, "COORDINATOR w share Empty")
+	run("group lag", 0, "r Empty 0 jobs 1 3 w Empty 0 jobs 1 1")
+	run("group describe r w", 0, "START END LAG MEMBERS ERROR jobs 0 3 4 1 0 -")
+	run("group seek w --by -2 --execute", 0, "jobs 0 3 1")
+	run("group offsets w", 0, "jobs 0 1")
+
+	member, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), bound)
+	defer cancel()
+	member.PollFetches(ctx)
+	run("group describe w", 0, "jobs 0 1 4 3 1 -")
+	run("group seek w --to end --execute", 1, "stop them first")
+	run("group delete w --execute", 1, "NON_EMPTY_GROUP")
+	member.Close()
+	run("group delete w --execute", 0, "w deleted")
+	run("group describe w", 1, "GROUP_ID_NOT_FOUND")
+
+	for flags, want := range map[string]string{"--share r": "another type", "--share=": "--share GROUP", "--ack reject": "--share GROUP", "--share w --ack no": "accept, release or reject",
+		"typo --share w": "typo", "--share w -e": "--count", "--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
+		run("consume jobs "+flags, 1, want)
 	}
 }

@@ -363,6 +363,27 @@ func TestOffsetsMoveAsShownOrNotAtAll(t *testing.T) {
 	}
 }
 
+func TestAShareGroupIsShownAndMoved(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	s.write(&kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t"})
+	_, err := s.Admin.FetchOffsets(t.Context(), "workers") // waits for the coordinator
+	s.must(err)
+	_, err = s.Admin.AlterShareGroupOffsets(t.Context(), "workers", kadm.Offsets{"t": {0: {At: 1}}})
+	s.must(err)
+	behind := func(lag string) {
+		t.Helper()
+		for page, want := range map[string]string{"/groups": ">share<", "/group?name=workers": ">Start<", "/topic/groups?name=t": ">workers<"} {
+			if body := s.page(page); !strings.Contains(body, want) || !strings.Contains(body, `"behind">`+lag+"<") {
+				t.Errorf("%s lacks %s, or the lag %s:\n%s", page, want, lag, body)
+			}
+		}
+	}
+	behind("2")
+	s.ask("POST", "/group/offsets", s.fields(s.page("/group/offsets?name=workers&to=start"), "/group/offsets"))
+	behind("3")
+}
+
 // A topic that was created again under the same name is not the one that the page has shown.
 func TestAnotherTopicOfTheSameNameIsNotDeleted(t *testing.T) {
 	s := serve(t)

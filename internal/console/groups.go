@@ -17,7 +17,7 @@ type groupsPage struct {
 	Groups []ops.GroupLag
 }
 
-// groups lists consumer groups. Only those that the page shows are asked for their lag.
+// groups lists the groups. Only those that the page shows are asked for their lag.
 func groups(r *request) (view, error) {
 	all, err := r.Groups(r.ctx, nil, nil)
 	if err != nil {
@@ -47,7 +47,7 @@ func groups(r *request) (view, error) {
 		for _, g := range shown {
 			l, ok := lags[g.Group]
 			if !ok {
-				l = ops.GroupLag{Group: g.Group, State: g.State, Lag: -1}
+				l = ops.GroupLag{Group: g.Group, Type: g.Type, State: g.State, Lag: -1}
 			}
 			p.Groups = append(p.Groups, l)
 		}
@@ -224,7 +224,7 @@ func moveOffsets(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	now, err := r.Admin.FetchOffsets(r.ctx, name)
+	now, _, err := r.GroupOffsets(r.ctx, name)
 	if err != nil {
 		return "", err
 	}

@@ -31,7 +31,7 @@ type resources struct {
 func (r *resources) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringSliceVar(&r.topics, "topic", nil, "topics, for example orders,audit-*")
-	f.StringSliceVar(&r.groups, "group", nil, "consumer groups")
+	f.StringSliceVar(&r.groups, "group", nil, "consumer groups and share groups")
 	f.StringSliceVar(&r.txns, "transactional-id", nil, "transactional ids of producers")
 	f.BoolVar(&r.cluster, "cluster", false, "the cluster itself")
 }

@@ -17,8 +17,8 @@ import (
 
 func configCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "config", Short: "Show and change the configs of brokers and consumer groups",
-		Long: "Show and change the configs of brokers and consumer groups while the cluster runs. They have Kafka's names. " + ops.OwnersHelp +
+	cmd := connected(&cobra.Command{Use: "config", Short: "Show and change the configs of brokers and groups",
+		Long: "Show and change the configs of brokers and groups while the cluster runs. They have Kafka's names. " + ops.OwnersHelp +
 			" For topics, use chronik topic describe and chronik topic alter."}, o)
 	cmd.AddCommand(configShow(o), configAlter(o))
 	return cmd

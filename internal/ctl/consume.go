@@ -26,6 +26,7 @@ type consuming struct {
 	*options
 	topics     []string
 	group      string
+	share      sharing
 	from       string
 	count      int
 	untilEnd   bool
@@ -47,6 +48,7 @@ func consumeCommand() *cobra.Command {
 	cmd := connected(&cobra.Command{Use: "consume TOPIC...", Short: "Read records and print them", Args: cobra.MinimumNArgs(1),
 		Long: "Read records and print the value of each on a line, until Ctrl-C, --count or --until-end. With --group the command joins a consumer group: it shares the partitions with the other members and commits " +
 			"offsets. --from says where to begin. " + ops.PositionHelp + ".\n\n" +
+			"With --share the command takes jobs from a queue: it joins a share group, and acknowledges each record once it is printed. A new share group begins at the end of a topic, unless its share.auto.offset.reset says otherwise.\n\n" +
 			"With --until-end, a compacted topic's output can lack the keys that are written again after the end at which the command stops. To prevent it, pause compaction meanwhile with min.compaction.lag.ms=36500d: the lag counts from the records' own times, which may be old." +
 			"\n\nIn a --format, " + formatHelp + ". No newline follows by itself.",
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
@@ -56,6 +58,8 @@ func consumeCommand() *cobra.Command {
 		}}, c.options)
 	f := cmd.Flags()
 	f.StringVarP(&c.group, "group", "g", "", "read as a member of this consumer group")
+	f.StringVar(&c.share.group, "share", "", "take jobs as a member of this share group")
+	f.StringVar(&c.share.ack, "ack", "", "with --share, the answer to each record: accept (the default), release or reject")
 	f.StringVar(&c.from, "from", "", "where to begin; default: start. With --group: start or end, for partitions without a committed offset")
 	f.IntVarP(&c.count, "count", "n", 0, "stop after this many records")
 	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop at the end that the topics had when the command began")
@@ -105,7 +109,11 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 }
 
 func (c *consuming) run(cmd *cobra.Command) error {
-	opts, err := c.groupOptions()
+	options := c.groupOptions
+	if cmd.Flags().Changed("share") || c.share.ack != "" {
+		options = c.shareOptions
+	}
+	opts, err := options()
 	if err == nil {
 		err = c.readFormat()
 	}
@@ -125,6 +133,9 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	}
 	defer done()
 	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
+	if c.share.group != "" {
+		return r.takeJobs(ctx)
+	}
 	if c.untilEnd {
 		// The client discards a response that arrives too slowly, and asks for all of it again. The
 		// bounds are its default and its maximum.
@@ -243,11 +254,8 @@ func (r *reader) loop(ctx context.Context) error {
 	outside := time.Now() // since when the consumer has not been in its group
 	for !r.finished() {
 		fetches, err := r.poll(ctx)
-		if ctx.Err() != nil { // Ctrl-C
-			if r.c.untilEnd || r.c.count > 0 {
-				return fmt.Errorf("stopped after %d records, before the requested end", r.printed)
-			}
-			return nil
+		if ctx.Err() != nil {
+			return r.interrupted()
 		}
 		if err != nil {
 			return err
@@ -279,6 +287,14 @@ func (r *reader) loop(ctx context.Context) error {
 			}
 			r.s.Client.AllowRebalance()
 		}
+	}
+	return nil
+}
+
+// interrupted returns the command's result after Ctrl-C.
+func (r *reader) interrupted() error {
+	if r.c.untilEnd || r.c.count > 0 {
+		return fmt.Errorf("stopped after %d records, before the requested end", r.printed)
 	}
 	return nil
 }

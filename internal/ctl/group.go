@@ -12,7 +12,7 @@ import (
 
 func groupCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer groups and move their offsets"}, o)
+	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer groups and share groups, and move their offsets"}, o)
 	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupDelete(o))
 	return cmd
 }
@@ -32,7 +32,7 @@ func groupList(o *options) *cobra.Command {
 			return errors.Join(failed, err)
 		})}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in these states, such as Stable or Empty")
-	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of these types: classic, consumer")
+	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of these types: classic, consumer, share")
 	return cmd
 }
 
@@ -61,7 +61,11 @@ func (s *session) showGroup(d ops.GroupDetail) {
 	} else if d.Unknown > 0 {
 		lag = "unknown, at least " + lag
 	}
-	fmt.Fprintf(s.out, "group %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	what, head := "group", "TOPIC PARTITION COMMITTED END LAG MEMBER ERROR"
+	if d.Type == ops.ShareGroup {
+		what, head = "share group", "TOPIC PARTITION START END LAG MEMBERS ERROR"
+	}
+	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
 	var lines [][]string
 	for _, m := range d.Members {
 		lines = append(lines, []string{m.Member, ops.OrDash(m.Instance), ops.OrDash(m.Client), ops.OrDash(m.Host), fmt.Sprint(m.Assigned)})
@@ -71,10 +75,13 @@ func (s *session) showGroup(d ops.GroupDetail) {
 	}
 	lines = nil
 	for _, p := range d.Partitions {
+		if d.Type == ops.ShareGroup {
+			p.Member = fmt.Sprint(p.Members)
+		}
 		lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), ops.Number(p.Committed), ops.Number(p.End), ops.Number(p.Lag), ops.OrDash(p.Member), ops.OrDash(p.Error)})
 	}
 	if len(lines) > 0 {
-		s.table("TOPIC PARTITION COMMITTED END LAG MEMBER ERROR", lines)
+		s.table(head, lines)
 	}
 }
 
@@ -87,9 +94,9 @@ type committedRow struct {
 }
 
 func groupOffsets(o *options) *cobra.Command {
-	return &cobra.Command{Use: "offsets GROUP", Short: "Show the offsets that a group has committed", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "offsets GROUP", Short: "Show the offsets that a group has committed, or where a share group's unfinished records start", Args: cobra.ExactArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			all, err := s.Admin.FetchOffsets(ctx, args[0])
+			all, _, err := s.GroupOffsets(ctx, args[0])
 			if err != nil {
 				return err
 			}

@@ -12,14 +12,14 @@ import (
 
 func groupLags(o *options) *cobra.Command {
 	return &cobra.Command{Use: "lag [GROUP...]", Short: "Show how far groups are behind, all of them or some",
-		Long: "Show for each group and topic how many records the group has not committed yet. Without groups, all are shown. chronik group describe shows each partition.",
+		Long: "Show for each group and topic how many records the group has not committed or finished yet. Without groups, all are shown. chronik group describe shows each partition.",
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			var errs []error
 			if len(names) == 0 {
 				all, err := s.Groups(ctx, nil, nil)
 				errs = append(errs, err)
 				for _, g := range all {
-					if g.ProtocolType == "consumer" || g.ProtocolType == "" { // groups of other kinds, such as Kafka Connect's workers, read nothing
+					if g.Type == ops.ShareGroup || g.ProtocolType == "consumer" || g.ProtocolType == "" { // groups of other kinds, such as Kafka Connect's workers, read nothing
 						names = append(names, g.Group)
 					}
 				}

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-const OwnersHelp = "WHAT is broker:ID for one broker, brokers for the configs of all brokers, or group:NAME for a consumer group."
+const OwnersHelp = "WHAT is broker:ID for one broker, brokers for the configs of all brokers, or group:NAME for a group."
 
 // Owner is a broker or a group, whose configs are in table. The broker with an empty name stands
 // for all of them.

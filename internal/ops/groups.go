@@ -15,6 +15,13 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
+// The types of groups, as Kafka's protocol names them.
+const (
+	ClassicGroup  = "classic"
+	ConsumerGroup = "consumer"
+	ShareGroup    = "share"
+)
+
 type Group struct {
 	Group        string `json:"group"`
 	Type         string `json:"type"`
@@ -56,6 +63,7 @@ func groupsOf(shards []kgo.ResponseShard) ([]Group, error) {
 // GroupDetail describes a group.
 type GroupDetail struct {
 	Group       string         `json:"group"`
+	Type        string         `json:"type"`
 	State       string         `json:"state"`
 	Protocol    string         `json:"protocol"`
 	Coordinator int32          `json:"coordinator"`
@@ -77,10 +85,11 @@ type Member struct {
 type PartitionLag struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Committed int64  `json:"committed"` // -1: none
+	Committed int64  `json:"committed"` // -1: none; of a share group, its first unfinished offset
 	End       int64  `json:"end"`
 	Lag       int64  `json:"lag"` // -1: unknown
 	Member    string `json:"member"`
+	Members   int    `json:"members,omitempty"` // how many members of a share group have it; Member is empty then
 	Error     string `json:"error,omitempty"`
 }
 
@@ -109,7 +118,7 @@ func offsetOf(o kadm.ListedOffset, found bool) int64 {
 }
 
 func describedGroup(l kadm.DescribedGroupLag) GroupDetail {
-	d := GroupDetail{Group: l.Group, State: l.State, Protocol: l.Protocol, Coordinator: l.Coordinator.NodeID,
+	d := GroupDetail{Group: l.Group, Type: ClassicGroup, State: l.State, Protocol: l.Protocol, Coordinator: l.Coordinator.NodeID,
 		Members: []Member{}, Partitions: []PartitionLag{}}
 	owned := map[string]int{}
 	for _, p := range l.Lag.Sorted() {
@@ -139,52 +148,72 @@ func sortBy[T any](rows []T, key func(T) string) {
 	slices.SortFunc(rows, func(a, b T) int { return strings.Compare(key(a), key(b)) })
 }
 
-// DescribeGroups describes groups of both protocols, in order of name. A group that does not use
-// the consumer protocol (KIP-848) is described as a classic group. The error names the groups that
+// describer describes those of the named groups that are of one type, and returns the names of the
+// others. Its error names the groups that are in neither list.
+type describer func(ctx context.Context, names []string) (found []GroupDetail, others []string, err error)
+
+// DescribeGroups describes groups of any type, in order of name. The error names the groups that
 // can't be described; the others are returned with it.
 func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDetail, error) {
 	out := []GroupDetail{}
 	var errs []error
-	classic := slices.Clone(names)
-	// A broker that does not know the consumer protocol returns an error, and has classic groups
-	// only.
-	if described, err := s.Admin.DescribeConsumerGroups(ctx, names...); err == nil {
-		classic = nil
-		var consumers []kadm.DescribedConsumerGroup
-		for _, name := range names {
-			g, ok := described[name]
-			switch {
-			case !ok || errors.Is(g.Err, kerr.GroupIDNotFound):
-				classic = append(classic, name)
-			case g.Err != nil:
-				errs = append(errs, fmt.Errorf("%s: %w", name, g.Err))
-			default:
-				consumers = append(consumers, g)
-			}
-		}
-		found, err := s.describeConsumers(ctx, consumers)
-		out, errs = append(out, found...), append(errs, err)
-	}
-	if len(classic) > 0 {
-		lags, err := s.Admin.Lag(ctx, classic...)
-		if err != nil {
-			return nil, err
-		}
-		for _, l := range lags.Sorted() {
-			if err := l.Error(); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", l.Group, err))
-				continue
-			}
-			out = append(out, describedGroup(l))
+	for _, describe := range []describer{s.describeConsumers, s.describeClassic, s.describeShares} {
+		if len(names) > 0 {
+			found, others, err := describe(ctx, names)
+			out, names, errs = append(out, found...), others, append(errs, err)
 		}
 	}
-	slices.SortFunc(out, func(a, b GroupDetail) int { return strings.Compare(a.Group, b.Group) })
+	for _, name := range names {
+		errs = append(errs, fmt.Errorf("%s: %w", name, kerr.GroupIDNotFound))
+	}
+	sortBy(out, func(d GroupDetail) string { return d.Group })
 	return out, errors.Join(errs...)
 }
 
-// describeConsumers describes groups of the consumer protocol, with their committed offsets and
-// their lag.
-func (s *Cluster) describeConsumers(ctx context.Context, groups []kadm.DescribedConsumerGroup) (out []GroupDetail, err error) {
+// describeClassic is the describer of classic groups.
+func (s *Cluster) describeClassic(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
+	lags, err := s.Admin.Lag(ctx, names...)
+	if err != nil {
+		return nil, nil, err
+	}
+	var errs []error
+	for _, l := range lags.Sorted() {
+		switch err := l.Error(); {
+		case errors.Is(err, kerr.GroupIDNotFound):
+			others = append(others, l.Group)
+		case err != nil:
+			errs = append(errs, fmt.Errorf("%s: %w", l.Group, err))
+		default:
+			found = append(found, describedGroup(l))
+		}
+	}
+	return found, others, errors.Join(errs...)
+}
+
+// describeConsumers is the describer of groups that use the consumer protocol (KIP-848).
+func (s *Cluster) describeConsumers(ctx context.Context, names []string) (found []GroupDetail, others []string, _ error) {
+	described, err := s.Admin.DescribeConsumerGroups(ctx, names...)
+	if err != nil { // A broker that does not know the protocol has no such groups.
+		return nil, names, nil
+	}
+	var consumers []kadm.DescribedConsumerGroup
+	var errs []error
+	for _, name := range names {
+		switch g, ok := described[name]; {
+		case !ok || errors.Is(g.Err, kerr.GroupIDNotFound):
+			others = append(others, name)
+		case g.Err != nil:
+			errs = append(errs, fmt.Errorf("%s: %w", name, g.Err))
+		default:
+			consumers = append(consumers, g)
+		}
+	}
+	found, err = s.withLags(ctx, consumers)
+	return found, others, errors.Join(append(errs, err)...)
+}
+
+// withLags describes groups of the consumer protocol, with their committed offsets and their lag.
+func (s *Cluster) withLags(ctx context.Context, groups []kadm.DescribedConsumerGroup) (out []GroupDetail, err error) {
 	if len(groups) == 0 {
 		return nil, nil
 	}
@@ -223,7 +252,7 @@ func (s *Cluster) describeConsumers(ctx context.Context, groups []kadm.Described
 }
 
 func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResponses, starts, ends kadm.ListedOffsets) GroupDetail {
-	d := GroupDetail{Group: g.Group, State: g.State, Protocol: g.AssignorName, Coordinator: g.Coordinator.NodeID, Members: []Member{},
+	d := GroupDetail{Group: g.Group, Type: ConsumerGroup, State: g.State, Protocol: g.AssignorName, Coordinator: g.Coordinator.NodeID, Members: []Member{},
 		Partitions: []PartitionLag{}}
 	owner := map[record.TopicPartition]string{}
 	all := kadm.TopicsSet{}
@@ -277,6 +306,7 @@ func describedConsumers(g kadm.DescribedConsumerGroup, committed kadm.OffsetResp
 // GroupLag is how far a group is behind in the topics that it reads.
 type GroupLag struct {
 	Group   string     `json:"group"`
+	Type    string     `json:"type"`
 	State   string     `json:"state"`
 	Members int        `json:"members"`
 	Lag     int64      `json:"lag"`
@@ -294,7 +324,7 @@ type TopicLag struct {
 
 // LagOf sums up the partitions of each topic, which come in order.
 func LagOf(g GroupDetail) GroupLag {
-	row := GroupLag{Group: g.Group, State: g.State, Members: len(g.Members), Lag: g.TotalLag, Unknown: g.Unknown, Topics: []TopicLag{}}
+	row := GroupLag{Group: g.Group, Type: g.Type, State: g.State, Members: len(g.Members), Lag: g.TotalLag, Unknown: g.Unknown, Topics: []TopicLag{}}
 	for _, p := range g.Partitions {
 		if n := len(row.Topics); n == 0 || row.Topics[n-1].Topic != p.Topic {
 			row.Topics = append(row.Topics, TopicLag{Topic: p.Topic})
@@ -316,15 +346,17 @@ type Reader struct {
 	Unknown    int   `json:"unknown,omitempty"`
 }
 
+const groupsMissing = "some groups are missing, because not every node answers"
+
 // readersAtOnce is how many groups one request asks for.
 const readersAtOnce = 500
 
-// Readers returns the groups that have committed offsets in a topic. Coordinators answer from
-// memory, and only about this topic, so it costs little with many groups.
+// Readers returns the groups that have offsets in a topic. Coordinators answer only about this
+// topic, so it costs little with many groups.
 func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	groups, err := s.Groups(ctx, nil, nil)
 	if err != nil {
-		s.Note("some groups are missing, because not every node answers")
+		s.Note(groupsMissing)
 	}
 	ends, err := offsets(ctx, t.Name, s.Admin.ListEndOffsets)
 	if err != nil {
@@ -345,6 +377,7 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	states := map[string]string{}
 	out := []Reader{}
 	for chunk := range slices.Chunk(groups, readersAtOnce) {
+		out = append(out, s.shareReaders(ctx, chunk, t.Name, asked.Partitions)...)
 		req := kmsg.NewPtrOffsetFetchRequest()
 		for _, g := range chunk {
 			states[g.Group] = g.State
@@ -354,12 +387,12 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 		}
 		for _, shard := range s.Client.RequestSharded(ctx, req) {
 			if shard.Err != nil {
-				s.Note("some groups are missing, because not every node answers")
+				s.Note(groupsMissing)
 				continue
 			}
 			for _, g := range shard.Resp.(*kmsg.OffsetFetchResponse).Groups {
 				if kerr.IsRetriable(kerr.ErrorForCode(g.ErrorCode)) {
-					s.Note("some groups are missing, because not every node answers")
+					s.Note(groupsMissing)
 				}
 				r := Reader{Group: g.Group, State: states[g.Group]}
 				for _, topic := range g.Topics {

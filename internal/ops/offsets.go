@@ -17,15 +17,32 @@ type Seek struct {
 	To        int64  `json:"to"`
 }
 
+const stopMembers = "the offsets of a group can't be moved while it has members: stop them first"
+
+// GroupOffsets returns the committed offsets of a group, or the starts of a share group.
+func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.OffsetResponses, shared bool, _ error) {
+	all, err := s.Admin.FetchOffsets(ctx, group)
+	if len(all) == 0 && (err == nil || errors.Is(err, kerr.GroupIDNotFound)) {
+		if g, ok := s.shareGroups(ctx, group)[group]; ok && g.ErrorCode == 0 {
+			all, err = s.shareOffsets(ctx, group)
+			return all, true, err
+		}
+	}
+	return all, false, err
+}
+
 // PlanSeek computes the offsets to commit.
 func (s *Cluster) PlanSeek(ctx context.Context, group string, topics []string, partitions []int32, to string, by int64) ([]Seek, error) {
 	relative := to == ""
 	if relative && by == 0 {
 		return nil, errors.New("--by 0 moves nothing")
 	}
-	committed, err := s.Admin.FetchOffsets(ctx, group)
+	committed, shared, err := s.GroupOffsets(ctx, group)
 	if err != nil {
 		return nil, err
+	}
+	if shared {
+		s.Note("a share group gets all records from its new offsets on, also those that it has finished")
 	}
 	if len(topics) == 0 {
 		for _, t := range committed.Sorted() {
@@ -76,7 +93,15 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 	for _, r := range rows {
 		offsets.AddOffset(r.Topic, r.Partition, r.To, -1)
 	}
-	all, err := s.Admin.CommitOffsets(ctx, group, offsets)
+	_, shared, err := s.GroupOffsets(ctx, group)
+	if err != nil {
+		return err
+	}
+	commit := s.Admin.CommitOffsets
+	if shared {
+		commit = s.setStarts
+	}
+	all, err := commit(ctx, group, offsets)
 	if err != nil {
 		return err
 	}
@@ -86,8 +111,8 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 		}
 	}
-	if err = errors.Join(errs...); err != nil && !kerr.IsRetriable(err) {
-		return fmt.Errorf("%w\nthe offsets of a group can't be moved while it has members: stop them first", err)
+	if err = errors.Join(errs...); err != nil && !shared && !kerr.IsRetriable(err) {
+		return fmt.Errorf("%w\n%s", err, stopMembers)
 	}
 	return err
 }
