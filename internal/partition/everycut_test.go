@@ -22,7 +22,6 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/segment/seal"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -309,9 +308,8 @@ func (s *solo) verified(where string) {
 		if g.Group != soloLog {
 			continue
 		}
-		m, err := manifest.Decode(g.Checkpoint.Local)
-		must(s.t, err)
-		list, err := segment.Inspect(s.disk, fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, m.Generation), m, nil)
+		m, renames := s.manifestOf(g.Checkpoint)
+		list, err := segment.Inspect(s.disk, fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, m.Generation), m, renames)
 		if err != nil || slices.ContainsFunc(list, func(x segment.Inspected) bool { return len(x.Damage) > 0 }) {
 			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, list)
 		}

@@ -67,8 +67,9 @@ func (p *Partition) firstManifest(cp *wal.Checkpoint, numbers []uint64) (*manife
 		return nil, p.unusable(0, "there are records of a group whose log is gone")
 	}
 	m := p.store.Empty(0, 0)
-	m.Doubtful = cp.Index == 0 || p.mixedReleases() // at index 0 it joins a Raft group whose earlier leaders are unknown
+	m.Doubtful = true // only a flush can say who has led until then
 	cp.Local = m.Append(nil)
+	m.Doubtful = cp.Index == 0 || p.mixedReleases() // at index 0 it joins a Raft group whose earlier leaders are unknown
 	return m, nil
 }
 

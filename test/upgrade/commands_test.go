@@ -23,7 +23,7 @@ type step struct {
 	input string
 	exact bool // its output is always the same, including numbers
 	fails bool // it must fail
-	ends  bool // it lists what may have ended before: an empty JSON list is right too
+	ends  bool // it concerns a move that may have ended before: an empty JSON list or that refusal is right too
 	grows bool // a later release may print more lines, for example for new configs
 }
 
@@ -75,7 +75,7 @@ func script(t *testing.T) []step {
 		{args: "reassign plan orders --to 1,2,3"},
 		{args: "reassign start --plan PLAN --throttle 10MiB --wait"},
 		{args: "reassign start --topic spare --partition 0 --replicas 2,3"},
-		{args: "reassign throttle 20MiB"},
+		{args: "reassign throttle 20MiB", ends: true},
 		{args: "reassign throttle none"},
 		{args: "reassign status -o json", ends: true},
 		{args: "reassign cancel -t spare"},
@@ -141,6 +141,9 @@ func (c *cluster) play(b *build, steps []step) []string {
 	var out []string
 	for _, s := range steps {
 		printed, err := c.command(b, s.input, strings.Fields(files.Replace(s.args))...)
+		if s.ends && err != nil && strings.Contains(err.Error(), "nothing is moving") {
+			printed, err = "[]\n", nil
+		}
 		if (err != nil) != s.fails {
 			c.t.Errorf("%s with %s: chronik %s: %v (to be refused: %v)", c.versions(), b.name, s.args, err, s.fails)
 		}

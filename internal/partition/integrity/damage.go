@@ -27,11 +27,6 @@ func damageOf(from, to int64, cause *segment.DamageError) Damage {
 	return d
 }
 
-// attrs returns the fields of a line in the node's log.
-func (d *Damage) attrs() []any {
-	return []any{"from", d.From, "to", d.To, "file", d.File, "byte", d.Byte, "reason", d.Reason, "diverged", d.Diverged}
-}
-
 // DamageError says that records can't be read because they are damaged here. It matches
 // store.ErrStorage and store.ErrDamaged.
 type DamageError struct {

@@ -96,7 +96,8 @@ func (h *Health) update() (changed bool) {
 	for _, d := range list {
 		if !known[d.File] {
 			h.cfg.Node.Found.Add(1)
-			h.cfg.Logger.Error("records are damaged on this node: they are not served from here, and fetched again from another replica", d.attrs()...)
+			h.cfg.Logger.Error("records are damaged on this node: they are not served from here, and fetched again from another replica",
+				"from", d.From, "to", d.To, "file", d.File, "byte", d.Byte, "reason", d.Reason, "diverged", d.Diverged)
 		}
 	}
 	if len(list) == 0 {
