@@ -49,16 +49,47 @@ func (c *collector) follow(ctx context.Context) (wait func()) {
 		defer close(done)
 		t := time.NewTicker(time.Second)
 		defer t.Stop()
+		var q quietHeap
 		for {
 			select {
 			case <-t.C:
 				c.adjust()
+				if q.tick(readHeap()) {
+					debug.FreeOSMemory()
+				}
 			case <-ctx.Done():
 				return
 			}
 		}
 	}()
 	return func() { <-done }
+}
+
+// quietHeap finds the end of a burst, such as a start with many partitions. A quiet process would
+// collect that garbage only minutes later, and then keep the room for it.
+type quietHeap struct {
+	allocated uint64 // at the last tick
+	least     uint64 // the smallest heap since the last release
+	pause     int    // ticks until the next release
+}
+
+// tick is called every second with the results of readHeap, and says whether to release memory.
+func (q *quietHeap) tick(allocated, heap uint64) bool {
+	const quietBytes, burstBytes = 8 << 20, 128 << 20
+	quiet := allocated-q.allocated < quietBytes
+	q.allocated, q.least, q.pause = allocated, min(q.least, heap), q.pause-1
+	if !quiet || q.pause > 0 || heap < q.least+burstBytes {
+		return false
+	}
+	q.least, q.pause = heap, 60
+	return true
+}
+
+// readHeap returns the bytes that were ever allocated, and those that the runtime holds.
+func readHeap() (allocated, heap uint64) {
+	s := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64(), s[1].Value.Uint64() - s[2].Value.Uint64()
 }
 
 // machine returns the resources that this process may use.

@@ -43,3 +43,25 @@ func TestDescriptorsAreRaisedToTheHardLimit(t *testing.T) {
 		t.Errorf("%d descriptors", again)
 	}
 }
+
+func TestMemoryIsReleasedOnceAfterABurst(t *testing.T) {
+	var q quietHeap
+	var allocated uint64
+	for _, phase := range []struct {
+		name                          string
+		seconds, rate, heap, releases uint64 // in MiB
+	}{
+		{"small", 100, 0, 50, 0}, {"busy", 100, 50, 400, 0}, {"quiet", 1, 1, 400, 1}, {"released", 1, 1, 200, 0},
+		{"grown again soon", 30, 1, 400, 0}, {"all of it is live", 600, 1, 400, 1},
+	} {
+		var releases uint64
+		for range phase.seconds {
+			if allocated += phase.rate << 20; q.tick(allocated, phase.heap<<20) {
+				releases++
+			}
+		}
+		if releases != phase.releases {
+			t.Errorf("%s: %d releases, want %d", phase.name, releases, phase.releases)
+		}
+	}
+}
