@@ -287,3 +287,32 @@ func TestOlderBatchesCountByTheTimesOfTheirRecords(t *testing.T) {
 		t.Errorf("retention asks for %v: before the seals, with them, and 13 hours later", starts)
 	}
 }
+
+func TestADamagedListOfEpochsIsMadeFromTheBatches(t *testing.T) {
+	eachOlder(t, "stopped", func(t *testing.T, o *older) {
+		for bit := range 8 * len(o.disk.get(epochFile)) {
+			d := o.copy()
+			check(d.FlipBit(epochFile, int64(bit/8), uint(bit%8)))
+			if got := must(upgrade.Read(d, dir, 0, 0, o.model.end)).Manifest.Epochs; !slices.Equal(got, o.model.epochs) {
+				t.Fatalf("bit %d: epochs %v, want %v", bit, got, o.model.epochs)
+			}
+		}
+		d := o.copy()
+		check(d.RemoveAll(dir))
+		r := firstStart(d, o.model)
+		check(errors.Join(r.heal(firstStart(o.copy(), o.model)), o.model.upgraded(r)))
+	})
+}
+
+// A shorter file looks like a cut one, whose first batches are sound.
+func TestAnotherPartitionsOlderFileIsNotServed(t *testing.T) {
+	eachOlder(t, "stopped", func(t *testing.T, o *older) {
+		for n := 1; o.summed && n < 9; n++ {
+			d := o.copy()
+			d.put(o.blocks[0].log, slices.Concat(history(n, 3)...))
+			if b, _, err := firstStart(d, o.model).Read(Request{Limit: all}); files.DamageOf(err) == nil {
+				t.Errorf("of %d batches, %d bytes are served (%v)", n, len(b), err)
+			}
+		}
+	})
+}
