@@ -27,6 +27,7 @@ type shareTake struct {
 	minBytes int   // fewer are not taken from a node, unless they reach a limit of the request
 	bytes    int   // of the records that were taken
 	held     int64 // of Broker.fetchHeld
+	waited   bool  // another node has ended its wait, perhaps to get the member's acks
 }
 
 // maxShareBytes bounds the records of an answer. Their locks run while they are on the way.
@@ -240,7 +241,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 	b, clk := t.b, t.b.cfg.Clock
 	left := until.Sub(clk.Now())
-	if left <= 0 {
+	if left <= 0 || t.waited && !t.failed() {
 		return false
 	}
 	if t.waiter == nil {
@@ -255,7 +256,7 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 		case parts[0].node < 0:
 			for _, p := range parts {
 				p.ticket = p.local.Ticket()
-				p.local.Watch(&t.member, t.waiter)
+				wait = min(wait, p.local.Watch(&t.member, t.waiter))
 			}
 		case b.proxied.polls.Add(1) > maxProxiedPolls:
 			b.proxied.polls.Add(-1)
@@ -272,7 +273,9 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 	}
 	expired, stop := clock.After(clk, wait)
 	defer stop()
-	return clock.Select(clk, t.interrupt, b.draining.ch, expired, t.waiter.C(), remote.Done()) > 2
+	by := clock.Select(clk, t.interrupt, b.draining.ch, expired, t.waiter.C(), remote.Done())
+	t.waited = by == 4
+	return by > 2
 }
 
 func (t *shareTake) unwatch() {

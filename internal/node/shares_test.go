@@ -195,6 +195,20 @@ func TestShareGroupsDeadLettersOutliveIt(t *testing.T) {
 	j.want("the letter", consume(t, j.nodes, "dlq.jobs", 0, 1)[0], "job 0")
 }
 
+func TestShareFetchDoesNotWaitForItsOwnLocks(t *testing.T) {
+	inBothModes(t, func(j *jobs, n *testNode) {
+		j.configure(config.ShareMaxLocks, "100")
+		j.subscribe()
+		j.send(101)
+		w := j.worker(n, "w")
+		w.wait = longPoll
+		j.want("all locks", w.fetch(500), "[0-99#1]")
+		began := time.Now()
+		j.want("fetching ahead", []any{w.fetch(500), time.Since(began) < 20*time.Second}, "[[] true]")
+		j.want("after the acks", []any{w.ack(0, 99, share.Accept), w.fetch(500)}, "[0 [100-100#1]]")
+	})
+}
+
 func TestShareFetchWaitsForMinBytes(t *testing.T) {
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.subscribe()

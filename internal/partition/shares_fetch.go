@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -171,18 +172,26 @@ func (s *Shares) Withdraw(d *Delivery) {
 // Watch lets w fire when it is its turn to lock records, or when the leadership or the group ends.
 // Only the first waiter of a group fires. The turn passes on with Unwatch, which must follow. A
 // waiter that waits already keeps its place.
-func (s *Shares) Watch(m *ShareMember, w *Waiter) {
+//
+// It returns how long the fetch may wait. Clients that fetch ahead send their acks only after the
+// answer, so a member could wait for locks that it holds itself. Such a wait lasts as long as the
+// member has had them: quick members are back at once, and slow ones ask ever less often.
+func (s *Shares) Watch(m *ShareMember, w *Waiter) time.Duration {
 	s.lock()
 	defer s.unlock()
 	q, err := s.queue(m)
 	if err != nil {
 		w.fire()
-		return
+		return math.MaxInt64
 	}
 	if !slices.Contains(q.waiters, w) {
 		s.setWaiters(q, append(q.waiters, w))
 	}
 	s.wake(q)
+	if age, ok := q.Blocks(m.ID, s.now(q.lead)); ok {
+		return max(age, time.Millisecond)
+	}
+	return math.MaxInt64
 }
 
 // Unwatch undoes Watch. It does nothing if w does not wait.

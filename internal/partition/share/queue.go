@@ -116,6 +116,17 @@ func (q *Queue) Ready(end, most int64) (n int64) {
 	return min(n, most)
 }
 
+// Blocks reports whether all locks are in use and the member has some, and the age of its latest.
+func (q *Queue) Blocks(member string, now time.Duration) (age time.Duration, ok bool) {
+	var until time.Duration
+	for i := range q.holds {
+		if h := &q.holds[i].v; h.why == locked && h.member == member {
+			until = max(until, h.until)
+		}
+	}
+	return now - (until - q.Settings.LockDuration), until > 0 && q.Locks() >= q.Settings.MaxLocks
+}
+
 // Take is one fetch of a member, which may lock records in several partitions.
 type Take struct {
 	Member string
