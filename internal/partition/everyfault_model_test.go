@@ -148,7 +148,7 @@ func (x *trial) committed() []tinyBatch {
 	return x.parse(raw)
 }
 
-// abortOf returns the offset of the marker in list that aborts a producer's only transaction, or -1.
+// abortOf returns the offset of a producer's abort marker in list, or -1.
 func abortOf(list []tinyBatch, producer int64) int64 {
 	for _, b := range list {
 		if b.IsControl() && b.Count > 0 && b.ProducerID == producer && tinyHistory[b.BaseOffset] == "abort" {

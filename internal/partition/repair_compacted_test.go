@@ -321,7 +321,7 @@ func (nd *node) committedByKey() map[string]string {
 func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
 	long.OneThread(t)
 	repaired := 0
-	for seed := range uint64(40) {
+	for seed := range long.Or[uint64](10, 40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := newRand(seed)
 			x := &coordinator{number: 1}
@@ -372,7 +372,7 @@ func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
 					}
 				}
 				slices.Sort(offsets)
-				for _, offset := range slices.Backward(offsets) { // damageAt reads the batches in front
+				for _, offset := range slices.Backward(offsets) {
 					if seed%2 == 0 {
 						nd.damageAt(offset)
 					} else {

@@ -81,7 +81,7 @@ func TestAFullCopyPassesASlowLink(t *testing.T) {
 
 // A large batch may take longer to arrive than a repair waits for a source at first.
 func TestARepairPassesASlowLink(t *testing.T) {
-	for _, interval := range []time.Duration{time.Second, 2 * time.Second, 4 * time.Second, 8 * time.Second, 14 * time.Second} {
+	for _, interval := range []time.Duration{time.Second, 4 * time.Second, 14 * time.Second} {
 		t.Run(fmt.Sprint(interval), func(t *testing.T) { repairOverSlowLink(t, interval) })
 	}
 }

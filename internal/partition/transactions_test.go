@@ -527,7 +527,7 @@ func TestAFetchDuringARepairNamesNoAbortWithoutItsMarker(t *testing.T) {
 	if _, ok := l.values()[1]; ok {
 		t.Fatal("the abort marker is still there")
 	}
-	// The first block is unreadable for the repair alone, which fetches it with the gap in front.
+	// The repair fetches the first block together with the gap in front of it.
 	name, at := l.position(2)
 	damage := func() {
 		l.flip(name, at+record.BatchOverhead, 1)
