@@ -9,7 +9,9 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
+	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/group/share"
+	"github.com/chronik-go/chronik/internal/transport"
 )
 
 // ShareGroupDescribe (key 77), 1. KIP-932.
@@ -84,6 +86,12 @@ func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext,
 	answer, err := groupFromCoordinator(b, ctx, rc, may, id, ask, groups)
 	if answer != nil {
 		*out = *answer
+	}
+	if err != nil && b.cfg.Cluster.Image().MinVersion < transport.ShareVersion {
+		// The coordinator may be too old for the request. Such a cluster has no share groups.
+		if img, outdated := latestImage(b, ctx); !outdated && img.MinVersion < transport.ShareVersion {
+			return &share.Description{}, group.ErrGroupNotFound
+		}
 	}
 	if answer != nil || err != nil {
 		return nil, err

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ops"
@@ -67,11 +69,26 @@ func (r *reader) checkQueue(ctx context.Context) error {
 	return nil
 }
 
+// noteAbsence tells the user if the group does not exist after --timeout. The client tries on.
+func (r *reader) noteAbsence(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(r.c.timeout):
+		if _, err := r.s.DescribeGroups(ctx, []string{r.c.share.group}); errors.Is(err, kerr.GroupIDNotFound) && ctx.Err() == nil {
+			r.s.note("still waiting to join the share group, for which all nodes must run 0.4.0 or later: chronik cluster status shows their versions and problems")
+		}
+	}
+}
+
 // takeJobs prints records, and acknowledges them once they are written.
 func (r *reader) takeJobs(ctx context.Context) error {
 	if err := r.checkQueue(ctx); err != nil {
 		return err
 	}
+	watched, stop := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { r.noteAbsence(watched) })
+	defer func() { stop(); watcher.Wait() }()
 	for !r.finished() {
 		if ctx.Err() != nil {
 			return r.interrupted()
@@ -88,7 +105,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 			if r.finished() || ctx.Err() != nil {
 				return err
 			}
-			fmt.Fprintln(r.s.errs, err)
+			r.s.note(err.Error())
 		}
 		for _, e := range fetches.Errors() {
 			switch {
