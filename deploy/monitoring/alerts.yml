@@ -207,6 +207,28 @@ groups:
             Its members are gone, stuck, or too slow. chronik group describe shows them with the lag of each
             partition.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupfallsbehind
+      # The sum comes first, because a partition's lag goes to another node with its leadership.
+      - alert: ChronikQueueGrows
+        expr: sum by (job, group, topic) (chronik_share_lag_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records)[15m:]) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Share group {{ $labels.group }} has {{ $value }} unfinished records in {{ $labels.topic }}, and the queue grows'
+          description: >-
+            Its members are gone, too few, or fail at their jobs. chronik group describe shows them.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuegrows
+      - alert: ChronikDeadLettersWait
+        expr: chronik_share_dead_letters_waiting > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot write {{ $value }} dead letters'
+          description: >-
+            Their topic is missing, does not take dead letters, or has no leader. The node's log names the group
+            and the cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikdeadletterswait
       - alert: ChronikTransactionHangs
         expr: chronik_transactions_oldest_seconds > 900
         for: 0s

@@ -80,3 +80,12 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 7h10m
         exp_samples: [{labels: '{alertname="ChronikCompactionBehind"}', value: 1}]
+  - name: a long queue shrinks while its leaderships move
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_lag_records{job="chronik", instance="h1", group="g", topic="t"}', values: '9000-10x9 stale'}
+      - {series: 'chronik_share_lag_records{job="chronik", instance="h2", group="g", topic="t"}', values: '9000-10x9 17800-20x20'}
+    promql_expr_test:
+      - expr: ALERTS
+        eval_time: 15m
+        exp_samples: []

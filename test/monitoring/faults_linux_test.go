@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -31,8 +32,11 @@ type fault struct {
 
 // faults are made one after the other, each after the end of the one before.
 var faults = []fault{
-	{name: "a group reads nothing while others write", fires: []string{"ChronikGroupFallsBehind"}, make: func(ctx context.Context, r *run) (func() error, error) {
-		ctx, cancel := context.WithCancel(ctx)
+	{name: "groups read nothing while others write, and dead letters have no topic", fires: []string{"ChronikGroupFallsBehind", "ChronikQueueGrows", "ChronikDeadLettersWait"}, make: func(whole context.Context, r *run) (func() error, error) {
+		if err := r.reject(whole); err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithCancel(whole)
 		done := make(chan error, 1)
 		go func() {
 			var err error
@@ -47,7 +51,8 @@ var faults = []fault{
 		}()
 		return func() error {
 			cancel()
-			return errors.Join(<-done, r.commit("orders"))
+			_, err := r.admin.CreateTopic(whole, 1, 3, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq.missing")
+			return errors.Join(err, <-done, r.commit("orders"), r.startQueue(whole, r.admin.ListEndOffsets))
 		}, nil
 	}},
 	{name: "a transaction is not ended", fires: []string{"ChronikTransactionHangs"}, make: func(ctx context.Context, r *run) (func() error, error) {
@@ -137,6 +142,23 @@ var faults = []fault{
 		also: []string{"ChronikPartitionsUnderReplicated"}, make: func(ctx context.Context, r *run) (func() error, error) {
 			return r.kill(ctx, r.Nodes[1], r.Nodes[2])
 		}},
+}
+
+// reject has the share group reject records, whose dead letters go to a topic that does not exist.
+func (r *run) reject(ctx context.Context) error {
+	set := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: shareGroup,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "errors.deadletterqueue.topic.name", Value: new("dlq.missing")}}}}}
+	if _, err := set.RequestWith(ctx, r.client); err != nil {
+		return err
+	}
+	c, err := kgo.NewClient(kgo.SeedBrokers(r.Brokers()...), kgo.ShareGroup(shareGroup), kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(100*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	err = c.PollFetches(ctx).Err()
+	c.MarkAcks(kgo.AckReject)
+	return errors.Join(err, c.FlushAcks(ctx))
 }
 
 // kill ends nodes with SIGKILL. They are started again at the end of the fault.

@@ -25,6 +25,7 @@ const (
 	bound            = time.Minute // of every wait
 	connectionsOfOne = 30          // that the single server takes from one address
 	group            = "readers"
+	shareGroup       = "workers"
 )
 
 // run is a cluster of three, and a single server with a small disk and certificates.
@@ -201,6 +202,7 @@ func (r *run) fill(ctx context.Context, t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, func() error { return r.commit("orders") })
+	eventually(t, func() error { return r.startQueue(ctx, r.admin.ListStartOffsets) })
 	if _, err := r.admin.ListOffsetsAfterMilli(ctx, 0, "orders"); err != nil {
 		t.Fatal(err)
 	}
@@ -234,6 +236,18 @@ func (r *run) commit(topic string) error {
 		return err
 	}
 	return res.Error()
+}
+
+// startQueue has the share group begin anew in the topic orders.
+func (r *run) startQueue(ctx context.Context, at func(context.Context, ...string) (kadm.ListedOffsets, error)) error {
+	starts, err := at(ctx, "orders")
+	if err == nil { // The client finds a coordinator that has moved with this request, but not with the next.
+		_, err = r.admin.DescribeShareGroups(ctx, shareGroup)
+	}
+	if err == nil {
+		_, err = r.admin.AlterShareGroupOffsets(ctx, shareGroup, starts.Offsets())
+	}
+	return err
 }
 
 // certify gives the single server a certificate that is valid for so long, and tells it if it runs.
