@@ -133,7 +133,7 @@ console-pictures: ## the pictures of the console in README and docs/ (needs Chro
 dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and Maven)
 	bash test/dumplogsegments/run.sh
 
-clients: ## real clients of many languages against a cluster, LINES records each; ONLY=name,name runs some, BRIEF=1 leaves out transactions, MirrorMaker and TLS
+clients: ## real clients of many languages against a cluster, LINES records each; ONLY=name,name runs some, BRIEF=1 leaves out transactions, MirrorMaker, TLS and most cases of queues
 	$(GO) run ./test/clients -lines $(LINES) $(if $(BRIEF),-brief) $(if $(ONLY),-only $(ONLY),$(if $(CI)$(BRIEF),,-docs docs/compatibility.md))
 
 clients-prepare: ## install the programs that it needs

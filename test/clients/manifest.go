@@ -19,7 +19,7 @@ var standardCases = []string{"create-topic", "produce-none", "produce-gzip", "pr
 	"group", "commit", "seek-time", "list-offsets", "admin", "large", "records", "transactions"}
 
 // longCases are left out by -brief.
-var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka"}
+var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka", "queue-one-address", "queue-forbidden", "share-groups-tool"}
 
 // codecCase is the prefix of the cases whose records the runner checks on the disks.
 const codecCase = "produce-"

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/test/harness"
+)
+
+// The clients' user may read the topics and groups whose names begin with "jobs".
+const user, password = "worker", "a long password"
+
+// loginFile has that login for Java.
+var loginFile = filepath.Join(os.Getenv("WORK"), "login.properties")
+
+// cluster has three nodes. One of them coordinates all groups, so that one kill hits all clients.
+type cluster struct {
+	nodes  *harness.Cluster
+	direct string            // the nodes' listeners with logins
+	front  *harness.Balancer // one address for further such listeners
+	client *kgo.Client       // of a super user
+	admin  *kadm.Client
+}
+
+func (c *cluster) start() error {
+	ctx, cancel := context.WithTimeout(context.Background(), bound)
+	defer cancel()
+	dir, err := os.MkdirTemp(os.Getenv("WORK"), "cluster")
+	if err != nil {
+		return err
+	}
+	var flags []string
+	for _, config := range []string{"authorizer.mode=enforce", "super.users=User:ANONYMOUS", "offsets.topic.num.partitions=1", "group.share.heartbeat.interval.ms=1000"} {
+		flags = append(flags, "--kafka-config", config)
+	}
+	if c.nodes, err = harness.New(os.Getenv("SERVER"), dir, 3, flags...); err != nil {
+		return err
+	}
+	if c.front, err = harness.NewBalancer(); err != nil {
+		return err
+	}
+	ports, err := freeport.Ports(6)
+	if err != nil {
+		return err
+	}
+	var direct, behind []string
+	for i, n := range c.nodes.Nodes {
+		direct, behind = append(direct, fmt.Sprint("127.0.0.1:", ports[i])), append(behind, fmt.Sprint("127.0.0.1:", ports[3+i]))
+		n.Use("", "--kafka-addr", "sasl_plaintext://"+direct[i], "--kafka-addr", "sasl_plaintext://"+behind[i]+"?name=front&mode=one-address&advertised="+c.front.Addr())
+	}
+	c.direct = strings.Join(direct, ",")
+	c.front.Serve(behind)
+	if err := c.nodes.Start(ctx); err != nil {
+		return err
+	}
+	if c.client, err = kgo.NewClient(kgo.SeedBrokers(c.nodes.Brokers()...), kgo.MetadataMinAge(50*time.Millisecond), kgo.RecordPartitioner(kgo.RoundRobinPartitioner())); err != nil {
+		return err
+	}
+	c.admin = kadm.NewClient(c.client)
+	users, err := c.admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+	return cmp.Or(err, users.Error(), c.allow(ctx, kadm.OpRead, "jobs"), os.WriteFile(loginFile, fmt.Appendf(nil, `security.protocol=SASL_PLAINTEXT
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;
+`, user, password), 0o600))
+}
+
+func (c *cluster) stop() {
+	if c.client != nil {
+		c.client.Close()
+	}
+	if c.front != nil {
+		c.front.Close()
+		c.nodes.Stop()
+	}
+}
+
+// allow allows the user an operation on the topics and groups with a prefix.
+func (c *cluster) allow(ctx context.Context, op kadm.ACLOperation, prefix string) error {
+	_, err := c.admin.CreateACLs(ctx, kadm.NewACLs().Allow("User:"+user).Operations(op).Topics(prefix).Groups(prefix).ResourcePatternType(kadm.ACLPatternPrefixed))
+	return err
+}
+
+// configure has a group begin at the first record, and copy dead records to the topic dlq.GROUP.
+func (c *cluster) configure(ctx context.Context, group string) error {
+	if _, err := c.admin.CreateTopic(ctx, 1, 3, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq."+group); err != nil {
+		return err
+	}
+	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "share.auto.offset.reset", Value: new("earliest")},
+			{Name: "errors.deadletterqueue.topic.name", Value: new("dlq." + group)},
+			{Name: "errors.deadletterqueue.copy.record.enable", Value: new("true")},
+		}}}}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Resources[0].ErrorCode)
+}
+
+// killLeader kills the leader of a topic's first partition, and starts it again after meanwhile.
+func (c *cluster) killLeader(ctx context.Context, topic string, meanwhile func() error) error {
+	var n *harness.Node
+	if err := await(ctx, func() error {
+		topics, err := c.admin.ListTopicsWithInternal(ctx, topic)
+		if n = c.nodes.Node(topics[topic].Partitions[0].Leader); n == nil {
+			return fmt.Errorf("%s has no leader: %v", topic, err)
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	n.Kill()
+	return cmp.Or(meanwhile(), n.Start(), n.AwaitReady(ctx))
+}
+
+// finished waits until a group has finished all records of its topic.
+func (c *cluster) finished(ctx context.Context, group, topic string) error {
+	return await(ctx, func() error {
+		all, err := c.admin.DescribeShareGroupOffsets(ctx, group)
+		for p := range int32(partitions) {
+			if o, ok := all[group].Offsets[topic][p]; !ok || o.Lag != 0 {
+				return fmt.Errorf("%s has not finished partition %d: %+v, %v", group, p, o, err)
+			}
+		}
+		return nil
+	})
+}
