@@ -26,7 +26,7 @@ case "$*" in
 "env GOPATH") pwd ;;
 "mod init shop") sed 's/^module .*/module shop/' "$ROOT/go.mod" >go.mod ;;
 "mod tidy") cp "$ROOT/go.sum" . ;;
-"build -o bin/ ./producer ./consumer") shift; PATH=${PATH#*:} exec go build -buildvcs=false "$@" ;;
+"build -o bin/ ./producer ./consumer" | "build -o bin/ ./worker") shift; PATH=${PATH#*:} exec go build -buildvcs=false "$@" ;;
 "test ./...") ;; # the test that runs this is one of them
 *) echo "the page says go $*, which $0 does not know" >&2; exit 1 ;;
 esac
