@@ -120,7 +120,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	return nil
 }
 
-// acknowledge answers for the records of the last poll and waits for the outcome, also after Ctrl-C.
+// acknowledge answers for the last poll's records and waits for the outcome, also after Ctrl-C.
 func (r *reader) acknowledge(ctx context.Context, status kgo.AckStatus) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.timeout)
 	defer cancel()

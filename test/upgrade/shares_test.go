@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// While the cluster has an older node, nobody can join a share group, and a new node says that there
+// While there is an older node, nobody can join a share group, and a new node says that there
 // is none, also if the older one coordinates the id. chronik group asks that about unknown groups.
 func TestShareGroupsWaitForTheLastNode(t *testing.T) {
 	needsBuilds(t)
