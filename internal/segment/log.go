@@ -24,8 +24,8 @@ type Env struct {
 	// last one: files wait for their deletion, compaction has progressed, a seal was rebuilt, or
 	// Damage has changed. It must neither block nor call the log.
 	Changed func()
-	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not call
-	// the log.
+	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not
+	// call the log.
 	Alone func() bool
 }
 

@@ -81,7 +81,8 @@ func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, 
 // starts with its first file, unless there was an earlier one.
 func (p *Plan) AsFullCopy() {
 	if m := p.Manifest; !p.frontBegun {
-		m.Start, m.Rows, p.frontBegun = m.Rows[0].End.Offset, m.Rows[1:], true
+		m.Start, p.frontBegun = m.Rows[0].End.Offset, true
+		m.Rows = slices.Delete(m.Rows, 0, 1)
 		m.Epochs = m.Epochs.From(m.Start)
 	}
 }
