@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -369,4 +370,46 @@ func TestALeaderWhoseFileDoesNotOpenIsUnfit(t *testing.T) {
 		t.Fatalf("the fetch ends with %v; unfit: %v", err, nd.unfit)
 	}
 	nd.wantRepaired(want)
+}
+
+// As TestALeaderWhoseFileDoesNotOpenIsUnfit, for the files of the active segment.
+func TestAnActiveFileThatDoesNotOpenStopsNoNode(t *testing.T) {
+	for _, kind := range []string{manifest.Log, manifest.Seal} {
+		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
+		c.elect(0, false)
+		c.fillAll(20)
+		c.flushAll()
+		nd := c.nodes[1]
+		name := nd.fileOf(nd.rows()[0], kind)
+		c.fill(20)
+		for start := range 3 {
+			nd.down(1, true)
+			nd.fs.Inject(vfs.Fault{Ops: vfs.OpOpen, Match: name, Count: -1})
+			nd.open()
+			nd.apply()
+			if c.advance(20 * time.Second); nd.fatal != nil {
+				t.Errorf("start %d: the node stops: %v", start, nd.fatal)
+			}
+		}
+	}
+}
+
+// The only replica's last block is damaged while the node is stopped. A record that is acknowledged
+// afterwards has sound bytes, and must be readable.
+func TestNewRecordsJoinNoDamagedBlock(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.limits.Seals = manifest.New(0, 0).Geometry; c.cfg.Segment.SegmentBytes = 1 << 20 })
+	c.elect(0, false)
+	c.fillAll(1)
+	c.flushAll()
+	nd := c.nodes[0]
+	name, _ := nd.position(0)
+	nd.down(1, true)
+	nd.flip(name, 70, 1)
+	nd.open()
+	c.elect(0, false)
+	c.fillAll(100)
+	c.advance(10 * time.Second)
+	if n := len(nd.unreadable()); n > 3 {
+		t.Fatalf("3 records existed when the bit changed; %d are unreadable", n)
+	}
 }

@@ -399,3 +399,37 @@ func TestRepairsWithDamageOnBothReplicasChangeNoValue(t *testing.T) {
 		t.Fatal("no repair has ended")
 	}
 }
+
+func TestARepairBringsTheEpochsOfItsBatches(t *testing.T) {
+	c := newCluster(t, 3, func(c *cluster) { c.cfg.Compaction = Compaction{Enabled: true, Only: true} })
+	for term := range 3 {
+		c.elect(0, false)
+		for i := range 40 {
+			key := "often"
+			if term != 1 && i%10 == 0 {
+				key = fmt.Sprint(term, i)
+			}
+			c.write(key, make([]byte, 100))
+		}
+	}
+	c.nodes[1].apply()
+	c.advance(10 * time.Second)
+	c.nodes[0].clean()
+	nd := c.nodes[2]
+	nd.catchUp() // from the compacted replica
+	c.elect(1, false)
+	c.flow()
+	c.advance(10 * time.Second)
+	nd.damageAt(80) // repaired from the replica that has not compacted
+	c.advance(time.Minute)
+	c.elect(2, false)
+	last := int32(-1)
+	for at := int64(0); at < nd.p.HighWatermark(); {
+		res, err := nd.p.Fetch(FetchRequest{Offset: at, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: last})
+		if must(t, err); res.Diverging != nil {
+			t.Fatalf("it served offset %d with epoch %d, and then answers: diverging %+v", at-1, last, *res.Diverging)
+		}
+		h, _ := record.ParseHeader(res.Records)
+		at, last = h.LastOffset()+1, h.LeaderEpoch
+	}
+}

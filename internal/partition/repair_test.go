@@ -3,6 +3,7 @@ package partition
 import (
 	"fmt"
 	"path"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -267,4 +268,32 @@ func TestADamagedFileThatDoesNotOpenHoldsUpNoOtherRepair(t *testing.T) {
 	}
 	fault.Remove()
 	nd.wantRepaired(want)
+}
+
+// killedInRepair kills a follower whose repair has copied most of a large segment.
+func killedInRepair(t *testing.T, room int64) (*cluster, *node) {
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 900 << 10; c.limits.DeltaChunkBytes = 64 << 10 })
+	c.elect(0, false)
+	for range 100 {
+		c.send(batchSpec{value: strings.Repeat("x", 10<<10)})
+		c.flow()
+	}
+	c.advance(10 * time.Second)
+	nd := c.nodes[1]
+	nd.fs.SetCapacity(nd.fs.Used() + room)
+	c.drop = noChunks
+	nd.damageAt(85)
+	c.advance(time.Second)
+	nd.flush()
+	nd.crash(1, true)
+	c.drop = nil
+	nd.apply()
+	c.advance(5 * time.Minute)
+	return c, nd
+}
+
+func TestAKilledRepairLeavesRoomForTheNextOne(t *testing.T) {
+	if _, nd := killedInRepair(t, 1400<<10); len(nd.p.Damage()) > 0 {
+		t.Fatalf("room for 1.5 segments, and still damaged: %v", nd.p.Damage())
+	}
 }

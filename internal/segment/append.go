@@ -89,6 +89,9 @@ func (a *appender) run(batches []byte, end int64) error {
 	if err != nil {
 		return err
 	}
+	if a.s != nil && a.s.resumed && !a.s.mayResume(l) {
+		a.s = nil
+	}
 	floor := a.next
 	if empty && a.fetched {
 		floor = 0
@@ -122,6 +125,21 @@ func (a *appender) run(batches []byte, end int64) error {
 		batches = batches[n:]
 	}
 	return nil
+}
+
+// mayResume checks the open block that an earlier process has left, so that no new batch joins a
+// damaged one. Log.appendMu is held. The block's borders are in memory, so no seal is rebuilt.
+func (s *segment) mayResume(l *Log) bool {
+	s.resumed = false
+	r := view{log: l, segs: []*segment{s}}.reader(s.row.Base)
+	if r.at = r.index.Tail.From; len(r.index.Tail.Blocks) > 0 {
+		r.at = r.index.Tail.Blocks[len(r.index.Tail.Blocks)-1]
+	}
+	if r.at.Pos == r.index.End.Pos {
+		return true
+	}
+	_, err := r.read(nil, -1, r.index.End.Offset)
+	return files.DamageOf(err) == nil
 }
 
 // sequence has the offsets that batches must keep to.

@@ -312,3 +312,15 @@ func TestWritingGoesOnBehindAnUnreadableSector(t *testing.T) {
 		check(newModel(0, h).sound(r.checkpoint().afterPowerCut()))
 	}
 }
+
+func TestUnlistedFilesStayWhileAFileIsMissing(t *testing.T) {
+	h := history(12, 1)
+	r := newReplica(tiny, 0).append(h...).checkpoint()
+	moved := dir + "/" + files.Name(0, ".1.log")
+	check(r.disk.Rename(r.paths()[0], moved))
+	if !slices.Contains(r.restart().checkpoint().paths(), moved) {
+		t.Fatal("the only copy is deleted")
+	}
+	check(r.heal(newReplica(tiny, 0).append(h...)))
+	check(errors.Join(r.checkpoint().tidy(), newModel(0, h).sound(r.afterPowerCut())))
+}

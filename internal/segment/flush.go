@@ -3,13 +3,13 @@ package segment
 import (
 	"cmp"
 	"errors"
-	"io/fs"
-	"path/filepath"
-	"slices"
-
 	"github.com/chronik-go/chronik/internal/segment/files"
 	"github.com/chronik-go/chronik/internal/segment/manifest"
 	"github.com/chronik-go/chronik/internal/segment/seal"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"syscall"
 )
 
 // Checkpoint is the result of a flush. The caller must not change it.
@@ -176,6 +176,10 @@ func (f *flush) store(p newPages) error {
 		f.newNames = true
 		_, err = s.seal.Acquire(true)
 	}
+	if errors.Is(err, syscall.EIO) { // the pages stay in memory, and the next flush tries a new file
+		_ = removeFile(s.seal.FS(), s.seal.Path())
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -219,6 +223,9 @@ func (l *Log) Durable(c *Checkpoint) error {
 	due := slices.DeleteFunc(slices.Clone(l.retired), func(s *segment) bool { return s.omittedBy > c.flush })
 	l.mu.Unlock()
 	failed := removeSideFiles(l)
+	if !slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged }) {
+		failed = cmp.Or(failed, removeLeftovers(l))
+	}
 	removed := map[*segment]bool{}
 	for _, s := range due {
 		if free := s.forget(); s.damage == nil { // damage does not change in a retired segment

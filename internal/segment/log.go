@@ -46,9 +46,9 @@ type Log struct {
 
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable
-
-	appendMu   sync.Mutex // held while the active segment grows or ends
-	linkWarned bool
+	leftovers    []string   // names of the unlisted files that Open has found, until they are deleted
+	appendMu     sync.Mutex // held while the active segment grows or ends
+	linkWarned   bool
 
 	mu       sync.RWMutex
 	cfg      Config

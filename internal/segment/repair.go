@@ -204,7 +204,7 @@ func (r *Repair) Commit() error {
 			r.epochs = r.epochs.Note(e.Epoch, e.Start)
 		}
 		l.head.Epochs, l.head.Diverged, l.appended = r.epochs.From(l.head.Start), false, nil
-	} else if r.own.unsealed != nil { // the older release's list may have been lost with the file
+	} else { // the source may have batches of epochs that this log never had
 		l.head.Epochs = l.head.Epochs.With(r.epochs).From(l.head.Start)
 	}
 	return nil
