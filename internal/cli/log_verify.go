@@ -257,7 +257,7 @@ func (v *verifier) partition(topic, dir string) error {
 }
 
 func (v *verifier) unused(name, path string) {
-	v.note("%s: %s is not in use: the next start removes it, unless the replica is damaged", name, path)
+	v.note("%s: %s is not in use: the node removes it after its next start", name, path)
 }
 
 func (v *verifier) sound(name string, segments int, bytes, batches, start, end int64) {

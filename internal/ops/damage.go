@@ -11,7 +11,7 @@ import (
 )
 
 // damageAdvice is the advice for damaged records.
-const damageAdvice = "Nodes repair them from other replicas. If this stays, look at their logs: docs/damage.md has the steps."
+const damageAdvice = "Nodes repair them from other replicas, if there are any. If this stays, look at their logs: docs/damage.md has the steps."
 
 // damage names the replicas with known damage, and is empty if there are none. It leaves out topics
 // that the user may not describe, and nodes of an earlier release.

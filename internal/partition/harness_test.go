@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"log/slog"
 	"math/rand/v2"
 	"testing"
@@ -70,6 +71,7 @@ type node struct {
 	id        int
 	fs        *vfs.Mem
 	bad       map[string]byteRange // by file, the bytes that can't be read
+	lines     slog.Handler         // gets the log from the next start on; may be nil
 	restored  bool                 // ManagerConfig.Restored
 	cp        wal.Checkpoint
 	known     bool
@@ -137,7 +139,7 @@ func (c *cluster) topic() (*metadata.Topic, *metadata.Partition) {
 
 func (nd *node) tryOpen() error {
 	m, err := NewManager(ManagerConfig{
-		FS: nd.fs, Dir: "/data", Clock: nd.c.clk, Host: nd, Files: segment.NewFiles(badPages{nd.fs, nd}, 64), Logger: slog.New(slog.DiscardHandler),
+		FS: nd.fs, Dir: "/data", Clock: nd.c.clk, Host: nd, Files: segment.NewFiles(badPages{nd.fs, nd}, 64), Logger: slog.New(cmp.Or(nd.lines, slog.DiscardHandler)),
 		Configs:  func(string) TopicConfig { return nd.c.cfg },
 		Writable: func(bool) error { return nd.full },
 		OnFatal:  func(err error) { nd.fatal = err },

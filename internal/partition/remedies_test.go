@@ -3,8 +3,10 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -300,5 +302,26 @@ func TestASilentMemberHoldsUpNoRestore(t *testing.T) {
 	nd.restore(name, backup)
 	if got := nd.unreadable(); len(got) > 0 || nd.unfit {
 		t.Errorf("%v can't be read; damage: %+v", got, nd.p.Damage())
+	}
+}
+
+// The operator trims up to the offset that the log names.
+func TestTheLogNamesNoSoundRecordsAsUnreadable(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	c.elect(0, false)
+	c.fillAll(10)
+	c.flushAll()
+	var said strings.Builder
+	nd := c.nodes[0]
+	for _, offset := range []int64{3, 6, 21} {
+		name, at := nd.position(offset)
+		nd.flip(name, at+70, 1)
+	}
+	nd.lines = slog.NewTextHandler(&said, nil)
+	nd.crash(1, true)
+	c.elect(0, false)
+	nd.scrub()
+	if c.advance(time.Second); !strings.Contains(said.String(), "from=3 to=9 ") {
+		t.Error(said.String())
 	}
 }

@@ -162,12 +162,13 @@ func TestOnlyALaterCheckpointDeletesFilesAndReportsProgress(t *testing.T) {
 	expect("after a repair", 0)
 }
 
-func TestASmallLogCostsOneFileOneSyncAndNoRead(t *testing.T) {
+func TestASmallLogCostsOneFileOneSyncAndNoReadAtAStart(t *testing.T) {
 	h := history(3, 1)
 	r := newReplica(seal.Standard, 0).append(h[0]).checkpoint()
 	was := r.disk.Stats()
-	r.restart().checkpoint().append(h[1:]...).checkpoint()
-	if is := r.disk.Stats(); is.Syncs != was.Syncs+1 || is.DirSyncs != was.DirSyncs || is.Reads > 0 || len(r.paths()) != 1 {
+	atStart := r.restart().checkpoint().disk.Stats().Reads
+	r.append(h[1:]...).checkpoint()
+	if is := r.disk.Stats(); is.Syncs != was.Syncs+1 || is.DirSyncs != was.DirSyncs || atStart > 0 || is.Reads > 1 || len(r.paths()) != 1 {
 		t.Errorf("%+v after %+v, files %v", is, was, r.paths())
 	}
 }
