@@ -77,6 +77,11 @@ var workloads = []struct {
 	{"transactions", "transactions of -producers producers, one at a time each, with -writes records", (*bench).transactions},
 	{"transforms", "transactions that read -writes records, write as many, and commit the offsets", (*bench).transforms},
 	{"txn-failover", "time until a producer commits again after its transactions' coordinator is killed with kill -9", (*bench).txnFailover},
+	{"queue", "records a second with which -members members of a share group work off -preload MB", onQueue((*queue).drain)},
+	{"queue-held", "the same while another member holds the first record", onQueue((*queue).drainHeld)},
+	{"queue-e2e", "time from produce to delivery in a share group at -rate records a second, and that of an acknowledgement", onQueue((*queue).delays)},
+	{"queue-join", "time from the start of a new share group's member to its first record", onQueue((*queue).join)},
+	{"queue-kill", "time until a share group gets records again after a leader is killed with kill -9", onQueue((*queue).kill)},
 	{"logins", "time and CPU of -connections new connections over TLS, each with a login by SCRAM-SHA-512; needs -tls", (*bench).logins},
 	{"topics", "time to create a topic with -partitions partitions, and its idle CPU", (*bench).topics},
 }

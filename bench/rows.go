@@ -40,6 +40,9 @@ func (r row) onFresh() row     { r.fresh = true; return r }
 func (r row) overTLS() row     { r.tls = true; return r }
 func (r row) onlyOurs() row    { r.alone = true; return r }
 
+// backlog has the flags for the throughput of share groups. The batches have Java's default size.
+const backlog = "-size 100 -batch-bytes 16384 -preload 50 "
+
 // rows is the table.
 var rows = []row{
 	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS(),
@@ -65,6 +68,12 @@ var rows = []row{
 	line("txn-100", "transactions of a record, 100 producers", "-producers 100 transactions"),
 	line("txn-100ms", "1 KB, 6 partitions, full speed, a commit every 100 ms", "-commit-every 100ms produce"),
 	line("txn-kill", "kill -9 of the transactions' coordinator until the next commit", "txn-failover"),
+	line("queue", "share group, 100 B, 10 members, 6 partitions", backlog+"queue"),
+	line("queue-1p", "the same, 1 partition", backlog+"-partitions 1 queue"),
+	line("queue-held", "the same while a record is held", backlog+"-partitions 1 queue-held"),
+	line("queue-e2e", "share group, 500 rec/s, produce to delivery", "-size 100 -rate 500 -partitions 1 queue-e2e"),
+	line("queue-join", "a new share group until its first record", "queue-join"),
+	line("queue-kill", "kill -9 of a leader until a share group's next delivery", "-rate 100 -partitions 1 queue-kill").onFresh(),
 	line("catchup", "2,000 rec/s while a follower catches up on 5 GB", "-preload 5000 catchup").onlyOnce(),
 	line("partitions", "10,000 partitions: restart of all servers, then idle", "-partitions 10000 restart").onlyOnce().onFresh().onlyOurs(),
 }

@@ -196,7 +196,7 @@ func kafka(overTLS bool) *system {
 		}
 		// A broker that leaves in Kafka's orderly way first asks the controllers, which end
 		// together with the brokers here.
-		properties := os.Getenv("KAFKA_PROPERTIES") + "\ncontrolled.shutdown.enable=false"
+		properties := os.Getenv("KAFKA_PROPERTIES") + "\ncontrolled.shutdown.enable=false\ngroup.share.min.heartbeat.interval.ms=500"
 		environment := []string{fmt.Sprintf("KAFKA_PORT=%d", port[0]), "KAFKA_HEAP=1g", "KAFKA_PROPERTIES=" + properties}
 		c := &harness.Cluster{}
 		if overTLS {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -23,8 +24,12 @@ func (c *comparison) warmUpOf(s *system) time.Duration {
 func (c *comparison) warm(ctx context.Context, s *system) error {
 	d := c.warmUpOf(s)
 	c.logf("warming %s for %v", s.name, d)
+	mix := warmUpMix
+	if slices.ContainsFunc(c.rows, func(r row) bool { return strings.HasPrefix(r.name, "queue") }) {
+		mix = slices.Concat([]string{"queue", "queue-e2e", "queue-1p"}, mix)
+	}
 	for end, i := time.Now().Add(d), 0; time.Now().Before(end); i++ {
-		rows, err := chosen(warmUpMix[i%len(warmUpMix)])
+		rows, err := chosen(mix[i%len(mix)])
 		if err != nil {
 			return err
 		}
@@ -33,7 +38,7 @@ func (c *comparison) warm(ctx context.Context, s *system) error {
 		if len(turns) == 0 {
 			continue // not for this system
 		}
-		t := turns[i/len(warmUpMix)%len(turns)]
+		t := turns[i/len(mix)%len(turns)]
 		_, err = c.turn(ctx, t, rows[0], map[string]string{"duration": "4s"})
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
