@@ -3,13 +3,14 @@ package segment
 import (
 	"cmp"
 	"errors"
-	"github.com/chronik-go/chronik/internal/segment/files"
-	"github.com/chronik-go/chronik/internal/segment/manifest"
-	"github.com/chronik-go/chronik/internal/segment/seal"
 	"io/fs"
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/chronik-go/chronik/internal/segment/files"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/segment/seal"
 )
 
 // Checkpoint is the result of a flush. The caller must not change it.
@@ -165,11 +166,8 @@ func (f *flush) store(p newPages) error {
 	l, s, g := f.log, p.s, f.result.Geometry
 	first := p.pages[0].Number
 	f.newNames = f.newNames || first == 0
-	if first == 0 { // an old file may have sectors that the disk refuses
-		s.seal.CloseIdle()
-		if err := removeFile(s.seal.FS(), s.seal.Path()); err != nil {
-			return err
-		}
+	if first == 0 && !s.discardSeal() { // an old file may have sectors that the disk refuses
+		return nil
 	}
 	_, err := s.seal.Acquire(first == 0)
 	if files.DamageOf(err) != nil {
@@ -177,7 +175,7 @@ func (f *flush) store(p newPages) error {
 		_, err = s.seal.Acquire(true)
 	}
 	if errors.Is(err, syscall.EIO) { // the pages stay in memory, and the next flush tries a new file
-		_ = removeFile(s.seal.FS(), s.seal.Path())
+		s.discardSeal()
 		return nil
 	}
 	if err != nil {
@@ -190,8 +188,8 @@ func (f *flush) store(p newPages) error {
 	}
 	if err := s.seal.Write(false, b, first*g.PageBytes()); err != nil {
 		if files.DamageOf(badTail(s.seal, first*g.PageBytes(), err)) != nil {
-			s.seal.CloseIdle()
-			return removeFile(s.seal.FS(), s.seal.Path()) // the next flush finds it lost
+			s.discardSeal() // the next flush finds it lost
+			return nil
 		}
 		return err
 	}
@@ -205,6 +203,13 @@ func (f *flush) store(p newPages) error {
 		s.recent = append([]*seal.Page(nil), s.recent[len(s.recent)-waiting:]...)
 	}
 	return nil
+}
+
+// discardSeal removes the seal's file, and reports whether it is gone. If the disk refuses that,
+// new pages stay in memory.
+func (s *segment) discardSeal() bool {
+	s.seal.CloseIdle()
+	return removeFile(s.seal.FS(), s.seal.Path()) == nil
 }
 
 // Durable tells the log that no start will use a manifest older than c. It deletes the files that
@@ -224,7 +229,7 @@ func (l *Log) Durable(c *Checkpoint) error {
 	l.mu.Unlock()
 	failed := removeSideFiles(l)
 	if !slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged }) {
-		failed = cmp.Or(failed, removeLeftovers(l))
+		removeLeftovers(l)
 	}
 	removed := map[*segment]bool{}
 	for _, s := range due {

@@ -46,23 +46,23 @@ type Log struct {
 
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable
-	leftovers    []string   // names of the unlisted files that Open has found, until they are deleted
 	appendMu     sync.Mutex // held while the active segment grows or ends
 	linkWarned   bool
 
-	mu       sync.RWMutex
-	cfg      Config
-	head     manifest.Manifest // without Rows; its Geometry never changes
-	segs     []*segment        // copied when one leaves, so that readers may keep the slice
-	retired  []*segment        // have left the log, but a start may still need their files
-	newNames bool              // files were created since the directory was last synced
-	flushes  int64             // that have begun
-	repairs  int               // that were installed
-	clean    int64             // see State.DurableClean
-	stall    stall
-	appended manifest.Epochs // of the batches since RepairAll was last called; nil before
-	failed   error
-	closed   bool
+	mu        sync.RWMutex
+	cfg       Config
+	head      manifest.Manifest // without Rows; its Geometry never changes
+	segs      []*segment        // copied when one leaves, so that readers may keep the slice
+	retired   []*segment        // have left the log, but a start may still need their files
+	leftovers []string          // unlisted files that Open has found and not deleted; no segment gets their names
+	newNames  bool              // files were created since the directory was last synced
+	flushes   int64             // that have begun
+	repairs   int               // that were installed
+	clean     int64             // see State.DurableClean
+	stall     stall
+	appended  manifest.Epochs // of the batches since RepairAll was last called; nil before
+	failed    error
+	closed    bool
 }
 
 // State describes a log at one moment.
