@@ -62,15 +62,20 @@ func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.
 func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.AlterShareGroupOffsetsRequest) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
 	img := b.cfg.Cluster.Image()
 	var changes []group.ShareChange
-	var into []*kmsg.AlterShareGroupOffsetsResponseTopicPartition
+	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts
+	into := map[*kmsg.AlterShareGroupOffsetsResponseTopicPartition]int{}
 	for _, asked := range req.Topics {
 		out := notAltered(&asked, kerr.UnknownTopicOrPartition)
 		if t := img.Topics.At(asked.Topic); t != nil {
 			out.TopicID = t.ID
 			for i, p := range asked.Partitions {
 				if _, k := findPartition(t, p.Partition); k == nil {
-					changes = append(changes, group.ShareChange{Partition: consumer.Partition{Topic: t.ID, Index: p.Partition}, Kind: share.Reset, Start: p.StartOffset})
-					into = append(into, &out.Partitions[i])
+					key := consumer.Partition{Topic: t.ID, Index: p.Partition}
+					if _, known := places[key]; !known {
+						places[key] = len(changes)
+						changes = append(changes, group.ShareChange{Partition: key, Kind: share.Reset})
+					}
+					changes[places[key]].Start, into[&out.Partitions[i]] = p.StartOffset, places[key]
 				}
 			}
 		}
@@ -80,7 +85,7 @@ func alterStarts(b *Broker, ctx context.Context, rc *RequestContext, req *kmsg.A
 	if err != nil {
 		return nil, err
 	}
-	for i, p := range into {
+	for p, i := range into {
 		p.ErrorCode, p.ErrorMessage = b.refusal(rc, each[i])
 	}
 	return topics, nil

@@ -136,6 +136,7 @@ type RequestContext struct {
 	// FromPeer says that another node asks on behalf of a client. This node must answer without
 	// asking a third one.
 	FromPeer bool
+	peer     int32 // that node
 	// Received is when the last byte of the request arrived.
 	Received time.Time
 	// who identifies the requesting client, and policy holds the permissions. They are nil if

@@ -95,7 +95,7 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 	if err := req.ReadFrom(asked.Body); err != nil {
 		return nil, err
 	}
-	rc := &RequestContext{Key: asked.Key, Version: asked.Version, Received: b.cfg.Clock.Now(), FromPeer: true}
+	rc := &RequestContext{Key: asked.Key, Version: asked.Version, Received: b.cfg.Clock.Now(), FromPeer: true, peer: from}
 	if c := asked.Client; c != nil {
 		rc.ClientID, rc.clientHost = &c.ID, c.Host
 		if c.Principal != "" {

@@ -243,8 +243,15 @@ func (b *letterBatch) add(r record.Record) {
 	}
 	own := []record.RecordHeader{header("topic", b.from.Topic()), header("partition", b.from.Index()), header("offset", m.First),
 		header("group", b.group), header("delivery.count", m.Count), header("message", why)}
-	if r.Headers = slices.Concat(r.Headers, own); letterBytes(&r) > b.limit {
-		r = record.Record{Headers: own}
+	r.Headers = slices.Concat(r.Headers, own)
+	if letterBytes(&r) > b.limit && b.Len() == 0 { // Otherwise it begins the next batch.
+		alone := record.NewBuilder()
+		alone.Codec = record.Gzip // which every client reads
+		if packed, err := alone.Add(b.now, r.Key, r.Value, r.Headers...).Build(); err == nil && len(packed) <= b.limit {
+			b.Codec = alone.Codec
+		} else {
+			r = record.Record{Headers: own}
+		}
 	}
 	b.size += letterBytes(&r)
 	if b.full = b.Len() > 0 && b.size > min(b.limit, letterBatchBytes); !b.full {

@@ -67,7 +67,10 @@ func newShareRequest(b *Broker, rc *RequestContext, group, member *string, epoch
 		op.member.ID = *member
 	}
 	op.config = b.shares.config(b.cfg.Cluster.Image(), op.member.Group)
-	op.member.Settings = op.config.Settings
+	op.member.Settings, op.member.Current = op.config.Settings, b.shares.settings
+	if rc.FromPeer {
+		op.member.Via = 1 + int64(rc.peer)
+	}
 	return op
 }
 
@@ -119,16 +122,16 @@ func (op *shareRequest) begin() error {
 		err = op.b.shares.sessions.enter(op, f.ForgottenTopicsData)
 	}
 	if err == nil {
-		op.resolve()
+		op.resolve(op.parts)
 		op.beginAcks()
 	}
 	return err
 }
 
-// resolve finds the leaders of the partitions.
-func (op *shareRequest) resolve() {
+// resolve finds the leaders of partitions.
+func (op *shareRequest) resolve(parts []*sharePart) {
 	img := op.b.cfg.Cluster.Image()
-	for _, p := range op.parts {
+	for _, p := range parts {
 		if k := op.find(img, p); k != nil {
 			p.err = k
 		}

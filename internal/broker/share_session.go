@@ -14,8 +14,8 @@ import (
 
 const (
 	// A client needs one session on a connection. These bounds keep it from using up those of all.
-	maxConnSessions      = 64
-	maxSessionPartitions = 50_000
+	maxConnSessions   = 64
+	maxConnPartitions = 50_000
 )
 
 type sessionKey struct{ group, member string }
@@ -53,8 +53,8 @@ func (s *Shares) Sessions() int {
 	return len(s.sessions.all)
 }
 
-// enter finds the session of a request, opens it with epoch 0, or ends it with -1. It adds the
-// partitions of the session that the request is about.
+// enter finds the session of a request, opens it with epoch 0, or ends it with -1. A request that
+// ends it gets all of its partitions.
 func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestForgottenTopicsData) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,11 +82,15 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	if op.fetch == nil {
 		return nil
 	}
+	room := maxConnPartitions
+	for _, x := range c.byConn[se.conn] {
+		room -= len(x.parts)
+	}
 	for _, p := range op.parts {
 		if _, known := se.fetched[p.Partition]; !known {
 			se.parts = append(se.parts, p.Partition)
 			c.parts++
-			if len(se.parts) > maxSessionPartitions || c.parts > op.b.cfg.FetchSessionPartitions {
+			if room--; room < 0 || c.parts > op.b.cfg.FetchSessionPartitions {
 				c.end(se) // Its locks expire.
 				return kerr.ShareSessionLimitReached
 			}
@@ -100,6 +104,19 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 			}
 		}
 	}
+	return nil
+}
+
+// addWanted gives a fetch the partitions of its session, and returns those that it did not have.
+// That belongs to the second stage, because many small requests may wait for it. A fetch that a
+// later request has overtaken gets none.
+func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	se, named := op.session, len(op.parts)
+	if se == nil || se.next != op.interrupt || se.ended.Load() {
+		return nil
+	}
 	for _, p := range se.parts {
 		if se.fetched[p] {
 			op.wanted = append(op.wanted, op.part(p))
@@ -110,7 +127,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 		first := se.fetches % len(op.wanted)
 		op.wanted = slices.Concat(op.wanted[first:], op.wanted[:first])
 	}
-	return nil
+	return op.parts[named:]
 }
 
 // open opens a session, or begins one anew and keeps its locks. It returns nil at a bound.
@@ -163,12 +180,18 @@ func (s *Shares) disconnected(on *conn) {
 
 // release releases the records of a session that has ended. If that fails, their locks expire.
 func (s *Shares) release(mode ListenerConfig, se *shareSession) {
+	s.sessions.mu.Lock()
+	_, back := s.sessions.all[se.sessionKey]
+	s.sessions.mu.Unlock()
+	if back { // The locks of its next session here can't be told from these.
+		return
+	}
 	op := newShareRequest(s.b, &RequestContext{Mode: mode}, &se.group, &se.member, -1)
 	for _, p := range se.parts {
 		op.part(p)
 	}
 	op.may = ownPermit
-	op.resolve()
+	op.resolve(op.parts)
 	if op.beginAcks(); mode.OneAddress {
 		s.start(func() { op.finishAcks(s.ctx) })
 	}

@@ -40,6 +40,7 @@ func (op *shareRequest) maxWait() time.Duration {
 // run takes records until it has some, or the client must be answered.
 func (t *shareTake) run(ctx context.Context) {
 	clk, until := t.b.cfg.Clock, t.rc.Received.Add(t.maxWait())
+	t.resolve(t.b.shares.sessions.addWanted(t.shareRequest))
 	var spent bool
 	if t.maxBytes, spent = t.rc.fetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
 		return
@@ -107,7 +108,7 @@ func (t *shareTake) failed() bool {
 func (t *shareTake) allowed(ctx context.Context) bool {
 	b, rc := t.b, t.rc
 	switch {
-	case ctx.Err() != nil, b.shares.config(b.cfg.Cluster.Image(), t.member.Group).Settings != t.member.Settings:
+	case ctx.Err() != nil, b.shares.settings(t.member.Group) != t.member.Settings:
 		return false
 	case rc.FromPeer:
 		return true
@@ -156,7 +157,7 @@ type localDelivery struct {
 
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.work(t.rc.begin())
-	take := share.Take{Member: t.member.ID, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	take := share.Take{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
 		var d partition.Delivery

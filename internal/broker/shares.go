@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -70,6 +71,10 @@ func (s *Shares) config(img *metadata.Image, id string) *shareConfig {
 	return c
 }
 
+func (s *Shares) settings(id string) share.Settings {
+	return s.config(s.b.cfg.Cluster.Image(), id).Settings
+}
+
 // Timeouts implements group.Config.Share.
 func (s *Shares) Timeouts(id string) (session, heartbeat time.Duration) {
 	c := s.config(s.b.cfg.Cluster.Image(), id)
@@ -94,6 +99,9 @@ func requireVersion(b *Broker, ctx context.Context, version uint32, feature stri
 // creatingRequest is memberRequest for a request that may create a share group.
 func (s *Shares) creatingRequest(ctx context.Context, rc *RequestContext, id string, req kmsg.Request) (kmsg.Response, error) {
 	if s.b.sees(rc, auth.Read, auth.Group, id) {
+		if len(id) > share.MaxID {
+			return nil, coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
+		}
 		if err := requireVersion(s.b, ctx, transport.ShareVersion, "share groups"); err != nil {
 			return nil, err
 		}

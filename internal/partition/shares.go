@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -44,7 +45,9 @@ type shareLead struct {
 type shareQueue struct {
 	*share.Queue
 	lead    *shareLead
-	waiters []*Waiter // the one that has waited longest first
+	group   string
+	current func(string) share.Settings // see ShareMember
+	waiters []*Waiter                   // the one that has waited longest first
 	timer   clock.Timer
 	due     time.Duration // of timer; 0: not set
 	// The sizes of the last batch that was read, and of each of its records.
@@ -173,7 +176,7 @@ func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
 	}
 	q := l.queues[m.Group]
 	if q == nil {
-		q = &shareQueue{lead: l, batchBytes: 64 << 10}
+		q = &shareQueue{lead: l, group: m.Group, current: m.Current, batchBytes: 64 << 10}
 		if q.Queue, err = share.NewQueue(&s.p.st.shares, m.Group); err != nil {
 			return nil, err
 		}
@@ -207,6 +210,9 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 		s.lock()
 		defer s.unlock()
 		if q.due = 0; s.serves(q) {
+			if q.current != nil {
+				q.Settings = q.current(q.group)
+			}
 			s.p.m.stats.shares.Expired.Add(q.Expire(s.now(l)))
 			s.changed(q, nil)
 		}
@@ -286,7 +292,10 @@ func (s *Shares) reportDead(op share.Op) {
 // ShareMember is a member of a share group, with the group's present settings.
 type ShareMember struct {
 	Group, ID string
+	Via       int64 // see share.Take
 	Settings  share.Settings
+	// Current, if it is set, returns a group's settings when locks expire. It must not block.
+	Current func(group string) share.Settings
 }
 
 // Acknowledge carries out acks that have passed share.CheckAcks. With release it then ends the
@@ -309,7 +318,12 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 		s.p.m.stats.shares.Acknowledged[t].Add(n)
 	}
 	if release {
-		q.Release(m.ID)
+		q.Release(m.ID, m.Via)
+	}
+	if renewed := done; tally[share.Renew] > 0 && done != nil { // a deposed leader's locks mean nothing
+		done = func(err error) {
+			s.p.Barrier(func(quorum error) { renewed(cmp.Or(err, quorum, s.p.stillLeads(q.lead.term))) })
+		}
 	}
 	s.changed(q, done)
 }

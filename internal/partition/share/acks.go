@@ -59,9 +59,12 @@ func (q *Queue) Acknowledge(member string, acks []Ack, now time.Duration, tally 
 			at = end
 		}
 	}
+	if n := len(held); n > 0 && q.crowds(n) && held[n-1].end > q.group.start+narrowWindow {
+		return fmt.Errorf("the partition's share groups have too many unfinished records: %w", ErrNotLocked)
+	}
 	for _, r := range held {
 		if tally[r.v] += r.end - r.first; r.v == Renew {
-			q.holds.set(r.first, r.end, hold{locked, member, now + q.Settings.LockDuration})
+			q.holds.update(r.first, r.end, func(h hold) hold { return hold{locked, h.via, member, now + q.Settings.LockDuration} })
 		} else {
 			q.endLock(r.first, r.end, [...]Status{Gap: Done, Accept: Done, Release: Available, Reject: Rejected}[r.v])
 		}

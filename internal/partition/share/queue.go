@@ -20,15 +20,16 @@ type Settings struct {
 const (
 	maxDelay = time.Hour
 	// maxExcess bounds the records that are locked beyond a limit in order to complete a batch.
-	maxExcess = 20_000
+	maxExcess = 5_000
 	// narrowWindow is how far beyond its start a group delivers while the partition's state is
-	// full.
+	// full, if it has more ranges than that.
 	narrowWindow = 64
 )
 
 // hold is the reason why the leader does not deliver a record that is available in the State.
 type hold struct {
 	why    reason
+	via    int64         // with locked: see Take.Via
 	member string        // with reading and locked
 	until  time.Duration // with locked and delayed
 }
@@ -92,10 +93,16 @@ func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 	return m, false
 }
 
+// crowds reports whether the partition's state is full, and the group has more than its part of it
+// with so many further ranges.
+func (q *Queue) crowds(more int) bool {
+	return q.state.bytes >= maxBytes && len(q.group.fates)+more > narrowWindow
+}
+
 // window returns end, or a lower offset if the state must not grow.
 func (q *Queue) window(end int64) int64 {
 	switch start := q.group.start; {
-	case q.state.bytes >= maxBytes:
+	case q.crowds(0):
 		return start + min(end-start, narrowWindow)
 	case max(len(q.group.fates), len(q.holds)) >= maxRanges:
 		return start + min(end-start, q.Settings.MaxLocks)
@@ -130,6 +137,9 @@ func (q *Queue) Blocks(member string, now time.Duration) (age time.Duration, ok 
 // Take is one fetch of a member, which may lock records in several partitions.
 type Take struct {
 	Member string
+	// Via stands for the node with the member's session. Behind one address a member may come back
+	// through another node before the first one notices that its connection has ended.
+	Via int64
 	// Most bounds Taken. Without Exact it is exceeded up to the end of a batch (KIP-1206). Lock
 	// tightens both when it takes a record that has failed often.
 	Most  int64
@@ -187,7 +197,7 @@ func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) [
 			t.Most, t.Exact = min(t.Most, company), true
 		}
 		m.End, m.Count = min(m.End, m.First+most-t.Taken), m.Count+1
-		q.holds.set(m.First, m.End, hold{locked, t.Member, now + q.Settings.LockDuration})
+		q.holds.set(m.First, m.End, hold{locked, t.Via, t.Member, now + q.Settings.LockDuration})
 		t.Taken += m.End - m.First
 		got = appendMark(got, m)
 	}
@@ -242,10 +252,10 @@ func (q *Queue) endLock(first, end int64, status Status) {
 	}
 }
 
-// Release ends all locks of a member.
-func (q *Queue) Release(member string) {
+// Release ends the locks that a member has taken through one session.
+func (q *Queue) Release(member string, via int64) {
 	for _, r := range slices.Clone(q.holds) {
-		if r.v.why == locked && r.v.member == member {
+		if r.v.why == locked && r.v.member == member && r.v.via == via {
 			q.endLock(r.first, r.end, Available)
 		}
 	}

@@ -101,7 +101,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			case k < 39:
 				now += 3
 				if q.Expire(now); k == 38 {
-					q.Release(member)
+					q.Release(member, 0)
 				}
 				each(func(r *modelRecord) {
 					if r.holder != "" && (r.until <= now || k == 38 && r.holder == member) {
@@ -157,7 +157,7 @@ func TestPoisonousRecordDiesAlone(t *testing.T) {
 					_ = q.Acknowledge("m", []Ack{{m.First, m.End - 1, []int8{Accept}}}, 0, &Tally{})
 				}
 			}
-			q.Release("m")
+			q.Release("m", 0)
 			commit(t, q, 0)
 		}
 		s.Trim(200)

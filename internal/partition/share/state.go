@@ -35,8 +35,10 @@ var (
 )
 
 const (
-	// MaxGroups bounds the groups of a partition. New ones are also refused at half of maxBytes.
+	// MaxGroups bounds the groups of a partition. New ones are also refused at twice maxBytes.
 	MaxGroups = 10_000
+	// MaxID bounds the bytes of a group's id, which each of its operations carries.
+	MaxID = 255
 	// At maxRanges of a group, or maxBytes of a partition, only the oldest records are delivered.
 	maxRanges = 10_000
 	maxBytes  = 16 << 20
@@ -138,7 +140,7 @@ func (s *State) Check(op *Op) error {
 	switch {
 	case g != nil && later(g.last), slices.ContainsFunc(s.deleted, func(d Op) bool { return d.Group == op.Group && later(d.Stamp) }):
 		return ErrOvertaken
-	case g == nil && op.Kind != Delete && (len(s.groups) >= MaxGroups || s.bytes >= maxBytes/2):
+	case g == nil && op.Kind != Delete && (len(s.groups) >= MaxGroups || s.bytes >= 2*maxBytes):
 		return ErrFull
 	}
 	return nil

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/partition/share"
+)
+
+// A member loses its connection, and the load balancer gives it another node. The first node learns
+// of the loss only later.
+func TestShareLocksOutliveAnEarlierConnectionToAnotherNode(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 2, quickShares, steady, behindOneAddress), 1)
+	eventually(t, func() error { return allLed(j.nodes, "jobs") })
+	j.subscribe()
+	j.send(2)
+	before, after, b := j.worker(j.nodes[0], "a"), j.worker(j.nodes[1], "a"), j.worker(j.nodes[1], "b")
+	j.want("a's first session", before.fetch(1), "[0-0#1]")
+	j.want("a's second session", after.fetch(1), "[1-1#1]")
+	before.conn.Close()
+	b.wait = longPoll
+	j.want("b's records, and a's acceptance of its own", []any{b.fetch(9), after.ack(1, 1, share.Accept)}, "[[0-0#2] 0]")
+}
+
+// A job hangs its workers, and the operator turns dead letters on during its last delivery.
+func TestShareRecordThatExpiresAfterDeadLettersWereTurnedOnGetsOne(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	createTopics(t, j.c, 1, 1, "dlq.jobs")
+	alter(t, j.nodes, "dlq.jobs", set(config.DeadLetterEnable, "true"))
+	j.configure(config.ShareDeliveryLimit, "2")
+	j.subscribe()
+	j.send(1)
+	w := j.worker(j.nodes[0], "w")
+	j.want("first", []any{w.fetch(1), w.ack(0, 0, share.Release)}, "[[0-0#1] 0]")
+	j.configure(config.ShareLockDuration, "2000")
+	j.want("last", w.fetch(1), "[0-0#2]")
+	j.configure(config.DeadLetterTopic, "dlq.jobs")
+	if j.nodes[0].core.Load().partitions.ShareCounts().Expired.Load() > 0 {
+		t.Skip("the lock has expired before the config was set")
+	}
+	j.await("progress", "[1+0]", j.progress)
+	letters, _ := j.nodes[0].core.Load().partitions.Lookup("dlq.jobs", 0)
+	j.want("dead letters", letters.Readable(false), 1)
+}
+
+// Both topics have the same max.message.bytes, which counts compressed bytes.
+func TestShareDeadLetterHasTheCopyOfACompressedRecord(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	alter(t, j.nodes, "", set(config.DeadLetterAutoCreate, "true"))
+	j.configure(config.DeadLetterTopic, "dlq.jobs")
+	j.configure(config.DeadLetterCopy, "true")
+	j.subscribe()
+	job := strings.Repeat(`{"sku":1},`, 120_000)
+	produce(t, client(t, j.nodes, kgo.ProducerBatchMaxBytes(4<<20)), "jobs", 0, job)
+	w := j.worker(j.nodes[0], "w")
+	j.want("rejecting", []any{w.fetch(1), w.ack(0, 0, share.Reject)}, "[[0-0#1] 0]")
+	j.await("progress", "[1+0]", j.progress)
+	j.want("bytes of the letter's value", len(consume(t, j.nodes, "dlq.jobs", 0, 1)[0]), len(job))
+}
