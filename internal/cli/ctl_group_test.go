@@ -129,11 +129,17 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("group seek w --to end --execute", 1, "stop them first")
 	run("group delete w --execute", 1, "NON_EMPTY_GROUP")
 	member.Close()
+	run("topic grow jobs --partitions 2 --execute", 0, "")
+	run("group lag", 0, "w Empty 0 jobs 2 3")
+	run("consume jobs --group w", 1, "use --share")
+	if _, _, errs := chronik(t, "", "config", "alter", "group:w", "--set", "share.redelivery.delay.ms=5m"); strings.Contains(errs, "bytes") {
+		t.Errorf("a time is explained as a size: %s", errs)
+	}
 	run("group delete w --execute", 0, "w deleted")
 	run("group describe w", 1, "GROUP_ID_NOT_FOUND")
 
 	for flags, want := range map[string]string{"--share r": "another type", "--share=": "--share GROUP", "--ack reject": "--share GROUP", "--share w --ack no": "accept, release or reject",
-		"typo --share w": "typo", "--share w -e": "--count", "--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
+		"--share w --ack release": "--count", "typo --share w": "typo", "--share w -e": "--count", "--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
 		run("consume jobs "+flags, 1, want)
 	}
 }

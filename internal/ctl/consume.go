@@ -354,6 +354,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 	}
 	fetches := r.source.PollRecords(ctx, maxPoll)
 	for _, e := range fetches.Errors() {
+		if errors.Is(e.Err, kerr.InconsistentGroupProtocol) {
+			return nil, fmt.Errorf("%s is a group of another kind (for a share group, use --share): %w", r.c.group, e.Err)
+		}
 		if !joinsAgain(e.Err) && (ctx.Err() == nil || !errors.Is(e.Err, ctx.Err())) {
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)
 		}

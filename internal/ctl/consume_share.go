@@ -35,6 +35,8 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		return nil, fmt.Errorf("--ack is accept, release or reject, not %q", sh.ack)
 	case c.group != "" || len(c.partitions) > 0 || c.untilEnd:
 		return nil, errors.New("--share can't be used with --group, --partition or --until-end: the share group decides who gets which record. To stop, use --count")
+	case sh.status == kgo.AckRelease && c.count <= 0:
+		return nil, errors.New("--ack release needs --count: each delivery uses up one of a record's attempts. To look at the records, leave out --share")
 	case c.from != "":
 		return nil, errors.New("--from can't be used with --share. For a new group, use " + alter + "share.auto.offset.reset=earliest; for one that exists, chronik group seek")
 	case c.isolation != "all":
@@ -64,7 +66,7 @@ func (r *reader) checkQueue(ctx context.Context) error {
 		}
 	}
 	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != ops.ShareGroup {
-		return fmt.Errorf("%s is a group of another type: choose another name, or use --group", r.c.share.group)
+		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
 	}
 	return nil
 }
@@ -84,6 +86,9 @@ func (r *reader) noteAbsence(ctx context.Context) {
 func (r *reader) takeJobs(ctx context.Context) error {
 	if err := r.checkQueue(ctx); err != nil {
 		return err
+	}
+	if r.c.count <= 0 && r.c.share.ack == "" {
+		r.s.note("jobs are accepted once they are printed, also if no program reads them: --count 1 takes one at a time")
 	}
 	watched, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup

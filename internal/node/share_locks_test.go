@@ -60,3 +60,12 @@ func TestShareDeadLetterHasTheCopyOfACompressedRecord(t *testing.T) {
 	j.await("progress", "[1+0]", j.progress)
 	j.want("bytes of the letter's value", len(consume(t, j.nodes, "dlq.jobs", 0, 1)[0]), len(job))
 }
+
+func TestShareRecordsThatDieWithoutALetterAreCounted(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	j.subscribe()
+	j.send(3)
+	w := j.worker(j.nodes[0], "w")
+	j.want("acks", []any{w.fetch(3), w.ack(0, 1, share.Reject), w.ack(2, 2, share.Accept)}, "[[0-2#1] 0 0]")
+	j.want("dropped", j.nodes[0].core.Load().partitions.ShareCounts().Dropped.Load(), 2)
+}

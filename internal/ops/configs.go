@@ -157,7 +157,9 @@ func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) erro
 		errs = append(errs, err)
 		if value != typed {
 			values[name] = &value
-			s.Note(config.SayBytes(typed))
+			if n, err := config.ParseBytes(typed); err == nil && strconv.FormatInt(n, 10) == value { // 5m may be minutes
+				s.Note(config.SayBytes(typed))
+			}
 		}
 		s.Note(table.Caveat(name, value))
 	}

@@ -17,7 +17,7 @@ type Seek struct {
 	To        int64  `json:"to"`
 }
 
-const stopMembers = "the offsets of a group can't be moved while it has members: stop them first"
+const stopMembers = "the offsets of a group can't be moved while it has members: stop them first, and wait for the sessions of killed ones to time out"
 
 // GroupOffsets returns the committed offsets of a group, or the starts of a share group.
 func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.OffsetResponses, shared bool, _ error) {

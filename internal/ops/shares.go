@@ -95,6 +95,11 @@ func (g shareGroup) detail(starts kadm.ShareOffsets, ends kadm.ListedOffsets) Gr
 			}
 			d.add(row)
 		}
+		for _, p := range slices.Sorted(maps.Keys(ends[topic])) {
+			if _, ok := starts[topic][p]; !ok && p >= 0 { // The topic has grown while the group had no member.
+				d.add(PartitionLag{Topic: topic, Partition: p, Committed: -1, End: offsetOf(ends.Lookup(topic, p)), Lag: record.UnknownLag})
+			}
+		}
 	}
 	return d
 }

@@ -70,8 +70,8 @@ const (
 
 // ShareCounts count records that share groups have got from the leaders on a node.
 type ShareCounts struct {
-	Delivered, Expired atomic.Int64
-	Acknowledged       [share.Renew + 1]atomic.Int64 // by type
+	Delivered, Expired, Dropped atomic.Int64
+	Acknowledged                [share.Renew + 1]atomic.Int64 // by type
 }
 
 // ShareCounts returns the counters, which the caller only reads.
@@ -194,6 +194,8 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 	l := q.lead
 	if op := q.Changes(); len(op.Marks) > 0 {
 		l.pending = append(l.pending, shareChange{op, q, done})
+		s.p.m.stats.shares.Dropped.Add(q.Dropped)
+		q.Dropped = 0
 	} else {
 		s.answer(done, nil)
 	}

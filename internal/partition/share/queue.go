@@ -47,12 +47,13 @@ const (
 // Changes, commits, and reports with Applied. Times are on any monotonic clock.
 type Queue struct {
 	Settings Settings
-
-	state *State
-	id    string
-	group *group
-	holds ranges[hold]
-	marks []Mark
+	// Dropped counts the records that have died without a dead letter. The caller may reset it.
+	Dropped int64
+	state   *State
+	id      string
+	group   *group
+	holds   ranges[hold]
+	marks   []Mark
 }
 
 // NewQueue returns a queue without locks, or ErrNoState.
@@ -232,7 +233,10 @@ func (q *Queue) Skip(first, end int64) {
 }
 
 func (q *Queue) settle(m Mark) {
-	if m.Status == Done || m.Status.Dead() && !q.Settings.DeadLetters {
+	if m.Status.Dead() && !q.Settings.DeadLetters {
+		q.Dropped, m.Status = q.Dropped+m.End-m.First, Done
+	}
+	if m.Status == Done {
 		m.Fate = Fate{Status: Done}
 	}
 	q.holds.set(m.First, m.End, hold{why: settling})
