@@ -70,7 +70,8 @@ type StateMachine interface {
 // LocalKeeper is implemented by a StateMachine whose checkpoints have a local part.
 type LocalKeeper interface {
 	// LocalFor returns the local part for the checkpoint that installs the staged snapshot at an
-	// index. It must not be older than any that Replica.CheckpointLocal was given. The shard calls it.
+	// index. It must not be older than any that Replica.CheckpointLocal was given. The shard
+	// calls it.
 	LocalFor(index uint64) []byte
 }
 

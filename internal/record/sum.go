@@ -18,31 +18,10 @@ func lengthAndCRC(h Header) uint64 { return uint64(uint32(h.Length))<<32 ^ uint6
 
 func epochAndMagic(h Header) uint64 { return uint64(uint32(h.LeaderEpoch))<<8 ^ uint64(uint8(h.Magic)) }
 
-// WithSum returns h with another base offset, with another leader epoch, and with another CRC, each
-// chosen so that the header has the given sum. A base offset can always be found. The other two
-// fields are too small for most sums: the caller must compare Sum.
-func WithSum(h Header, sum uint64) (offset, epoch, crc Header) {
-	offset, epoch, crc = h, h, h
-	first := mix(uint64(h.BaseOffset) + offsetSalt)
-	last := unmix(sum)
-	epoch.LeaderEpoch = int32(uint32((last ^ mix(first^lengthAndCRC(h))) >> 8))
-	before := unmix(last ^ epochAndMagic(h))
-	crc.CRC = uint32(before ^ first)
-	offset.BaseOffset = int64(unmix(before^lengthAndCRC(h)) - offsetSalt)
-	return offset, epoch, crc
-}
-
 // mix is the finaliser of splitmix64 (Steele, Lea, Flood, "Fast splittable pseudorandom number
 // generators", OOPSLA 2014).
 func mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
-}
-
-// unmix is the inverse of mix.
-func unmix(x uint64) uint64 {
-	x = (x ^ x>>31 ^ x>>62) * 0x319642b2d24d8ec3
-	x = (x ^ x>>27 ^ x>>54) * 0x96de1b173f119089
-	return x ^ x>>30 ^ x>>60
 }
