@@ -1,0 +1,317 @@
+package streams
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
+
+// plan is a target that is being computed.
+type plan struct {
+	g     *Group
+	env   *Env
+	seats []*seat   // the first member of each process, then the second of each, and so on
+	subs  [][]*slot // by subtopology and partition, the stateful ones first
+	slots []*slot   // the same in one list
+}
+
+// seat is a member in a plan.
+type seat struct {
+	id       string
+	host     *process
+	thread   int      // its number in the process
+	tags     []string // its values of Settings.Tags
+	load     int      // active tasks
+	quota    int      // its fair number of them
+	standbys int
+	target   tasks
+}
+
+func (s *seat) room() int { return s.quota - s.load }
+
+type process struct {
+	threads int
+	share   int // its active tasks of the subtopology that spread is placing
+}
+
+// slot is a task in a plan.
+type slot struct {
+	task
+	stateful bool
+	siblings int     // the tasks of its subtopology
+	claims   []claim // in the order of the seats
+	home     *seat   // where it runs, or could start soonest; nil if nobody has its state
+	warming  *seat   // who has a warm-up in the previous target
+	owner    *seat
+	copies   []*seat // who has it in the new target, in any role
+}
+
+// claim says how much of a task's state a member has.
+type claim struct {
+	*seat
+	rank   int
+	offset int64
+}
+
+// Ranks of claims.
+const (
+	onDisk = iota + 1
+	copying
+	following
+	running
+)
+
+// best returns the strongest claim of an eligible member, and the zero claim if there is none.
+func (t *slot) best(eligible func(*seat) bool) (best claim) {
+	for _, c := range t.claims {
+		if eligible(c.seat) && (best.seat == nil || cmp.Or(c.rank-best.rank, cmp.Compare(c.offset, best.offset), best.load-c.load) > 0) {
+			best = c
+		}
+	}
+	return best
+}
+
+func hasRoom(s *seat) bool { return s.room() > 0 }
+
+// move changes the planned owner. s may be nil.
+func (t *slot) move(s *seat) {
+	if t.owner != nil {
+		t.owner.load--
+	}
+	if t.owner = s; s != nil {
+		s.load++
+	}
+}
+
+// give adds the task to a member's target.
+func (t *slot) give(s *seat, r role) { s.target[t.task], t.copies = r, append(t.copies, s) }
+
+// assign returns the members with their new targets:
+//
+//  1. Each task stays with its owner. One without an owner goes to whoever has most of its state.
+//  2. Members above their quota release tasks, and those below take them. No task moves for another
+//     reason. So each move brings the group closer to balance, even if other moves are put off.
+//  3. The move of a stateful task is put off until the new owner has caught up.
+//  4. Stateful tasks get their standbys.
+func assign(g *Group, env *Env) []*seat {
+	if len(g.members) == 0 {
+		return nil
+	}
+	p := newPlan(g, env)
+	for _, t := range p.slots {
+		if t.owner == nil {
+			t.move(t.best(func(*seat) bool { return true }).seat)
+		}
+		t.home = t.owner
+	}
+	byLoad := slices.SortedStableFunc(slices.Values(p.seats), func(a, b *seat) int { return b.load - a.load })
+	for i, s := range byLoad {
+		s.quota = (len(p.slots) + len(p.seats) - 1 - i) / len(p.seats)
+	}
+	for _, t := range p.slots {
+		if t.warming != nil && t.owner.room() < 0 && hasRoom(t.warming) {
+			t.move(t.warming)
+		}
+	}
+	p.release()
+	for _, t := range p.slots {
+		if t.owner == nil {
+			t.move(t.best(hasRoom).seat)
+		}
+	}
+	for _, sub := range p.subs {
+		p.spread(sub)
+	}
+	p.warmUp()
+	p.addStandbys()
+	return p.seats
+}
+
+func newPlan(g *Group, env *Env) *plan {
+	p, hosts, bySub := &plan{g: g, env: env}, map[string]*process{}, map[string][]*slot{}
+	for _, id := range g.Members() {
+		m := g.members[id]
+		host := cmp.Or(hosts[m.process], &process{})
+		s := &seat{id: id, host: host, thread: host.threads, target: tasks{}}
+		for _, key := range env.Tags {
+			s.tags = append(s.tags, m.tags[key])
+		}
+		host.threads++
+		hosts[m.process], p.seats = host, append(p.seats, s)
+	}
+	slices.SortStableFunc(p.seats, func(a, b *seat) int { return a.thread - b.thread })
+	for _, stateful := range []bool{true, false} {
+		for _, id := range sortedKeys(g.layout.tasks) {
+			if n := g.layout.tasks[id]; stateful == (len(g.subs[id].StateChangelogTopics) > 0) {
+				for i := range n {
+					bySub[id] = append(bySub[id], &slot{task: task{id, i}, stateful: stateful, siblings: int(n)})
+				}
+				p.subs, p.slots = append(p.subs, bySub[id]), append(p.slots, bySub[id]...)
+			}
+		}
+	}
+	for _, s := range p.seats {
+		for id, rank := range p.ranks(s.id) {
+			t := bySub[id.sub][id.partition]
+			offset, _ := known(g.reports[s.id].offsets, id)
+			t.claims = append(t.claims, claim{s, rank, offset})
+			switch g.target[s.id][id] {
+			case active:
+				t.move(s)
+			case warmup:
+				t.warming = s
+			}
+		}
+	}
+	return p
+}
+
+// ranks returns the ranks of a member's claims.
+func (p *plan) ranks(id string) map[task]int {
+	g, ranks := p.g, map[task]int{}
+	for t := range g.reports[id].offsets {
+		if offset, _ := known(g.reports[id].offsets, t); offset > 0 {
+			ranks[t] = onDisk
+		}
+	}
+	c := g.current[id]
+	for _, some := range []tasks{g.target[id], c.assigned, c.revoking} {
+		for t := range some {
+			switch r := c.role(t); {
+			case r == active:
+				ranks[t] = running
+			case r == standby || g.caughtUp(id, t, p.env):
+				ranks[t] = following
+			default:
+				ranks[t] = copying
+			}
+		}
+	}
+	maps.DeleteFunc(ranks, func(t task, _ int) bool { return !g.layout.has(t) })
+	return ranks
+}
+
+// release takes tasks from the members above their quota. It takes them from the subtopologies of
+// which their process has most beyond its share, and prefers those whose state a taker has.
+func (p *plan) release() {
+	type part struct {
+		host *process
+		sub  string
+	}
+	type offer struct {
+		*slot
+		taker, own, surplus int
+	}
+	shares, offers := map[part]int{}, map[*seat][]offer{}
+	for _, t := range p.slots {
+		if s := t.owner; s != nil {
+			if shares[part{s.host, t.sub}]++; s.room() < 0 {
+				offers[s] = append(offers[s], offer{slot: t, taker: t.best(hasRoom).rank, own: t.best(func(o *seat) bool { return o == s }).rank})
+			}
+		}
+	}
+	for _, s := range p.seats {
+		list, before := offers[s], map[string]int{}
+		slices.SortStableFunc(list, func(a, b offer) int { return cmp.Or(b.taker-a.taker, a.own-b.own, int(b.partition-a.partition)) })
+		for i, o := range list {
+			list[i].surplus = (shares[part{s.host, o.sub}]-before[o.sub])*len(p.seats) - o.siblings*s.host.threads
+			before[o.sub]++
+		}
+		slices.SortStableFunc(list, func(a, b offer) int { return b.surplus - a.surplus })
+		for _, o := range list[:max(-s.room(), 0)] {
+			shares[part{s.host, o.sub}]--
+			o.move(nil)
+		}
+	}
+}
+
+// spread gives a subtopology's remaining tasks to the processes that have fewest of it per thread.
+func (p *plan) spread(sub []*slot) {
+	for _, t := range sub {
+		if t.owner != nil {
+			t.owner.host.share++
+		}
+	}
+	for _, t := range sub {
+		if t.owner != nil {
+			continue
+		}
+		var to *seat
+		for _, s := range p.seats {
+			if hasRoom(s) && (to == nil || cmp.Or(s.host.share*to.host.threads-to.host.share*s.host.threads, to.room()-s.room()) < 0) {
+				to = s
+			}
+		}
+		t.move(to)
+		to.host.share++
+	}
+	for _, t := range sub {
+		t.owner.host.share = 0
+	}
+}
+
+// warmUp writes the active tasks into the targets. A task whose new owner would have to restore it
+// stays at home, and some of these owners get a warm-up. Warm-ups under way go first.
+func (p *plan) warmUp() {
+	var begun, others []*slot
+	for _, t := range p.slots {
+		leaves := t.stateful && t.home != nil && t.home.host != t.owner.host
+		switch {
+		case !leaves || p.env.Warmups == 0 || !p.g.members[t.owner.id].warmsUp || p.g.caughtUp(t.owner.id, t.task, p.env):
+			t.give(t.owner, active)
+		case t.warming == t.owner:
+			begun = append(begun, t)
+		default:
+			others = append(others, t)
+		}
+	}
+	for i, t := range append(begun, others...) {
+		if t.give(t.home, active); i < p.env.Warmups {
+			t.give(t.owner, warmup)
+		}
+	}
+}
+
+// addStandbys first keeps the copies that are well placed, and then adds what is missing. A warm-up
+// displaces no standby, but saves a new one.
+func (p *plan) addStandbys() {
+	stateful := slices.DeleteFunc(slices.Clone(p.slots), func(t *slot) bool { return !t.stateful })
+	fair := (len(stateful)*p.env.Standbys + len(p.seats) - 1) / len(p.seats)
+	for _, keeping := range []bool{true, false} {
+		for _, t := range stateful {
+			for n := 0; n < p.env.Standbys && (keeping || len(t.copies) <= p.env.Standbys); n++ {
+				s, rank := p.nextStandby(t, fair)
+				if s == nil || keeping && (rank < copying || s.standbys >= fair) {
+					break
+				}
+				t.give(s, standby)
+				s.standbys++
+			}
+		}
+	}
+}
+
+// nextStandby returns the best member for another copy of a task, with the rank of its claim. It
+// returns nil if every process has a copy. Tags matter most, then a fair load, then state.
+func (p *plan) nextStandby(t *slot, fair int) (best *seat, bestRank int) {
+	var least [5]int
+	claims := t.claims
+	for _, s := range p.seats {
+		rank, alike := 0, 0
+		if len(claims) > 0 && claims[0].seat == s {
+			rank, claims = claims[0].rank, claims[1:]
+		}
+		if slices.ContainsFunc(t.copies, func(o *seat) bool { return o.host == s.host }) {
+			continue
+		}
+		for i, value := range s.tags {
+			if value == "" || slices.ContainsFunc(t.copies, func(o *seat) bool { return o.tags[i] == value }) {
+				alike++
+			}
+		}
+		if cost := [...]int{alike, s.standbys / fair, -rank, s.standbys, s.load}; best == nil || slices.Compare(cost[:], least[:]) < 0 {
+			best, bestRank, least = s, rank, cost
+		}
+	}
+	return best, bestRank
+}
