@@ -87,11 +87,8 @@ func shareDescription[G any](b *Broker, ctx context.Context, rc *RequestContext,
 	if answer != nil {
 		*out = *answer
 	}
-	if err != nil && b.cfg.Cluster.Image().MinVersion < transport.ShareVersion {
-		// The coordinator may be too old for the request. Such a cluster has no share groups.
-		if img, outdated := latestImage(b, ctx); !outdated && img.MinVersion < transport.ShareVersion {
-			return &share.Description{}, group.ErrGroupNotFound
-		}
+	if err != nil && neverRequired(b, ctx, transport.ShareVersion) {
+		return &share.Description{}, group.ErrGroupNotFound
 	}
 	if answer != nil || err != nil {
 		return nil, err

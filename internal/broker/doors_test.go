@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/group/streams"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/server"
 )
@@ -179,6 +180,8 @@ func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 		case *kmsg.ShareAcknowledgeRequest:
 			d.ask(version, &kmsg.ShareFetchRequest{GroupID: r.GroupID, MemberID: r.MemberID}) // opens the session
 			r.ShareSessionEpoch = 1
+		case *kmsg.StreamsGroupHeartbeatRequest:
+			req = streamsJoin("secret", streams.Subtopology{SourceTopics: []string{"secret"}})
 		case *kmsg.OffsetFetchRequest:
 			r.Groups[0].MemberID = nil
 		case *kmsg.DeleteTopicsRequest:
@@ -235,4 +238,5 @@ var hidden = map[int16]map[need]bool{
 	66: {{auth.Describe, auth.TransactionalID}: true},
 	69: {{auth.Describe, auth.Topic}: true},
 	77: {{auth.Describe, auth.Topic}: true},
+	89: {{auth.Describe, auth.Topic}: true},
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/group/consumer"
+	"github.com/chronik-go/chronik/internal/group/streams"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
@@ -122,6 +123,8 @@ var codes = []struct {
 	{share.ErrFull, kerr.PolicyViolation},
 	{share.ErrOvertaken, kerr.CoordinatorNotAvailable},
 
+	{streams.ErrInvalidTopology, kerr.StreamsInvalidTopology},
+	{streams.ErrOffsetsWanted, kerr.CoordinatorLoadInProgress},
 	{consumer.ErrInvalidRequest, kerr.InvalidRequest},
 	{consumer.ErrFencedMemberEpoch, kerr.FencedMemberEpoch},
 	{consumer.ErrStaleMemberEpoch, kerr.StaleMemberEpoch},

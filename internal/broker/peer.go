@@ -43,7 +43,8 @@ func (b *Broker) askPeer(ctx context.Context, may permit, node int32, req kmsg.R
 // askPeerAs is askPeer for an API whose answer depends on the client's identity.
 func (b *Broker) askPeerAs(ctx context.Context, rc *RequestContext, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
 	client := &proxy.Client{ID: clientID(rc), Host: clientHost(rc)}
-	if req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && rc.who != nil && b.HidesTopics() && b.cfg.Cluster.Image().Secured() {
+	decides := req.Key() == int16(kmsg.StreamsGroupHeartbeat) || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && b.cfg.Cluster.Image().Secured()
+	if decides && rc.who != nil && b.HidesTopics() {
 		client.Principal = string(rc.who.principal)
 	}
 	return b.ask(ctx, may, node, client, req)

@@ -96,6 +96,16 @@ func requireVersion(b *Broker, ctx context.Context, version uint32, feature stri
 	return nil
 }
 
+// neverRequired reports that requireVersion has never succeeded. Then the cluster has no groups of
+// the types that need the version, and a coordinator may be too old to say so.
+func neverRequired(b *Broker, ctx context.Context, version uint32) bool {
+	if b.cfg.Cluster.Image().MinVersion >= version {
+		return false
+	}
+	img, outdated := latestImage(b, ctx)
+	return !outdated && img.MinVersion < version
+}
+
 // creatingRequest is memberRequest for a request that may create a share group.
 func (s *Shares) creatingRequest(ctx context.Context, rc *RequestContext, id string, req kmsg.Request) (kmsg.Response, error) {
 	if s.b.sees(rc, auth.Read, auth.Group, id) {

@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). Those for
-// streams groups have no effect. A config that is not set on a group has the value of
-// the broker config behind it.
+// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). A config that
+// is not set on a group has the value of the broker config behind it.
 var Groups = newTable("group", groupDefs())
 
 func groupDefs() []*Def {
@@ -22,7 +21,7 @@ func groupDefs() []*Def {
 		{Name: ShareRedeliveryDelay, Type: Int, Default: "0", Min: 0, Max: 3_600_000, Extra: true,
 			Doc: "How long a share group holds back a record that was released or whose lock has expired, in milliseconds. The time doubles with each delivery, up to an hour."},
 	}
-	defs = append(defs, shareDefs("group")...)
+	defs = slices.Concat(defs, shareDefs("group"), streamsDefs("group"))
 	return append(defs, inertDefs("group", defs)...)
 }
 
@@ -31,7 +30,7 @@ func groupBrokerDefs() []*Def {
 	of := func(name, def, doc string) *Def {
 		return &Def{Name: name, Type: Int, Default: def, Doc: doc, ReadOnly: true, Min: 1, Max: maxInt}
 	}
-	defs := shareDefs("broker")
+	defs := append(shareDefs("broker"), streamsDefs("broker")...)
 	for _, c := range []struct{ what, least, most string }{{"session.timeout.ms", "45000", "60000"}, {"heartbeat.interval.ms", "5000", "15000"}} {
 		defs = append(defs,
 			of("group.consumer.min."+c.what, c.least, fmt.Sprintf("The lowest consumer.%s that can be set on a consumer group.", c.what)),
@@ -65,6 +64,7 @@ func validateGroup(set map[string]string, l Layers) error {
 		}
 		n := v.Int(name)
 		kind, what, _ := strings.Cut(name, ".")
+		what = strings.TrimPrefix(what, "num.")
 		least, err := strconv.ParseInt(l.BrokerValue("group."+kind+".min."+what), 10, 64)
 		if err == nil && n < least {
 			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue, Reason: fmt.Sprintf("%s must be at least %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
@@ -74,7 +74,7 @@ func validateGroup(set map[string]string, l Layers) error {
 			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue, Reason: fmt.Sprintf("%s must be at most %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
 		}
 	}
-	for _, kind := range []string{"consumer", "share"} {
+	for _, kind := range []string{"consumer", "share", "streams"} {
 		name := kind + ".session.timeout.ms"
 		if session, heartbeat := v.Int(name), v.Int(kind+".heartbeat.interval.ms"); session <= heartbeat {
 			return &Error{Name: name, Value: strconv.FormatInt(session, 10), kind: ErrInvalidValue,

@@ -126,7 +126,7 @@ var inertReasons = map[string]string{
 	"transaction.state.log.": "the topic gets one replica on each node, three at most, and every record is on the disks of a majority",
 	"group.share.":           inPartitions, "share.": inPartitions, "group.share.dlq.": noClasses, "share.assign": oneAssignor,
 	"group.share.assign": oneAssignor, "group.share.min.assign": oneAssignor, "group.share.max.assign": oneAssignor,
-	"group.streams.": noStreamsGroups, "streams.": noStreamsGroups,
+	"group.streams.": stickyOnly, "streams.": stickyOnly, "group.streams.topology.": noClasses,
 	"follower.fetch.last.tiered.": noTiers, "log.local.": noTiers, "log.remote.": noTiers, "remote.": noTiers,
 	"alter.log.dirs.": fixedQuotas, "client.quota.": fixedQuotas, "controller.quota.": fixedQuotas, "quota.": fixedQuotas,
 	"replication.quota.": "the replication throttle has a fixed window",
@@ -156,16 +156,16 @@ var inertReasons = map[string]string{
 }
 
 const (
-	inPartitions    = "each partition keeps the state of its share groups itself"
-	oneAssignor     = "share groups have one assignor, which runs at once"
-	noStreamsGroups = "there are no streams groups yet"
-	noTiers         = "there is no tiered storage"
-	fixedQuotas     = "how quotas are counted is fixed"
-	noRoles         = "all nodes are brokers, and the cluster chooses those that vote on the metadata when it forms (--peers)"
-	byRaft          = "replication uses Raft (--election-timeout, --heartbeat-interval)"
-	noPools         = "there are no thread pools to size"
-	noClasses       = "Java classes can't be loaded"
-	metrics         = "metrics are served over HTTP (--admin-addr)"
+	inPartitions = "each partition keeps the state of its share groups itself"
+	oneAssignor  = "share groups have one assignor, which runs at once"
+	stickyOnly   = "streams groups have one assignor, which runs at once"
+	noTiers      = "there is no tiered storage"
+	fixedQuotas  = "how quotas are counted is fixed"
+	noRoles      = "all nodes are brokers, and the cluster chooses those that vote on the metadata when it forms (--peers)"
+	byRaft       = "replication uses Raft (--election-timeout, --heartbeat-interval)"
+	noPools      = "there are no thread pools to size"
+	noClasses    = "Java classes can't be loaded"
+	metrics      = "metrics are served over HTTP (--admin-addr)"
 )
 
 func whyInert(name string) string {

@@ -98,6 +98,9 @@ func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error 
 	if g.consumer != nil {
 		return s.joinConsumer(g, req, done)
 	}
+	if g.streams != nil {
+		return g.streams.joinClassic(req, done)
+	}
 	if !g.isClassic() {
 		return ErrInconsistentProtocol
 	}

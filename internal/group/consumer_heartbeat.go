@@ -104,6 +104,8 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 		return g, nil
 	case g.share != nil:
 		return nil, errIsShareGroup
+	case g.streams != nil:
+		return nil, errIsStreamsGroup
 	case hb.Epoch == 0 && g.classic.state != Empty && len(g.classic.members) == 0:
 		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
 	case hb.Epoch != 0 || g.classic.state != Empty && !s.mayUpgrade(g):

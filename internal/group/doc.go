@@ -15,12 +15,14 @@
 // when a timer is due. A join or a sync that must wait is kept as a callback. Methods of shard are
 // called with the shard's lock held. Answers are sent after the lock was released (Shard.Reply).
 //
-// There are two types of groups:
+// There are four types of groups:
 //   - Groups of the classic protocol are in the files classic*.go.
 //   - Groups of the consumer protocol (KIP-848) are in consumer_*.go. Their state machine is
 //     package consumer.
+//   - Share groups (KIP-932) are in share_*.go and package share.
+//   - Streams groups (KIP-1071) are in streams_group.go and package streams.
 //
-// A group can change from one type to the other while it has members (migrate.go). The other files
-// are for both types, and use the type group: loading, offsets and their expiry, lists and
+// A group can change between the first two while it has members (migrate.go). The other files
+// are for all types, and use the type group: loading, offsets and their expiry, lists and
 // deletion.
 package group

@@ -15,7 +15,10 @@ type group struct {
 	// (migrate.go).
 	consumer *consumerGroup
 	// share is the state of a share group, nil for the other types. A share group keeps its type.
-	share   *shareGroup
+	share *shareGroup
+	// streams is the state of a streams group, nil for the other types. While it is set, classic
+	// has no members.
+	streams *streamsGroup
 	offsets map[record.TopicPartition]*offset
 	pending pendingOffsets
 	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
@@ -39,6 +42,7 @@ const (
 	TypeClassic  = "classic"
 	TypeConsumer = "consumer"
 	TypeShare    = "share"
+	TypeStreams  = "streams"
 )
 
 // hasOnlyOffsets reports whether nothing but offsets, if any, is known of the group.

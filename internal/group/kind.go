@@ -53,6 +53,9 @@ func (g *group) kind() kind {
 	if g.share != nil {
 		return g.share
 	}
+	if g.streams != nil {
+		return g.streams
+	}
 	if g.consumer != nil {
 		return consumerKind{g}
 	}
@@ -151,7 +154,12 @@ func (k consumerKind) checkCommit(s *shard, req *CommitRequest) error {
 }
 
 func (k consumerKind) checkTransactional(s *shard, req *TxnCommitRequest) error {
-	err := s.checkConsumerCommit(k.g, &CommitRequest{
+	return checkAsCommit(k, s, req)
+}
+
+// checkAsCommit is checkTransactional for the kinds whose members have epochs.
+func checkAsCommit(k kind, s *shard, req *TxnCommitRequest) error {
+	err := k.checkCommit(s, &CommitRequest{
 		Member: req.Member, Generation: req.Generation, Version: math.MaxInt16, Partitions: req.Partitions,
 	})
 	if errors.Is(err, consumer.ErrStaleMemberEpoch) && req.Version < txnCommitErrors {

@@ -107,6 +107,10 @@ func (g *group) shrink() {
 		c.sessions = consumer.Shrunk(c.sessions)
 		c.state.Shrink()
 	}
+	if sg := g.streams; sg != nil {
+		sg.sessions = consumer.Shrunk(sg.sessions)
+		sg.state.Shrink()
+	}
 }
 
 // discard removes a group from memory.

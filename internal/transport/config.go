@@ -64,6 +64,8 @@ const (
 	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
 	// it.
 	ShareVersion = 4
+	// StreamsVersion is the same for streams groups.
+	StreamsVersion = 4
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20

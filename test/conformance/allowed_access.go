@@ -2,7 +2,7 @@ package conformance
 
 // allowedAccess has the intended differences in clients' permissions.
 var allowedAccess = []allowance{
-	{keys: []int16{0, 10, 33, 37, 44, 45, 48, 68, 76, 77, 78, 79, 90}, paths: []string{"Groups.ErrorMessage", "Topics.Partitions.ErrorMessage", "Topics.ErrorMessage", "Coordinators.ErrorMessage", "Resources.ErrorMessage", "ErrorMessage"}, ours: "text",
+	{keys: []int16{0, 10, 33, 37, 44, 45, 48, 68, 76, 77, 78, 79, 88, 90}, paths: []string{"Groups.ErrorMessage", "Topics.Partitions.ErrorMessage", "Topics.ErrorMessage", "Coordinators.ErrorMessage", "Resources.ErrorMessage", "ErrorMessage"}, ours: "text",
 		reason: "Chronik says why; Kafka leaves the message null or empty."},
 	{keys: []int16{1}, paths: []string{"ErrorCode", "Topics"}, steps: []string{"nothing is allowed", "then DESCRIBE"},
 		reason: "If a request names a topic id that does not exist and a topic that the client may not read, Kafka fails with an unknown error. Chronik refuses the topic."},

@@ -136,7 +136,7 @@ func (n *normalizer) text(name, s string) tree {
 		return place(s)
 	}
 	switch name {
-	case "ErrorMessage", "AcknowledgeErrorMessage", "BatchIndexErrorMessage", "Documentation":
+	case "ErrorMessage", "AcknowledgeErrorMessage", "BatchIndexErrorMessage", "Documentation", "StatusDetail":
 		if s == "" {
 			return ""
 		}

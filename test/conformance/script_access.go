@@ -169,7 +169,7 @@ func accessProbes() []probe {
 	admin := func(key, min, max int16, op kmsg.ACLOperation, request func(s *scene, topic, group string) kmsg.Request) probe {
 		return probe{key: key, min: min, max: max, request: request, grants: []grant{cluster1(op)}}
 	}
-	return slices.Concat(dataProbes(), groupProbes(), shareProbes(), []probe{
+	return slices.Concat(dataProbes(), groupProbes(), shareProbes(), streamsProbes(), []probe{
 		{key: 3, min: 0, max: 13, grants: []grant{{op: mayDescribe, on: onTopic}, cluster1(mayDescribe)}, request: func(s *scene, topic, _ string) kmsg.Request {
 			req := kmsg.NewPtrMetadataRequest()
 			req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations, req.IncludeClusterAuthorizedOperations = false, true, s.v <= 10

@@ -1,0 +1,46 @@
+package config
+
+import "strings"
+
+// Configs of streams groups (KIP-1071).
+const (
+	StreamsSessionTimeout    = "streams.session.timeout.ms"
+	StreamsHeartbeatInterval = "streams.heartbeat.interval.ms"
+	StreamsInitialDelay      = "streams.initial.rebalance.delay.ms"
+	StreamsOffsetInterval    = "streams.task.offset.interval.ms"
+	StreamsStandbys          = "streams.num.standby.replicas"
+	StreamsWarmups           = "streams.num.warmup.replicas"
+	StreamsAcceptableLag     = "streams.acceptable.recovery.lag"
+	StreamsTags              = "streams.rack.aware.assignment.tags"
+	StreamsMaxSize           = "group.streams.max.size"
+)
+
+// streamsDefs returns the group or broker configs of streams groups, with Kafka's types, defaults
+// and bounds.
+func streamsDefs(kind string) (defs []*Def) {
+	docs := map[string]string{StreamsMaxSize: "The most members of a streams group."}
+	for name, doc := range map[string]string{
+		StreamsSessionTimeout:    "How long a member of a streams group may go without a heartbeat before its tasks go to others, in milliseconds.",
+		StreamsHeartbeatInterval: "The longest time between the heartbeats of a streams group's member, in milliseconds. Members that may get tasks are told a shorter one.",
+		StreamsInitialDelay:      "How long a streams group that was empty waits for more members, in milliseconds.",
+		StreamsOffsetInterval:    "How often the members of a streams group report how far their state is, in milliseconds.",
+		StreamsStandbys:          "How many standbys each stateful task has.",
+		StreamsWarmups:           "How many tasks of a streams group are warmed up at a time. With 0, tasks move at once.",
+		StreamsAcceptableLag:     "By how many records a warm-up may be behind when it takes its task over.",
+		StreamsTags:              "The client tags in which the copies of a task should differ.",
+	} {
+		what := strings.TrimPrefix(strings.TrimPrefix(name, "streams."), "num.")
+		docs[name], docs["group."+name] = doc, doc
+		docs["group.streams.min."+what] = "The lowest " + name + " that can be set on a streams group."
+		docs["group.streams.max."+what] = "The highest " + name + " that can be set on a streams group."
+	}
+	for _, k := range kafkaDefs() {
+		if d := k.Def; k.kind == kind && docs[d.Name] != "" {
+			if d.Doc, d.ReadOnly = docs[d.Name], kind == "broker"; kind == "group" {
+				d.Synonyms = syn("group." + d.Name)
+			}
+			defs = append(defs, &d)
+		}
+	}
+	return defs
+}
