@@ -33,6 +33,7 @@ var mustHappen = []string{
 	"replicas told to sleep", "replicas told to wake",
 	"shared records accepted", "shared records released", "shared records rejected", "shared records renewed", "shared records exhausted",
 	"share members hung", "share members vanished", "share acks refused", "share offsets changed", "share states compared",
+	"tasks warmed up", "commits by former owners of tasks",
 }
 
 // mustHappenInStorms are the same for Campaign.Power.

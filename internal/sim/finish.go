@@ -25,6 +25,9 @@ func (w *world) finish() {
 	if w.shares != nil {
 		w.shares.Finish()
 	}
+	if w.streams != nil {
+		w.streams.Finish()
+	}
 	w.LiftThrottles()
 	if w.Failed == nil && w.Change != nil {
 		w.FinishChange()

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/clients"
 )
 
-// firstShareSeed is the lowest seed that may have a share group. Planted bugs of other areas
-// (test/mutants) depend on the exact runs of the seeds below it.
+// firstShareSeed is the lowest seed that may have a share or streams group. Planted bugs of other
+// areas (test/mutants) depend on the exact runs of the seeds below it.
 const firstShareSeed = 18
 
 // startShares adds a share group to a cluster whose nodes have not started yet.

@@ -13,9 +13,10 @@ import (
 // world is one run.
 type world struct {
 	*faults.Nemesis
-	set    settings
-	shares *clients.ShareLoad // nil without share groups
-	hollow bool               // the run has failed because it has not tested anything
+	set     settings
+	shares  *clients.ShareLoad   // nil without share groups
+	streams *clients.StreamsLoad // nil without a streams group
+	hollow  bool                 // the run has failed because it has not tested anything
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
 	// lost. A test sets it to -1 first.
 	mayBeLostFrom int64
@@ -61,8 +62,12 @@ func newWorld(o Options) *world {
 	w := newWorldOf(o, set, plan)
 	if !o.Bench && !set.busy && draw(9).IntN(3) == 0 {
 		w.StartQuotas()
-	} else if r := draw(12); !o.Bench && !set.busy && o.Seed >= firstShareSeed && r.IntN(3) > 0 {
-		w.startShares(r)
+	} else if r := draw(12); !o.Bench && !set.busy && o.Seed >= firstShareSeed {
+		if r.IntN(3) > 0 {
+			w.startShares(r)
+		} else {
+			w.startStreams(r)
+		}
 	}
 	return w
 }

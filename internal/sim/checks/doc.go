@@ -45,6 +45,13 @@
 //   - A delivery count rises with each release, and never exceeds the limit.
 //   - Only an administrator lowers a start, and replicas have equal state at equal indexes.
 //
+// # Streams groups
+//
+//   - No task is active twice, and no process has two copies of one.
+//   - A former owner's commit never replaces its successor's.
+//   - After healing, each task is active and has its standby, and nothing moves any more.
+//   - A process that joins then gets a stateful task only when it has caught up.
+//
 // # Permissions and quotas
 //
 //   - A guest is refused every request that no ACL has allowed since Bound before the request, and

@@ -346,6 +346,7 @@ func (s *GroupLogs) entry(r record.Record) (e groupEntry, err error) {
 			err = e.group.ReadFrom(r.Value)
 		}
 	case 10, 11, 12, 13, 14, 15: // of share groups, which are checked by what they deliver
+	case 17, 19, 20, 21, 22, 23: // of streams groups, which are checked by what members are told
 	default:
 		err = s.consumerEntry(&e, r)
 	}
