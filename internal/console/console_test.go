@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -382,6 +383,29 @@ func TestAShareGroupIsShownAndMoved(t *testing.T) {
 	behind("2")
 	s.ask("POST", "/group/offsets", s.fields(s.page("/group/offsets?name=workers&to=start"), "/group/offsets"))
 	behind("3")
+}
+
+func TestAStreamsGroupShowsTasksAndStatuses(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	_, err := s.Admin.FetchOffsets(t.Context(), "app") // waits for the coordinator
+	s.must(err)
+	none := []kmsg.TaskIDs{}
+	join := kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "<m>", ShutdownApplication: true, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "7", SourceTopics: []string{"t"}}}}}
+	for range 100 {
+		resp, err := join.RequestWith(t.Context(), s.Client.SeedBrokers()[0])
+		if s.must(err); len(resp.ActiveTasks) > 0 {
+			break
+		}
+		time.Sleep(time.Duration(resp.HeartbeatIntervalMillis) * time.Millisecond)
+	}
+	body := s.page("/group?name=app")
+	for _, want := range []string{"streams group", ">7_0<td>active<", "&lt;m&gt;&#34; has asked"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("%s is missing:\n%s", want, body)
+		}
+	}
 }
 
 // A topic that was created again under the same name is not the one that the page has shown.

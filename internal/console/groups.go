@@ -60,6 +60,8 @@ type groupPage struct {
 	Topics []string
 	Shown  []groupRow
 	Hidden int
+	// MoreTasks counts the tasks that are left out.
+	MoreTasks int
 }
 
 // groupRow is a partition that a group reads.
@@ -94,7 +96,8 @@ func group(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: []ops.GroupDetail{*g}}, nil
 	}
-	p := groupPage{GroupDetail: *g}
+	p := groupPage{GroupDetail: *g, MoreTasks: max(len(g.Tasks)-5*perPage, 0)}
+	p.Tasks = p.Tasks[:len(p.Tasks)-p.MoreTasks]
 	clients := map[string]string{}
 	for _, m := range g.Members {
 		clients[m.Member] = m.Client + " " + m.Host

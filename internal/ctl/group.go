@@ -12,7 +12,7 @@ import (
 
 func groupCommand() *cobra.Command {
 	o := &options{}
-	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer groups and share groups, and move their offsets"}, o)
+	cmd := connected(&cobra.Command{Use: "group", Short: "Show consumer, share and streams groups, and move their offsets"}, o)
 	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupDelete(o))
 	return cmd
 }
@@ -32,7 +32,7 @@ func groupList(o *options) *cobra.Command {
 			return errors.Join(failed, err)
 		})}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in these states, such as Stable or Empty")
-	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of these types: classic, consumer, share")
+	cmd.Flags().StringSliceVar(&types, "type", nil, "list only groups of these types: classic, consumer, share, streams")
 	return cmd
 }
 
@@ -64,14 +64,26 @@ func (s *session) showGroup(d ops.GroupDetail) {
 	what, head := "group", "TOPIC PARTITION COMMITTED END LAG MEMBER ERROR"
 	if d.Type == ops.ShareGroup {
 		what, head = "share group", "TOPIC PARTITION START END LAG MEMBERS ERROR"
+	} else if d.Type == ops.StreamsGroup {
+		what = "streams group"
 	}
 	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State, ops.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	for _, status := range d.Statuses {
+		fmt.Fprintln(s.out, "status:", status)
+	}
 	var lines [][]string
 	for _, m := range d.Members {
 		lines = append(lines, []string{m.Member, ops.OrDash(m.Instance), ops.OrDash(m.Client), ops.OrDash(m.Host), fmt.Sprint(m.Assigned)})
 	}
 	if len(lines) > 0 {
 		s.table("MEMBER INSTANCE CLIENT HOST PARTITIONS", lines)
+	}
+	lines = nil
+	for _, t := range d.Tasks {
+		lines = append(lines, []string{t.Name(), t.Role, ops.Number(t.Lag), ops.OrDash(t.Client), t.Member})
+	}
+	if len(lines) > 0 {
+		s.table("TASK ROLE LAG CLIENT MEMBER", lines)
 	}
 	lines = nil
 	for _, p := range d.Partitions {

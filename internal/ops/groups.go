@@ -20,6 +20,7 @@ const (
 	ClassicGroup  = "classic"
 	ConsumerGroup = "consumer"
 	ShareGroup    = "share"
+	StreamsGroup  = "streams"
 )
 
 type Group struct {
@@ -72,6 +73,9 @@ type GroupDetail struct {
 	TotalLag    int64          `json:"total_lag"` // see addLag
 	// Unknown counts the partitions whose lag is not known, and is not in TotalLag.
 	Unknown int `json:"unknown,omitempty"`
+	// Only streams groups have these. Statuses say why the group does not work as usual.
+	Statuses []string `json:"statuses,omitempty"`
+	Tasks    []Task   `json:"tasks,omitempty"`
 }
 
 type Member struct {
@@ -157,7 +161,7 @@ type describer func(ctx context.Context, names []string) (found []GroupDetail, o
 func (s *Cluster) DescribeGroups(ctx context.Context, names []string) ([]GroupDetail, error) {
 	out := []GroupDetail{}
 	var errs []error
-	for _, describe := range []describer{s.describeConsumers, s.describeClassic, s.describeShares} {
+	for _, describe := range []describer{s.describeConsumers, s.describeClassic, s.describeShares, streamsDescriber(s)} {
 		if len(names) > 0 {
 			found, others, err := describe(ctx, names)
 			out, names, errs = append(out, found...), others, append(errs, err)
