@@ -41,7 +41,7 @@ func main() {
 	flag.IntVar(&o.jobs, "jobs", 2*runtime.NumCPU(), "how many clients run at a time; they often wait for consumer groups")
 	flag.DurationVar(&o.install, "install-timeout", 10*time.Minute, "the longest time for the installation of a client")
 	flag.BoolVar(&o.prepare, "prepare", false, "only install the clients; a failed installation is reported by the next run")
-	flag.BoolVar(&o.brief, "brief", false, "leave out what takes longest: transactions, MirrorMaker, most cases of queues, and the runs over TLS")
+	flag.BoolVar(&o.brief, "brief", false, "leave out what takes longest: transactions, MirrorMaker, most cases of queues and streams groups, and the runs over TLS")
 	flag.BoolVar(&o.tlsOnly, "tls-only", false, "leave out the runs without TLS")
 	flag.Parse()
 	o.ci = os.Getenv("CI") == "true"

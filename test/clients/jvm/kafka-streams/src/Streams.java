@@ -39,6 +39,9 @@ public final class Streams extends Program implements AutoCloseable {
         try (Streams s = new Streams(prefix + ".exactly", StreamsConfig.EXACTLY_ONCE_V2)) {
             s.print(NAME, "exactly-once", s::exactlyOnce);
         }
+        try (Groups g = new Groups(prefix + ".group")) {
+            g.print(NAME, "streams-protocol", g::oneInstance);
+        }
     }
 
     @Override
