@@ -130,6 +130,12 @@ console-budget: ## measure the pages of the console with TOPICS topics and a par
 console-pictures: ## the pictures of the console in README and docs/ (needs Chromium)
 	CHRONIK_PICTURES=$(CURDIR)/docs sh test/console/run.sh $(GO) test ./test/console -run TestPictures -count=1
 
+.PHONY: avro-java
+AVRO_JARS ?= $(HOME)/.cache/chronik-avro
+avro-java: ## Avro's Java library prints and judges 10,000 random pairs of schemas as we do, from SEED (needs Java and Maven)
+	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
+	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
+
 dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and Maven)
 	bash test/dumplogsegments/run.sh
 

@@ -1,206 +1,265 @@
 package schema
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"maps"
-	"math"
-	"math/big"
 	"slices"
 	"strconv"
-	"time"
-
-	"github.com/twmb/avro"
+	"strings"
+	"unicode"
 )
 
-func parseAvro(text string, imports []Import) (*Schema, error) {
-	var known avro.SchemaCache
+// This file parses Avro's schemas. It takes what registries take: names in any script, any
+// namespace, defaults of another type, and logical types that are not valid.
+
+// maxAvroName bounds a name with its namespace, in bytes. Each type inside a namespace has a copy.
+const maxAvroName = 500
+
+var avroPrimitives = []string{"null", "boolean", "int", "long", "float", "double", "bytes", "string"}
+
+// avroName is the name of a record, an enum or a fixed.
+type avroName struct{ space, name string }
+
+// nameIn returns the name that a text means inside a namespace.
+func nameIn(space, text string) avroName {
+	if dot := strings.LastIndexByte(text, '.'); dot >= 0 {
+		return avroName{text[:dot], text[dot+1:]}
+	}
+	return avroName{space, text}
+}
+
+func (n avroName) full() string {
+	if n.space == "" {
+		return n.name
+	}
+	return n.space + "." + n.name
+}
+
+// avroType is a type of Avro. All uses of a name share one.
+type avroType struct {
+	kind string // a primitive, record, enum, fixed, array, map or union
+	avroName
+	aliases  []avroName
+	source   *tree
+	imported bool
+	logical  string
+
+	fields   []avroField
+	symbols  []string
+	places   map[string]int // of fields or symbols
+	item     *avroType      // of an array or a map
+	branches []*avroType
+	size     int // of a fixed
+}
+
+type avroField struct {
+	name    string
+	of      *avroType
+	aliases []string
+	source  *tree
+}
+
+// label tells the branches of a union apart.
+func (t *avroType) label() string { return cmp.Or(t.full(), t.kind) }
+
+// number returns an attribute that is a whole number.
+func (t *avroType) number(key string) (n int, ok bool) {
+	if v := t.source.get(key); v.is('0') {
+		n, err := strconv.ParseInt(v.text, 10, 32)
+		return int(n), err == nil
+	}
+	return 0, false
+}
+
+// avroParser has the names that are defined so far.
+type avroParser map[avroName]*avroType
+
+func parseAvro(text string, imports []Import) (*avroType, error) {
+	p := avroParser{}
 	for _, i := range imports {
-		if _, err := parseBounded(&known, i.Text); err != nil {
+		if _, err := p.text(i.Text); err != nil {
 			return nil, fmt.Errorf("%s: %w", i.Name, err)
 		}
+		for _, t := range p {
+			t.imported = true
+		}
 	}
-	s, err := parseBounded(&known, text)
+	return p.text(text)
+}
+
+func (p avroParser) text(text string) (*avroType, error) {
+	source, err := parseTree(text)
+	if err != nil && strings.Contains(text, "/") { // Java takes comments
+		source, err = parseTree(unsaid.ReplaceAllStringFunc(text, func(s string) string {
+			if s[0] == '/' {
+				return " "
+			}
+			return s
+		}))
+	}
 	if err != nil {
 		return nil, err
 	}
-	w := newAvroWriter(s)
-	return &Schema{decode: func(value []byte, _ []int) ([]byte, error) {
-		body, decode := value, s.Decode
-		if _, rest, err := avro.SingleObjectFingerprint(value); err == nil {
-			body, decode = rest, s.DecodeSingleObject
-		}
-		if err := w.check(body); err != nil {
+	return p.parse(source, "")
+}
+
+func (p avroParser) parse(source *tree, space string) (t *avroType, err error) {
+	switch {
+	case source.is('['):
+		return p.union(source, space)
+	case source.is('"'):
+		return p.use(source, source.text, space)
+	case !source.is('{') || source.str("type") == "":
+		return nil, errors.New(`a type is missing: a name, a list of types, or an object with a name under "type"`)
+	}
+	t = &avroType{kind: source.str("type"), source: source, logical: source.str("logicalType")}
+	switch t.kind {
+	case "array":
+		t.item, err = p.parse(source.get("items"), space)
+	case "map":
+		t.item, err = p.parse(source.get("values"), space)
+	case "record", "error", "enum", "fixed":
+		err = p.define(t, space)
+	default:
+		return p.use(source, t.kind, space)
+	}
+	return t, err
+}
+
+// use returns a primitive, or a type that was defined before.
+func (p avroParser) use(source *tree, name, space string) (*avroType, error) {
+	if slices.Contains(avroPrimitives, name) {
+		return &avroType{kind: name, source: source, logical: source.str("logicalType")}, nil
+	}
+	if t := cmp.Or(p[nameIn(space, name)], p[nameIn("", name)]); t != nil {
+		return t, nil
+	}
+	return nil, fmt.Errorf("unknown type %.100q: define it before its use, or add a reference", name)
+}
+
+func (p avroParser) union(source *tree, space string) (*avroType, error) {
+	t, seen := &avroType{kind: "union", source: source}, map[string]bool{}
+	for _, item := range source.items {
+		branch, err := p.parse(item, space)
+		switch {
+		case err != nil:
 			return nil, err
+		case branch.kind == "union":
+			return nil, errors.New("a union can't be the branch of a union")
+		case seen[branch.label()]:
+			return nil, fmt.Errorf("a union has %s twice", branch.label())
 		}
-		var v any
-		rest, err := decode(value, &v, avro.TaggedUnions())
-		if err == nil && len(rest) > 0 {
-			err = fmt.Errorf("%d bytes are left over, so it was written with another schema", len(rest))
+		seen[branch.label()], t.branches = true, append(t.branches, branch)
+	}
+	return t, nil
+}
+
+// define reads a type with a name.
+func (p avroParser) define(t *avroType, space string) error {
+	if own := t.source.get("namespace"); own.is('"') {
+		space = own.text
+	}
+	t.avroName, t.places = nameIn(space, t.source.str("name")), map[string]int{}
+	if len(t.space)+len(t.name) > maxAvroName {
+		return fmt.Errorf("the schema has a name with more than %d bytes", maxAvroName)
+	}
+	if have := p[t.avroName]; have != nil && !have.imported || slices.Contains(avroPrimitives, t.full()) {
+		return fmt.Errorf("the type %s is defined twice", t.full())
+	}
+	p[t.avroName] = t
+	aliases, err := texts(t.source, "aliases")
+	if err = cmp.Or(checkAvroName(t.name), err); err != nil {
+		return err
+	}
+	for _, alias := range aliases {
+		t.aliases = append(t.aliases, nameIn(t.space, alias))
+	}
+	switch t.kind {
+	case "fixed":
+		var ok bool
+		if t.size, ok = t.number("size"); !ok || t.size < 0 {
+			return fmt.Errorf("the fixed %s needs a size", t.full())
+		}
+		return nil
+	case "enum":
+		return t.readSymbols()
+	}
+	t.kind = "record"
+	return p.fields(t)
+}
+
+func (t *avroType) readSymbols() (err error) {
+	if t.symbols, err = texts(t.source, "symbols"); err != nil || t.source.get("symbols") == nil {
+		return fmt.Errorf("the enum %s needs a list of symbols", t.full())
+	}
+	for _, symbol := range t.symbols {
+		if err := t.addPlace(symbol); err != nil {
+			return err
+		}
+	}
+	if v := t.source.get("default"); v.is('"') && !slices.Contains(t.symbols, v.text) {
+		return fmt.Errorf("the default of the enum %s is none of its symbols", t.full())
+	}
+	return nil
+}
+
+func (p avroParser) fields(t *avroType) (err error) {
+	list := t.source.get("fields")
+	if !list.is('[') {
+		return fmt.Errorf("the record %s needs a list of fields", t.full())
+	}
+	for _, source := range list.items {
+		f := avroField{name: source.str("name"), source: source}
+		if err := t.addPlace(f.name); err != nil {
+			return err
+		}
+		if f.of, err = p.parse(source.get("type"), t.space); err == nil {
+			f.aliases, err = texts(source, "aliases")
+		}
+		if !slices.Contains([]string{"", "ascending", "descending", "ignore"}, strings.ToLower(source.str("order"))) {
+			err = errors.New("the order must be ascending, descending or ignore")
 		}
 		if err != nil {
-			return nil, err
+			return fmt.Errorf("field %.100s: %w", f.name, err)
 		}
-		if out := w.append(nil, w.root, "", v); len(out) <= maxJSON {
-			return out, nil
-		}
-		return nil, errTooLarge
-	}}, nil
+		t.fields = append(t.fields, f)
+	}
+	return nil
 }
 
-// avroWriter writes decoded values as JSON: fields in the order of the schema, numbers exactly,
-// times and decimals as people read them.
-type avroWriter struct {
-	root  *avro.SchemaNode
-	named map[string]*avro.SchemaNode
+// addPlace adds the next field or symbol.
+func (t *avroType) addPlace(name string) error {
+	if _, twice := t.places[name]; twice {
+		return fmt.Errorf("%s has %.100s twice", t.full(), name)
+	}
+	t.places[name] = len(t.places)
+	return checkAvroName(name)
 }
 
-func newAvroWriter(s *avro.Schema) *avroWriter {
-	w := &avroWriter{root: s.Root(), named: map[string]*avro.SchemaNode{}}
-	w.name(w.root)
-	return w
-}
-
-func fullName(n *avro.SchemaNode) string {
-	if n.Namespace != "" {
-		return n.Namespace + "." + n.Name
-	}
-	return n.Name
-}
-
-// name remembers the types that have names below a node.
-func (w *avroWriter) name(n *avro.SchemaNode) {
-	if n == nil {
-		return
-	}
-	switch n.Type {
-	case "record", "error", "enum", "fixed":
-		w.named[fullName(n)] = n
-	}
-	for i := range n.Fields {
-		w.name(&n.Fields[i].Type)
-	}
-	for i := range n.Branches {
-		w.name(&n.Branches[i])
-	}
-	w.name(n.Items)
-	w.name(n.Values)
-}
-
-// of returns the definition of a node that only names a type. space is the namespace of the type
-// around it, which a short name is of.
-func (w *avroWriter) of(n *avro.SchemaNode, space string) *avro.SchemaNode {
-	switch n.Type { // a named type may be called like one of these, and does not hide it
-	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
-		return n
-	case "record", "error", "enum", "fixed", "array", "map", "union":
-		if n.Name != "" || n.Items != nil || n.Values != nil || len(n.Branches) > 0 {
-			return n
+func checkAvroName(name string) error {
+	for i, c := range name {
+		if c != '_' && !unicode.IsLetter(c) && (i == 0 || !unicode.IsDigit(c)) {
+			return fmt.Errorf("%.100q is no name: use letters, digits and _, and begin with no digit", name)
 		}
 	}
-	return cmp.Or(w.named[space+"."+n.Type], w.named[n.Type], n)
+	if name == "" {
+		return errors.New("a name is missing")
+	}
+	return nil
 }
 
-// append appends a value as JSON. It leaves out the rest once b has more than maxJSON bytes.
-func (w *avroWriter) append(b []byte, n *avro.SchemaNode, space string, v any) []byte {
-	if len(b) > maxJSON {
-		return b
+// texts returns the list of strings under a key, which may be missing.
+func texts(source *tree, key string) (out []string, err error) {
+	list := source.get(key)
+	if list == nil {
+		return nil, nil
 	}
-	if n = w.of(n, space); n.Name != "" {
-		space = n.Namespace
+	if !list.is('[') || slices.ContainsFunc(list.items, func(v *tree) bool { return !v.is('"') }) {
+		return nil, fmt.Errorf("%s must be a list of strings", key)
 	}
-	if len(n.Branches) > 0 {
-		tagged, _ := v.(map[string]any) // the name of the branch, and the value
-		for name, inner := range tagged {
-			for i := range n.Branches {
-				if d := w.of(&n.Branches[i], space); d.Type == name || fullName(d) == name {
-					return w.append(b, d, space, inner)
-				}
-			}
-		}
-		return append(b, "null"...)
+	for _, v := range list.items {
+		out = append(out, v.text)
 	}
-	switch v := v.(type) {
-	case []any:
-		b = append(b, '[')
-		for i, item := range v {
-			if i > 0 {
-				b = append(b, ',')
-			}
-			b = w.append(b, n.Items, space, item)
-		}
-		return append(b, ']')
-	case map[string]any:
-		b = append(b, '{')
-		if n.Values != nil {
-			for i, name := range slices.Sorted(maps.Keys(v)) {
-				b = w.append(appendName(b, i, name), n.Values, space, v[name])
-			}
-		}
-		for i := 0; i < len(n.Fields) && len(b) <= maxJSON; i++ {
-			b = w.append(appendName(b, i, n.Fields[i].Name), &n.Fields[i].Type, space, v[n.Fields[i].Name])
-		}
-		return append(b, '}')
-	}
-	return appendLeaf(b, n, v)
-}
-
-func appendName(b []byte, i int, name string) []byte {
-	if i > 0 {
-		b = append(b, ',')
-	}
-	return append(appendText(b, name), ':')
-}
-
-func appendText(b []byte, s string) []byte {
-	var out bytes.Buffer
-	e := json.NewEncoder(&out)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // texts always have a form
-	return append(b, bytes.TrimSuffix(out.Bytes(), []byte("\n"))...)
-}
-
-func appendLeaf(b []byte, n *avro.SchemaNode, v any) []byte {
-	switch v := v.(type) {
-	case nil:
-		return append(b, "null"...)
-	case bool:
-		return strconv.AppendBool(b, v)
-	case int32:
-		return strconv.AppendInt(b, int64(v), 10)
-	case int64:
-		return strconv.AppendInt(b, v, 10)
-	case float32:
-		return appendFloat(b, float64(v), 32)
-	case float64:
-		return appendFloat(b, v, 64)
-	case time.Time:
-		if n.LogicalType == "date" {
-			return appendText(b, v.Format(time.DateOnly))
-		}
-		return appendText(b, v.Format(time.RFC3339Nano))
-	case time.Duration: // since midnight
-		return appendText(b, time.Time{}.Add(v).Format("15:04:05.999999"))
-	case *big.Rat:
-		digits, _ := v.FloatPrec()
-		return append(b, v.FloatString(max(digits, min(n.Scale, 38)))...)
-	case []byte:
-		return appendText(b, base64.StdEncoding.EncodeToString(v))
-	case [16]byte:
-		return appendText(b, fmt.Sprintf("%x-%x-%x-%x-%x", v[:4], v[4:6], v[6:8], v[8:10], v[10:]))
-	case string:
-		return appendText(b, v)
-	}
-	return appendText(b, fmt.Sprint(v))
-}
-
-// appendFloat writes values for which JSON has no number as a text.
-func appendFloat(b []byte, v float64, bits int) []byte {
-	if math.IsNaN(v) || math.IsInf(v, 0) {
-		return appendText(b, strconv.FormatFloat(v, 'g', -1, bits))
-	}
-	return strconv.AppendFloat(b, v, 'g', -1, bits)
+	return out, nil
 }

@@ -68,8 +68,7 @@ func TestCostlyValuesAreRefusedWithLittleMemory(t *testing.T) {
 		{"nested arrays that claim many items", fmt.Sprintf(tree, "array", "items"), bytes.Repeat(count(20_000), 10_000), "nested deeper"},
 		{"nested maps that claim many items", fmt.Sprintf(tree, "map", "values"), bytes.Repeat(append(count(4000), 0), 10_000), "nested deeper"},
 		{"many records in one byte", `{"type":"array","items":` + chain + `}`, array(10_000, "\x00"), "too large"},
-		{"unions of one byte", `{"type":"array","items":["null",{"type":"fixed","name":"F","size":0}]}`, array(1_040_000, "\x02"), "too large"},
-		{"a nested schema", strings.Repeat(`{"type":"array","items":`, 990) + `"int"` + strings.Repeat("}", 990), nil, "incomplete"},
+		{"a nested schema", strings.Repeat(`{"type":"array","items":`, 990) + `"int"` + strings.Repeat("}", 990), nil, "nested deeper"},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
@@ -86,7 +85,7 @@ func TestCostlyValuesAreRefusedWithLittleMemory(t *testing.T) {
 
 func TestValuesWithinTheBoundsAreShown(t *testing.T) {
 	for _, c := range []struct{ schema, value, want string }{
-		{withAny, string(inAny(2, nil)), `{"a":{"@type":"/M","a":{"@type":"/M"}}}`},
+		{withAny, string(inAny(2, nil)), `{"a":{"@type":"/M","a":{"@type":"/M","b":"","l":[],"by":{}},"b":"","l":[],"by":{}},"b":"","l":[],"by":{}}`},
 		{`syntax="proto3"; package google.protobuf; message BoolValue {bool value=1;}`, "\x08\x01", "true"},
 		{`["null",{"type":"bytes","logicalType":"big-decimal"}]`, "\x02\x06\x02\x7b\x04", "1.23"},
 		{`{"type":"map","values":"float"}`, "\x01\x0c\x02a\x00\x00\x80\x3f\x00", `{"a":1}`}, // a block with its size

@@ -40,7 +40,7 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 	if rest, err = containerHeader.Decode(rest, &header); err != nil {
 		return nil, true, err
 	}
-	s, err := parseBounded(new(avro.SchemaCache), string(header["avro.schema"]))
+	s, err := parseAvro(string(header["avro.schema"]), nil)
 	if err == nil {
 		out, err = containedObjects(s, string(header["avro.codec"]), &avroInput{rest: rest})
 	}
@@ -48,8 +48,8 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 }
 
 // containedObjects reads what follows the metadata of a container.
-func containedObjects(s *avro.Schema, codec string, in *avroInput) (out []byte, err error) {
-	w, marker := newAvroWriter(s), in.take(syncBytes)
+func containedObjects(s *avroType, codec string, in *avroInput) (out []byte, err error) {
+	objects, marker := &avroInput{}, in.take(syncBytes)
 	out = []byte{'['}
 	for shown := 0; len(in.rest) > 0 && shown < maxContained; {
 		count, block := in.long(), in.take(in.long())
@@ -62,22 +62,12 @@ func containedObjects(s *avro.Schema, codec string, in *avroInput) (out []byte, 
 		if block, err = decompress(codec, block); err != nil {
 			return nil, err
 		}
-		for ; count > 0 && shown < maxContained; count, shown = count-1, shown+1 {
-			if err := w.check(block); err != nil {
-				return nil, err
-			}
-			var v any
-			if block, err = s.Decode(block, &v, avro.TaggedUnions()); err != nil {
-				return nil, err
-			}
-			if shown > 0 {
-				out = append(out, ',')
-			}
-			if out = w.append(out, w.root, "", v); len(out) > maxJSON {
-				return nil, errTooLarge
+		for objects.rest = block; count > 0 && shown < maxContained; count, shown = count-1, shown+1 {
+			if out = objects.append(appendComma(out, shown), s, 0); objects.err != nil {
+				return nil, objects.err
 			}
 		}
-		if count == 0 && len(block) > 0 {
+		if count == 0 && len(objects.rest) > 0 {
 			return nil, errContainer
 		}
 	}

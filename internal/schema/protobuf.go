@@ -1,109 +1,181 @@
 package schema
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"encoding/base64"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/bufbuild/protocompile"
-	"google.golang.org/protobuf/encoding/protojson"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/reporter"
+	"github.com/jhump/protoreflect/v2/protoprint"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// pasted is the name of the file that a person gives.
-const pasted = "schema.proto"
+// ownFile is the name of the schema's own file, which clients of registries expect.
+const ownFile = "default"
 
-func parseProtobuf(text, message string, imports []Import) (*Schema, error) {
-	texts := map[string]string{pasted: text}
+var errProtoTooComplex = fmt.Errorf("the schema is nested deeper than %d levels, or has names with more than %d characters", maxDepth, maxName)
+
+// mapEntry finds the option with which Java's serializer writes the entries of maps as messages.
+var mapEntry = regexp.MustCompile(`option\s+map_entry\s*=\s*true`)
+
+// protoFile is a file of Protobuf.
+type protoFile struct {
+	file   protoreflect.FileDescriptor
+	types  *dynamicpb.Types
+	chosen protoreflect.MessageDescriptor // by For, or nil
+	// verbatim is the text if it has mapEntry. Printing would remove these messages, and so change
+	// the places by which frames name the others.
+	verbatim string
+}
+
+// refusePanic is deferred around libraries that trust descriptors which a client has made.
+func refusePanic(err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("the schema is not valid: %v", v)
+	}
+}
+
+func parseProtobuf(text string, imports []Import) (_ *protoFile, err error) {
+	defer refusePanic(&err)
+	texts := map[string]string{}
 	for _, i := range imports {
 		texts[i.Name] = i.Text
 	}
-	c := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-		text, ok := texts[path]
-		if !ok {
-			return protocompile.SearchResult{}, fmt.Errorf("%s is not here: put its messages into the same text, and leave out the import", path)
-		}
-		return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+	texts[ownFile] = text
+	c := protocompile.Compiler{MaxParallelism: 1, Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
+		return protoSource(path, cmp.Or(texts[path], commonProtos[path]))
 	}))}
-	files, err := c.Compile(context.Background(), pasted)
+	files, err := c.Compile(context.Background(), ownFile)
 	if err != nil {
 		return nil, err
 	}
-	file := files[0]
-	if file.Messages().Len() == 0 {
-		return nil, errors.New("the schema has no message")
-	}
-	var chosen protoreflect.MessageDescriptor
-	if message != "" {
-		if chosen = find(file.Messages(), message); chosen == nil {
-			return nil, fmt.Errorf("the schema has no message %q: it has %s", message, strings.Join(names(file.Messages()), ", "))
-		}
-	}
 	known := &protoregistry.Files{}
-	if err := known.RegisterFile(file); err != nil {
+	p := &protoFile{file: files[0], types: dynamicpb.NewTypes(known)}
+	if mapEntry.MatchString(text) {
+		p.verbatim = text
+	}
+	return p, register(known, p.file)
+}
+
+// register adds a file and all that it imports, because an Any may hold a type of each.
+func register(known *protoregistry.Files, file protoreflect.FileDescriptor) error {
+	if _, err := known.FindFileByPath(file.Path()); err == nil {
+		return nil
+	}
+	err := known.RegisterFile(file)
+	for i := 0; i < file.Imports().Len() && err == nil; i++ {
+		err = register(known, file.Imports().Get(i).FileDescriptor)
+	}
+	return err
+}
+
+func protoSource(path, text string) (found protocompile.SearchResult, err error) {
+	if text == "" {
+		return found, fmt.Errorf("%s is not here: add a reference to it, or put its messages into the same text and leave out the import", path)
+	}
+	if raw, err := base64.StdEncoding.DecodeString(text); err == nil {
+		file := &descriptorpb.FileDescriptorProto{}
+		if err := (proto.UnmarshalOptions{RecursionLimit: maxDepth + 4}).Unmarshal(raw, file); err != nil {
+			return found, fmt.Errorf("the text is neither a .proto file nor a descriptor with at most %d levels: %w", maxDepth, err)
+		}
+		longest := len(file.GetPackage())
+		eachMessage(file.MessageType, func(m *descriptorpb.DescriptorProto) { longest = max(longest, len(m.GetName())) })
+		for _, s := range file.Service {
+			longest = max(longest, len(s.GetName()))
+		}
+		if longest > maxName {
+			return found, errProtoTooComplex
+		}
+		file.Name, file.SourceCodeInfo = &path, nil
+		return protocompile.SearchResult{Proto: file}, nil
+	}
+	if tooComplex(text) {
+		return found, errProtoTooComplex
+	}
+	if mapEntry.MatchString(text) {
+		found.Proto, err = withMapEntries(path, text)
+		return found, err
+	}
+	return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+}
+
+// withMapEntries parses a text with mapEntry, which the compiler takes only from descriptors.
+func withMapEntries(path, text string) (*descriptorpb.FileDescriptorProto, error) {
+	errs := reporter.NewHandler(nil)
+	syntax, err := parser.Parse(path, strings.NewReader(text), errs)
+	if err != nil {
 		return nil, err
 	}
-	types := dynamicpb.NewTypes(known)
-	return &Schema{indexed: true, decode: func(value []byte, index []int) ([]byte, error) {
-		of := chosen
-		if of == nil {
-			if of = at(file.Messages(), index); of == nil {
-				return nil, errors.New("it was written with another schema, which has more messages")
+	result, err := parser.ResultFromAST(syntax, false, errs)
+	if err != nil {
+		return nil, err
+	}
+	file := result.FileDescriptorProto()
+	eachMessage(file.MessageType, func(m *descriptorpb.DescriptorProto) {
+		for _, o := range m.GetOptions().GetUninterpretedOption() {
+			if o.Name[0].GetNamePart() == "map_entry" && o.GetIdentifierValue() == "true" {
+				m.Options = &descriptorpb.MessageOptions{MapEntry: proto.Bool(true)}
 			}
 		}
-		m, bounds := dynamicpb.NewMessage(of), &protoBounds{types: types}
-		if err := bounds.unmarshal(value, m, 0); err != nil {
-			return nil, err
-		}
-		fields := 0
-		m.Range(func(protoreflect.FieldDescriptor, protoreflect.Value) bool { fields++; return true })
-		if fields == 0 && len(m.GetUnknown()) > 0 {
-			return nil, fmt.Errorf("it has no field of the message %s", of.FullName())
-		}
-		out, err := protojson.MarshalOptions{AllowPartial: true, UseProtoNames: true, Resolver: types}.Marshal(m)
-		if len(out) > maxJSON {
-			return nil, errTooLarge
-		}
-		return out, err
-	}}, nil
+	})
+	return file, nil
 }
 
-// find returns the message with a name, which may lack the package, and may lie inside another
-// message.
-func find(in protoreflect.MessageDescriptors, name string) protoreflect.MessageDescriptor {
-	for i := range in.Len() {
-		m := in.Get(i)
-		if full := string(m.FullName()); full == name || strings.HasSuffix(full, "."+name) {
-			return m
-		}
-		if inner := find(m.Messages(), name); inner != nil {
-			return inner
-		}
+func eachMessage(all []*descriptorpb.DescriptorProto, f func(*descriptorpb.DescriptorProto)) {
+	for _, m := range all {
+		f(m)
+		eachMessage(m.NestedType, f)
 	}
-	return nil
 }
 
-func names(in protoreflect.MessageDescriptors) (out []string) {
-	for i := range min(in.Len(), 20) {
-		out = append(out, string(in.Get(i).Name()))
+func (p *protoFile) print() (_ string, err error) {
+	defer refusePanic(&err)
+	if p.verbatim != "" {
+		return p.verbatim, nil
 	}
-	return out
+	return (&protoprint.Printer{Compact: true, OmitComments: protoprint.CommentsAll}).PrintProtoToString(p.file)
 }
 
-// at follows a path of places among messages. Without one it returns the first message.
-func at(in protoreflect.MessageDescriptors, index []int) (m protoreflect.MessageDescriptor) {
-	if len(index) == 0 {
-		return in.Get(0)
+// normal keeps the order of messages, because frames name them by their places.
+func (p *protoFile) normal() []byte {
+	file := protodesc.ToFileDescriptorProto(p.file)
+	if len(file.PublicDependency) == 0 {
+		slices.Sort(file.Dependency)
 	}
-	for _, i := range index {
-		if i >= in.Len() {
-			return nil
+	entry := func(m *descriptorpb.DescriptorProto) string {
+		if m.GetOptions().GetMapEntry() {
+			return m.GetName()
 		}
-		m = in.Get(i)
-		in = m.Messages()
+		return ""
 	}
-	return m
+	eachMessage(file.MessageType, func(m *descriptorpb.DescriptorProto) {
+		slices.SortFunc(m.Field, func(a, b *descriptorpb.FieldDescriptorProto) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) })
+		slices.SortStableFunc(m.NestedType, func(a, b *descriptorpb.DescriptorProto) int { return cmp.Compare(entry(a), entry(b)) })
+	})
+	return marshalFile(file)
+}
+
+func marshalFile(file *descriptorpb.FileDescriptorProto) []byte {
+	b, _ := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(file) // it was compiled
+	return b
+}
+
+// Descriptor returns a schema of Protobuf as a FileDescriptorProto in base64, and "" for others.
+func (s *Schema) Descriptor() string {
+	p, ok := s.format.(*protoFile)
+	if !ok {
+		return ""
+	}
+	return base64.StdEncoding.EncodeToString(marshalFile(protodesc.ToFileDescriptorProto(p.file)))
 }

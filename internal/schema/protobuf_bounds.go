@@ -49,6 +49,13 @@ func (b *protoBounds) message(m protoreflect.Message, depth int) (err error) {
 		}
 		return b.unmarshal(m.Get(of.Fields().ByName("value")).Bytes(), inner.New(), depth+1)
 	}
+	for i := range of.Fields().Len() { // fields without presence are written with their zero values
+		if f := of.Fields().Get(i); !f.HasPresence() && !m.Has(f) {
+			if b.names += len(f.TextName()) + len(`"":false,`); f.Enum() != nil {
+				b.names += len(f.Enum().Values().Get(0).Name())
+			}
+		}
+	}
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		b.names += len(f.TextName())
 		switch {

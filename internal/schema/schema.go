@@ -1,13 +1,14 @@
-// Package schema reads values that were written with a schema of Avro or Protobuf, and writes them
-// as JSON for people.
+// Package schema knows the schemas of Avro, JSON Schema and Protobuf. It parses and prints them,
+// says whether one reads what another wrote, and converts their values to JSON and back. All of
+// that takes bounded time and memory, whatever the input is.
 package schema
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"sync"
 	"unicode"
@@ -15,7 +16,7 @@ import (
 
 const (
 	// MaxText bounds the text of a schema, in bytes.
-	MaxText = 256 << 10
+	MaxText = 1 << 20
 	// maxValue bounds a value that is decoded. One byte of it can take a hundred in memory.
 	maxValue = 1 << 20
 	// maxParts bounds the records, fields and items of a decoded value of Avro, and maxJSON the
@@ -38,23 +39,66 @@ var (
 // decoding lets one value be decoded at a time, because of the memory that it takes.
 var decoding sync.Mutex
 
-// Schema reads values. It is safe for concurrent use.
+// Type is a language of schemas, by the name that registries have for it.
+type Type string
+
+// The values of Type.
+const (
+	Avro     Type = "AVRO"
+	JSON     Type = "JSON"
+	Protobuf Type = "PROTOBUF"
+)
+
+// Schema is a parsed schema with its imports. It is safe for concurrent use.
 type Schema struct {
-	// decode reads a value whose frame was removed. index is the path to the message type that the
-	// frame names, nil if it names none.
-	decode func(value []byte, index []int) ([]byte, error)
-	// indexed says that a frame has such a path.
-	indexed bool
+	Type   Type
+	format format
 }
 
-// Import is a schema that another one needs: a file that Protobuf imports by its name, or types of
-// Avro.
+// format is a schema of one Type.
+type format interface {
+	print() (string, error)
+	// normal returns bytes that do not depend on orders without a meaning.
+	normal() []byte
+	// compare notes why this schema can't read the values of another one of its Type.
+	compare(c *comparison, writer format)
+	// decode reads a value whose frame was removed. index is the path to the message type that the
+	// frame names, nil if it names none.
+	decode(value []byte, index []int) ([]byte, error)
+	// encode appends what follows the id in a frame.
+	encode(b, json []byte) ([]byte, error)
+}
+
+// Import is a schema that another one needs: a file that Protobuf imports by its name, a document
+// that a $ref names, or types of Avro.
 type Import struct{ Name, Text string }
 
-// Parse reads a schema: JSON is one of Avro, and all else is a file of Protobuf. message names the
-// message of Protobuf that the values are, with or without its package. Without it, the frame of a
-// value says that, or it is the first one. An import stands behind those that it needs itself.
+// Guess returns the Type that a text seems to have. A text that is valid as both Avro and JSON
+// Schema, such as {"type": "string"}, is taken for Avro.
+func Guess(text string) Type {
+	if text = strings.TrimSpace(text); strings.IndexAny(text, `{["`) != 0 {
+		return Protobuf
+	}
+	if t, err := parseTree(text[:min(len(text), MaxText)]); err == nil && t.is('{') {
+		if kind := t.str("type"); t.get("$schema") != nil || kind == "" || kind == "object" || kind == "integer" || kind == "number" {
+			return JSON
+		}
+	}
+	return Avro
+}
+
+// Parse reads a schema that a person gives for values: it is ParseAs with Guess, and For.
 func Parse(text, message string, imports ...Import) (*Schema, error) {
+	s, err := ParseAs(Guess(text), text, imports...)
+	if err != nil {
+		return nil, err
+	}
+	return s.For(message)
+}
+
+// ParseAs reads a schema. An import stands behind those that it needs itself. A file of Protobuf
+// may also be a FileDescriptorProto in base64.
+func ParseAs(of Type, text string, imports ...Import) (s *Schema, err error) {
 	text = strings.TrimSpace(text)
 	imported := 0
 	for _, i := range imports {
@@ -67,12 +111,39 @@ func Parse(text, message string, imports ...Import) (*Schema, error) {
 		return nil, errors.New("the schema is empty")
 	case len(text) > MaxText:
 		return nil, fmt.Errorf("the schema has %d bytes, and %d at most are taken", len(text), MaxText)
-	case slices.ContainsFunc(imports, func(i Import) bool { return tooComplex(i.Text) }) || tooComplex(text):
-		return nil, fmt.Errorf("the schema is nested deeper than %d levels, or has names with more than %d characters", maxDepth, maxName)
-	case strings.ContainsRune(`{["`, rune(text[0])):
-		return parseAvro(text, imports)
 	}
-	return parseProtobuf(text, message, imports)
+	switch s = (&Schema{Type: of}); of {
+	case Avro:
+		s.format, err = parseAvro(text, imports)
+	case JSON:
+		s.format, err = parseJSONSchema(text, imports)
+	case Protobuf:
+		s.format, err = parseProtobuf(text, imports)
+	default:
+		err = fmt.Errorf("the type %.40q is none of AVRO, JSON and PROTOBUF", of)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Print returns the text that a registry stores. Texts that differ only in spaces, comments or the
+// spelling of types have the same one.
+func (s *Schema) Print() (string, error) { return s.format.print() }
+
+// Normal returns a sum that schemas also share if they differ in an order without a meaning: that
+// of properties, aliases, imports, or Protobuf's fields.
+func (s *Schema) Normal() [sha256.Size]byte { return sha256.Sum256(s.format.normal()) }
+
+// Encode is the reverse of Decode. It returns the value in a frame with the schema's id.
+func (s *Schema) Encode(id uint32, json []byte) ([]byte, error) {
+	if len(json) > maxValue {
+		return nil, fmt.Errorf("values of more than %d bytes are not encoded", maxValue)
+	}
+	decoding.Lock()
+	defer decoding.Unlock()
+	return s.format.encode(binary.BigEndian.AppendUint32([]byte{0}, id), json)
 }
 
 // unsaid matches the comments and texts of a .proto file, whose braces count for nothing.
@@ -80,9 +151,6 @@ var unsaid = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:
 
 // tooComplex says whether a .proto file could take much more memory than its text has.
 func tooComplex(text string) bool {
-	if strings.ContainsAny(text[:min(len(text), 1)], `{["`) {
-		return false // see parseBounded
-	}
 	depth, inOption, name := 0, 0, 0
 	for _, c := range unsaid.ReplaceAllString(text, " ") {
 		switch {
@@ -115,19 +183,19 @@ func (s *Schema) Decode(value []byte) ([]byte, error) {
 	defer decoding.Unlock()
 	_, rest, framed := Frame(value)
 	if !framed {
-		return s.decode(value, nil)
+		return s.format.decode(value, nil)
 	}
 	var index []int
 	var err error
-	if s.indexed {
+	if s.Type == Protobuf {
 		index, rest, err = messageIndex(rest)
 	}
 	var out []byte
 	if err == nil {
-		out, err = s.decode(rest, index)
+		out, err = s.format.decode(rest, index)
 	}
 	if err != nil { // it only looks like a frame
-		if plain, other := s.decode(value, nil); other == nil {
+		if plain, other := s.format.decode(value, nil); other == nil {
 			return plain, nil
 		}
 	}

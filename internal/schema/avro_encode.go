@@ -1,0 +1,205 @@
+package schema
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+var errTooComplex = errors.New("the value is too large or too complex to be fitted to the schema")
+
+func (t *avroType) encode(b, value []byte) ([]byte, error) {
+	v, err := parseTree(string(value))
+	if err != nil {
+		return nil, err
+	}
+	return new(avroOutput).append(b, t, v, 0)
+}
+
+// avroOutput writes JSON of the form that avroInput makes in Avro's binary encoding.
+type avroOutput struct {
+	steps int
+	// inDefault is set inside a field's default, where each character of a string is one byte.
+	inDefault bool
+}
+
+func appendSized[T string | []byte](b []byte, v T) []byte {
+	return append(binary.AppendVarint(b, int64(len(v))), v...)
+}
+
+// misfit says that a value is not of a type. Its text is made only if no other branch fits.
+type misfit struct {
+	t *avroType
+	v *tree
+}
+
+func (m misfit) Error() string {
+	want := []string{strings.TrimSpace(m.t.describe() + " " + m.t.logical)}
+	if len(m.t.branches) > 0 {
+		want = nil
+	}
+	for _, branch := range m.t.branches {
+		want = append(want, branch.label())
+	}
+	return fmt.Sprintf("%.60s does not fit the type %.200s", m.v.append(nil, style{}), strings.Join(want, " or "))
+}
+
+// inside is an error in a field or an item.
+type inside struct {
+	name string
+	err  error
+}
+
+func (e inside) Error() string { return fmt.Sprintf("%.100s: %v", e.name, e.err) }
+
+func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte, err error) {
+	switch o.steps += 1 + len(v.text)/256 + len(v.keys)/16; {
+	case o.steps > maxParts || len(b) > maxJSON:
+		return nil, errTooComplex
+	case depth > maxNesting:
+		return nil, errTooDeep
+	case t.kind == "union":
+		return o.union(b, t, v, depth)
+	case t.kind == "record" && v.is('{'):
+		return o.record(b, t, v, depth+1)
+	case t.kind == "array" && v.is('['), t.kind == "map" && v.is('{'):
+		if len(v.items) > 0 {
+			b = binary.AppendVarint(b, int64(len(v.items)))
+		}
+		for i, item := range v.items {
+			name := strconv.Itoa(i)
+			if t.kind == "map" {
+				name, b = v.keys[i], appendSized(b, v.keys[i])
+			}
+			if b, err = o.append(b, t.item, item, depth+1); err != nil {
+				return nil, inside{name, err}
+			}
+		}
+		return append(b, 0), nil
+	}
+	if b, ok := o.leaf(b, t, v); ok {
+		return b, nil
+	}
+	return nil, misfit{t, v}
+}
+
+// union takes the first branch that fits. A value may also name its branch, as in the
+// specification's JSON: {"string": "x"}.
+func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, error) {
+	why := error(misfit{t, v})
+	for _, named := range []bool{false, true} {
+		for i, branch := range t.branches {
+			inner := v
+			if named {
+				if len(v.keys) != 1 || v.keys[0] != branch.label() {
+					continue
+				}
+				inner = v.items[0]
+			}
+			out, err := o.append(binary.AppendVarint(b, int64(i)), branch, inner, depth)
+			if err == nil || o.steps > maxParts {
+				return out, err
+			}
+			if _, other := err.(misfit); !other {
+				why = err
+			}
+		}
+	}
+	return nil, why
+}
+
+var (
+	errNoField = errors.New("the schema has no such field")
+	errMissing = errors.New("the field is missing, and has no default")
+)
+
+func (o *avroOutput) record(b []byte, t *avroType, v *tree, depth int) (_ []byte, err error) {
+	outer := o.inDefault
+	for _, key := range v.keys {
+		if _, ok := t.places[key]; !ok && !outer {
+			return nil, inside{key, errNoField}
+		}
+	}
+	for _, f := range t.fields {
+		value := v.get(f.name)
+		given := value != nil
+		if !given {
+			value = f.source.get("default")
+		}
+		if value == nil {
+			return nil, inside{f.name, errMissing}
+		}
+		o.inDefault = outer || !given
+		b, err = o.append(b, f.of, value, depth)
+		if o.inDefault = outer; err != nil {
+			return nil, inside{f.name, err}
+		}
+	}
+	return b, nil
+}
+
+func (o *avroOutput) leaf(b []byte, t *avroType, v *tree) (_ []byte, ok bool) {
+	switch t.kind {
+	case "null":
+		return b, v.is('n')
+	case "boolean":
+		if v.is('t') {
+			return append(b, 1), true
+		}
+		return append(b, 0), v.is('f')
+	case "int", "long":
+		n, err := strconv.ParseInt(v.text, 10, 64)
+		if ok = err == nil; v.is('"') {
+			n, ok = t.parseTime(v.text)
+		}
+		return binary.AppendVarint(b, n), ok && (t.kind == "long" || n == int64(int32(n)))
+	case "float", "double":
+		ok = v.is('0') || o.inDefault || slices.Contains([]string{"NaN", "+Inf", "-Inf", "Infinity", "-Infinity"}, v.text)
+		if t.kind == "float" {
+			n, err := strconv.ParseFloat(v.text, 32)
+			return binary.LittleEndian.AppendUint32(b, math.Float32bits(float32(n))), ok && err == nil
+		}
+		n, err := strconv.ParseFloat(v.text, 64)
+		return binary.LittleEndian.AppendUint64(b, math.Float64bits(n)), ok && err == nil
+	case "string":
+		return appendSized(b, v.text), v.is('"')
+	case "enum":
+		i, ok := t.places[v.text]
+		return binary.AppendVarint(b, int64(i)), ok && v.is('"')
+	case "bytes":
+		raw, ok := o.bytes(t, v)
+		return appendSized(b, raw), ok
+	case "fixed":
+		raw, ok := o.bytes(t, v)
+		return append(b, raw...), ok && len(raw) == t.size
+	}
+	return nil, false
+}
+
+func (o *avroOutput) bytes(t *avroType, v *tree) (raw []byte, ok bool) {
+	switch decimal := t.logical == "decimal" || t.logical == "big-decimal"; {
+	case o.inDefault && v.is('"'):
+		for _, c := range v.text {
+			raw = append(raw, byte(c))
+		}
+		return raw, true
+	case decimal && v.is('0'):
+		return t.parseDecimal(v.text)
+	case decimal || !v.is('"'):
+		return nil, false
+	case t.isUUID():
+		id, err := uuid.Parse(v.text)
+		return id[:], err == nil
+	case t.isDuration():
+		return parseDuration(v.text)
+	}
+	raw, err := base64.StdEncoding.DecodeString(v.text)
+	return raw, err == nil
+}

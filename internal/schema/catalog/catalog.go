@@ -1,0 +1,243 @@
+// Package catalog is the content of the topic _schemas in memory: the subjects of a schema registry
+// with their versions, configs and modes. It reads the records that Confluent's registry, Karapace
+// and Redpanda write, and makes the records for changes.
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/schema"
+)
+
+const (
+	// MaxBytes is the size up to which a registry adds to its records.
+	MaxBytes = 64 << 20
+	// MaxLoaded is the size up to which records are read. Other registries have no limit.
+	MaxLoaded = 2 * MaxBytes
+	// maxDepth bounds a chain of references, and maxImports all that a schema needs.
+	maxDepth, maxImports = 100, 1000
+)
+
+// id is the id of a schema. Each context counts its own.
+type id struct {
+	context string
+	number  int32
+}
+
+func idOf(v *Version) id { return id{ContextOf(v.Subject), v.ID} }
+
+// Catalog is the state that the records of the topic lead to. It is not safe for concurrent use.
+// The lists that it returns are valid until the next Apply, and must not be changed. The zero
+// value can only be read.
+type Catalog struct {
+	subjects map[string][]*Version // by rising version
+	byID     map[id][]slot
+	bySum    map[string][]slot // by GUID, and by Sum if that differs
+	users    map[slot][]slot   // the versions that name one as a reference
+	settings map[slot]Settings
+	highest  map[string]int32 // id, by context
+	retired  map[id]string    // the Sum of ids that no version has any more
+	stored   map[slot]stored
+	bytes    int
+	// Misplaced says that a record of Redpanda is not at the offset that it names. Redpanda would
+	// ignore it, but in a copy of the topic nothing tells whether it did.
+	Misplaced bool
+}
+
+// New returns the catalog of an empty topic.
+func New() *Catalog {
+	return &Catalog{
+		subjects: map[string][]*Version{}, byID: map[id][]slot{}, bySum: map[string][]slot{}, users: map[slot][]slot{},
+		settings: map[slot]Settings{}, highest: map[string]int32{}, retired: map[id]string{}, stored: map[slot]stored{},
+	}
+}
+
+// Bytes returns the size of the records that count.
+func (c *Catalog) Bytes() int { return c.bytes }
+
+// Subjects returns the sorted names of all subjects, also of those with deleted versions only.
+func (c *Catalog) Subjects() []string { return slices.Sorted(maps.Keys(c.subjects)) }
+
+// Contexts returns the contexts that have ever had a schema, sorted, so the default one is first.
+func (c *Catalog) Contexts() []string { return slices.Sorted(maps.Keys(c.highest)) }
+
+// Versions returns the versions of a subject in rising order, with the deleted ones.
+func (c *Catalog) Versions(subject string) []*Version { return c.subjects[subject] }
+
+// Live returns a new list of the versions that are not deleted.
+func Live(all []*Version) []*Version {
+	return slices.DeleteFunc(slices.Clone(all), func(v *Version) bool { return v.Deleted })
+}
+
+// Latest returns the last version of a subject that is not deleted, nil if there is none.
+func (c *Catalog) Latest(subject string) *Version {
+	for _, v := range slices.Backward(c.subjects[subject]) {
+		if !v.Deleted {
+			return v
+		}
+	}
+	return nil
+}
+
+func (c *Catalog) place(subject string, version int32) (int, bool) {
+	return slices.BinarySearchFunc(c.subjects[subject], version, func(v *Version, n int32) int { return cmp.Compare(v.Version, n) })
+}
+
+// Version returns a version, which may be deleted, or nil.
+func (c *Catalog) Version(subject string, version int32) *Version {
+	if i, ok := c.place(subject, version); ok {
+		return c.subjects[subject][i]
+	}
+	return nil
+}
+
+func (c *Catalog) in(slots []slot) (out []*Version) {
+	for _, s := range slots {
+		out = append(out, c.Version(s.subject, s.version))
+	}
+	return out
+}
+
+// ByID returns the versions with an id in a context.
+func (c *Catalog) ByID(context string, number int32) []*Version {
+	return c.in(c.byID[id{context, number}])
+}
+
+// ByGUID returns the versions of all contexts with a GUID or a Sum.
+func (c *Catalog) ByGUID(guid string) []*Version { return c.in(c.bySum[guid]) }
+
+// Users returns the versions that name v as a reference, with the deleted ones.
+func (c *Catalog) Users(v *Version) []*Version { return c.in(c.users[slotOf(v)]) }
+
+// Highest returns the highest id that a context has ever had.
+func (c *Catalog) Highest(context string) int32 { return c.highest[context] }
+
+// Taken reports whether the id of v means another schema, or has ever meant one.
+func (c *Catalog) Taken(v *Version) bool {
+	if have := c.in(c.byID[idOf(v)]); len(have) > 0 {
+		return !slices.ContainsFunc(have, v.Same)
+	}
+	sum, retired := c.retired[idOf(v)]
+	return retired && sum != v.Sum()
+}
+
+// Settings returns the Config or the Mode of a subject, of a context, or with "" the global one.
+// It is nil if there is none.
+func (c *Catalog) Settings(kind, subject string) Settings {
+	return c.settings[slot{kind: kind, subject: subject}]
+}
+
+const (
+	// LevelField and ModeField are the main fields of a Config and of a Mode.
+	LevelField, ModeField = "compatibilityLevel", "mode"
+	// OverrideMode is READONLY also for the subjects that have a mode of their own.
+	OverrideMode = "READONLY_OVERRIDE"
+)
+
+// InForce is Settings with each missing field taken from the subject's context, or else from the
+// global settings, or else from the defaults.
+func (c *Catalog) InForce(kind, subject string) Settings {
+	out := Settings{LevelField: "BACKWARD"}
+	if kind == Mode {
+		out = Settings{ModeField: "READWRITE"}
+	}
+	for _, scope := range []string{"", ContextOf(subject), subject} {
+		if out[ModeField] != OverrideMode {
+			maps.Copy(out, c.Settings(kind, scope))
+		}
+	}
+	return out
+}
+
+// Imports returns all that v needs to be parsed. v itself need not be in the catalog.
+func (c *Catalog) Imports(v *Version) ([]schema.Import, error) {
+	return Imports(v, func(subject string, version int32) (*Version, error) { return c.Version(subject, version), nil })
+}
+
+// Imports follows the references of v. find returns nil for a version that does not exist.
+func Imports(v *Version, find func(subject string, version int32) (*Version, error)) (out []schema.Import, err error) {
+	finished := map[Reference]bool{}
+	var follow func(v *Version, depth int) error
+	follow = func(v *Version, depth int) error {
+		for _, r := range v.References {
+			r.Subject = v.Target(r)
+			switch done, begun := finished[r]; {
+			case done:
+				continue
+			case begun:
+				return fmt.Errorf("the references lead in a circle through version %d of %q", r.Version, r.Subject)
+			case depth >= maxDepth || len(finished) >= maxImports:
+				return fmt.Errorf("references may be %d deep, and %d in all", maxDepth, maxImports)
+			}
+			finished[r] = false
+			of, err := find(r.Subject, r.Version)
+			switch {
+			case err != nil:
+				return err
+			case of == nil:
+				return fmt.Errorf("it needs version %d of %.300q, which is not registered", r.Version, r.Subject)
+			case of.Type() != v.Type():
+				return fmt.Errorf("it is %.40s, and its reference %q is %s", v.Type(), r.Subject, of.Type())
+			}
+			if err := follow(of, depth+1); err != nil {
+				return err
+			}
+			finished[r], out = true, append(out, schema.Import{Name: r.Name, Text: of.Text})
+		}
+		return nil
+	}
+	err = follow(v, 0)
+	return out, err
+}
+
+func (c *Catalog) add(v *Version) {
+	i, have := c.place(v.Subject, v.Version)
+	sum := v.Sum()
+	if v.GUID = cmp.Or(v.GUID, sum); have {
+		if old := c.subjects[v.Subject][i]; old.ID == v.ID && old.GUID == v.GUID && old.Same(v) {
+			c.subjects[v.Subject][i] = v
+			return
+		}
+		c.remove(slotOf(v))
+	}
+	c.subjects[v.Subject] = slices.Insert(c.subjects[v.Subject], i, v)
+	c.index(v, sum, true)
+	c.used(idOf(v))
+}
+
+func (c *Catalog) used(i id) { c.highest[i.context] = max(c.highest[i.context], i.number) }
+
+func (c *Catalog) remove(s slot) {
+	v := c.Version(s.subject, s.version)
+	if v == nil {
+		return
+	}
+	list(c.subjects, s.subject, v, false)
+	sum := v.Sum()
+	if c.index(v, sum, false); c.byID[idOf(v)] == nil {
+		c.retired[idOf(v)] = sum
+	}
+}
+
+// index adds a version to the indexes, or removes it.
+func (c *Catalog) index(v *Version, sum string, add bool) {
+	list(c.byID, idOf(v), slotOf(v), add)
+	list(c.bySum, sum, slotOf(v), add)
+	if v.GUID != sum {
+		list(c.bySum, v.GUID, slotOf(v), add)
+	}
+	for _, r := range v.References {
+		list(c.users, slot{schemaKind, v.Target(r), r.Version}, slotOf(v), add)
+	}
+}
+
+func list[K, V comparable](m map[K][]V, key K, v V, add bool) {
+	if add {
+		m[key] = append(m[key], v)
+	} else if m[key] = slices.DeleteFunc(m[key], func(o V) bool { return o == v }); len(m[key]) == 0 {
+		delete(m, key)
+	}
+}

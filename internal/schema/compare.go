@@ -1,0 +1,111 @@
+package schema
+
+import (
+	"fmt"
+	"strings"
+)
+
+const (
+	// maxSteps bounds the work of comparing two schemas, and of fitting a value to one.
+	maxSteps = 500_000
+	// maxPairDepth bounds the pairs of types that are being compared inside each other.
+	maxPairDepth = 1000
+	// maxDifferences is how many differences are named.
+	maxDifferences = 100
+)
+
+// Unreadable returns the reasons why a reader with the schema s can't read all values that were
+// written with another one, each with its place. There are none if it can. Where that can't be
+// decided, this is given as a reason.
+func (s *Schema) Unreadable(writer *Schema) []string {
+	if s.Type != writer.Type {
+		return []string{fmt.Sprintf("the reader's schema is %s, and the writer's is %s", s.Type, writer.Type)}
+	}
+	c := &comparison{verdicts: map[pair]bool{}}
+	s.format.compare(c, writer.format)
+	if c.steps > maxSteps {
+		return []string{"the schemas are too complex to be compared"}
+	}
+	return c.differences
+}
+
+// comparison collects the differences between a reader's schema and a writer's.
+type comparison struct {
+	differences  []string
+	failures     int // also those that are not among the differences
+	path         []string
+	steps, depth int
+	quiet        bool // an alternative is being tried
+	verdicts     map[pair]bool
+	assumed      []pair // that fit if those around them do
+}
+
+type pair struct {
+	reader, writer any
+	quiet          bool
+}
+
+func (c *comparison) differ(format string, args ...any) {
+	if c.failures++; !c.quiet && len(c.differences) < maxDifferences {
+		place := "/"
+		for _, name := range c.path {
+			place += fmt.Sprintf("%.100s/", name)
+			if len(place) > 500 {
+				break
+			}
+		}
+		c.differences = append(c.differences, fmt.Sprintf("at /%s: %.500s", strings.Trim(place, "/"), fmt.Sprintf(format, args...)))
+	}
+}
+
+// spend counts steps, and reports whether the comparison goes on.
+func (c *comparison) spend(steps int) bool {
+	if c.steps += steps; c.depth > maxPairDepth {
+		c.steps = maxSteps + 1
+	}
+	return c.steps <= maxSteps
+}
+
+// at compares the parts with a name.
+func (c *comparison) at(name string, compare func()) {
+	outer := c.path
+	c.path = append(outer, name)
+	compare()
+	c.path = outer
+}
+
+// fits reports whether compare finds no difference. The differences do not count.
+func (c *comparison) fits(compare func()) bool {
+	quiet, before := c.quiet, c.failures
+	c.quiet = true
+	compare()
+	ok := c.failures == before
+	c.quiet, c.failures = quiet, before
+	return ok
+}
+
+// once compares two types unless that was done before. Inside themselves they are taken to fit, and
+// verdicts that rest on this are forgotten if they do not.
+func (c *comparison) once(reader, writer any, compare func()) {
+	key := pair{reader, writer, c.quiet}
+	if ok, known := c.verdicts[key]; !c.spend(1) || known {
+		if !ok {
+			c.failures++
+		}
+		return
+	}
+	before, outer := c.failures, len(c.assumed)
+	c.verdicts[key] = true
+	c.depth++
+	compare()
+	c.depth--
+	if c.failures == before {
+		c.assumed = append(c.assumed, key)
+		return
+	}
+	for _, inner := range c.assumed[outer:] {
+		delete(c.verdicts, inner)
+	}
+	clear(c.assumed[outer:])
+	c.verdicts[key], c.assumed = false, c.assumed[:outer]
+}

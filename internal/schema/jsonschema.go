@@ -1,0 +1,245 @@
+package schema
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/santhosh-tekuri/jsonschema/v6"
+)
+
+const (
+	// jsonBase is the address of a schema without an $id. Nothing is ever fetched.
+	jsonBase = "schema://registry/-"
+	// maxJSONObjects bounds the objects and booleans in a schema and its imports, and maxJSONPaths
+	// the bytes of their paths. The compiler keeps each path, and compares it with all others.
+	maxJSONObjects, maxJSONPaths = 5000, 2 << 20
+	// maxPattern bounds a regular expression that is evaluated, in bytes.
+	maxPattern = 2000
+)
+
+// rule is a compiled JSON Schema, or a part of one. nil admits everything.
+type rule = jsonschema.Schema
+
+// jsonSchema is a JSON Schema of draft 4 to 2020-12. Without $schema it is of draft 7.
+type jsonSchema struct {
+	source *tree
+	root   *rule
+
+	mu     sync.Mutex // held while rules or patterns are evaluated
+	steps  int
+	weight int   // of a step
+	unsure error // a pattern could not be evaluated
+}
+
+// jsonImports finds the documents that $ref names.
+type jsonImports struct {
+	all            []Import
+	objects, paths int
+}
+
+// Load implements jsonschema.URLLoader. The name of an import may be relative to any document.
+func (l *jsonImports) Load(address string) (any, error) {
+	if plain, err := url.PathUnescape(address); err == nil {
+		address = plain
+	}
+	text, longest := "", 0
+	for _, i := range l.all {
+		name, _, _ := strings.Cut(strings.TrimLeft(i.Name, "./"), "#")
+		if len(name) > longest && (address == name || strings.HasSuffix(address, "/"+name)) {
+			text, longest = i.Text, len(name)
+		}
+	}
+	if longest == 0 {
+		return nil, errors.New("it is not among the schema's references, and nothing is fetched")
+	}
+	_, doc, err := l.read(text)
+	return doc, err
+}
+
+func (l *jsonImports) read(text string) (source *tree, doc any, err error) {
+	if source, err = parseTree(text); err != nil {
+		return nil, nil, err
+	}
+	if l.measure(source, 0); l.objects > maxJSONObjects || l.paths > maxJSONPaths {
+		return nil, nil, fmt.Errorf("the schema has more than %d objects, or their paths have more than %d bytes", maxJSONObjects, maxJSONPaths)
+	}
+	doc, err = jsonschema.UnmarshalJSON(strings.NewReader(text))
+	return source, doc, err
+}
+
+func (l *jsonImports) measure(t *tree, path int) {
+	if t.is('{') || t.is('t') || t.is('f') {
+		l.objects, l.paths = l.objects+1, l.paths+path
+	}
+	for i, item := range t.items {
+		step := 4
+		if t.is('{') {
+			step = len(t.keys[i]) + 1
+		}
+		l.measure(item, path+step)
+	}
+}
+
+func parseJSONSchema(text string, imports []Import) (*jsonSchema, error) {
+	loader := &jsonImports{all: imports}
+	source, doc, err := loader.read(text)
+	if err != nil {
+		return nil, err
+	}
+	s, c := &jsonSchema{source: source}, jsonschema.NewCompiler()
+	c.DefaultDraft(jsonschema.Draft7)
+	c.UseLoader(loader)
+	c.UseRegexpEngine(func(text string) (jsonschema.Regexp, error) { return &pattern{of: s, text: text}, nil })
+	if err = c.AddResource(jsonBase, doc); err == nil {
+		s.root, err = c.Compile(jsonBase)
+	}
+	if err != nil {
+		return nil, oneLine(err)
+	}
+	s.meter(reflect.ValueOf(s.root))
+	return s, nil
+}
+
+// metered is the name of the format that counts steps.
+const metered = "metered"
+
+// counter returns a format that refuses all values after maxSteps. The validator has no bound of
+// its own, but leaves a rule whose format refuses the value.
+func (s *jsonSchema) counter(r *rule) *jsonschema.Format {
+	cost := 1 + len(r.AllOf) + len(r.AnyOf) + len(r.OneOf) + len(r.Required)/8
+	if r.Enum != nil {
+		cost += len(r.Enum.Values) / 32
+	}
+	return &jsonschema.Format{Name: metered, Validate: func(v any) error {
+		items, _ := v.([]any)
+		properties, _ := v.(map[string]any)
+		if s.steps += s.weight * (cost + len(items) + len(properties)); s.steps > maxSteps {
+			return errTooComplex
+		}
+		return nil
+	}}
+}
+
+// validate is called inside evaluate. Steps count more in a deep value, because each error has a
+// copy of its path.
+func (s *jsonSchema) validate(r *rule, value any) error {
+	s.weight = 1 + depthOf(value)/4
+	return r.Validate(value)
+}
+
+func depthOf(value any) (depth int) {
+	items, _ := value.([]any)
+	if properties, ok := value.(map[string]any); ok {
+		items = slices.Collect(maps.Values(properties))
+	}
+	for _, item := range items {
+		depth = max(depth, 1+depthOf(item))
+	}
+	return depth
+}
+
+// meter gives all rules in v a counter. Their own formats are only annotations.
+func (s *jsonSchema) meter(v reflect.Value) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		if r, ok := v.Interface().(*rule); ok && r != nil {
+			if r.Format != nil && r.Format.Name == metered {
+				return
+			}
+			r.Format, v = s.counter(r), reflect.ValueOf(r)
+		}
+		s.meter(v.Elem())
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if field := v.Field(i); field.CanInterface() && !field.IsZero() {
+				s.meter(field)
+			}
+		}
+	case reflect.Slice, reflect.Map:
+		for _, item := range v.Seq2() {
+			s.meter(item)
+		}
+	}
+}
+
+func oneLine(err error) error {
+	text := strings.NewReplacer("jsonschema validation failed with '"+jsonBase+"#'\n- ", "", jsonBase, "", "schema://registry/", "").Replace(err.Error())
+	return errors.New(strings.Join(strings.Fields(fmt.Sprintf("%.1000s", text)), " "))
+}
+
+// pattern is a regular expression that is compiled at its first use. So a schema may have one that
+// Go lacks, with a lookahead for example.
+type pattern struct {
+	of       *jsonSchema
+	text     string
+	compiled *regexp.Regexp
+}
+
+func (p *pattern) String() string { return p.text }
+
+// MatchString implements jsonschema.Regexp.
+func (p *pattern) MatchString(s string) bool {
+	if p.compiled == nil && len(p.text) <= maxPattern && p.of.steps <= maxSteps {
+		p.of.steps += len(p.text) + 500*strings.Count(p.text, "{") // repetitions are written out
+		p.compiled, _ = regexp.Compile(p.text)
+	}
+	if p.compiled == nil {
+		p.of.unsure = fmt.Errorf("the pattern %.100q can't be evaluated here", p.text)
+		return false
+	}
+	p.of.steps += 1 + len(s)/64
+	return p.of.steps <= maxSteps && p.compiled.MatchString(s)
+}
+
+// evaluate calls f, which uses rules or patterns of the schema. With an error, its results mean
+// nothing.
+func (s *jsonSchema) evaluate(f func()) (steps int, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.steps, s.unsure = 1, nil
+	if f(); s.steps > maxSteps {
+		return s.steps, errTooComplex
+	}
+	return s.steps, s.unsure
+}
+
+func (s *jsonSchema) print() (string, error) { return string(s.source.append(nil, style{})), nil }
+
+func (s *jsonSchema) normal() []byte { return s.source.append(nil, style{sorted: true}) }
+
+func (s *jsonSchema) decode(value []byte, _ []int) ([]byte, error) { return compact(value) }
+
+func compact(value []byte) ([]byte, error) {
+	var out bytes.Buffer
+	if err := json.Compact(&out, value); err != nil {
+		return nil, fmt.Errorf("it is no JSON: %w", err)
+	}
+	return out.Bytes(), nil
+}
+
+func (s *jsonSchema) encode(b, value []byte) ([]byte, error) {
+	v, err := parseTree(string(value))
+	if err != nil {
+		return nil, err
+	}
+	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(value))
+	if err != nil {
+		return nil, err
+	}
+	if _, unsure := s.evaluate(func() { err = s.validate(s.root, doc) }); unsure != nil {
+		return nil, unsure
+	}
+	if err != nil {
+		return nil, oneLine(err)
+	}
+	return v.append(b, style{}), nil
+}

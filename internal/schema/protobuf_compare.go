@@ -1,0 +1,111 @@
+package schema
+
+import (
+	"cmp"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// alike maps kinds of fields to another kind that has the same form on the wire.
+var alike = map[protoreflect.Kind]protoreflect.Kind{
+	protoreflect.Int32Kind: protoreflect.Int64Kind, protoreflect.Uint32Kind: protoreflect.Int64Kind, protoreflect.Uint64Kind: protoreflect.Int64Kind,
+	protoreflect.BoolKind: protoreflect.Int64Kind, protoreflect.EnumKind: protoreflect.Int64Kind,
+	protoreflect.Sint32Kind: protoreflect.Sint64Kind, protoreflect.StringKind: protoreflect.BytesKind,
+	protoreflect.Sfixed32Kind: protoreflect.Fixed32Kind, protoreflect.Sfixed64Kind: protoreflect.Fixed64Kind,
+}
+
+func wireKind(f protoreflect.FieldDescriptor) protoreflect.Kind {
+	return cmp.Or(alike[f.Kind()], f.Kind())
+}
+
+// compare finds messages by their names and fields by their numbers, and follows "Updating A
+// Message Type" in Protobuf's guide.
+func (p *protoFile) compare(c *comparison, writer format) {
+	w := writer.(*protoFile).file
+	if p.file.Package() != w.Package() {
+		c.differ("the reader's package is %q, and the writer's is %q", p.file.Package(), w.Package())
+		return
+	}
+	compareDeclared(c, p.file.Messages(), w.Messages())
+}
+
+func compareDeclared(c *comparison, reader, writer protoreflect.MessageDescriptors) {
+	byName := map[protoreflect.Name]protoreflect.MessageDescriptor{}
+	for i := range reader.Len() {
+		byName[reader.Get(i).Name()] = reader.Get(i)
+	}
+	for i := range writer.Len() {
+		w := writer.Get(i)
+		c.at(string(w.Name()), func() {
+			switch r := byName[w.Name()]; {
+			case w.IsMapEntry(): // it is compared with its field
+			case r == nil:
+				c.differ("the reader lacks this message")
+			default:
+				compareMessages(c, r, w)
+				compareDeclared(c, r.Messages(), w.Messages())
+			}
+		})
+	}
+}
+
+// oneofOf returns the oneof of a field, unless that only stands for the word optional.
+func oneofOf(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
+	if o := f.ContainingOneof(); o != nil && !o.IsSynthetic() {
+		return o
+	}
+	return nil
+}
+
+func compareMessages(c *comparison, reader, writer protoreflect.MessageDescriptor) {
+	c.once(reader, writer, func() {
+		unread := map[protoreflect.FieldNumber]protoreflect.FieldDescriptor{}
+		for i := range writer.Fields().Len() {
+			unread[writer.Fields().Get(i).Number()] = writer.Fields().Get(i)
+		}
+		first := map[protoreflect.OneofDescriptor]protoreflect.FieldDescriptor{} // the writer's, by the reader's oneof
+		for i := range reader.Fields().Len() {
+			r := reader.Fields().Get(i)
+			w := unread[r.Number()]
+			delete(unread, r.Number())
+			c.at(string(r.Name()), func() {
+				compareField(c, r, w)
+				switch o := oneofOf(r); {
+				case w == nil || o == nil:
+				case first[o] == nil:
+					first[o] = w
+				case oneofOf(w) == nil || oneofOf(w) != oneofOf(first[o]):
+					c.differ("the writer may set both this field and %s, and the reader has them in one oneof", first[o].Name())
+				}
+			})
+		}
+		for i := range writer.Fields().Len() {
+			switch w := writer.Fields().Get(i); {
+			case unread[w.Number()] == nil:
+			case w.Cardinality() == protoreflect.Required:
+				c.differ("the reader lacks the required field %s", w.Name())
+			case oneofOf(w) != nil && reader.Oneofs().ByName(oneofOf(w).Name()) != nil:
+				c.differ("the reader's oneof %s lacks the field %s, and would seem to be unset", oneofOf(w).Name(), w.Name())
+			}
+		}
+	})
+}
+
+// compareField compares two fields with the same number. w is nil if the writer has none.
+func compareField(c *comparison, r, w protoreflect.FieldDescriptor) {
+	switch {
+	case r.Cardinality() == protoreflect.Required && (w == nil || w.Cardinality() != protoreflect.Required):
+		c.differ("the reader requires field %d, and the writer may leave it out", r.Number())
+	case w == nil:
+	case wireKind(r) != wireKind(w):
+		c.differ("field %d is %s for the reader, and %s for the writer", r.Number(), r.Kind(), w.Kind())
+	case r.Message() == nil:
+		if r.IsList() != w.IsList() && wireKind(r) != protoreflect.BytesKind {
+			c.differ("field %d is a number that is repeated in only one of the schemas", r.Number())
+		}
+	case r.Message().FullName() != w.Message().FullName() && !r.IsMap() && !w.IsMap():
+		c.differ("field %d is %s for the reader, and %s for the writer", r.Number(), r.Message().FullName(), w.Message().FullName())
+	default:
+		compareMessages(c, r.Message(), w.Message())
+	}
+}

@@ -1,0 +1,228 @@
+package schema
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxTreeDepth bounds the levels of JSON. A nested record of Avro takes three or four.
+const maxTreeDepth = 4 * maxNesting
+
+// tree is JSON that keeps the order of keys and the digits of numbers. nil is a missing value.
+type tree struct {
+	kind  byte   // the first byte of the JSON, and '0' for all numbers
+	text  string // a string's content, or the JSON of a number or a literal
+	keys  []string
+	items []*tree        // of an array, or the values of keys
+	index map[string]int // of keys, if there are many
+}
+
+func (t *tree) is(kind byte) bool { return t != nil && t.kind == kind }
+
+func (t *tree) place(key string) int {
+	if t.index != nil {
+		return t.index[key] - 1
+	}
+	return slices.Index(t.keys, key)
+}
+
+func (t *tree) get(key string) *tree {
+	if i := t.place(key); i >= 0 {
+		return t.items[i]
+	}
+	return nil
+}
+
+// str returns the string under a key, empty if there is none.
+func (t *tree) str(key string) string {
+	if v := t.get(key); v.is('"') {
+		return v.text
+	}
+	return ""
+}
+
+// set adds a key unless v is nil. A repeated key keeps its first place and its last value.
+func (t *tree) set(key string, v *tree) {
+	if v == nil {
+		return
+	}
+	if i := t.place(key); i >= 0 {
+		t.items[i] = v
+		return
+	}
+	t.keys, t.items = append(t.keys, key), append(t.items, v)
+	if len(t.keys) == 16 {
+		t.index = map[string]int{}
+	}
+	for i := len(t.index); t.index != nil && i < len(t.keys); i++ {
+		t.index[t.keys[i]] = i + 1
+	}
+}
+
+func textTree(s string) *tree { return &tree{kind: '"', text: s} }
+
+func parseTree(text string) (*tree, error) {
+	if !json.Valid([]byte(text)) {
+		return nil, fmt.Errorf("invalid JSON: %w", json.Unmarshal([]byte(text), new(struct{})))
+	}
+	return (&treeReader{text}).value(0)
+}
+
+// treeReader reads JSON that is known to be valid.
+type treeReader struct{ rest string }
+
+func (r *treeReader) peek() byte {
+	r.rest = strings.TrimLeft(r.rest, " \t\r\n,:")
+	return r.rest[0]
+}
+
+func (r *treeReader) take(n int) (s string) {
+	s, r.rest = r.rest[:n], r.rest[n:]
+	return s
+}
+
+func (r *treeReader) string() string {
+	n := 1
+	for ; r.rest[n] != '"'; n++ {
+		if r.rest[n] == '\\' {
+			n++
+		}
+	}
+	quoted := r.take(n + 1)
+	if !strings.Contains(quoted, `\`) {
+		return quoted[1:n]
+	}
+	var s string
+	_ = json.Unmarshal([]byte(quoted), &s) // it is valid
+	return s
+}
+
+func (r *treeReader) value(depth int) (*tree, error) {
+	t := &tree{kind: r.peek()}
+	switch t.kind {
+	case '"':
+		t.text = r.string()
+	case '{', '[':
+		if depth >= maxTreeDepth {
+			return nil, fmt.Errorf("the JSON is nested deeper than %d levels", maxTreeDepth)
+		}
+		for r.take(1); r.peek() != '}' && r.peek() != ']'; {
+			var key string
+			if t.kind == '{' {
+				key = r.string()
+			}
+			v, err := r.value(depth + 1)
+			if err != nil {
+				return nil, err
+			}
+			if t.kind == '{' {
+				t.set(key, v)
+			} else {
+				t.items = append(t.items, v)
+			}
+		}
+		r.take(1)
+	case 'n', 't':
+		t.text = r.take(len("null"))
+	case 'f':
+		t.text = r.take(len("false"))
+	default:
+		t.kind, t.text = '0', r.take(len(r.rest)-len(strings.TrimLeft(r.rest, "+-.0123456789eE")))
+		_, exponent, _ := strings.Cut(strings.ToLower(t.text), "e")
+		if len(t.text) > 2*maxScale || len(strings.TrimLeft(exponent, "+-0")) > 3 {
+			return nil, errors.New("a number has more than 2,000 digits, or an exponent beyond 999")
+		}
+	}
+	return t, nil
+}
+
+// style says how a tree is written: with sorted keys, and with fractions as Java writes a double.
+type style struct{ sorted, doubles bool }
+
+// append appends the JSON without spaces.
+func (t *tree) append(b []byte, s style) []byte {
+	switch {
+	case t.kind == '"':
+		return appendText(b, t.text)
+	case t.kind == '[':
+		b = append(b, '[')
+		for i, item := range t.items {
+			b = item.append(appendComma(b, i), s)
+		}
+		return append(b, ']')
+	case t.kind == '{':
+		keys := t.keys
+		if s.sorted {
+			keys = slices.Sorted(slices.Values(keys))
+		}
+		b = append(b, '{')
+		for i, key := range keys {
+			b = t.get(key).append(appendName(b, i, key), s)
+		}
+		return append(b, '}')
+	case t.kind == '0' && s.doubles && strings.ContainsAny(t.text, ".eE"):
+		v, _ := strconv.ParseFloat(t.text, 64) // too large a number is infinite
+		return appendJavaDouble(b, v)
+	}
+	return append(b, t.text...)
+}
+
+func appendComma(b []byte, i int) []byte {
+	if i > 0 {
+		return append(b, ',')
+	}
+	return b
+}
+
+func appendName(b []byte, i int, name string) []byte {
+	return append(appendText(appendComma(b, i), name), ':')
+}
+
+// appendText appends a string of JSON, with the escapes that Java's libraries choose.
+func appendText(b []byte, s string) []byte {
+	b = append(b, '"')
+	for _, c := range s {
+		if c >= ' ' && c != '"' && c != '\\' {
+			b = append(b, string(c)...)
+		} else if i := strings.IndexRune("\"\\\b\t\n\f\r", c); i >= 0 {
+			b = append(b, '\\', `"\btnfr`[i])
+		} else {
+			b = fmt.Appendf(b, `\u%04X`, c)
+		}
+	}
+	return append(b, '"')
+}
+
+// appendFloat writes a number as JavaScript does, and values for which JSON has none as a text.
+func appendFloat(b []byte, v float64, bits int) []byte {
+	switch size := math.Abs(v); {
+	case math.IsNaN(v) || math.IsInf(v, 0):
+		return appendText(b, strconv.FormatFloat(v, 'g', -1, bits))
+	case size != 0 && (size < 1e-6 || size >= 1e21):
+		return strconv.AppendFloat(b, v, 'e', -1, bits)
+	}
+	return strconv.AppendFloat(b, v, 'f', -1, bits)
+}
+
+func appendJavaDouble(b []byte, v float64) []byte {
+	if math.IsInf(v, 0) {
+		return appendText(b, strings.TrimPrefix(fmt.Sprint(v), "+")+"inity")
+	}
+	form := byte('f')
+	if size := math.Abs(v); size != 0 && (size < 1e-3 || size >= 1e7) {
+		form = 'E'
+	}
+	digits, exponent, _ := strings.Cut(strconv.FormatFloat(v, form, -1, 64), "E")
+	if b = append(b, digits...); !strings.Contains(digits, ".") {
+		b = append(b, ".0"...)
+	}
+	if n, err := strconv.Atoi(exponent); err == nil {
+		b = fmt.Appendf(b, "E%d", n)
+	}
+	return b
+}
