@@ -168,7 +168,7 @@ func TestPagesAnswerPeopleAndPrograms(t *testing.T) {
 	if body := s.page("/topic/groups?name=orders"); !strings.Contains(body, "billing") {
 		t.Errorf("who reads the topic:\n%s", body)
 	}
-	for _, path := range []string{"/", "/topics", "/topic?name=orders", "/topic/partitions?name=orders", "/topic/settings?name=orders", "/topic/groups?name=orders", "/groups", "/group?name=billing", "/nodes", "/moves", "/access",
+	for _, path := range []string{"/", "/schemas", "/topics", "/topic?name=orders", "/topic/partitions?name=orders", "/topic/settings?name=orders", "/topic/groups?name=orders", "/groups", "/group?name=billing", "/nodes", "/moves", "/access",
 		"/transactions", "/settings", "/group/offsets?name=billing&to=end", "/group/delete?name=billing", "/topic/delete?name=orders", "/topic/grow?name=orders&partitions=5", "/topic/trim?name=orders&before=end",
 		"/setting?of=brokers&config=log.retention.ms", "/setting/change?of=topic:orders&config=retention.ms&value=7d", "/node/drain?node=1", "/node/remove?node=1", "/moves/cancel", "/user/delete?user=ann"} {
 		if body := s.page(path); !strings.Contains(body, "</html>") {

@@ -10,13 +10,16 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// Values of Avro and Protobuf are shown as JSON. A value has its schema with it, names one of the
-// cluster's registry, or the person gives one. A schema that a person gives stands in the addresses
-// of pages, so it holds on every node, and can be passed on with a link.
+// Keys and values with a schema are shown as JSON. A value has its schema with it, names one of
+// the cluster's registry, or the person gives one. A schema that a person gives stands in the
+// addresses of pages, so it holds on every node, and can be passed on with a link.
 
 const (
 	// maxPacked bounds a schema in an address: the header of a request has 16 KB.
@@ -95,16 +98,17 @@ type decoder struct {
 	off   bool
 
 	mu      sync.Mutex
-	updated bool            // the registry was read for this request
-	unknown map[uint32]bool // ids that the registry lacks
-	failed  int             // values that do not fit their schema
-	why     error           // the first of them
+	updated bool // the registry was read for this request
+	found   map[ops.SchemaID]*catalog.Version
+	unknown string // the id of a value that the registry lacks
+	failed  int    // values that do not fit their schema
+	why     error  // the first of them
 }
 
 // decoder returns the decoder for a request, whose parameter schema is one that a person has given.
 // Programs get values as they are if they give none.
 func (r *request) decoder(ctx context.Context) (*decoder, error) {
-	d := &decoder{r: r, ctx: ctx, unknown: map[uint32]bool{}}
+	d := &decoder{r: r, ctx: ctx, found: map[ops.SchemaID]*catalog.Version{}}
 	packed := r.FormValue("schema")
 	if d.off = packed == "" && wantsJSON(r.Request); packed == "" {
 		return d, nil
@@ -121,7 +125,9 @@ func (r *request) decoder(ctx context.Context) (*decoder, error) {
 		if err := r.UpdateRegistry(ctx, g); err != nil {
 			return err
 		}
-		d.only, err = g.Named(d.Given.Text)
+		if d.only, err = g.Parse(g.Named(d.Given.Text)); d.only != nil {
+			d.only, err = d.only.For(d.Given.Message)
+		}
 		return err
 	})
 	if err == nil && d.only == nil {
@@ -130,20 +136,20 @@ func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	return d, err
 }
 
-// value returns a value as JSON, or as it is.
-func (d *decoder) value(b []byte) []byte {
+// record replaces the key and the value of a record by their JSON, if they have a schema. A key
+// that does not fit is no fault, because binary numbers look like frames.
+func (d *decoder) record(r *kgo.Record) {
 	if d.off || d.ctx.Err() != nil {
-		return b
+		return
 	}
-	out, ok, err := schema.Contained(b)
-	if !ok && len(b) > 0 {
-		of := d.only
-		if id, _, framed := schema.Frame(b); of == nil && framed {
-			of, err = d.byID(id)
+	if !wantsJSON(d.r.Request) {
+		if key, err := d.part(r, ops.KeyPart, nil); key != nil && err == nil {
+			r.Key = key
 		}
-		if of != nil {
-			out, err = of.Decode(b)
-		}
+	}
+	value, contained, err := schema.Contained(r.Value)
+	if !contained {
+		value, err = d.part(r, ops.ValuePart, d.only)
 	}
 	if err != nil {
 		d.mu.Lock()
@@ -151,22 +157,28 @@ func (d *decoder) value(b []byte) []byte {
 		if d.failed++; d.why == nil {
 			d.why = err
 		}
-		return b
+	} else if value != nil {
+		r.Value = value
 	}
-	if out == nil {
-		return b
+}
+
+// part decodes a part with a schema, or else with the one that it names. Without both it is nil.
+func (d *decoder) part(r *kgo.Record, part ops.Part, of *schema.Schema) (_ []byte, err error) {
+	id, b, framed := part.Framed(r)
+	if of == nil && framed {
+		of, err = d.byID(id, part)
 	}
-	return out
+	if of == nil || len(b) == 0 {
+		return nil, err
+	}
+	return of.Decode(b)
 }
 
 // byID returns the schema of the registry with an id, nil if there is none. The registry is read
 // once for a page, which also checks that the person may still read it.
-func (d *decoder) byID(id uint32) (of *schema.Schema, err error) {
+func (d *decoder) byID(id ops.SchemaID, part ops.Part) (of *schema.Schema, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.unknown[id] {
-		return nil, nil
-	}
 	err = d.r.who.registered(func(g *ops.Registry) error {
 		if !d.updated {
 			d.updated = true
@@ -174,10 +186,18 @@ func (d *decoder) byID(id uint32) (of *schema.Schema, err error) {
 				*g = ops.Registry{}
 			}
 		}
-		of, err = g.ByID(id)
+		v := d.found[id]
+		if v == nil {
+			v = g.Find(id)
+		}
+		if v != nil {
+			d.found[id] = v
+		} else if part == ops.ValuePart && d.unknown == "" {
+			d.unknown = id.String()
+		}
+		of, err = g.Parse(v)
 		return err
 	})
-	d.unknown[id] = of == nil && err == nil
 	return of, err
 }
 
@@ -188,12 +208,8 @@ func (d *decoder) remark() string {
 	switch {
 	case d.failed > 0:
 		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
-	case len(d.unknown) > 0:
-		for id, unknown := range d.unknown {
-			if unknown {
-				return fmt.Sprintf("Some values may name schema %d of a registry, which is not in this cluster, or which you may not read. Decode takes its text.", id)
-			}
-		}
+	case d.unknown != "":
+		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster, or which you may not read. Decode takes its text.", d.unknown)
 	}
 	return ""
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"encoding/json"
+	"fmt"
 	"html"
 	"net/http"
 	"net/url"
@@ -65,7 +66,7 @@ func TestValuesAreShownWithTheSchemasOfARegistry(t *testing.T) {
 		t.Helper()
 		value, err := json.Marshal(map[string]any{"subject": "t-value", "version": version, "id": id, "schema": text, "deleted": false})
 		s.must(err)
-		s.write(&kgo.Record{Topic: ops.SchemasTopic, Key: []byte(`{"keytype":"SCHEMA"}`), Value: value})
+		s.write(&kgo.Record{Topic: ops.SchemasTopic, Key: fmt.Appendf(nil, `{"keytype":"SCHEMA","subject":"t-value","version":%d}`, version), Value: value})
 	}
 	register(17, 1, personSchema)
 	framed := append([]byte{0, 0, 0, 0, 17}, annAvro...)

@@ -136,7 +136,7 @@ func records(r *request) (view, error) {
 		return view{}, err
 	}
 	p.Given = d.Given
-	q := ops.Newest{Topic: t.Name, Decode: d.value, Match: ops.ParseMatch(p.Find), Most: recordsPerPage, Within: searchTime, Bytes: searchBytes, Clip: clipped}
+	q := ops.Newest{Topic: t.Name, Decode: d.record, Match: ops.ParseMatch(p.Find), Most: recordsPerPage, Within: searchTime, Bytes: searchBytes, Clip: clipped}
 	if p.Partition != "" {
 		n, err := strconv.ParseInt(p.Partition, 10, 32)
 		if err != nil || n < 0 || int(n) >= t.Partitions {
@@ -168,7 +168,7 @@ func records(r *request) (view, error) {
 				if whole, err = r.Record(r.ctx, t.Name, rec.Partition, rec.Offset); err != nil {
 					return view{}, err
 				}
-				whole.Value = d.value(whole.Value)
+				d.record(whole)
 			}
 			for _, h := range whole.Headers {
 				size += headerJSON + len(h.Key) + len(h.Value)
@@ -286,7 +286,7 @@ func record(r *request) (view, error) {
 		return view{}, err
 	}
 	size := len(rec.Value)
-	rec.Value = d.value(rec.Value)
+	d.record(rec)
 	r.Note(d.remark())
 	if wantsJSON(r.Request) {
 		return view{Data: ops.NewRecord(rec)}, nil
@@ -397,6 +397,11 @@ func writeRecord(r *request) (string, error) {
 		}
 		rec.Partition = int32(n)
 	}
+	if r.FormValue("encode") != "" {
+		if err := r.encode(rec); err != nil {
+			return "", err
+		}
+	}
 	byKey := kgo.StickyKeyPartitioner(nil)
 	cl, err := r.console.people.client(r.as(), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
 		p := byKey.ForTopic(topic)
@@ -498,7 +503,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
 		for it := fetches.RecordIter(); err == nil && !it.Done(); {
 			rec := new(*it.Next()) // a copy, or fetches would keep all decoded values in memory
 			size := len(rec.Key) + len(rec.Value)
-			rec.Value = d.value(rec.Value)
+			d.record(rec)
 			if match != nil && !match(rec) {
 				continue
 			}

@@ -7,7 +7,7 @@ import (
 )
 
 // menu has the pages that every page links to.
-var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topics"}, {Name: "Groups", Path: "/groups"}, {Name: "Nodes", Path: "/nodes"},
+var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topics"}, {Name: "Groups", Path: "/groups"}, {Name: "Schemas", Path: "/schemas"}, {Name: "Nodes", Path: "/nodes"},
 	{Name: "Moves", Path: "/moves"}, {Name: "Access", Path: "/access"}, {Name: "Transactions", Path: "/transactions"}, {Name: "Settings", Path: "/settings"}}
 
 func (c *Console) routes() {
@@ -30,7 +30,7 @@ func (c *Console) routes() {
 		{"/access", "access", access}, {"/quotas", "quotas", quotas}, {"/transactions", "transactions", transactions}, {"/settings", "settings", settings},
 		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions}, {"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
-		{"/find", "find", find},
+		{"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
 	} {
 		c.show(p.path, p.template, p.page)
 	}

@@ -115,7 +115,7 @@ func TestSchemasEndWithThePermissionToReadThem(t *testing.T) {
 	s.topic(ops.SchemasTopic, 1)
 	value, err := json.Marshal(map[string]any{"subject": "t-value", "version": 1, "id": 17, "schema": personSchema})
 	s.must(err)
-	s.write(&kgo.Record{Topic: ops.SchemasTopic, Value: value}, &kgo.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, 17}, annAvro...)})
+	s.write(&kgo.Record{Topic: ops.SchemasTopic, Key: []byte(`{"keytype":"SCHEMA","subject":"t-value","version":1}`), Value: value}, &kgo.Record{Topic: "t", Value: append([]byte{0, 0, 0, 0, 17}, annAvro...)})
 	s.permit(auth.Allow, auth.Read, auth.Topic, "*", "*")
 	s.logIn("ann")
 	decoded := func() bool { return strings.Contains(html.UnescapeString(s.page("/topic?name=t")), `"name":"ann"`) }

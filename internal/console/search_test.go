@@ -21,7 +21,7 @@ func TestASearchKeepsOnlyThePageInMemory(t *testing.T) {
 	s.write(records...)
 	heap := map[int64]int64{}
 	decoded := make([]byte, 16<<10)
-	q := ops.Newest{Topic: "t", Most: most, Within: bound, Bytes: searchBytes, Decode: func([]byte) []byte { return decoded }}
+	q := ops.Newest{Topic: "t", Most: most, Within: bound, Bytes: searchBytes, Decode: func(r *kgo.Record) { r.Value = decoded }}
 	q.Match = func(r *kgo.Record) bool {
 		if r.Offset == 0 || r.Offset == matches-1 {
 			var m runtime.MemStats

@@ -36,6 +36,7 @@ type consuming struct {
 	format     string
 	null       bool
 	layout     format // nil without --format
+	schemas    decoding
 	// uncommitted has the last printed record, or a marker behind it, of each partition whose
 	// offset is not committed yet. The client's callbacks change it during polls only.
 	uncommitted map[record.TopicPartition]*kgo.Record
@@ -54,6 +55,9 @@ func consumeCommand() *cobra.Command {
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: %v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
+			if !cmd.Flags().Changed("decode") {
+				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json")
+			}
 			return c.run(cmd)
 		}}, c.options)
 	f := cmd.Flags()
@@ -68,6 +72,7 @@ func consumeCommand() *cobra.Command {
 	f.StringVar(&c.isolation, "isolation", "all", "which records to read: all, or committed, which leaves out those of aborted transactions and waits for the open ones")
 	f.StringVarP(&c.format, "format", "f", "", `print each record in this format of kcat's, for example '%k %v\n'`)
 	f.BoolVarP(&c.null, "null", "Z", false, "print NULL for a key or a value that is null, not nothing")
+	c.schemas.flags(cmd, c.options)
 	_ = cmd.RegisterFlagCompletionFunc("isolation", cobra.FixedCompletions([]string{"all", "committed"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -313,7 +318,7 @@ func (r *reader) printAll(ctx context.Context, fetches kgo.Fetches) error {
 			if err := r.checkGap(ctx, rec); err != nil {
 				return err
 			}
-			if err := r.print(rec); err != nil {
+			if err := r.print(ctx, rec); err != nil {
 				return err
 			}
 		}
@@ -388,7 +393,7 @@ func (r *reader) finished() bool {
 	return r.c.count > 0 && r.printed >= r.c.count || r.c.untilEnd && len(r.ends) == 0
 }
 
-func (r *reader) print(rec *kgo.Record) error {
+func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
 	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
 	if r.c.untilEnd && rec.Offset < r.next[tp] {
 		return nil // a probe was faster than the client
@@ -405,6 +410,9 @@ func (r *reader) print(rec *kgo.Record) error {
 		r.next[tp] = rec.Offset + 1
 	}
 	r.printed++
+	if r.c.schemas.on {
+		r.c.schemas.decode(ctx, r.s, rec)
+	}
 	if r.s.output == "json" {
 		return json.NewEncoder(r.out).Encode(ops.NewRecord(rec))
 	}

@@ -101,7 +101,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 		fetches := r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
 		var err error
 		for rec := range fetches.RecordsAll() {
-			err = cmp.Or(err, r.print(rec))
+			err = cmp.Or(err, r.print(ctx, rec))
 		}
 		if err = cmp.Or(err, r.flush()); err != nil {
 			return errors.Join(err, r.acknowledge(ctx, kgo.AckRelease))

@@ -38,6 +38,7 @@ type producing struct {
 	keepPartitions bool
 	null           bool
 	raw            bool
+	schemas        encoder
 
 	columns               []string
 	cellSeparator         string
@@ -91,6 +92,7 @@ func produceCommand() *cobra.Command {
 	f.BoolVar(&p.keepPartitions, "keep-partitions", false, "with --input json, write each record to the partition that it came from")
 	f.BoolVarP(&p.null, "null", "Z", false, "an empty value is null: a tombstone, which deletes its key from a compacted topic. An empty key is null too")
 	f.BoolVar(&p.raw, "raw", false, "keep a byte-order mark, and take the bytes of UTF-16 as they are")
+	p.schemas.flags(cmd, p.options)
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(slices.Sorted(maps.Keys(codecs)), cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("encoding", cobra.FixedCompletions([]string{encodingAuto, encodingUTF8, encodingWindows}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{inputLines, inputCSV, inputJSON}, cobra.ShellCompDirectiveNoFileComp))
@@ -158,6 +160,9 @@ func (p *producing) run(cmd *cobra.Command) error {
 		return err
 	}
 	headers, err := p.recordHeaders()
+	if err == nil {
+		err = p.schemas.load(cmd)
+	}
 	if err != nil {
 		return err
 	}
@@ -303,6 +308,9 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	}
 	if w.takes.keysOnly && r.Key == nil {
 		return fmt.Errorf("record %d has no key, and %s is compacted, which keeps the latest record of each key: %s", w.sent, w.p.topic, keyHelp)
+	}
+	if err := w.p.schemas.encode(r); err != nil {
+		return fmt.Errorf("record %d: %w", w.sent, err)
 	}
 	r.Topic = w.p.topic
 	if len(r.Headers) == 0 {

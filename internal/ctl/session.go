@@ -50,7 +50,7 @@ const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
 // Commands returns the commands that talk to a cluster.
 func Commands() []*cobra.Command {
-	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(), clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand()}
+	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(), clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand(), schemaCommand()}
 	for _, c := range all {
 		completing(c)
 	}
@@ -111,12 +111,19 @@ func (s *session) note(text string) {
 	s.told[text] = true
 }
 
+func (o *options) checkOutput() error {
+	o.output = strings.ToLower(o.output)
+	if o.output != "table" && o.output != "json" {
+		return fmt.Errorf("--output is table or json, not %q", o.output)
+	}
+	return nil
+}
+
 // open checks the options and connects. The context ends with the command's context, at Ctrl-C, and
 // after the timeout unless endless is set.
 func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*session, context.Context, func(), error) {
-	o.output = strings.ToLower(o.output)
-	if o.output != "table" && o.output != "json" {
-		return nil, nil, nil, fmt.Errorf("--output is table or json, not %q", o.output)
+	if err := o.checkOutput(); err != nil {
+		return nil, nil, nil, err
 	}
 	seeds := slices.DeleteFunc(config.SplitList(o.brokers), func(addr string) bool { return addr == "" })
 	if len(seeds) == 0 { // the client would choose an address by itself
@@ -178,16 +185,21 @@ func (o *options) connect(ctx context.Context, d *dialer, errs io.Writer, opts [
 	return cl, nil
 }
 
-// login returns the option to log in, none without --user.
-func (o *options) login() ([]kgo.Opt, error) {
+// readLogin returns the password of --user, if that is given.
+func (o *options) readLogin() (password string, err error) {
 	switch {
 	case o.user == "" && o.secret == "":
-		return nil, nil
+		return "", nil
 	case o.user == "" || o.secret == "":
-		return nil, errors.New("--user and --password-file belong together")
+		return "", errors.New("--user and --password-file belong together")
 	}
-	password, err := readPassword(o.secret, nil)
-	if err != nil {
+	return readPassword(o.secret, nil)
+}
+
+// login returns the option to log in, none without --user.
+func (o *options) login() ([]kgo.Opt, error) {
+	password, err := o.readLogin()
+	if err != nil || o.user == "" {
 		return nil, err
 	}
 	return []kgo.Opt{kgo.SASL(scram.Auth{User: o.user, Pass: password}.AsSha512Mechanism(), scram.Auth{User: o.user, Pass: password}.AsSha256Mechanism())}, nil

@@ -29,9 +29,9 @@ type Newest struct {
 	Partitions []int32
 	// Before has the offsets below which to look, by partition. It is empty for the newest of all.
 	Before map[int32]int64
-	// Decode returns a value as it is to be matched and shown, nil for as it is. It is called by
-	// several goroutines.
-	Decode func(value []byte) []byte
+	// Decode gives a record the key and the value that are to be matched and shown. It may be nil,
+	// and is called by several goroutines.
+	Decode func(*kgo.Record)
 	// Match says which records are wanted, nil for all.
 	Match func(*kgo.Record) bool
 	// Most is how many records to return. The search also ends after Within and after Bytes of
@@ -244,7 +244,7 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 			size += int64(n)
 			if q.Decode != nil {
 				decoded := *r // a copy, or records would keep all decoded values in memory
-				decoded.Value = q.Decode(r.Value)
+				q.Decode(&decoded)
 				r = &decoded
 			}
 			if q.Match == nil || q.Match(r) {

@@ -2,51 +2,40 @@ package ops
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
+	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// SchemasTopic is the topic in which schema registries keep their schemas: Confluent's, Karapace
-// and Redpanda's.
+// SchemasTopic is the topic in which schema registries keep their schemas: the nodes' own,
+// Confluent's, Karapace and Redpanda's.
 const SchemasTopic = "_schemas"
 
-// maxSchemas bounds the texts that a Registry keeps, in bytes.
-const maxSchemas = 64 << 20
+// maxParsed bounds the texts of the parsed schemas that a Registry keeps, in bytes.
+const maxParsed = 4 * schema.MaxText
 
-// Registry has the schemas that stand in SchemasTopic. It is not safe for concurrent use.
+// Registry has the schemas that stand in SchemasTopic. The zero value has none. It is not safe for
+// concurrent use.
 type Registry struct {
-	topic   kadm.TopicID
-	next    int64 // the offset that was not read yet
-	size    int
-	byID    map[uint32]*registered
-	version map[SchemaReference]*registered // the Name of the keys is empty, and Version 0 stands for the latest one
+	catalog.Catalog
+	topic       kadm.TopicID
+	next        int64 // the offset that was not read yet
+	parsed      map[*catalog.Version]parsedSchema
+	parsedBytes int
 }
 
-// registered is a version of a schema. Deleted ones stay, because records were written with them.
-type registered struct {
-	Subject    string            `json:"subject"`
-	Version    int               `json:"version"`
-	ID         uint32            `json:"id"`
-	Text       string            `json:"schema"`
-	Deleted    bool              `json:"deleted"`
-	References []SchemaReference `json:"references"`
-	parsed     *schema.Schema
-	err        error // why it can't be parsed
-}
-
-// SchemaReference is a version of another schema that a schema needs. Name is how its text calls
-// it.
-type SchemaReference struct {
-	Name    string `json:"name"`
-	Subject string `json:"subject"`
-	Version int    `json:"version"`
+type parsedSchema struct {
+	schema *schema.Schema
+	err    error
 }
 
 // UpdateRegistry reads the schemas that were registered since the last call. Without SchemasTopic
@@ -64,12 +53,12 @@ func (s *Cluster) UpdateRegistry(ctx context.Context, g *Registry) error {
 	if t.Err != nil {
 		return fmt.Errorf("topic %s: %w", SchemasTopic, t.Err)
 	}
-	if t.ID != g.topic || g.byID == nil {
+	if t.ID != g.topic || g.parsed == nil {
 		starts, err := offsets(ctx, SchemasTopic, s.Admin.ListStartOffsets)
 		if err != nil {
 			return err
 		}
-		*g = Registry{topic: t.ID, next: starts[0].Offset, byID: map[uint32]*registered{}, version: map[SchemaReference]*registered{}}
+		*g = Registry{Catalog: *catalog.New(), topic: t.ID, next: starts[0].Offset, parsed: map[*catalog.Version]parsedSchema{}}
 	}
 	at := &tail{leader: t.Partitions[0].Leader}
 	for {
@@ -78,16 +67,9 @@ func (s *Cluster) UpdateRegistry(ctx context.Context, g *Registry) error {
 			return err
 		}
 		for _, r := range records {
-			var v registered
-			if json.Unmarshal(r.Value, &v) != nil || v.Text == "" { // configs and deletions have none
-				continue
-			}
-			if g.size += len(v.Text); g.size > maxSchemas {
-				return fmt.Errorf("the registry has more than %s of schemas", Size(maxSchemas))
-			}
-			g.byID[v.ID], g.version[SchemaReference{Subject: v.Subject, Version: v.Version}] = &v, &v
-			if latest := (SchemaReference{Subject: v.Subject}); !v.Deleted && (g.version[latest] == nil || g.version[latest].Version <= v.Version) {
-				g.version[latest] = &v
+			// Registries skip a record that they can't read.
+			if err := g.Apply(r.Offset, catalog.Record{Key: r.Key, Value: r.Value}); errors.Is(err, catalog.ErrTooLarge) {
+				return err
 			}
 		}
 		if next <= g.next {
@@ -97,49 +79,111 @@ func (s *Cluster) UpdateRegistry(ctx context.Context, g *Registry) error {
 	}
 }
 
-// ByID returns the schema with an id, nil if there is none.
-func (g *Registry) ByID(id uint32) (*schema.Schema, error) { return g.parse(g.byID[id]) }
+// Part is the key or the value of records.
+type Part string
 
-// Named returns the schema with a subject or an id, nil if there is none.
-func (g *Registry) Named(name string) (*schema.Schema, error) {
-	if v := g.version[SchemaReference{Subject: name}]; v != nil {
-		return g.parse(v)
+// The values of Part.
+const (
+	KeyPart   Part = "key"
+	ValuePart Part = "value"
+)
+
+// Of returns the part of a record.
+func (p Part) Of(r *kgo.Record) *[]byte {
+	if p == KeyPart {
+		return &r.Key
 	}
-	id, err := strconv.ParseUint(name, 10, 32)
+	return &r.Value
+}
+
+// Subject returns the subject that serializers use for the part unless they are told otherwise.
+func (p Part) Subject(topic string) string { return topic + "-" + string(p) }
+
+// SchemaID is how a record names a schema: by a GUID, or else by an id. Subject is the usual one
+// for the record's part.
+type SchemaID struct {
+	Subject, GUID string
+	ID            int32
+}
+
+// String returns the GUID or the id.
+func (s SchemaID) String() string {
+	if s.GUID != "" {
+		return s.GUID
+	}
+	return fmt.Sprint(uint32(s.ID))
+}
+
+// Framed returns the schema that a part of a record seems to name, and the bytes for Schema.Decode.
+// Newer serializers can put the frame into a header, with a byte 1 and a GUID in place of the id.
+func (p Part) Framed(r *kgo.Record) (id SchemaID, framed []byte, ok bool) {
+	framed = *p.Of(r)
+	for _, h := range slices.Backward(r.Headers) {
+		if framed != nil && len(h.Value) > 16 && h.Value[0] == 1 && h.Key == "__"+string(p)+"_schema_id" {
+			return SchemaID{GUID: uuid.UUID(h.Value[1:]).String()}, slices.Concat(make([]byte, 5), h.Value[17:], framed), true
+		}
+	}
+	if number, _, ok := schema.Frame(framed); ok {
+		return SchemaID{Subject: p.Subject(r.Topic), ID: int32(number)}, framed, true
+	}
+	return id, framed, false
+}
+
+// Find returns the version that a record names, nil if there is none. An id is of the first context
+// that has it under the record's subject, or else of the default one.
+func (g *Registry) Find(id SchemaID) *catalog.Version {
+	found := g.ByGUID(id.GUID)
+	if id.GUID == "" {
+		for _, context := range g.Contexts() {
+			for _, v := range g.ByID(context, id.ID) {
+				if v.Subject == context+id.Subject {
+					return v
+				}
+			}
+		}
+		found = g.ByID("", id.ID)
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	return found[0]
+}
+
+// Named returns the latest version of a subject, or one with an id, nil if there is none.
+func (g *Registry) Named(name string) *catalog.Version {
+	v := g.Latest(catalog.Qualify("", name))
+	if id, err := strconv.ParseInt(name, 10, 32); v == nil && err == nil {
+		return g.Find(SchemaID{ID: int32(id)})
+	}
+	return v
+}
+
+// Parse returns the schema of one of the registry's versions, and nil for nil.
+func (g *Registry) Parse(v *catalog.Version) (*schema.Schema, error) {
+	p, known := g.parsed[v]
+	if v == nil || known || g.parsed == nil {
+		return p.schema, p.err
+	}
+	imports, err := g.Imports(v)
 	if err != nil {
-		return nil, nil
+		return nil, err
 	}
-	return g.ByID(uint32(id))
+	if g.parsedBytes > maxParsed {
+		clear(g.parsed)
+		g.parsedBytes = 0
+	}
+	for _, i := range imports {
+		g.parsedBytes += len(i.Text)
+	}
+	p.schema, p.err = schema.ParseAs(v.Type(), v.Text, imports...)
+	g.parsed[v], g.parsedBytes = p, g.parsedBytes+len(v.Text)
+	return p.schema, p.err
 }
 
-func (g *Registry) parse(v *registered) (*schema.Schema, error) {
-	if v != nil && v.parsed == nil && v.err == nil {
-		var imports []schema.Import
-		if imports, v.err = g.imports(v, nil, map[*registered]bool{}); v.err == nil {
-			v.parsed, v.err = schema.Parse(v.Text, "", imports...)
-		}
+// SchemaText returns the text of a version for people: JSON gets several lines.
+func SchemaText(v *catalog.Version) string {
+	if text, ok := Indent([]byte(v.Text)); ok {
+		return text
 	}
-	if v == nil {
-		return nil, nil
-	}
-	return v.parsed, v.err
-}
-
-// imports appends the schemas that v needs, those first that others need.
-func (g *Registry) imports(v *registered, out []schema.Import, seen map[*registered]bool) (_ []schema.Import, err error) {
-	for _, r := range v.References {
-		of := g.version[SchemaReference{Subject: r.Subject, Version: r.Version}]
-		if of == nil {
-			return nil, fmt.Errorf("it needs version %d of %s, which is not registered", r.Version, r.Subject)
-		}
-		if seen[of] {
-			continue
-		}
-		seen[of] = true
-		if out, err = g.imports(of, out, seen); err != nil {
-			return nil, err
-		}
-		out = append(out, schema.Import{Name: r.Name, Text: of.Text})
-	}
-	return out, nil
+	return v.Text
 }
