@@ -39,7 +39,7 @@ var layers = rules{
 	level: map[string]int{
 		"node": 5, "cli": 5, "ctl": 5, "admin": 5, "console": 5, "sim": 5,
 		"server": 4, "broker": 4, "reconcile": 4, "balancer": 4, "ops": 4,
-		"coord": 3, "group": 3, "txn": 3, "controller": 3, "scrub": 3, "cleaner": 3, "diskspace": 3,
+		"coord": 3, "group": 3, "txn": 3, "registry": 3, "controller": 3, "scrub": 3, "cleaner": 3, "diskspace": 3,
 		"partition": 2, "cluster": 2, // cluster: the observed side of the cluster, over metadata, multiraft and transport
 		"multiraft": 1, "metadata": 1, "auth": 1, "balance": 1,
 		"wal": 0, "transport": 0, "segment": 0, "record": 0, "config": 0, "vfs": 0, "clock": 0, "netlimit": 0, "throttle": 0, "quota": 0,
@@ -53,7 +53,7 @@ var layers = rules{
 		"loglines": 0, // what many partitions log at once
 		"batchgen": 0, // for tests, and for the simulator
 		"numbered": 0, // rules for what readers get
-		"schema":   0, // values of Avro and Protobuf as JSON
+		"schema":   0, // Avro, JSON Schema and Protobuf
 	},
 	sideways: map[string][]string{
 		"extent":    {"vfs", "clock", "probe"},
@@ -64,9 +64,10 @@ var layers = rules{
 		"payload":   {"vfs"},
 		"transport": {"clock", "netlimit", "crc", "defaults"},
 		"metadata":  {"auth"}, // the image has the users and ACLs
-		// coord runs the state machines that group and txn are. It knows neither.
-		"group": {"coord"},
-		"txn":   {"coord"},
+		// coord runs the state machines that group, txn and registry are. It knows none.
+		"group":    {"coord"},
+		"txn":      {"coord"},
+		"registry": {"coord"},
 		// node opens and closes what admin serves, and cli starts a node for its server command.
 		// Neither knows the other, and node does not know cli. sim runs nodes' parts on simulated
 		// machines, and cmd/chronik runs sim.

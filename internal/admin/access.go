@@ -81,6 +81,13 @@ type refusal struct {
 // Error implements error.
 func (r *refusal) Error() string { return r.text }
 
+// challenge asks the client for a password, if that may help.
+func (r *refusal) challenge(w http.ResponseWriter) {
+	if r.status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
+	}
+}
+
 // ErrNotReady refuses passwords while the node does not know the users.
 var ErrNotReady error = &refusal{http.StatusServiceUnavailable, "the node does not know the cluster's users yet: try again later, or use a client certificate"}
 
@@ -157,9 +164,7 @@ func refusalOf(err error) *refusal {
 // answer tells a program that it is refused.
 func answer(w http.ResponseWriter, err error) {
 	said := refusalOf(err)
-	if said.status == http.StatusUnauthorized {
-		w.Header().Set("WWW-Authenticate", `Basic realm="chronik", charset="UTF-8"`)
-	}
+	said.challenge(w)
 	http.Error(w, said.text, said.status)
 }
 

@@ -1,5 +1,6 @@
 // Package admin serves a node's health, metrics and profiles over HTTP: /healthz, /readyz,
-// /metrics, /debug/pprof/.
+// /metrics, /debug/pprof/. It serves the schema registry at an address of its own, to clients that
+// it identifies in the same ways.
 package admin
 
 import (
@@ -108,11 +109,19 @@ func Start(cfg Config) (*Server, error) {
 		crowded := func() bool { return ln.Open() > most/2 }
 		mux.Handle("/", g.console(cfg.ConsoleAccess, crowded, cfg.Console))
 	}
+	return serve(&cfg, ln, g, mux), nil
+}
+
+// readTimeout bounds how long a client may take to send a request.
+const readTimeout = 10 * time.Second
+
+// serve passes the requests that come to a listener, with TLS or without, to a handler.
+func serve(cfg *Config, ln *netlimit.Listener, g *guard, handler http.Handler) *Server {
 	s := &Server{ln: ln, done: make(chan struct{})}
 	s.http = http.Server{
-		Handler:           mux,
+		Handler:           handler,
 		ReadHeaderTimeout: cmp.Or(cfg.HeaderTimeout, 5*time.Second),
-		ReadTimeout:       10 * time.Second,
+		ReadTimeout:       readTimeout,
 		WriteTimeout:      90 * time.Second, // a CPU profile takes 30 s by default
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    16 << 10,
@@ -126,10 +135,10 @@ func Start(cfg Config) (*Server, error) {
 	go func() {
 		defer close(s.done)
 		if err := s.http.Serve(served); !errors.Is(err, http.ErrServerClosed) {
-			cfg.Logger.Error("the admin listener ended", "error", err)
+			cfg.Logger.Error("the admin listener ended", "addr", s.Addr(), "error", err)
 		}
 	}()
-	return s, nil
+	return s
 }
 
 // probe answers 200 if check returns nil, otherwise 503 with the error. The notes follow in either

@@ -46,6 +46,15 @@ func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name
 	return v.allow &^ v.deny
 }
 
+// Denied returns the operations that ACLs deny a principal on a resource: none for a super user.
+func (p *Policy) Denied(who Principal, host netip.Addr, kind ResourceType, name string) Operations {
+	if p.Super[who] {
+		return 0
+	}
+	v, _ := p.ACLs.find(who, host, kind, name)
+	return v.deny
+}
+
 // Granted says whether a principal may do something to a resource because it is a super user or an
 // ACL allows it, and not for the lack of ACLs (AllowUncovered).
 func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind ResourceType, name string) bool {

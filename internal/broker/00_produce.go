@@ -357,7 +357,7 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 	switch {
 	case c.req.Acks < -1 || c.req.Acks > 1:
 		return kerr.InvalidRequiredAcks
-	case t.Internal:
+	case t.Internal, t.OfRegistry():
 		return kerr.InvalidTopicException
 	case transactional(records) && (c.req.TransactionID == nil || b.cfg.Transactions == nil || !b.may(c.rc, auth.Write, auth.TransactionalID, *c.req.TransactionID)):
 		return kerr.TransactionalIDAuthorizationFailed

@@ -232,7 +232,7 @@ func (b *Broker) deletable(rc *RequestContext, img *metadata.Image, rt *kmsg.Del
 	switch {
 	case kerror != nil || t.Name == metadata.MetadataTopic || index < 0 || int(index) >= len(t.Partitions):
 		return nil, -1, kerr.UnknownTopicOrPartition
-	case t.Internal:
+	case t.Internal, t.OfRegistry():
 		return nil, -1, coded(kerr.InvalidTopicException, "Cannot delete records of internal topic "+t.Name)
 	case offset < -1:
 		return nil, -1, kerr.OffsetOutOfRange

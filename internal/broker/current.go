@@ -67,6 +67,17 @@ func (outdatedError) Overloaded() bool { return true }
 // enforced says whether requests are refused by a policy.
 func enforced(p *auth.Policy) bool { return p != nil && !p.Trial }
 
+// CurrentPolicy returns the policy for a request that does not come by Kafka's protocol, nil while
+// ACLs are off. It fails if the node's metadata matters for the client, and may be too old.
+func CurrentPolicy(ctx context.Context, b *Broker, loggedIn bool) (*auth.Policy, error) {
+	if loggedIn || enforced(b.policy()) {
+		if err := b.awaitCurrent(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return b.policy(), nil
+}
+
 // awaitCurrent returns nil once this node's metadata is recent enough to decide about a client,
 // which it mostly is. It waits for a third of Config.PermissionAge at most.
 func (b *Broker) awaitCurrent(ctx context.Context) error {

@@ -42,6 +42,7 @@ func clusterUpCommand() *cobra.Command {
 	f.IntVar(&o.kafkaPort, "kafka-port", 9092, "the Kafka port of the first node; the others use the ports that follow")
 	f.IntVar(&o.raftPort, "raft-port", 5001, "the raft port of the first node")
 	f.IntVar(&o.adminPort, "admin-port", 9644, "the admin port of the first node")
+	f.IntVar(&o.registryPort, "schema-registry-port", 0, "turns the schema registry on, with this port on the first node, such as 8081")
 	config.DurationVar(f, &o.wait, "wait", 30*time.Second, "how long to wait for all nodes to be ready")
 	f.StringArrayVar(&o.extra, "server-flag", nil, "a flag for every server, such as --server-flag=--num-partitions=6; may be repeated")
 	return up
@@ -51,6 +52,7 @@ type upOptions struct {
 	nodes                          int
 	dir                            string
 	kafkaPort, raftPort, adminPort int
+	registryPort                   int // 0 without a schema registry
 	wait                           time.Duration
 	extra                          []string
 }
@@ -77,7 +79,7 @@ func clusterUp(o upOptions, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 
-	var peers, kafka []string
+	var peers, kafka, registries []string
 	for i := range o.nodes {
 		peers = append(peers, fmt.Sprintf("%d@127.0.0.1:%d", i+1, o.raftPort+i))
 		kafka = append(kafka, fmt.Sprintf("127.0.0.1:%d", o.kafkaPort+i))
@@ -102,11 +104,18 @@ func clusterUp(o upOptions, out io.Writer) error {
 			"--admin-addr", fmt.Sprintf("127.0.0.1:%d", o.adminPort+i),
 			"--data-dir", filepath.Join(dir, "data"), "--certs-dir", filepath.Join(dir, "certs"),
 		}, o.extra...)}
+		if o.registryPort != 0 {
+			addr := fmt.Sprintf("127.0.0.1:%d", o.registryPort+i)
+			c.args, registries = append(c.args, "--schema-registry-addr", addr), append(registries, "http://"+addr)
+		}
 		wg.Go(func() { c.keep(ctx) })
 	}
 	err = awaitReady(ctx, o)
 	if err == nil {
 		fmt.Fprintf(out, "chronik cluster ready: bootstrap servers %s, data and logs in %s (Ctrl-C stops it)\n", strings.Join(kafka, ","), o.dir)
+		if registries != nil {
+			fmt.Fprintf(out, "schema registry: %s\n", strings.Join(registries, ","))
+		}
 		<-ctx.Done()
 	} else if ctx.Err() != nil {
 		err = nil // stopped before all nodes were ready
@@ -123,8 +132,8 @@ func (o upOptions) takenPort() error {
 	for _, use := range []struct {
 		flag  string
 		first int
-	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort}} {
-		for port := use.first; port < use.first+o.nodes; port++ {
+	}{{"kafka-port", o.kafkaPort}, {"raft-port", o.raftPort}, {"admin-port", o.adminPort}, {"schema-registry-port", o.registryPort}} {
+		for port := use.first; port != 0 && port < use.first+o.nodes; port++ {
 			l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 			if err != nil {
 				return fmt.Errorf("port %d can't be used (%w): stop the program that listens there, or choose other ports with --%s", port, err, use.flag)

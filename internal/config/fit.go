@@ -250,8 +250,12 @@ func (n *Node) filesNeeded() (total int64, parts string) {
 	if len(n.Members()) > 1 || n.RaftAddr != "" {
 		peers = PeerConnections + 2*int64(len(n.Members())-1)
 	}
-	total = baseFiles + segments + wal + peers + AdminConnections + int64(l.MaxConnections)
-	return total, fmt.Sprintf("%d connections, %d segments, %d of the log, %d for peers, %d for others", l.MaxConnections, segments, wal, peers, baseFiles+AdminConnections)
+	others := int64(baseFiles + AdminConnections)
+	if n.Registry.Addr != "" {
+		others += RegistryConnections
+	}
+	total = others + segments + wal + peers + int64(l.MaxConnections)
+	return total, fmt.Sprintf("%d connections, %d segments, %d of the log, %d for peers, %d for others", l.MaxConnections, segments, wal, peers, others)
 }
 
 // problem adds a problem for Validate to report.

@@ -175,6 +175,8 @@ type Node struct {
 	// AdminAddr is the address that serves metrics, health and readiness over HTTP. If empty, they
 	// are not served.
 	AdminAddr string
+	// Registry has the settings of the schema registry.
+	Registry Registry
 	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
 	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.

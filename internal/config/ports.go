@@ -86,6 +86,9 @@ func (n *Node) Ports() (ports []Port) {
 			ports = append(ports, Port{Name: ConsolePort, Addr: n.AdminAddr, Who: who, TLS: n.CertsDir != ""})
 		}
 	}
+	if n.Registry.Addr != "" {
+		ports = append(ports, Port{Name: RegistryPort, Addr: n.Registry.Addr, Who: RegistryFor(n), TLS: n.CertsDir != ""})
+	}
 	return ports
 }
 

@@ -66,6 +66,8 @@ func clusterSettings() []setting {
 		text("metrics-token-file", "file", "a file with a bearer token that reads the metrics and nothing else", func(n *Node) *string { return &n.MetricsTokenFile }),
 		boolean("trust-local", "let programs on this machine use the console, metrics and profiles without a login where other settings allow it; set it to false if a proxy runs on this machine", func(n *Node) *bool { return &n.TrustLocal }),
 		word("console-access", "who", "the clients that may use the console on --admin-addr: everyone, users (with a login) or off; if unset, everyone if only this machine reaches --admin-addr and there is a --kafka-addr without TLS and logins, else users", func(n *Node) *string { return &n.ConsoleAccess }),
+		text("schema-registry-addr", "host:port", "the address that serves the schema registry over HTTP, such as localhost:8081; if unset, it is off", func(n *Node) *string { return &n.Registry.Addr }),
+		word("schema-registry-access", "who", "the clients that may use the schema registry: everyone, or users (with a login); if unset, everyone if they also reach a --kafka-addr without logins, else users", func(n *Node) *string { return &n.Registry.Access }),
 		text("data-dir", "dir", "the directory that holds the node's data", func(n *Node) *string { return &n.DataDir }),
 		text("bootstrap-user-file", "file", "the first administrators, one NAME:PASSWORD a line; they are created once in the life of the cluster", func(n *Node) *string { return &n.BootstrapUserFile }),
 		text("rack", "name", "the rack or zone of this node; the replicas of a partition are spread over racks", func(n *Node) *string { return &n.Rack }),

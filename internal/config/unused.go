@@ -39,6 +39,7 @@ func unusedFlags(n *Node) (lines []string) {
 	}{
 		{"metrics-access", "--admin-addr", n.AdminAddr != ""},
 		{"console-access", "--admin-addr", n.AdminAddr != "" || n.ConsoleAccess == ConsoleOff},
+		{"schema-registry-access", "--schema-registry-addr", n.Registry.Addr != ""},
 		{"peer-tls", "--raft-addr", n.RaftAddr != "" || n.PeerTLS == PeerTLSOff},
 		{"peer-names", "--certs-dir", tls},
 		{"certificate-names", "--certs-dir", tls},

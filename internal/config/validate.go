@@ -50,6 +50,7 @@ func (n *Node) Validate() error {
 	v.kafka()
 	v.certificates()
 	v.admin()
+	v.registry()
 	v.clashes()
 	v.kafkaConfigs()
 	v.oauth()
@@ -257,7 +258,7 @@ func (v *validator) clashes() {
 	for _, l := range n.Listeners() {
 		listeners = append(listeners, address{"kafka-addr", l.Addr})
 	}
-	listeners = append(listeners, address{"raft-addr", n.RaftAddr}, address{"admin-addr", n.AdminAddr})
+	listeners = append(listeners, address{"raft-addr", n.RaftAddr}, address{"admin-addr", n.AdminAddr}, address{"schema-registry-addr", n.Registry.Addr})
 	for i, a := range listeners {
 		for _, b := range listeners[:i] {
 			if samePort(a.addr, b.addr) {

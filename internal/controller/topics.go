@@ -222,6 +222,9 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 		if d.dups[deleteKey(k)] || taken[t.ID] {
 			return itemf(k.Name), 0, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
 		}
+		if t.OfRegistry() {
+			return itemf(t.Name), 0, refuseForRegistry("be deleted")
+		}
 		taken[t.ID] = true
 		r.partitions -= len(t.Partitions)
 		op.Ids = append(op.Ids, t.ID[:])
@@ -275,6 +278,9 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 	}
 	if metadata.IsInternal(have.Name) {
 		return nil, refuse(ErrPolicy, "the number of partitions of %s can't change: it decides where each group finds its offsets", have.Name)
+	}
+	if have.OfRegistry() {
+		return nil, refuseForRegistry("get more partitions")
 	}
 	n := len(have.Partitions)
 	if int(t.Count) <= n {

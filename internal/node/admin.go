@@ -26,11 +26,7 @@ func (n *Node) openAdmin() (err error) {
 	}
 	if n.console != nil {
 		cfg.Console = n.console
-		cfg.ConsoleRefuses = func() admin.Proofs {
-			certificates, passwords := n.cfg.ConsoleTakes(!identities{n}.tokensOnly())
-			tokens := n.cfg.ConsoleTakesTokens(identities{n}.mechanismsSet())
-			return admin.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
-		}
+		cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg)
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
 			cfg.ConsoleAccess = admin.Users
@@ -52,7 +48,7 @@ func (n *Node) openAdmin() (err error) {
 
 // ownNames returns the host names of this node: those of its addresses, and its machine's.
 func (n *Node) ownNames() (names []string) {
-	addrs := []string{n.cfg.AdminAddr, n.cfg.PeerAddr()}
+	addrs := []string{n.cfg.AdminAddr, n.cfg.Registry.Addr, n.cfg.PeerAddr()}
 	for _, l := range n.cfg.Listeners() {
 		names = append(names, l.Host)
 		addrs = append(addrs, l.Addr)
@@ -102,6 +98,15 @@ func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, 
 	}
 	user, ends, err := b.CheckToken(ctx, token)
 	return auth.User(user), ends, err
+}
+
+// refusedBy returns the function that says which proofs do not open the console of cfg.
+func (i identities) refusedBy(cfg *config.Node) func() admin.Proofs {
+	return func() admin.Proofs {
+		certificates, passwords := cfg.ConsoleTakes(!i.tokensOnly())
+		tokens := cfg.ConsoleTakesTokens(i.mechanismsSet())
+		return admin.Proofs{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
+	}
 }
 
 // tokensOnly reports whether SASL listeners have no mechanism with passwords.

@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -16,10 +17,14 @@ func (c *Core) openBalancer() {
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Peers: c.env.Peers, View: c.view,
 		Image: c.metadata.Image, Controller: c.controller, RaftGroups: c.raft, Report: c.report,
 		Factors: func() map[string]int {
-			return map[string]int{
+			factors := map[string]int{
 				group.Topic: int(c.brokerInt("offsets.topic.replication.factor")),
 				txn.Topic:   int(c.brokerInt("transaction.state.log.replication.factor")),
 			}
+			if c.metadata.Image().Topics.At(metadata.SchemasTopic).OfRegistry() {
+				factors[metadata.SchemasTopic] = factors[group.Topic]
+			}
+			return factors
 		},
 	}
 }

@@ -93,10 +93,15 @@ func (c *configs) inImage(name string) partition.TopicConfig {
 		return hit.value
 	}
 	v := c.build(t.Configs, img)
-	if name == group.Topic || name == metadata.TransactionTopic {
+	if name == group.Topic || name == metadata.TransactionTopic || t.OfRegistry() {
 		// Only coordinators write to these topics. A consumer group that subscribes to thousands of
 		// topics is one large record. A transaction that has begun must be able to end.
 		v.MaxMessageBytes = config.MaxBatchBytes
+	}
+	if name == metadata.SchemasTopic {
+		// After a lost record, a registry would give its id again. The name decides, because a
+		// follower may learn of the topic's mark after the first record.
+		v.SyncWithin = 0
 	}
 	c.keep(img, t, v)
 	return v

@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/reconcile"
+	"github.com/chronik-go/chronik/internal/registry"
 	"github.com/chronik-go/chronik/internal/scrub"
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -116,6 +117,9 @@ func tuned[T any](f func(*T), cfg T) T {
 // partitions, and the APIs for Kafka's clients. It opens no port itself. Its owner, a Node or the
 // simulator, gives it the messages of peers and the requests of clients.
 type Core struct {
+	// Registry takes the requests of the schema registry's clients.
+	Registry *registry.Registry
+
 	env  CoreConfig
 	cfg  *config.Node
 	log  *slog.Logger
@@ -190,6 +194,9 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 			return nil, err
 		}
 	}
+	if c.Registry, err = newRegistry(c); err != nil {
+		return nil, err
+	}
 	c.openReconciler()
 	if env.Opened != nil {
 		env.Opened(c)
@@ -233,6 +240,7 @@ func (c *Core) Start() {
 		c.reconciler.ImageChanged()
 		c.coordinator.Wake()
 		c.transactions.Wake()
+		c.Registry.Wake()
 	})
 	c.reconciler.Start(c.ctx)
 	for _, id := range c.env.Peers.Peers() {
@@ -258,6 +266,7 @@ func tellConnection(c *Core, peer int32) {
 func (c *Core) Close() error {
 	c.cancel()
 	c.broker.Close()
+	c.Registry.Close()
 	c.reconciler.Wait()
 	c.tasks.Wait()
 	if c.unwatch != nil {

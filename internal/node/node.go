@@ -99,6 +99,7 @@ type Node struct {
 	core      atomic.Pointer[Core] // set once the node belongs to a cluster
 
 	health partitionHealth
+	registryPort
 	status
 	ctx       context.Context // ends when the node closes
 	cancel    context.CancelFunc
@@ -381,6 +382,9 @@ func (n *Node) run() error {
 	if err := n.serve(c); err != nil {
 		return err
 	}
+	if err := openRegistry(n, c); err != nil {
+		return err
+	}
 	n.log.Info("serving clients", "kafka", n.KafkaAddr(), "admin", n.AdminAddr(), "replicas", len(c.partitions.Partitions()))
 	close(n.ready)
 	n.kafka.server.CheckCertificates() // a revocation before this point has closed no connection
@@ -436,6 +440,9 @@ func (n *Node) Close(ctx context.Context) error {
 		}
 		n.cancel()
 		n.wg.Wait()
+		if s := n.registry.Load(); s != nil {
+			errs = append(errs, s.Close())
+		}
 		if c := n.core.Load(); c != nil {
 			began := time.Now()
 			if n.Err() == nil {

@@ -66,6 +66,9 @@ const (
 	ShareVersion = 4
 	// StreamsVersion is the same for streams groups.
 	StreamsVersion = 4
+	// RegistryVersion is the first version whose nodes have the schema registry, and keep clients
+	// from writing to its topic. Clusters that have used it need it.
+	RegistryVersion = 4
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/admin"
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/broker"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/registry"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+func newRegistry(c *Core) (*registry.Registry, error) {
+	return registry.New(registry.Config{
+		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Image: c.metadata.Image, Log: c.logOf(metadata.SchemasTopic),
+		Leader: c.view.Leader, Call: c.env.Peers.Call, Claim: func(ctx context.Context) error { return claimSchemas(ctx, c) },
+	})
+}
+
+// claimSchemas implements registry.Config.Claim. The topic is replicated as that of groups is.
+func claimSchemas(ctx context.Context, c *Core) error {
+	if err := c.controller.RequireVersion(ctx, transport.RegistryVersion); errors.Is(err, controller.ErrOlderNode) {
+		return registry.Unusable("the schema registry can't be used yet: %v", err)
+	} else if err != nil || c.metadata.Image().Topics.At(metadata.SchemasTopic).OfRegistry() {
+		return err
+	}
+	img, err := c.controller.Read(ctx)
+	if err != nil {
+		return err
+	}
+	switch t := img.Topics.At(metadata.SchemasTopic); {
+	case t == nil:
+		_, replicas, configs, ok := c.internalTopic("offsets.topic.")()
+		if !ok {
+			return errors.New("not all nodes have joined the cluster yet")
+		}
+		configs[config.RegistryMark] = "true"
+		ask := controller.NewTopic{Name: metadata.SchemasTopic, Partitions: 1, ReplicationFactor: replicas, Configs: configs}
+		return c.controller.CreateTopics(ctx, []controller.NewTopic{ask}, false)[0].Err
+	case len(t.Partitions) != 1:
+		return registry.Unusable("the topic %s has %d partitions, and a schema registry needs it with one", t.Name, len(t.Partitions))
+	case t.Configs[config.RegistryMark] != "" && !metadata.Marked(t.Configs):
+		return registry.Unusable("the topic %s is left to another registry: remove its config %s=false to use this one", t.Name, config.RegistryMark)
+	}
+	return c.controller.AlterConfigs(ctx, []controller.ConfigChange{{
+		Resource: controller.Resource{Type: controller.ResourceTopic, Name: metadata.SchemasTopic},
+		Ops:      []config.Op{{Kind: config.OpSet, Name: config.RegistryMark, Value: new("true")}, {Kind: config.OpSet, Name: "cleanup.policy", Value: new("compact")}},
+	}}, false)[0].Err
+}
+
+// openRegistry opens the registry's address. That comes last in the start, because a client whose
+// connection is refused asks the next node.
+func openRegistry(n *Node, c *Core) error {
+	if n.cfg.Registry.Addr == "" {
+		return nil
+	}
+	cfg := admin.RegistryConfig{
+		Addr: n.cfg.Registry.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), Registry: c.Registry,
+		Open: config.RegistryFor(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(config.RegistryAsConsole(n.cfg)), Users: n.Users,
+		Policy: func(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
+			return broker.CurrentPolicy(ctx, c.broker, loggedIn)
+		},
+	}
+	if n.cfg.CertsDir != "" {
+		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
+	}
+	s, err := admin.StartRegistry(cfg)
+	if err != nil {
+		return err
+	}
+	n.registry.Store(s)
+	n.log.Info("serving the schema registry", "addr", s.Addr(), "access", config.RegistryFor(n.cfg), "tls", cfg.TLS != nil)
+	return nil
+}
+
+// registryPort is the part of a Node that serves the schema registry.
+type registryPort struct{ registry atomic.Pointer[admin.Server] }
+
+// RegistryAddr returns the address of the schema registry once the node is ready, empty if it has
+// none.
+func (p *registryPort) RegistryAddr() string {
+	if s := p.registry.Load(); s != nil {
+		return s.Addr()
+	}
+	return ""
+}

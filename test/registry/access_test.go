@@ -1,0 +1,56 @@
+package registry
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+func TestClientsHaveThePermissionsOfTheirTopics(t *testing.T) {
+	ca := certstest.New(t, "cluster")
+	s := start(t, 1, func(c *config.Node) {
+		c.CertsDir, c.Registry.Access = ca.Dir(1), config.ForUsers
+		c.Kafka = map[string]string{config.SuperUsers: "User:CN=root;User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce, config.AllowWithoutACL: "true"}
+	})
+	as := func(user, password string) site {
+		s := s
+		s.url = strings.Replace(s.url, "//", "//"+user+":"+password+"@", 1)
+		return s
+	}
+	rule := func(user string, p auth.Permission, op auth.Operation, kind auth.ResourceType, name string) {
+		s.must(s.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, Principal: auth.User(user), Host: "*", Operation: op, Permission: p}}))
+	}
+	s.must(s.SetPassword(t.Context(), "ann", "secret-ann"))
+	s.must(s.SetPassword(t.Context(), "bob", "secret-bob"))
+	ann, bob, root := as("ann", "secret-ann"), as("bob", "secret-bob"), s
+	root.url, root.http = strings.Replace(s.url, "http", "https", 1), &http.Client{Transport: &http.Transport{TLSClientConfig: ca.ClientConfig("root", time.Hour)}}
+	rule("ann", auth.Allow, auth.Write, auth.Topic, "t")
+	rule("bob", auth.Allow, auth.Read, auth.Topic, "_schemas/common")
+	rule("bob", auth.Allow, auth.Describe, auth.Cluster, auth.ClusterName)
+
+	s.refused("GET /subjects", "", 401)
+	ann.want("POST /subjects/t-value/versions", posted(`"int"`), `"id":1,`)
+	as("ann", "wrong").refused("GET /subjects", "", 401)
+	root.want("POST /subjects/common/versions", posted(`"long"`), `"id":2,`)
+	ann.want("GET /schemas/ids/1", "", "200 ")
+	bob.refused("GET /schemas/ids/1", "", 40301)
+	bob.want("GET /subjects", "", `["common"]`)
+	bob.want("GET /schemas?subjectPrefix=t", "", "200 []")
+	ann.refused("POST /subjects/t-key/versions", posted(`"int"`, needs("common")), 40301, "_schemas/common")
+	for _, call := range []string{"DELETE /subjects/t-value", "PUT /config/t-value", "PUT /config", "PUT /config/:.c:", "PUT /mode/t-value"} {
+		ann.refused(call, "{}", 40301)
+	}
+	rule("bob", auth.Allow, auth.Read, auth.Topic, "t")
+	bob.want("GET /schemas/ids/1", "", "200 ")
+	bob.refused("POST /subjects/t-value/versions", posted(`"long"`), 40301)
+	rule("ann", auth.Deny, auth.Write, auth.Topic, "_schemas/t-value")
+	ann.refused("POST /subjects/t-value/versions", posted(`"long"`), 40301)
+	ann.want("POST /subjects/t-value", posted(`"int"`), `"id":1,`)
+	s.must(s.SetPassword(t.Context(), "bob", "another-one"))
+	bob.refused("GET /schemas/ids/1", "", 401)
+}
