@@ -28,7 +28,7 @@ var mustHappen = []string{
 	"delete a group: done", "delete a group: NON_EMPTY_GROUP", "delete an offset: done", "offsets deleted", "offsets expired", "logs of groups read completely",
 	"clusters closed", "permissions changed", "permissions changed at rest", "requests allowed by ACLs", "requests refused by ACLs",
 	"alter quotas: done", "quotas compared", "quotas changed at rest", "clients told to wait", "requests delayed by quotas",
-	"logins", "deleted users turned away", "connections closed by a busy or outdated node",
+	"logins", "deleted users turned away", "schemas registered", "connections closed by a busy or outdated node",
 	"wiped nodes refused under their old id", "wiped disks filled again", "nodes joined", "nodes removed", "removed nodes refused", "quorums checked",
 	"replicas told to sleep", "replicas told to wake",
 	"shared records accepted", "shared records released", "shared records rejected", "shared records renewed", "shared records exhausted",

@@ -28,6 +28,9 @@ func (w *world) finish() {
 	if w.streams != nil {
 		w.streams.Finish()
 	}
+	if w.schemas != nil {
+		w.schemas.Finish()
+	}
 	w.LiftThrottles()
 	if w.Failed == nil && w.Change != nil {
 		w.FinishChange()

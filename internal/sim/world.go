@@ -17,6 +17,8 @@ type world struct {
 	shares  *clients.ShareLoad   // nil without share groups
 	streams *clients.StreamsLoad // nil without a streams group
 	hollow  bool                 // the run has failed because it has not tested anything
+	// schemas is nil without clients of the schema registry.
+	schemas *clients.SchemaLoad
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
 	// lost. A test sets it to -1 first.
 	mayBeLostFrom int64
@@ -69,6 +71,7 @@ func newWorld(o Options) *world {
 			w.startStreams(r)
 		}
 	}
+	w.startSchemas(o)
 	return w
 }
 

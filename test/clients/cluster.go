@@ -62,6 +62,9 @@ func startNodes(ctx context.Context, bin, dir string) (nodes *harness.Cluster, f
 	if foreign, err = secure(nodes, filepath.Join(dir, "certs")); err != nil {
 		return nil, "", err
 	}
+	if err := nodes.ServeRegistry(); err != nil {
+		return nil, "", err
+	}
 	ctx, cancel := context.WithTimeout(ctx, 4*time.Minute)
 	defer cancel()
 	if err := nodes.Start(ctx); err != nil {

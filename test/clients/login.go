@@ -95,7 +95,7 @@ func (c *cluster) addUsers(ctx context.Context, programs []*program) error {
 // login returns the environment of a program that logs in.
 func (c *cluster) login(p *program) []string {
 	return []string{"BOOTSTRAP=" + strings.Join(c.nodes.TLS.Addrs, ","), "SASL_MECHANISM=" + p.Login, "SASL_USERNAME=" + p.name, "SASL_PASSWORD=" + password,
-		"SSL_CA=" + c.nodes.TLS.CA, "SSL_FOREIGN_CA=" + c.foreign}
+		"SSL_CA=" + c.nodes.TLS.CA, "SSL_FOREIGN_CA=" + c.foreign, "REGISTRY=" + c.registryURLs()}
 }
 
 // loggingIn returns a program's run over TLS, or nil if it has none.

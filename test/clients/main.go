@@ -111,8 +111,7 @@ func run(ctx context.Context, o options) (err error) {
 	return nil
 }
 
-// matrix installs all programs, and then runs them with one cluster: first without TLS, then over
-// TLS with a login.
+// matrix installs all programs, and then runs them with one cluster.
 func matrix(ctx context.Context, o options, bin string, programs []*program) ([]row, error) {
 	installAll(ctx, o, programs)
 	c, err := startCluster(ctx, bin, filepath.Join(o.dir, "cluster"), o.peer)
@@ -120,7 +119,19 @@ func matrix(ctx context.Context, o options, bin string, programs []*program) ([]
 		return nil, err
 	}
 	defer c.stop()
-	var rows []row
+	rows, err := c.judgeClients(ctx, o, slices.DeleteFunc(slices.Clone(programs), (*program).serializers))
+	if err != nil {
+		return nil, err
+	}
+	more, err := c.judgeSerializers(ctx, o, programs)
+	return append(rows, more...), err
+}
+
+// judgeClients runs programs first without TLS, then over TLS with a login.
+func (c *cluster) judgeClients(ctx context.Context, o options, programs []*program) (rows []row, err error) {
+	if len(programs) == 0 {
+		return nil, nil
+	}
 	if !o.tlsOnly {
 		if rows, err = c.judgeAll(ctx, o, o.jobs, programs); err != nil {
 			return nil, err

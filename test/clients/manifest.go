@@ -22,6 +22,9 @@ var standardCases = []string{"create-topic", "produce-none", "produce-gzip", "pr
 var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka", "queue-one-address", "queue-forbidden", "share-groups-tool",
 	"scale-out", "rolling-restart", "static-instances", "switch-protocol", "streams-tool"}
 
+// serializerCases are left out by -brief too, because their clients take long to install.
+var serializerCases = []string{"avro", "json-schema", "protobuf", "refusals"}
+
 // codecCase is the prefix of the cases whose records the runner checks on the disks.
 const codecCase = "produce-"
 
@@ -34,6 +37,7 @@ type manifest struct {
 	Login          string   `json:"login"`         // SASL mechanism of the run over TLS; empty for none
 	LoginClients   []string `json:"login_clients"` // clients of that run; empty for all
 	LogsInAgain    bool     `json:"logs_in_again"` // on the same connection, before the session ends (KIP-368); others reconnect
+	Registry       bool     `json:"registry"`      // it has one run, with the schema registry
 }
 
 type client struct {
@@ -143,7 +147,9 @@ func shorten(programs []*program) []*program {
 	var out []*program
 	for _, p := range programs {
 		for i, c := range p.Clients {
-			p.Clients[i].Cases = slices.DeleteFunc(slices.Clone(c.Cases), func(name string) bool { return slices.Contains(longCases, name) })
+			p.Clients[i].Cases = slices.DeleteFunc(slices.Clone(c.Cases), func(name string) bool {
+				return slices.Contains(longCases, name) || slices.Contains(serializerCases, name)
+			})
 		}
 		p.Clients = slices.DeleteFunc(p.Clients, func(c client) bool { return len(c.Cases) == 0 })
 		if len(p.Clients) > 0 {

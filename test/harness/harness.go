@@ -74,6 +74,7 @@ type Cluster struct {
 type Node struct {
 	ID                 int
 	Kafka, Raft, Admin string // addresses to listen on
+	Registry           string // the address of the schema registry, after Cluster.ServeRegistry
 	Dir                string // data directory
 	LogFile            string
 	binary             int // index of the server's path in command

@@ -52,6 +52,10 @@
 //   - After healing, each task is active and has its standby, and nothing moves any more.
 //   - A process that joins then gets a stateful task only when it has caught up.
 //
+// # Schemas
+//
+//   - An id means one schema for ever, and every node finds an answered one (clients.SchemaLoad).
+//
 // # Permissions and quotas
 //
 //   - A guest is refused every request that no ACL has allowed since Bound before the request, and
