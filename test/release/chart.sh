@@ -62,6 +62,11 @@ expect own 'value: "0.0.0.0:9700"'
 expect own 'name: CHRONIK_METRICS_ACCESS'
 expect own 'containerPort: 9700' # or the probes fail, and the pod is restarted again and again
 
+refuse plain schemas
+render registry --set settings.schema-registry-addr=0.0.0.0:8085
+expect registry 'containerPort: 8085'
+expect registry 'targetPort: schemas'
+expect registry '- port: schemas'
 render ports --set 'settings.kafka-addr={[::1]:9093?name=a,0.0.0.0:9094}',settings.rack=a
 expect ports 'containerPort: 9093'
 expect ports 'svc.cluster.local:9093'

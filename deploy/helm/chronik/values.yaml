@@ -15,6 +15,7 @@ imagePullSecrets: []
 # Settings of the server, by the names of its flags: num-partitions: 6
 # The chart itself sets node-id, data-dir, peers, raft-addr and advertised-raft-addr. With tls it
 # sets certs-dir, and puts ssl:// before a kafka-addr without a protocol.
+# schema-registry-addr: 0.0.0.0:8081 turns the schema registry on, at port 8081 of the Service.
 settings: {}
 
 # Broker configs, by Kafka's names: log.retention.hours: 7d

@@ -57,7 +57,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{/* The port in an address, or in the first of several. */}}
 {{- define "chronik.port" -}}
 {{- $first := splitList "," . | first | splitList "?" | first -}}
-{{- $first | trim | regexFind ":[0-9]+$" | trimPrefix ":" | required "kafka-addr and admin-addr in settings need a port" -}}
+{{- $first | trim | regexFind ":[0-9]+$" | trimPrefix ":" | required "addresses in settings need a port" -}}
 {{- end -}}
 
 {{- define "chronik.kafkaPort" -}}

@@ -19,6 +19,9 @@ spec:
             matchLabels: {{- include "chronik.selector" . | nindent 14 }}
     - ports:
         - port: kafka
+        {{- with include "chronik.setting" (list .Values "schema-registry-addr") }}
+        - port: schemas
+        {{- end }}
         {{- range include "chronik.otherKafkaPorts" . | fromJsonArray }}
         - port: {{ . }}
         {{- end }}

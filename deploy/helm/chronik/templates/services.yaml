@@ -11,6 +11,11 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    {{- with include "chronik.setting" (list .Values "schema-registry-addr") }}
+    - name: schemas
+      port: 8081
+      targetPort: schemas
+    {{- end }}
 ---
 # A name for every node. Nodes need each other's names before they are ready.
 apiVersion: v1

@@ -153,6 +153,10 @@ spec:
               containerPort: 5001
             - name: admin
               containerPort: {{ include "chronik.adminPort" . }}
+            {{- with include "chronik.setting" (list .Values "schema-registry-addr") }}
+            - name: schemas
+              containerPort: {{ include "chronik.port" . }}
+            {{- end }}
           # An update goes on with the next pod when this one is ready, which it is not before all replicas are in sync again. That may take as long as it
           # takes: the probe never gives up, because a restart would only delay it.
           startupProbe:
