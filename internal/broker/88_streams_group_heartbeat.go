@@ -72,6 +72,9 @@ func streamsHeartbeat(b *Broker, ctx context.Context, rc *RequestContext, req *k
 	}
 	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: clientID(rc), ClientHost: clientHost(rc)}
 	send := func(done func(streams.Answer, error)) { b.cfg.Groups.StreamsHeartbeat(hb, done) }
+	if rc.abandoned() { // Its client may have sent later ones on another connection.
+		return nil, group.ErrNotAvailable
+	}
 	a, err := wait(b, ctx, b.cfg.RequestTimeout, send)
 	if errors.Is(err, streams.ErrUnconfirmed) {
 		reading, cancel := clock.WithTimeout(ctx, b.cfg.Clock, presentWait)
@@ -135,8 +138,9 @@ func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, top
 		}
 		ask = append(ask, nt)
 	}
-	if err := rc.mayMutate(0); err != nil {
-		return err
+	limit := limitOf(b, rc, quota.MutationRate)
+	if limit.Rate > 0 && b.budgets.Wait(b.cfg.Clock.Now(), quota.MutationRate, limit) > 0 {
+		return errMutations
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.cfg.Clock, b.cfg.AutoCreateWait)
 	defer cancel()
@@ -144,7 +148,9 @@ func createStreamsTopics(b *Broker, ctx context.Context, rc *RequestContext, top
 	var index uint64
 	for _, r := range b.cfg.Controller.CreateTopics(ctx, ask, false) {
 		if r.Err == nil {
-			rc.spend(quota.MutationRate, float64(r.Partitions))
+			if limit.Rate > 0 { // The heartbeats are not throttled, or the member would lose its session.
+				b.budgets.Spend(b.cfg.Clock.Now(), quota.MutationRate, limit, float64(r.Partitions))
+			}
 			made, index = append(made, r.Name), max(index, r.Index)
 		} else if !errors.Is(r.Err, controller.ErrTopicExists) {
 			err = cmp.Or(err, r.Err)

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/capacity"
 	"github.com/chronik-go/chronik/internal/broker/proxy"
+	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -43,8 +44,9 @@ func (b *Broker) askPeer(ctx context.Context, may permit, node int32, req kmsg.R
 // askPeerAs is askPeer for an API whose answer depends on the client's identity.
 func (b *Broker) askPeerAs(ctx context.Context, rc *RequestContext, may permit, node int32, req kmsg.Request) (kmsg.Response, error) {
 	client := &proxy.Client{ID: clientID(rc), Host: clientHost(rc)}
-	decides := req.Key() == int16(kmsg.StreamsGroupHeartbeat) || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && b.cfg.Cluster.Image().Secured()
-	if decides && rc.who != nil && b.HidesTopics() {
+	creates := req.Key() == int16(kmsg.StreamsGroupHeartbeat)
+	decides := creates || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && b.cfg.Cluster.Image().Secured()
+	if rc.who != nil && (decides && b.HidesTopics() || creates && rc.limit(quota.MutationRate).Rate > 0) {
 		client.Principal = string(rc.who.principal)
 	}
 	return b.ask(ctx, may, node, client, req)

@@ -82,8 +82,13 @@ func (rc *RequestContext) limit(k quota.Kind) quota.Limit {
 	if rc.conn == nil {
 		return quota.Limit{}
 	}
-	quotas := rc.conn.b.cfg.Cluster.Image().Quotas
-	if quotas == nil {
+	return limitOf(rc.conn.b, rc, k)
+}
+
+// limitOf is limit also for a client whose identity another node has forwarded.
+func limitOf(b *Broker, rc *RequestContext, k quota.Kind) quota.Limit {
+	quotas := b.cfg.Cluster.Image().Quotas
+	if quotas == nil || rc.who == nil {
 		return quota.Limit{}
 	}
 	_, user, _ := strings.Cut(string(rc.who.principal), ":")

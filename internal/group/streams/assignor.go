@@ -100,7 +100,8 @@ func assign(g *Group, env *Env) []*seat {
 	p := newPlan(g, env)
 	for _, t := range p.slots {
 		if t.owner == nil {
-			t.move(t.best(func(*seat) bool { return true }).seat)
+			present := t.best(func(s *seat) bool { return g.current[s.id].epoch != away })
+			t.move(cmp.Or(present.seat, t.best(func(*seat) bool { return true }).seat))
 		}
 		t.home = t.owner
 	}

@@ -18,6 +18,9 @@ type (
 type endpoints struct {
 	list  []endpointPartitions
 	epoch int32 // a hash of list, so that it outlives a coordinator; 0 for an empty one
+	bytes int
+	// A stale list is made again, but only once in a change: recent says that this has happened.
+	stale, recent bool
 }
 
 // listEndpoints lists each endpoint once, with the tasks of all its members. Of several entries,
@@ -38,10 +41,14 @@ func listEndpoints(g *Group) *endpoints {
 			}
 		}
 	}
-	e := &endpoints{list: []endpointPartitions{}}
+	e := &endpoints{list: []endpointPartitions{}, recent: true}
 	for _, name := range sortedKeys(at) {
 		entry := endpointPartitions{UserEndpoint: *at[name], ActivePartitions: g.inputsOf(held[name].list(active))}
-		for _, p := range g.inputsOf(held[name].list(standby)) {
+		copies := g.inputsOf(held[name].list(standby))
+		for _, p := range slices.Concat(entry.ActivePartitions, copies) {
+			e.bytes += 64 + len(p.Topic) + 4*len(p.Partitions)
+		}
+		for _, p := range copies {
 			entry.StandbyPartitions = append(entry.StandbyPartitions, standbyPartitions(p))
 		}
 		e.list = append(e.list, entry)

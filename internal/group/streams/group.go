@@ -71,6 +71,7 @@ type stored struct {
 	target             map[string]tasks
 	current            map[string]current
 
+	shape     uint64                  // of the topology
 	subs      map[string]*Subtopology // by id
 	readers   map[string]string       // the subtopology of each input topic
 	statics   map[string]string       // members by instance id
@@ -122,8 +123,18 @@ func (g *Group) Epoch(id string) int32 { return g.current[id].epoch }
 // Members returns the ids of the members, sorted.
 func (g *Group) Members() []string { return sortedKeys(g.members) }
 
-// Bytes returns about how much memory the group takes.
-func (g *Group) Bytes() int { return g.bytes + g.reportBytes }
+// Bytes returns about how much memory the group takes. Its tasks count before they are assigned.
+func (g *Group) Bytes() int {
+	const perTask = 288 // what count finds for it in a target and an assignment
+	n := g.bytes
+	if g.layout != nil && g.layout.problem == nil && len(g.members) > 0 {
+		n = max(n, g.described+perTask*g.layout.total)
+	}
+	if g.endpoints != nil {
+		n += g.endpoints.bytes
+	}
+	return n + g.reportBytes
+}
 
 // Shrink releases the memory that maps keep for deleted entries.
 func (g *Group) Shrink() {
@@ -157,6 +168,9 @@ func (g *Group) Remove(ch *consumer.Change, id string) {
 // computes the target if assigns is set, which says that a heartbeat has passed Begin.
 func (g *Group) Settle(ch *consumer.Change, env *Env, assigns bool) {
 	l, settings := g.refresh(env.Topics), fmt.Sprint(env.Standbys, env.Warmups, env.AcceptableLag, env.Tags)
+	if g.endpoints != nil {
+		g.endpoints.recent = false
+	}
 	if !g.Written() || g.settled && g.settings == settings {
 		return
 	}

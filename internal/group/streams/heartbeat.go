@@ -37,6 +37,7 @@ type Heartbeat struct {
 	// Check sets these.
 	owned    tasks
 	topology []byte
+	shape    uint64
 }
 
 // Check returns an error for a heartbeat that no group would accept. It needs no lock.
@@ -53,6 +54,8 @@ func (hb *Heartbeat) Check() error {
 		why = "the group id is empty or too long"
 	case bad(&hb.MemberID, consumer.MaxName) || bad(hb.InstanceID, consumer.MaxName) || bad(hb.RackID, consumer.MaxName):
 		why = "the member id, instance id or rack is empty or too long"
+	case hb.oversized():
+		why = "its process id, endpoint or tags are too long"
 	case hb.MemberEpoch < away || hb.MemberEpoch == away && hb.InstanceID == nil:
 		why = "the member epoch is below -1, and only a static member may send -2"
 	case (hb.ActiveTasks == nil) != (hb.StandbyTasks == nil) || (hb.ActiveTasks == nil) != (hb.WarmupTasks == nil):
@@ -73,7 +76,23 @@ func (hb *Heartbeat) Check() error {
 	if hb.topology = encodeTopology(hb.Topology); len(hb.topology) > maxTopology {
 		return fmt.Errorf("%w: it has %d bytes, and %d are allowed", ErrInvalidTopology, len(hb.topology), maxTopology)
 	}
-	return checkTopology(hb.Topology)
+	if err := checkTopology(hb.Topology); err != nil {
+		return err
+	}
+	hb.shape = shape(hb.Topology)
+	return nil
+}
+
+// oversized bounds the member's record, which each of its heartbeats encodes again.
+func (hb *Heartbeat) oversized() bool {
+	n := len(*cmp.Or(hb.ProcessID, new(string)))
+	if hb.UserEndpoint != nil {
+		n += len(hb.UserEndpoint.Host)
+	}
+	for _, t := range hb.ClientTags {
+		n += 32 + len(t.Key) + len(t.Value)
+	}
+	return n > 4<<10
 }
 
 // maxTopology is the largest record of a topology, in bytes.
@@ -169,10 +188,10 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	default:
 		g.put(ch, kindMember, id, m.updated(hb).encode())
 	}
+	l := g.refresh(env.Topics)
 	if g.described > described && (g.described > env.MaxDescribed || g.Bytes() > max(bytes, env.MaxBytes)) {
 		return fmt.Errorf("%w: there is no memory for its topology and members", consumer.ErrGroupFull)
 	}
-	l := g.refresh(env.Topics)
 	if most := min(env.MaxSize, maxPairs/max(l.total, 1)); len(g.members) > max(size, most) {
 		return fmt.Errorf("%w: with %d tasks it takes %d members (group.streams.max.size)", consumer.ErrGroupFull, l.total, most)
 	}
@@ -186,16 +205,13 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	return nil
 }
 
-// adopt takes the topology of a member that joins, unless other members are running.
+// adopt takes the topology of a member that joins, unless other members run one of another shape.
+// So the latest member decides the configs of missing topics.
 func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
-	same := slices.Equal(hb.topology, g.values[Key{kind: kindTopology}]) || shape(hb.Topology) == shape(&g.topology)
-	if !g.allAway(hb.MemberID) {
-		if same {
-			return nil
+	if hb.shape != g.shape {
+		if !g.allAway(hb.MemberID) {
+			return fmt.Errorf("%w: the group's members run another topology; stop them all first", consumer.ErrInvalidRequest)
 		}
-		return fmt.Errorf("%w: the group's members run another topology; stop them all first", consumer.ErrInvalidRequest)
-	}
-	if !same {
 		for _, id := range g.Members() {
 			g.Remove(ch, id)
 		}
@@ -258,6 +274,9 @@ func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, 
 		return a, consumer.ErrUnknownMember
 	}
 	old := g.current[id]
+	if hb.MemberEpoch > 0 && hb.MemberEpoch != old.epoch && g.wouldRelease(hb) {
+		return a, fmt.Errorf("%w: a heartbeat of an earlier epoch can't give up a task", consumer.ErrFencedMemberEpoch)
+	}
 	a.Create, a.Stepped = g.layout.create, g.reconcile(ch, hb)
 	c := g.current[id]
 	a.MemberID, a.MemberEpoch, a.Status = id, c.epoch, g.statuses(env)
@@ -273,7 +292,7 @@ func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, 
 	if s := g.members[id].missingTags(env); s != nil && hb.Version >= 1 {
 		a.Status = append(a.Status, *s)
 	}
-	if g.endpoints == nil {
+	if e := g.endpoints; e == nil || e.stale && !e.recent {
 		g.endpoints = listEndpoints(g)
 	}
 	if a.EndpointInformationEpoch = g.endpoints.epoch; a.EndpointInformationEpoch != hb.EndpointInformationEpoch {

@@ -31,7 +31,7 @@ func status(code int8, format string, args ...any) *Status {
 // These limits bound a group's memory, and the time for which its assignment stops other groups.
 const (
 	maxTasks  = 100_000
-	maxInputs = 1_000_000  // each task counts with the topics that it reads
+	maxInputs = 1_000_000  // each task counts with the topics that it reads, long names several times
 	maxPairs  = 10_000_000 // tasks times members
 )
 
@@ -42,7 +42,7 @@ type layout struct {
 	problem *Status          // why there are no tasks, or nil
 	create  []kmsg.TopicInfo // with StatusMissingInternal
 	tasks   map[string]int32 // by subtopology
-	total   int
+	total   int              // tasks, also if a problem holds them back
 	// shrunk: members have tasks that the layout lacks, and the topics may be out of date.
 	shrunk bool
 }
@@ -79,19 +79,21 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 		for _, name := range in {
 			n = max(n, l.counts[name])
 		}
-		sizes[s.SubtopologyID], total, read = n, total+int64(n), read+int64(n)*int64(len(in))
+		for _, name := range in {
+			read += int64(n) * int64(1+len(name)/16)
+		}
+		sizes[s.SubtopologyID], total = n, total+int64(n)
 		for _, topic := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
 			topic.NumPartitions = cmp.Or(l.counts[topic.Topic], n) // A source topic may serve as a changelog.
 			l.counts[topic.Topic], internal[topic.Topic] = topic.NumPartitions, topic
 		}
 	}
-	switch l.problem = l.compare(internal, topics); {
-	case l.problem != nil:
-	case total > maxTasks || read > maxInputs || total*int64(members) > maxPairs:
+	l.total = int(min(total, maxTasks))
+	if total > maxTasks || read > maxInputs || total*int64(members) > maxPairs {
 		l.problem = status(StatusWrongPartitions, "There are too many partitions: %d tasks with %d inputs for %d members. "+
 			"The limits are %d tasks, %d inputs, and %d for tasks times members.", total, read, members, maxTasks, maxInputs, maxPairs)
-	default:
-		l.tasks, l.total = sizes, int(total)
+	} else if l.problem = l.compare(internal, topics); l.problem == nil {
+		l.tasks = sizes
 	}
 	return l
 }

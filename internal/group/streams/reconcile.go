@@ -75,6 +75,18 @@ func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 	return true
 }
 
+// wouldRelease reports whether a heartbeat lacks an active task that its sender must give up. If it
+// has an earlier epoch, it may be a late copy from before the member got that task.
+func (g *Group) wouldRelease(hb *Heartbeat) bool {
+	c := g.current[hb.MemberID]
+	for t := range c.since {
+		if c.role(t) == active && hb.owned[t] != active && (c.revoking[t] != none || g.target[hb.MemberID][t] != active) {
+			return true
+		}
+	}
+	return false
+}
+
 // free reports whether a member can have a task in a role.
 func (g *Group) free(id string, t task, r role) bool {
 	return !slices.ContainsFunc(g.holders[t], func(other string) bool {

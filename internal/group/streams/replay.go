@@ -112,7 +112,7 @@ func (g *Group) Replay(k Key, value []byte) error {
 	apply()
 	set(g.values, k, bytes.Clone(value), exists)
 	g.count(k, 1)
-	g.endpoints, g.settled = nil, g.settled && k.kind == kindCurrent
+	g.settled = g.settled && k.kind == kindCurrent
 	return nil
 }
 
@@ -125,6 +125,7 @@ func set[K comparable, V any](m map[K]V, k K, v V, exists bool) {
 }
 
 func (g *Group) setMember(id string, m member, exists bool) {
+	g.endpoints = nil
 	if old := g.members[id].instance; old != nil && g.statics[*old] == id {
 		delete(g.statics, *old)
 	}
@@ -134,12 +135,15 @@ func (g *Group) setMember(id string, m member, exists bool) {
 	} else if m.instance != nil {
 		g.statics[*m.instance] = id
 	}
-	if len(g.members) == 0 {
+	if len(g.members) == 0 || !exists && g.layout != nil && g.layout.problem != nil {
 		g.layout = nil // Its problem may have been the number of members.
 	}
 }
 
 func (g *Group) setCurrent(id string, c current, exists bool) {
+	if g.endpoints != nil && !maps.Equal(g.current[id].assigned, c.assigned) {
+		g.endpoints.stale = true
+	}
 	for _, old := range []tasks{g.current[id].assigned, g.current[id].revoking} {
 		for t := range old {
 			others := slices.DeleteFunc(g.holders[t], func(m string) bool { return m == id })
@@ -158,6 +162,7 @@ func (g *Group) setCurrent(id string, c current, exists bool) {
 
 func (g *Group) setTopology(t Topology) {
 	g.topology, g.layout, g.subs, g.readers = t, nil, map[string]*Subtopology{}, map[string]string{}
+	g.shape = shape(&t)
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
 		g.subs[s.SubtopologyID] = s

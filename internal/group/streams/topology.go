@@ -70,6 +70,8 @@ func checkTopology(t *Topology) error {
 			why = "has an id that is repeated or too long"
 		case len(s.SourceTopics)+len(s.RepartitionSourceTopics) == 0:
 			why = "reads no topic"
+		case len(s.CopartitionGroups) > 64+len(s.SourceTopics)+len(s.RepartitionSourceTopics):
+			why = "has too many copartition groups"
 		case slices.ContainsFunc(s.StateChangelogTopics, func(t kmsg.TopicInfo) bool { return t.NumPartitions != 0 }):
 			why = "sets the number of partitions of a changelog"
 		case slices.ContainsFunc(s.RepartitionSourceTopics, func(t kmsg.TopicInfo) bool { return t.NumPartitions < 0 }):
