@@ -128,7 +128,7 @@ func (g *Group) Bytes() int {
 	const perTask = 288 // what count finds for it in a target and an assignment
 	n := g.bytes
 	if g.layout != nil && g.layout.problem == nil && len(g.members) > 0 {
-		n = max(n, g.described+perTask*g.layout.total)
+		n += perTask * max(g.layout.total-len(g.holders), 0)
 	}
 	if g.endpoints != nil {
 		n += g.endpoints.bytes
