@@ -113,8 +113,9 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
+		configs := l.b.configLayers(img).Topic(to.Configs)
 		batch := letterBatch{letterJob: job, Builder: record.NewBuilder(), now: l.b.cfg.Clock.Now().UnixMilli(),
-			limit: int(l.b.configLayers(img).Topic(to.Configs).Int("max.message.bytes")) - record.BatchOverhead}
+			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
 		if op.Marks, err = batch.fill(op.Marks, cfg.Bool(config.DeadLetterCopy)); err != nil {
 			return false, err
 		}
@@ -183,6 +184,7 @@ type letterBatch struct {
 	// left has a mark for each record without a letter yet, and added one for each with a letter.
 	left, added []share.Mark
 	full        bool
+	mayPack     bool // the topic stores batches as they are compressed
 }
 
 // fill adds letters for the first of the dead records, and returns these.
@@ -245,10 +247,8 @@ func (b *letterBatch) add(r record.Record) {
 		header("group", b.group), header("delivery.count", m.Count), header("message", why)}
 	r.Headers = slices.Concat(r.Headers, own)
 	if letterBytes(&r) > b.limit && b.Len() == 0 { // Otherwise it begins the next batch.
-		alone := record.NewBuilder()
-		alone.Codec = record.Gzip // which every client reads
-		if packed, err := alone.Add(b.now, r.Key, r.Value, r.Headers...).Build(); err == nil && len(packed) <= b.limit {
-			b.Codec = alone.Codec
+		if b.fitsPacked(&r) {
+			b.Codec = record.Gzip
 		} else {
 			r = record.Record{Headers: own}
 		}
@@ -258,6 +258,17 @@ func (b *letterBatch) add(r record.Record) {
 		b.Add(b.now, r.Key, r.Value, r.Headers...)
 		b.left, b.added = b.left[1:], append(b.added, m)
 	}
+}
+
+// fitsPacked reports whether the topic takes a letter alone with gzip, which every client reads.
+func (b *letterBatch) fitsPacked(r *record.Record) bool {
+	if !b.mayPack || letterBytes(r) > 16*letterBatchBytes {
+		return false
+	}
+	alone := record.NewBuilder()
+	alone.Codec = record.Gzip
+	packed, err := alone.Add(b.now, r.Key, r.Value, r.Headers...).Build()
+	return err == nil && len(packed) <= b.limit
 }
 
 // letterBytes returns an upper bound for the encoded size of a record.

@@ -86,6 +86,10 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	for _, x := range c.byConn[se.conn] {
 		room -= len(x.parts)
 	}
+	if room < 0 { // It has come from another connection.
+		c.end(se)
+		return kerr.ShareSessionLimitReached
+	}
 	for _, p := range op.parts {
 		if _, known := se.fetched[p.Partition]; !known {
 			se.parts = append(se.parts, p.Partition)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -68,4 +69,62 @@ func TestShareRecordsThatDieWithoutALetterAreCounted(t *testing.T) {
 	w := j.worker(j.nodes[0], "w")
 	j.want("acks", []any{w.fetch(3), w.ack(0, 1, share.Reject), w.ack(2, 2, share.Accept)}, "[[0-2#1] 0 0]")
 	j.want("dropped", j.nodes[0].core.Load().partitions.ShareCounts().Dropped.Load(), 2)
+}
+
+// startJobsWithLetters has a group that copies its dead records to a topic with a compression.type.
+func startJobsWithLetters(t *testing.T, compression string) *jobs {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	createTopics(t, j.c, 1, 1, "dlq.jobs")
+	alter(t, j.nodes, "dlq.jobs", set(config.DeadLetterEnable, "true"), set("compression.type", compression))
+	j.configure(config.DeadLetterTopic, "dlq.jobs")
+	j.configure(config.DeadLetterCopy, "true")
+	j.subscribe()
+	return j
+}
+
+// The first letter fits with gzip, but not as its topic stores it.
+func TestShareDeadLettersReachATopicWithItsOwnCompression(t *testing.T) {
+	j := startJobsWithLetters(t, "uncompressed")
+	produce(t, client(t, j.nodes, kgo.ProducerBatchMaxBytes(4<<20)), "jobs", 0, strings.Repeat(`{"sku":1},`, 120_000))
+	j.send(1)
+	w := j.worker(j.nodes[0], "w")
+	j.want("rejecting", []any{w.fetch(2), w.ack(0, 1, share.Reject)}, "[[0-1#1] 0]")
+	j.await("progress", "[2+0]", j.progress)
+}
+
+// A partition would refuse the largest records once the letter's headers are added.
+func TestShareDeadLetterOfAHugeRecordHasOnlyHeaders(t *testing.T) {
+	const size = 17 << 20
+	j := startJobsWithLetters(t, "producer")
+	produce(t, client(t, j.nodes, kgo.ProducerBatchMaxBytes(80<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression())), "jobs", 0, strings.Repeat("x", size))
+	w := j.worker(j.nodes[0], "w")
+	j.want("rejecting", []any{w.fetch(1), w.ack(0, 0, share.Reject)}, "[[0-0#1] 0]")
+	j.await("progress", "[1+0]", j.progress)
+	j.want("bytes of the letter's value", len(consume(t, j.nodes, "dlq.jobs", 0, 1)[0]), 0)
+}
+
+// A member comes back through another node during a long job, and renews its lock there.
+func TestShareLockThatIsRenewedOutlivesAnEarlierConnection(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 2, quickShares, steady, behindOneAddress), 1)
+	eventually(t, func() error { return allLed(j.nodes, "jobs") })
+	j.subscribe()
+	j.send(2)
+	before, after, b := j.worker(j.nodes[0], "a"), j.worker(j.nodes[1], "a"), j.worker(j.nodes[1], "b")
+	j.want("a's first session", before.fetch(2), "[0-1#1]")
+	j.want("a's second session", []any{after.fetch(1), after.ack(1, 1, share.Renew)}, "[[] 0]")
+	before.conn.Close()
+	b.wait = longPoll
+	j.want("b's records, and a's acceptance of the renewed one", []any{b.fetch(9), after.ack(1, 1, share.Accept)}, "[[0-0#2] 0]")
+}
+
+func TestShareSessionsThatMoveToOneConnectionLeaveRoomForOthers(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	j.subscribe()
+	j.send(1)
+	opens, keeps := j.worker(j.nodes[0], "hostile"), j.worker(j.nodes[0], "hostile")
+	for i := range 10 {
+		opens.openWithUnknown("other-"+strconv.Itoa(i), 50_000)
+		keeps.openWithUnknown("other-"+strconv.Itoa(i), 0)
+	}
+	j.want("a member of another group", j.worker(j.nodes[0], "w").fetch(1), "[0-0#1]")
 }

@@ -144,6 +144,7 @@ func (s *Shares) dropEnded() {
 func (s *Shares) dropQueue(id string) {
 	q := s.lead.queues[id]
 	delete(s.lead.queues, id)
+	q.Close()
 	if q.timer != nil {
 		q.timer.Stop()
 	}
@@ -312,7 +313,7 @@ func (s *Shares) Acknowledge(m *ShareMember, acks []share.Ack, release bool, don
 		return
 	}
 	var tally share.Tally
-	if err := q.Acknowledge(m.ID, acks, s.now(q.lead), &tally); err != nil {
+	if err := q.Acknowledge(m.ID, m.Via, acks, s.now(q.lead), &tally); err != nil {
 		s.answer(done, err)
 		done = nil
 	}

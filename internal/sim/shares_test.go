@@ -159,3 +159,17 @@ func TestShareMembersUnderFaults(t *testing.T) {
 		runs += min(r.Counts["shared records accepted"], 1)
 	}
 }
+
+func TestShareRenewalNeedsAQuorum(t *testing.T) {
+	s := newQueueTrial(t)
+	s.takes(1, "a", 2, "0-1#1")
+	// The first renewal waits for the commit of an acceptance, and the second one for none.
+	s.must(s.outcome(1, func(done func(error)) {
+		s.on(1).Acknowledge(sharer("a"), []share.Ack{{First: 0, Last: 1, Types: []int8{share.Renew, share.Accept}}}, false, done)
+	}))
+	s.must(s.ack(1, "a", 0, share.Renew))
+	s.Isolate(1, true)
+	if s.ack(1, "a", 0, share.Renew) == nil {
+		t.Error("an isolated leader renews a lock of which its successor knows nothing")
+	}
+}

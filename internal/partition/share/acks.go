@@ -44,7 +44,7 @@ type Tally [Renew + 1]int64
 
 // Acknowledge carries out all acks, which have passed CheckAcks, and adds them to tally. With
 // ErrNotLocked it carries out none. Acks below the start succeed.
-func (q *Queue) Acknowledge(member string, acks []Ack, now time.Duration, tally *Tally) error {
+func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Duration, tally *Tally) error {
 	var held []run[int8]
 	for _, a := range acks {
 		for at := a.First; at <= a.Last; {
@@ -59,12 +59,9 @@ func (q *Queue) Acknowledge(member string, acks []Ack, now time.Duration, tally 
 			at = end
 		}
 	}
-	if n := len(held); n > 0 && q.crowds(n) && held[n-1].end > q.group.start+narrowWindow {
-		return fmt.Errorf("the partition's share groups have too many unfinished records: %w", ErrNotLocked)
-	}
 	for _, r := range held {
 		if tally[r.v] += r.end - r.first; r.v == Renew {
-			q.holds.update(r.first, r.end, func(h hold) hold { return hold{locked, h.via, member, now + q.Settings.LockDuration} })
+			q.holds.set(r.first, r.end, hold{locked, via, member, now + q.Settings.LockDuration})
 		} else {
 			q.endLock(r.first, r.end, [...]Status{Gap: Done, Accept: Done, Release: Available, Reject: Rejected}[r.v])
 		}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 	"time"
+	"unsafe"
 )
 
 // queueWithDefaults creates a group with Kafka's default settings. It returns nil if the partition
@@ -32,7 +33,7 @@ func scatter(t *testing.T, s *State, groups int) {
 	}
 	types := slices.Repeat([]int8{Release, Accept}, 10_000)
 	for q, n := range taken {
-		if err := q.Acknowledge("m", []Ack{{0, n - 1, types[:n]}}, 1, new(Tally)); err != nil && s.Bytes() < maxBytes {
+		if err := q.Acknowledge("m", 0, []Ack{{0, n - 1, types[:n]}}, 1, new(Tally)); err != nil {
 			t.Fatal(err)
 		}
 		op := q.Changes()
@@ -51,11 +52,73 @@ func TestStateIsBoundedIfAllGroupsLockBeforeTheyAcknowledge(t *testing.T) {
 func TestLargeGroupsDoNotSlowASmallOne(t *testing.T) {
 	var s State
 	q := queueWithDefaults(&s, "honest")
-	scatter(t, &s, 140)
+	fill(&s)
 	if n := q.Ready(math.MaxInt32, 500); n != 500 {
 		t.Errorf("a group without any range can lock %d records, want 500", n)
 	}
 	if queueWithDefaults(&s, "new") == nil {
 		t.Error("a partition that is full refuses a new one")
+	}
+}
+
+// A member has finished every other one of its first jobs when other groups fill the partition.
+func TestFullPartitionLetsAMemberFinishItsRecords(t *testing.T) {
+	var s State
+	q := queueWithDefaults(&s, "honest")
+	q.Lock(&Take{Member: "m", Most: 500}, 0, 500, 0, nil)
+	if err := q.Acknowledge("m", 0, []Ack{{0, 199, slices.Repeat([]int8{Renew, Accept}, 100)}}, 1, new(Tally)); err != nil {
+		t.Fatal(err)
+	}
+	commit(t, q, 1)
+	fill(&s)
+	for _, kind := range []int8{Renew, Accept} {
+		if err := q.Acknowledge("m", 0, []Ack{{200, 499, []int8{kind}}}, 2, new(Tally)); err != nil {
+			t.Errorf("type %d for the rest: %v", kind, err)
+		}
+	}
+}
+
+// Each group locks one batch, and renews every other record. That writes nothing to the State.
+func TestLocksAreBoundedIfGroupsRenewEveryOtherRecord(t *testing.T) {
+	var s State
+	size := 0
+	for i := range 200 {
+		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Take{Member: "m", Most: 2000}
+		q.Lock(&take, 0, 20_000, 0, nil)
+		var acks []Ack
+		for at := int64(0); at < take.Taken; at += 2 {
+			acks = append(acks, Ack{at, at, []int8{Renew}})
+		}
+		_ = q.Acknowledge("m", 0, acks, 1, new(Tally))
+		size += len(q.holds) * int(unsafe.Sizeof(run[hold]{}))
+	}
+	if size > 2*maxBytes {
+		t.Fatalf("the locks of 200 groups take %d MiB, and the partition counts %d KiB", size>>20, s.Bytes()>>10)
+	}
+}
+
+// One command at a time is committed, and acks go on arriving meanwhile.
+func TestStateIsBoundedIfAllGroupsAcknowledgeBeforeACommit(t *testing.T) {
+	var s State
+	var pending []Op
+	types := slices.Repeat([]int8{Release, Accept}, 10_000)
+	for i := range 300 {
+		q, take := queueWithDefaults(&s, strconv.Itoa(i)), Take{Member: "m", Most: 2000}
+		q.Lock(&take, 0, 20_000, 0, nil)
+		_ = q.Acknowledge("m", 0, []Ack{{0, take.Taken - 1, types[:take.Taken]}}, 1, new(Tally))
+		pending = append(pending, q.Changes())
+	}
+	for i := range pending {
+		s.Apply(&pending[i])
+	}
+	if refused := queueWithDefaults(&s, "new") == nil; refused || s.Bytes() > 2*maxBytes {
+		t.Fatalf("the state has %d MiB, its bound is %d MiB; a new group is refused: %v", s.Bytes()>>20, maxBytes>>20, refused)
+	}
+}
+
+// fill lets other groups lock more records than a partition has room for.
+func fill(s *State) {
+	for i := range 140 {
+		queueWithDefaults(s, strconv.Itoa(i)).Lock(&Take{Member: "m", Most: 2000}, 0, 20_000, 0, nil)
 	}
 }

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -21,9 +22,8 @@ const (
 	maxDelay = time.Hour
 	// maxExcess bounds the records that are locked beyond a limit in order to complete a batch.
 	maxExcess = 5_000
-	// narrowWindow is how far beyond its start a group delivers while the partition's state is
-	// full, if it has more ranges than that.
-	narrowWindow = 64
+	// takenBytes is what a record may cost between its lock and its commit: a hold and a range.
+	takenBytes = 56 + rangeBytes
 )
 
 // hold is the reason why the leader does not deliver a record that is available in the State.
@@ -54,6 +54,9 @@ type Queue struct {
 	group   *group
 	holds   ranges[hold]
 	marks   []Mark
+	// taken counts the records that are locked or settling, and total those of all groups.
+	taken int64
+	total *int64
 }
 
 // NewQueue returns a queue without locks, or ErrNoState.
@@ -61,7 +64,8 @@ func NewQueue(s *State, id string) (*Queue, error) {
 	if s.groups[id] == nil {
 		return nil, ErrNoState
 	}
-	return &Queue{state: s, id: id, group: s.groups[id]}, nil
+	s.taken = cmp.Or(s.taken, new(int64))
+	return &Queue{state: s, id: id, group: s.groups[id], total: s.taken}, nil
 }
 
 // Valid reports whether the group has been neither reset nor deleted since NewQueue.
@@ -94,17 +98,41 @@ func (q *Queue) next(from, end int64) (m Mark, ok bool) {
 	return m, false
 }
 
-// crowds reports whether the partition's state is full, and the group has more than its part of it
-// with so many further ranges.
-func (q *Queue) crowds(more int) bool {
-	return q.state.bytes >= maxBytes && len(q.group.fates)+more > narrowWindow
+// ration returns how many records the group may have taken, and how many ranges it may have before
+// it gets only its oldest records. Acks can give each record a range of its own, and are never
+// refused. So a partition is full once that would make its state exceed maxBytes.
+func (q *Queue) ration() int64 {
+	if int64(q.state.bytes)+*q.total*takenBytes < maxBytes {
+		return math.MaxInt32
+	}
+	return max(16, maxBytes/2/takenBytes/int64(max(len(q.state.groups), 1)))
+}
+
+// room returns how many more records may be locked.
+func (q *Queue) room() int64 { return min(q.Settings.MaxLocks-q.Locks(), q.ration()-q.taken) }
+
+// recount follows each change that takes or frees records.
+func (q *Queue) recount() {
+	*q.total, q.taken = *q.total-q.taken, 0
+	for i := range q.holds {
+		if r := &q.holds[i]; r.v.why == locked || r.v.why == settling {
+			q.taken += r.end - r.first
+		}
+	}
+	*q.total += q.taken
+}
+
+// Close forgets the locks of a queue that is not used any more.
+func (q *Queue) Close() {
+	q.holds = nil
+	q.recount()
 }
 
 // window returns end, or a lower offset if the state must not grow.
 func (q *Queue) window(end int64) int64 {
 	switch start := q.group.start; {
-	case q.crowds(0):
-		return start + min(end-start, narrowWindow)
+	case int64(len(q.group.fates)) > q.ration():
+		return start + min(end-start, q.ration())
 	case max(len(q.group.fates), len(q.holds)) >= maxRanges:
 		return start + min(end-start, q.Settings.MaxLocks)
 	}
@@ -113,7 +141,7 @@ func (q *Queue) window(end int64) int64 {
 
 // Ready returns how many records below end could be locked, and counts no further than most.
 func (q *Queue) Ready(end, most int64) (n int64) {
-	most, end = max(min(most, q.Settings.MaxLocks-q.Locks()), 0), q.window(end)
+	most, end = max(min(most, q.room()), 0), q.window(end)
 	for from := int64(0); n < most; {
 		m, ok := q.next(from, end)
 		if !ok {
@@ -132,7 +160,7 @@ func (q *Queue) Blocks(member string, now time.Duration) (age time.Duration, ok 
 			until = max(until, h.until)
 		}
 	}
-	return now - (until - q.Settings.LockDuration), until > 0 && q.Locks() >= q.Settings.MaxLocks
+	return now - (until - q.Settings.LockDuration), until > 0 && q.room() <= 0
 }
 
 // Take is one fetch of a member, which may lock records in several partitions.
@@ -162,7 +190,7 @@ func (q *Queue) company(count int16) int64 {
 // these records until Unreserve. ok is false if there is nothing to take.
 func (q *Queue) Reserve(t *Take, from, end int64) (m Mark, ok bool) {
 	m, ok = q.next(from, q.window(end))
-	n := min(m.End-m.First, min(t.Most, q.company(m.Count))-t.Taken, q.Settings.MaxLocks-q.Locks())
+	n := min(m.End-m.First, min(t.Most, q.company(m.Count))-t.Taken, q.room())
 	if !ok || n <= 0 {
 		return m, false
 	}
@@ -177,13 +205,14 @@ func (q *Queue) Unreserve(m Mark) { q.holds.set(m.First, m.End, hold{}) }
 // Lock locks available records of the batch with the offsets from first to below end. It appends
 // them to got, with the counts of this delivery.
 func (q *Queue) Lock(t *Take, first, end int64, now time.Duration, got []Mark) []Mark {
-	most := min(t.Most, t.Taken+q.Settings.MaxLocks-q.Locks())
+	most := min(t.Most, t.Taken+q.room())
 	if t.Taken >= most {
 		return got
 	}
 	if !t.Exact {
-		most += maxExcess
+		most = min(most+maxExcess, t.Taken+q.ration()-q.taken)
 	}
+	defer q.recount()
 	end = q.window(end)
 	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
 		if m.Count >= q.Settings.DeliveryLimit { // The limit was lowered.
@@ -215,6 +244,7 @@ func appendMark(to []Mark, m Mark) []Mark {
 
 // Unlock takes back locks of which the member has never heard. No delivery is counted.
 func (q *Queue) Unlock(member string, got []Mark) {
+	defer q.recount()
 	for _, m := range got {
 		q.holds.update(m.First, m.End, func(h hold) hold {
 			if h.why == locked && h.member == member {
@@ -300,6 +330,7 @@ func (q *Queue) Changes() Op {
 
 // Applied is called once for a result of Changes, when the State has applied it.
 func (q *Queue) Applied(op *Op, now time.Duration) {
+	defer q.recount()
 	for _, m := range op.Marks {
 		var h hold
 		if d := q.Settings.Delay; d > 0 && m.Status == Available {

@@ -77,7 +77,7 @@ func TestQueueAgreesWithAModel(t *testing.T) {
 			case k < 26:
 				types := []int8{int8(rng.IntN(5)), int8(rng.IntN(5))}
 				ok := (at < start || model[at].holder == member) && (at+1 < start || model[at+1].holder == member)
-				if err := q.Acknowledge(member, []Ack{{at, at + 1, types}}, now, &Tally{}); ok != (err == nil) {
+				if err := q.Acknowledge(member, 0, []Ack{{at, at + 1, types}}, now, &Tally{}); ok != (err == nil) {
 					t.Fatalf("seed %d, step %d: ack of %d: %v", seed, step, at, err)
 				}
 				for i, kind := range types {
@@ -154,7 +154,7 @@ func TestPoisonousRecordDiesAlone(t *testing.T) {
 			got := q.Lock(&Take{Member: "m", Most: 500}, 0, 500, 0, nil)
 			if !slices.ContainsFunc(got, func(m Mark) bool { return m.First <= 77 && 77 < m.End }) {
 				for _, m := range got {
-					_ = q.Acknowledge("m", []Ack{{m.First, m.End - 1, []int8{Accept}}}, 0, &Tally{})
+					_ = q.Acknowledge("m", 0, []Ack{{m.First, m.End - 1, []int8{Accept}}}, 0, &Tally{})
 				}
 			}
 			q.Release("m", 0)
@@ -190,7 +190,7 @@ func TestStateIsBounded(t *testing.T) {
 	const end = 10 * maxRanges
 	for q.Ready(end, 1) > 0 {
 		m := q.Lock(&Take{Member: "m", Most: 100, Exact: true}, 0, end, 0, nil)[0]
-		_ = q.Acknowledge("m", []Ack{{m.First, m.End - 1, slices.Repeat([]int8{Reject, Accept}, 50)}}, 0, &Tally{})
+		_ = q.Acknowledge("m", 0, []Ack{{m.First, m.End - 1, slices.Repeat([]int8{Reject, Accept}, 50)}}, 0, &Tally{})
 		commit(t, q, 0)
 	}
 	op := Op{Kind: Create}

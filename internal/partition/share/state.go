@@ -39,7 +39,7 @@ const (
 	MaxGroups = 10_000
 	// MaxID bounds the bytes of a group's id, which each of its operations carries.
 	MaxID = 255
-	// At maxRanges of a group, or maxBytes of a partition, only the oldest records are delivered.
+	// At maxRanges a group gets only its oldest records. For maxBytes see Queue.ration.
 	maxRanges = 10_000
 	maxBytes  = 16 << 20
 	// maxDeleted is how many deleted groups are remembered, so that late calls do not revive them.
@@ -125,6 +125,8 @@ type State struct {
 	// letters are written.
 	owed  map[string]ranges[Fate]
 	bytes int
+	// taken is the total of Queue.taken. It is not replicated, and nil until there is a queue.
+	taken *int64
 }
 
 // Bytes returns about how much memory the state takes, 0 if there has never been a group.
