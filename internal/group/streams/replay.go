@@ -125,7 +125,12 @@ func set[K comparable, V any](m map[K]V, k K, v V, exists bool) {
 }
 
 func (g *Group) setMember(id string, m member, exists bool) {
-	g.endpoints = nil
+	if g.endpoints != nil {
+		g.endpoints.stale = true
+	}
+	if len(g.members) == 1 && !exists {
+		g.endpoints = nil
+	}
 	if old := g.members[id].instance; old != nil && g.statics[*old] == id {
 		delete(g.statics, *old)
 	}
