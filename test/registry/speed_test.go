@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestSpeed prints the figures of docs/schemas.md.
+// TestSpeed prints how fast three nodes with their disks in memory load, register and find schemas.
 func TestSpeed(t *testing.T) {
 	if os.Getenv("CHRONIK_REGISTRY_SPEED") == "" {
 		t.Skip("set CHRONIK_REGISTRY_SPEED=1")
