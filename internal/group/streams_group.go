@@ -208,11 +208,15 @@ func (sg *streamsGroup) late(se *session) bool {
 }
 
 func (sg *streamsGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
-	c, before := sg.s.coordinator, sg.state.Bytes()
+	c, before, planned := sg.s.coordinator, sg.state.Bytes(), sg.state.Planned()
 	sg.env = &streams.Env{Settings: c.cfg.Streams(sg.g.id), Topics: c.topics(), Now: c.Now(), WallTime: c.WallTime(),
 		MaxDescribed: c.cfg.Limits.GroupBytes, MaxBytes: before + min(c.freeMemory(), math.MaxInt-before)}
 	return func(ch *consumer.Change) (records []coord.Record, err error) {
-		if sg.state.Bytes()-before > c.reserveMemory() {
+		room := c.reserveMemory()
+		if sg.state.Planned() > 2*planned { // The reserve is for applications that run already.
+			room = c.freeMemory()
+		}
+		if sg.state.Bytes()-before > room {
 			return nil, errNoMemory
 		}
 		if sg.state.Written() {

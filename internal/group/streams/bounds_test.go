@@ -123,3 +123,9 @@ func TestNoTopicsAreCreatedForTooManyTasks(t *testing.T) {
 	w.setTopics(map[string]int32{"in": maxTasks/2 + 1})
 	w.want("topics to create", names(w.beat(w.add("a")).Create), []string{})
 }
+
+func TestEndpointsMakeNoRoomForAJoin(t *testing.T) {
+	w, _ := crowd(t, 10, 10, slices.Repeat([]string{"t"}, 20))
+	w.env.MaxBytes = w.g.Bytes()
+	w.refused(w.request(w.add("new")), consumer.ErrGroupFull)
+}

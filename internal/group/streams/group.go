@@ -123,17 +123,21 @@ func (g *Group) Epoch(id string) int32 { return g.current[id].epoch }
 // Members returns the ids of the members, sorted.
 func (g *Group) Members() []string { return sortedKeys(g.members) }
 
-// Bytes returns about how much memory the group takes. Its tasks count before they are assigned.
+// Bytes returns about how much memory the group takes.
 func (g *Group) Bytes() int {
-	const perTask = 288 // what count finds for it in a target and an assignment
 	n := g.bytes
-	if g.layout != nil && g.layout.problem == nil && len(g.members) > 0 {
-		n += perTask * max(g.layout.total-len(g.holders), 0)
-	}
 	if g.endpoints != nil {
 		n += g.endpoints.bytes
 	}
 	return n + g.reportBytes
+}
+
+// Planned returns the number of tasks and their copies in the target.
+func (g *Group) Planned() (n int) {
+	for _, target := range g.target {
+		n += len(target)
+	}
+	return n
 }
 
 // Shrink releases the memory that maps keep for deleted entries.

@@ -48,3 +48,48 @@ func TestATaskDoesNotMoveToAMemberThatIsAway(t *testing.T) {
 	w.rest()
 	w.want("active tasks of the running standby", count("", active, c), 1)
 }
+
+// A member that waits for a task gets it without a new epoch.
+func TestALateHeartbeatOfTheSameEpochReleasesNoTask(t *testing.T) {
+	w := newWorld(t, 3)
+	w.env.Warmups = 0
+	a := w.add("a")
+	w.rest()
+	b := w.add("b")
+	w.beat(b)
+	b.sent = nil
+	late := w.request(b)
+	w.rest()
+	c := w.add("c")
+	w.beat(c)
+	_, _ = w.send(late) // Nobody reads the answer.
+	w.beat(c)
+	w.want("active copies of six tasks", count("", active, a, b, c), 6)
+}
+
+func TestALateJoinReleasesNoTask(t *testing.T) {
+	w := newWorld(t, 1)
+	w.env.Warmups = 0
+	a := w.add("a")
+	late := w.request(a)
+	w.rest()
+	b := w.add("b")
+	w.beat(b)
+	_, _ = w.send(late)
+	w.beat(b)
+	w.want("active copies of two tasks", count("", active, a, b), 2)
+}
+
+func TestALostAnswerInARollingRestartFencesNobody(t *testing.T) {
+	w := newWorld(t, 2)
+	w.env.Warmups = 0
+	a, b := w.add("a"), w.add("b")
+	w.rest()
+	w.leave(b, -1)
+	_, _ = w.send(w.request(a)) // The answer with the tasks of b is lost.
+	w.threads = []*thread{a}
+	w.beat(w.add("b2"))
+	a.sent = nil
+	w.rest()
+	w.want("active tasks", []int{count("", active, a), count("", active, w.threads[1])}, []int{2, 2})
+}

@@ -126,10 +126,6 @@ func (w *world) beat(m *thread) Answer {
 		m.sent = nil
 		return a
 	}
-	if errors.Is(err, consumer.ErrFencedMemberEpoch) && m.epoch == w.g.current[m.id].previous { // see wouldRelease
-		m.epoch, m.owned = 0, tasks{}
-		return w.beat(m)
-	}
 	if m.epoch = a.MemberEpoch; err != nil {
 		w.Fatalf("%s: %v", m.id, err)
 	}

@@ -19,8 +19,8 @@ var (
 	// ErrUnconfirmed means that topics seem missing or wrong, which would stop the application. The
 	// caller brings its metadata up to date, and repeats the heartbeat with Confirmed.
 	ErrUnconfirmed = errors.New("the metadata may be out of date")
-	// ErrOffsetsWanted makes a member repeat its offsets (COORDINATOR_LOAD_IN_PROGRESS).
-	ErrOffsetsWanted = errors.New("the coordinator does not know the member's offsets yet")
+	// ErrOffsetsWanted makes a member repeat its offsets and tasks (COORDINATOR_LOAD_IN_PROGRESS).
+	ErrOffsetsWanted = errors.New("the coordinator does not know the member's offsets or tasks yet")
 )
 
 // away is the epoch of a static member that has left and keeps its place.
@@ -110,7 +110,7 @@ func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 		g.leave(ch, hb)
 	} else if err := ch.Try(func() error { return g.admit(ch, env, hb) }); err != nil {
 		return err
-	} else if g.note(env, hb); g.mustAsk(id) {
+	} else if g.note(env, hb); g.mustAsk(id) || g.mustRepeat(hb) {
 		return ErrOffsetsWanted
 	}
 	if wasEmpty {
@@ -274,9 +274,6 @@ func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, 
 		return a, consumer.ErrUnknownMember
 	}
 	old := g.current[id]
-	if hb.MemberEpoch > 0 && hb.MemberEpoch != old.epoch && g.wouldRelease(hb) {
-		return a, fmt.Errorf("%w: a heartbeat of an earlier epoch can't give up a task", consumer.ErrFencedMemberEpoch)
-	}
 	a.Create, a.Stepped = g.layout.create, g.reconcile(ch, hb)
 	c := g.current[id]
 	a.MemberID, a.MemberEpoch, a.Status = id, c.epoch, g.statuses(env)

@@ -37,16 +37,16 @@ func (c current) revoked(owned tasks) bool {
 	})
 }
 
-// reconcile moves the sender of a heartbeat towards its target. First it gives up tasks, in its old
-// epoch. Then it gets the target's epoch, and each task as soon as that is free. The result is
+// reconcile moves the sender of a heartbeat towards its target. It gets the target's epoch at once,
+// unlike in Kafka. Then it gives up tasks, and gets the others as they become free. The result is
 // false if it has nothing to do, or has yet to give up tasks.
 func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 	id, epoch := hb.MemberID, max(g.targetEpoch, firstEpoch)
 	c, target := g.current[id], g.target[id]
-	if c.state == stable && c.epoch == epoch || !c.revoked(hb.owned) {
+	if c.state == stable && c.epoch == epoch || !g.released(c, hb) {
 		return false
 	}
-	next := current{epoch: c.epoch, previous: hb.MemberEpoch, state: unrevoked, assigned: tasks{}, revoking: tasks{}, since: c.since}
+	next := current{epoch: epoch, previous: hb.MemberEpoch, state: unrevoked, assigned: tasks{}, revoking: tasks{}, since: c.since}
 	for t, has := range c.assigned {
 		wants := target[t]
 		if wants == none || has == active && wants != active {
@@ -58,8 +58,8 @@ func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 			next.assigned[t] = wants
 		}
 	}
-	if next.revoked(hb.owned) {
-		next.epoch, next.state, next.revoking, next.since = epoch, stable, nil, map[task]int32{}
+	if g.released(next, hb) {
+		next.state, next.revoking, next.since = stable, nil, map[task]int32{}
 		for t, wants := range target {
 			switch {
 			case next.assigned[t] == wants:
@@ -75,16 +75,29 @@ func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 	return true
 }
 
-// wouldRelease reports whether a heartbeat lacks an active task that its sender must give up. If it
-// has an earlier epoch, it may be a late copy from before the member got that task.
-func (g *Group) wouldRelease(hb *Heartbeat) bool {
-	c := g.current[hb.MemberID]
-	for t := range c.since {
-		if c.role(t) == active && hb.owned[t] != active && (c.revoking[t] != none || g.target[hb.MemberID][t] != active) {
-			return true
-		}
+// released reports whether a heartbeat proves that its sender has given up what c demands. It must
+// have the epoch that came with the demand. Any other one may be a late copy from before the member
+// got these tasks.
+func (g *Group) released(c current, hb *Heartbeat) bool {
+	if !c.revoked(hb.owned) {
+		return false
 	}
-	return false
+	r := g.reports[hb.MemberID]
+	r.early = len(c.revoking) > 0 && hb.MemberEpoch != c.epoch && g.current[hb.MemberID].epoch != away
+	g.reports[hb.MemberID] = r
+	return !r.early
+}
+
+// mustRepeat reports, once, that a member must list its tasks again, because it did so too early.
+// Java repeats unchanged lists only after an error.
+func (g *Group) mustRepeat(hb *Heartbeat) bool {
+	r := g.reports[hb.MemberID]
+	if !r.early || hb.owned != nil {
+		return false
+	}
+	r.early = false
+	g.reports[hb.MemberID] = r
+	return true
 }
 
 // free reports whether a member can have a task in a role.

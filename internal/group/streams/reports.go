@@ -14,6 +14,7 @@ type report struct {
 	offsets, ends map[task]int64
 	found         map[task]int64 // ends of warm-ups that the coordinator has looked up
 	asked         bool           // the member has had a reason to send both maps to this coordinator
+	early         bool           // it has listed none of the tasks to give up, before it had heard of that
 }
 
 func (r report) bytes() int { return 80 * (len(r.offsets) + len(r.ends)) }
@@ -35,7 +36,7 @@ func (g *Group) note(env *Env, hb *Heartbeat) {
 		return offsets
 	}
 	old := g.reports[hb.MemberID]
-	r := report{read(hb.TaskOffsets, old.offsets), read(hb.TaskEndOffsets, old.ends), old.found, old.asked || hb.MemberEpoch == 0}
+	r := report{read(hb.TaskOffsets, old.offsets), read(hb.TaskEndOffsets, old.ends), old.found, old.asked || hb.MemberEpoch == 0, old.early}
 	maps.DeleteFunc(r.found, func(t task, _ int64) bool { return g.current[hb.MemberID].assigned[t] != warmup })
 	g.reports[hb.MemberID] = r
 	g.reportBytes += r.bytes() - old.bytes()
