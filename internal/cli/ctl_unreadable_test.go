@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/binary"
-	"errors"
 	"hash/crc32"
 	"os"
 	"path/filepath"
@@ -51,8 +50,8 @@ func TestConsumeFailsAtRecordsThatCannotBeRead(t *testing.T) {
 	}
 }
 
-// changeSecondBatch changes a byte of the records in a topic's second batch, and corrects the CRC.
-// It removes the files whose sums would show the change as damage.
+// changeSecondBatch changes a byte of the records in a topic's second batch. It changes the
+// base sequence too, so that the CRC and the seal stay right.
 func changeSecondBatch(t *testing.T, topicDir string, at int, becomes byte) {
 	t.Helper()
 	files, _ := filepath.Glob(filepath.Join(topicDir, "*", "*", "*.log"))
@@ -63,19 +62,20 @@ func changeSecondBatch(t *testing.T, topicDir string, at int, becomes byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const crc, checked = 17, 21 // positions in a batch
+	const sequence = 53 // a position in a batch
 	err = record.Each(b, func(h record.Header, batch []byte) error {
 		if h.BaseOffset == 1 {
+			x := uint32(batch[record.BatchOverhead+at] ^ becomes)
+			for range 8 * (record.BatchOverhead + at - sequence) { // the CRC's register, backwards
+				x = (x^x>>31*crc32.Castagnoli)<<1 | x>>31
+			}
 			batch[record.BatchOverhead+at] = becomes
-			binary.BigEndian.PutUint32(batch[crc:], crc32.Checksum(batch[checked:], crc32.MakeTable(crc32.Castagnoli)))
+			binary.LittleEndian.PutUint32(batch[sequence:], binary.LittleEndian.Uint32(batch[sequence:])^x)
 		}
 		return nil
 	})
 	if err == nil {
 		err = os.WriteFile(files[0], b, 0o644)
-	}
-	for _, name := range []string{"segment-summaries", "recovery-point"} {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(filepath.Dir(files[0]), name)))
 	}
 	if err != nil {
 		t.Fatal(err)

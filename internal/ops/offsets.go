@@ -23,8 +23,8 @@ const stopMembers = "the offsets of a group can't be moved while it has members:
 func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.OffsetResponses, shared bool, _ error) {
 	all, err := s.Admin.FetchOffsets(ctx, group)
 	if len(all) == 0 && (err == nil || errors.Is(err, kerr.GroupIDNotFound)) {
-		if g, ok := s.shareGroups(ctx, group)[group]; ok && g.ErrorCode == 0 {
-			all, err = s.shareOffsets(ctx, group)
+		if g, ok := shareGroups(ctx, s, group)[group]; ok && g.ErrorCode == 0 {
+			all, err = shareOffsets(ctx, s, group)
 			return all, true, err
 		}
 	}
@@ -99,7 +99,9 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 	}
 	commit := s.Admin.CommitOffsets
 	if shared {
-		commit = s.setStarts
+		commit = func(ctx context.Context, group string, to kadm.Offsets) (kadm.OffsetResponses, error) {
+			return setStarts(ctx, s, group, to)
+		}
 	}
 	all, err := commit(ctx, group, offsets)
 	if err != nil {

@@ -23,7 +23,7 @@ type shareGroup struct {
 
 // shareGroups returns those of the named groups that are share groups, or whose description is
 // refused. A broker that does not know the request has none.
-func (s *Cluster) shareGroups(ctx context.Context, names ...string) map[string]shareGroup {
+func shareGroups(ctx context.Context, s *Cluster, names ...string) map[string]shareGroup {
 	found := map[string]shareGroup{}
 	for _, shard := range s.Client.RequestSharded(ctx, &kmsg.ShareGroupDescribeRequest{GroupIDs: names}) {
 		if shard.Err != nil {
@@ -39,8 +39,8 @@ func (s *Cluster) shareGroups(ctx context.Context, names ...string) map[string]s
 }
 
 // describeShares is the describer of share groups.
-func (s *Cluster) describeShares(ctx context.Context, names []string) (out []GroupDetail, others []string, _ error) {
-	groups := s.shareGroups(ctx, names...)
+func describeShares(ctx context.Context, s *Cluster, names []string) (out []GroupDetail, others []string, _ error) {
+	groups := shareGroups(ctx, s, names...)
 	if len(groups) == 0 {
 		return nil, names, nil
 	}
@@ -105,7 +105,7 @@ func (g shareGroup) detail(starts kadm.ShareOffsets, ends kadm.ListedOffsets) Gr
 }
 
 // shareOffsets returns the starts of a share group in the form of committed offsets.
-func (s *Cluster) shareOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
+func shareOffsets(ctx context.Context, s *Cluster, group string) (kadm.OffsetResponses, error) {
 	all, err := s.Admin.DescribeShareGroupOffsets(ctx, group)
 	out := kadm.OffsetResponses{}
 	for topic, partitions := range all[group].Offsets {
@@ -117,7 +117,7 @@ func (s *Cluster) shareOffsets(ctx context.Context, group string) (kadm.OffsetRe
 }
 
 // setStarts is CommitOffsets for a share group.
-func (s *Cluster) setStarts(ctx context.Context, group string, starts kadm.Offsets) (kadm.OffsetResponses, error) {
+func setStarts(ctx context.Context, s *Cluster, group string, starts kadm.Offsets) (kadm.OffsetResponses, error) {
 	each, err := s.Admin.AlterShareGroupOffsets(ctx, group, starts)
 	if errors.Is(err, kerr.NonEmptyGroup) {
 		return nil, fmt.Errorf("%w\n%s", err, stopMembers)
@@ -128,7 +128,7 @@ func (s *Cluster) setStarts(ctx context.Context, group string, starts kadm.Offse
 }
 
 // shareReaders returns those of the share groups that have a start in a topic.
-func (s *Cluster) shareReaders(ctx context.Context, groups []Group, topic string, partitions []int32) (out []Reader) {
+func shareReaders(ctx context.Context, s *Cluster, groups []Group, topic string, partitions []int32) (out []Reader) {
 	req, states := kmsg.NewPtrDescribeShareGroupOffsetsRequest(), map[string]string{}
 	for _, g := range groups {
 		if g.Type == ShareGroup {

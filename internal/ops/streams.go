@@ -37,28 +37,26 @@ type streamsGroup struct {
 	inputs map[string][]string // by subtopology
 }
 
-// streamsDescriber returns the describer of streams groups.
-func streamsDescriber(s *Cluster) describer {
-	return func(ctx context.Context, names []string) (_ []GroupDetail, others []string, _ error) {
-		groups := map[string]streamsGroup{}
-		var readers []kadm.DescribedConsumerGroup
-		var errs []error
-		for _, at := range s.Admin.FindGroupCoordinators(ctx, names...).Sorted() {
-			switch g, err := askStreams(ctx, s, at); {
-			case errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion):
-				others = append(others, at.Name)
-			case err != nil:
-				errs = append(errs, fmt.Errorf("%s: %w", at.Name, err))
-			default:
-				groups[g.Group], readers = g, append(readers, g.asConsumers(at.NodeID))
-			}
+// describeStreams is the describer of streams groups.
+func describeStreams(ctx context.Context, s *Cluster, names []string) (_ []GroupDetail, others []string, _ error) {
+	groups := map[string]streamsGroup{}
+	var readers []kadm.DescribedConsumerGroup
+	var errs []error
+	for _, at := range s.Admin.FindGroupCoordinators(ctx, names...).Sorted() {
+		switch g, err := askStreams(ctx, s, at); {
+		case errors.Is(err, kerr.GroupIDNotFound) || errors.Is(err, kerr.UnsupportedVersion):
+			others = append(others, at.Name)
+		case err != nil:
+			errs = append(errs, fmt.Errorf("%s: %w", at.Name, err))
+		default:
+			groups[g.Group], readers = g, append(readers, g.asConsumers(at.NodeID))
 		}
-		found, err := s.withLags(ctx, readers)
-		for i, d := range found {
-			found[i] = groups[d.Group].detail(d)
-		}
-		return found, others, errors.Join(append(errs, err)...)
 	}
+	found, err := withLags(ctx, s, readers)
+	for i, d := range found {
+		found[i] = groups[d.Group].detail(d)
+	}
+	return found, others, errors.Join(append(errs, err)...)
 }
 
 // askStreams asks a group's coordinator, which franz-go does not find by itself for this request.
