@@ -22,7 +22,9 @@ func (s *Schema) Unreadable(writer *Schema) []string {
 		return []string{fmt.Sprintf("the reader's schema is %s, and the writer's is %s", s.Type, writer.Type)}
 	}
 	c := &comparison{verdicts: map[pair]bool{}}
-	s.format.compare(c, writer.format)
+	if err := c.run(s.format, writer.format); err != nil {
+		return []string{err.Error()}
+	}
 	if c.steps > maxSteps {
 		return []string{"the schemas are too complex to be compared"}
 	}
@@ -43,6 +45,12 @@ type comparison struct {
 type pair struct {
 	reader, writer any
 	quiet          bool
+}
+
+func (c *comparison) run(reader, writer format) (err error) {
+	defer refusePanic(&err)
+	reader.compare(c, writer)
+	return nil
 }
 
 func (c *comparison) differ(format string, args ...any) {

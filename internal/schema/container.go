@@ -34,6 +34,7 @@ func Contained(value []byte) (out []byte, ok bool, err error) {
 	if len(value) > maxValue {
 		return nil, true, errTooLarge
 	}
+	defer refusePanic(&err)
 	decoding.Lock()
 	defer decoding.Unlock()
 	var header map[string][]byte

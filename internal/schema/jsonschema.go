@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"reflect"
 	"regexp"
+	"regexp/syntax"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +23,11 @@ const (
 	// maxJSONObjects bounds the objects and booleans in a schema and its imports, and maxJSONPaths
 	// the bytes of their paths. The compiler keeps each path, and compares it with all others.
 	maxJSONObjects, maxJSONPaths = 5000, 2 << 20
+	// maxJSONWeight bounds all values, each counted with its depth. Each may be a mistake, for which
+	// the compiler keeps several errors with their paths.
+	maxJSONWeight = 500_000
+	// maxCauses is how many mistakes in a schema or a value are named.
+	maxCauses = 5
 	// maxPattern bounds a regular expression that is evaluated, in bytes.
 	maxPattern = 2000
 )
@@ -31,8 +37,9 @@ type rule = jsonschema.Schema
 
 // jsonSchema is a JSON Schema of draft 4 to 2020-12. Without $schema it is of draft 7.
 type jsonSchema struct {
-	source *tree
-	root   *rule
+	source  *tree
+	root    *rule
+	invalid error // found by meter
 
 	mu     sync.Mutex // held while rules or patterns are evaluated
 	steps  int
@@ -42,8 +49,8 @@ type jsonSchema struct {
 
 // jsonImports finds the documents that $ref names.
 type jsonImports struct {
-	all            []Import
-	objects, paths int
+	all                    []Import
+	objects, paths, weight int
 }
 
 // Load implements jsonschema.URLLoader. The name of an import may be relative to any document.
@@ -61,22 +68,31 @@ func (l *jsonImports) Load(address string) (any, error) {
 	if longest == 0 {
 		return nil, errors.New("it is not among the schema's references, and nothing is fetched")
 	}
-	_, doc, err := l.read(text)
+	_, doc, err := l.read(address, text)
 	return doc, err
 }
 
-func (l *jsonImports) read(text string) (source *tree, doc any, err error) {
+func (l *jsonImports) read(address, text string) (source *tree, doc any, err error) {
 	if source, err = parseTree(text); err != nil {
 		return nil, nil, err
 	}
-	if l.measure(source, 0); l.objects > maxJSONObjects || l.paths > maxJSONPaths {
-		return nil, nil, fmt.Errorf("the schema has more than %d objects, or their paths have more than %d bytes", maxJSONObjects, maxJSONPaths)
+	if l.measure(source, len(address), 0); l.objects > maxJSONObjects || l.paths > maxJSONPaths {
+		return nil, nil, fmt.Errorf("the schema has more than %d objects, or their paths and ids have more than %d bytes", maxJSONObjects, maxJSONPaths)
+	}
+	if l.weight > maxJSONWeight {
+		return nil, nil, errors.New("the schema has too many values for their depth: shorten its lists, or move them to its definitions")
 	}
 	doc, err = jsonschema.UnmarshalJSON(strings.NewReader(text))
 	return source, doc, err
 }
 
-func (l *jsonImports) measure(t *tree, path int) {
+func (l *jsonImports) measure(t *tree, path, depth int) {
+	const perValue = 8                            // the weight of an error without its path
+	path += len(t.str("$id")) + len(t.str("id"))  // all addresses inside may begin with it
+	l.weight += perValue + depth + depth*path/512 // the compiler copies the path at each of its steps
+	if listed := t.get("enum"); listed.is('[') {  // these are not taken for schemas
+		l.weight -= perValue * len(listed.items)
+	}
 	if t.is('{') || t.is('t') || t.is('f') {
 		l.objects, l.paths = l.objects+1, l.paths+path
 	}
@@ -85,13 +101,13 @@ func (l *jsonImports) measure(t *tree, path int) {
 		if t.is('{') {
 			step = len(t.keys[i]) + 1
 		}
-		l.measure(item, path+step)
+		l.measure(item, path+step, depth+1)
 	}
 }
 
 func parseJSONSchema(text string, imports []Import) (*jsonSchema, error) {
 	loader := &jsonImports{all: imports}
-	source, doc, err := loader.read(text)
+	source, doc, err := loader.read("", text)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +122,7 @@ func parseJSONSchema(text string, imports []Import) (*jsonSchema, error) {
 		return nil, oneLine(err)
 	}
 	s.meter(reflect.ValueOf(s.root))
-	return s, nil
+	return s, s.invalid
 }
 
 // metered is the name of the format that counts steps.
@@ -116,13 +132,14 @@ const metered = "metered"
 // its own, but leaves a rule whose format refuses the value.
 func (s *jsonSchema) counter(r *rule) *jsonschema.Format {
 	cost := 1 + len(r.AllOf) + len(r.AnyOf) + len(r.OneOf) + len(r.Required)/8
-	if r.Enum != nil {
-		cost += len(r.Enum.Values) / 32
-	}
 	return &jsonschema.Format{Name: metered, Validate: func(v any) error {
 		items, _ := v.([]any)
 		properties, _ := v.(map[string]any)
-		if s.steps += s.weight * (cost + len(items) + len(properties)); s.steps > maxSteps {
+		text, _ := v.(string)
+		if r.UniqueItems && s.steps <= maxSteps {
+			s.steps += len(appendKey(nil, items)) / keyStep
+		}
+		if s.steps += s.weight*(cost+len(items)+len(properties)) + len(text)/1024; s.steps > maxSteps {
 			return errTooComplex
 		}
 		return nil
@@ -155,6 +172,10 @@ func (s *jsonSchema) meter(v reflect.Value) {
 			if r.Format != nil && r.Format.Name == metered {
 				return
 			}
+			if r.MultipleOf != nil && r.MultipleOf.Sign() <= 0 { // a $ref can lead where the metaschema does not look
+				s.invalid = errors.New("multipleOf must be greater than 0")
+			}
+			s.list(r)
 			r.Format, v = s.counter(r), reflect.ValueOf(r)
 		}
 		s.meter(v.Elem())
@@ -171,7 +192,26 @@ func (s *jsonSchema) meter(v reflect.Value) {
 	}
 }
 
+// firstCauses appends the innermost errors, up to maxCauses. The text of all errors takes the square
+// of their depth.
+func firstCauses(out, among []*jsonschema.ValidationError) []*jsonschema.ValidationError {
+	for _, e := range among {
+		if len(e.Causes) == 0 && len(out) < maxCauses {
+			out = append(out, e)
+		}
+		out = firstCauses(out, e.Causes)
+	}
+	return out
+}
+
 func oneLine(err error) error {
+	inner := err
+	if e, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+		inner = e.Err
+	}
+	if e, ok := errors.AsType[*jsonschema.ValidationError](inner); ok {
+		e.Causes = firstCauses(nil, e.Causes)
+	}
 	text := strings.NewReplacer("jsonschema validation failed with '"+jsonBase+"#'\n- ", "", jsonBase, "", "schema://registry/", "").Replace(err.Error())
 	return errors.New(strings.Join(strings.Fields(fmt.Sprintf("%.1000s", text)), " "))
 }
@@ -182,6 +222,20 @@ type pattern struct {
 	of       *jsonSchema
 	text     string
 	compiled *regexp.Regexp
+	size     int // by patternSize
+}
+
+// patternSize estimates the instructions of a pattern, in which repetitions are written out. A match
+// may run each of them for each byte.
+func patternSize(r *syntax.Regexp) int {
+	size := 1
+	if r.Op == syntax.OpLiteral {
+		size = len(r.Rune)
+	}
+	for _, sub := range r.Sub {
+		size += patternSize(sub)
+	}
+	return min(size*max(1, r.Min, r.Max), maxSteps)
 }
 
 func (p *pattern) String() string { return p.text }
@@ -189,14 +243,19 @@ func (p *pattern) String() string { return p.text }
 // MatchString implements jsonschema.Regexp.
 func (p *pattern) MatchString(s string) bool {
 	if p.compiled == nil && len(p.text) <= maxPattern && p.of.steps <= maxSteps {
-		p.of.steps += len(p.text) + 500*strings.Count(p.text, "{") // repetitions are written out
-		p.compiled, _ = regexp.Compile(p.text)
+		p.of.steps += len(p.text)
+		if parsed, err := syntax.Parse(p.text, syntax.Perl); err == nil {
+			p.size = patternSize(parsed)
+			if p.of.steps += 2 * p.size; p.of.steps <= maxSteps {
+				p.compiled, _ = regexp.Compile(p.text)
+			}
+		}
 	}
 	if p.compiled == nil {
 		p.of.unsure = fmt.Errorf("the pattern %.100q can't be evaluated here", p.text)
 		return false
 	}
-	p.of.steps += 1 + len(s)/64
+	p.of.steps += 1 + int(min(int64(p.size)*int64(len(s))/64, maxSteps))
 	return p.of.steps <= maxSteps && p.compiled.MatchString(s)
 }
 

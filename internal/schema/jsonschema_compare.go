@@ -131,7 +131,7 @@ func (c jsonComparison) admits(r *rule, w written) {
 		return
 	case more != 0:
 		c.differ("the writer may have %s, and the reader admits only %s", more, kindsOf(r))
-	case r.Enum != nil || r.Const != nil:
+	case listingOf(r) != nil:
 		c.differ("the reader admits only the values that it lists, and the writer lists none")
 	}
 	w.kinds &= kindsOf(r)
@@ -160,15 +160,18 @@ func (c jsonComparison) demand(has bool, keyword string, w written, follows func
 
 // listed checks the writer's values one by one, and reports whether it lists them.
 func (c jsonComparison) listed(r *rule, w written) bool {
-	var values []any
+	var shortest *listing
 	for _, o := range w.rules {
-		if o.Const != nil {
-			values = []any{*o.Const}
-		} else if o.Enum != nil && values == nil {
-			values = o.Enum.Values
+		if l := listingOf(o); l != nil && (shortest == nil || len(l.values) < len(shortest.values)) {
+			shortest = l
 		}
 	}
-	for i := 0; i < len(values) && c.spend(len(values)/64); i++ {
+	if shortest == nil {
+		return false
+	}
+	values := shortest.values
+	c.spend(shortest.steps)
+	for i := 0; i < len(values) && c.spend(0); i++ {
 		var refused, unwritten bool
 		c.evaluate(c.reader, func() { refused = c.reader.validate(r, values[i]) != nil })
 		if refused {
@@ -179,7 +182,7 @@ func (c jsonComparison) listed(r *rule, w written) bool {
 			c.differ("the writer may have %.100s, which the reader refuses", text)
 		}
 	}
-	return values != nil
+	return true
 }
 
 func (c jsonComparison) evaluate(s *jsonSchema, f func()) {
@@ -296,6 +299,8 @@ func (c jsonComparison) equal(x, y reflect.Value) bool {
 	switch v := x.Interface().(type) {
 	case *rule:
 		return c.same(v, y.Interface().(*rule))
+	case *listing:
+		return v.sum == y.Interface().(*listing).sum
 	case *pattern, *big.Rat:
 		return fmt.Sprint(v) == fmt.Sprint(y.Interface())
 	}

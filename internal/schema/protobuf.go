@@ -13,6 +13,7 @@ import (
 	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/reporter"
 	"github.com/jhump/protoreflect/v2/protoprint"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -32,6 +33,7 @@ var mapEntry = regexp.MustCompile(`option\s+map_entry\s*=\s*true`)
 // protoFile is a file of Protobuf.
 type protoFile struct {
 	file   protoreflect.FileDescriptor
+	known  *protoregistry.Files
 	types  *dynamicpb.Types
 	chosen protoreflect.MessageDescriptor // by For, or nil
 	// verbatim is the text if it has mapEntry. Printing would remove these messages, and so change
@@ -39,15 +41,7 @@ type protoFile struct {
 	verbatim string
 }
 
-// refusePanic is deferred around libraries that trust descriptors which a client has made.
-func refusePanic(err *error) {
-	if v := recover(); v != nil {
-		*err = fmt.Errorf("the schema is not valid: %v", v)
-	}
-}
-
-func parseProtobuf(text string, imports []Import) (_ *protoFile, err error) {
-	defer refusePanic(&err)
+func parseProtobuf(text string, imports []Import) (*protoFile, error) {
 	texts := map[string]string{}
 	for _, i := range imports {
 		texts[i.Name] = i.Text
@@ -61,7 +55,7 @@ func parseProtobuf(text string, imports []Import) (_ *protoFile, err error) {
 		return nil, err
 	}
 	known := &protoregistry.Files{}
-	p := &protoFile{file: files[0], types: dynamicpb.NewTypes(known)}
+	p := &protoFile{file: files[0], known: known, types: dynamicpb.NewTypes(known)}
 	if mapEntry.MatchString(text) {
 		p.verbatim = text
 	}
@@ -94,7 +88,7 @@ func protoSource(path, text string) (found protocompile.SearchResult, err error)
 		for _, s := range file.Service {
 			longest = max(longest, len(s.GetName()))
 		}
-		if longest > maxName {
+		if longest > maxName || deepOptions(raw, 0) {
 			return found, errProtoTooComplex
 		}
 		file.Name, file.SourceCodeInfo = &path, nil
@@ -108,6 +102,31 @@ func protoSource(path, text string) (found protocompile.SearchResult, err error)
 		return found, err
 	}
 	return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+}
+
+// deepOptions is tooComplex for the options in a descriptor. Their types are not known yet, so all
+// that looks like a message is taken for one.
+func deepOptions(b []byte, depth int) bool {
+	const uninterpreted = 999 // the field for an option that is still text
+	for depth <= 4*maxDepth {
+		number, kind, size := protowire.ConsumeField(b)
+		if size < 0 {
+			return false
+		}
+		_, _, tag := protowire.ConsumeTag(b)
+		var inner []byte
+		switch kind {
+		case protowire.BytesType:
+			inner, _ = protowire.ConsumeBytes(b[tag:])
+		case protowire.StartGroupType:
+			inner = b[tag:size]
+		}
+		if number == uninterpreted && len(inner) > maxName || deepOptions(inner, depth+1) {
+			break
+		}
+		b = b[size:]
+	}
+	return true
 }
 
 // withMapEntries parses a text with mapEntry, which the compiler takes only from descriptors.
@@ -140,11 +159,52 @@ func eachMessage(all []*descriptorpb.DescriptorProto, f func(*descriptorpb.Descr
 }
 
 func (p *protoFile) print() (_ string, err error) {
-	defer refusePanic(&err)
 	if p.verbatim != "" {
 		return p.verbatim, nil
 	}
-	return (&protoprint.Printer{Compact: true, OmitComments: protoprint.CommentsAll}).PrintProtoToString(p.file)
+	file := p.file
+	if lines := placeNested(file.Messages(), []int32{fileMessages}); lines != nil {
+		placed := protodesc.ToFileDescriptorProto(file)
+		placed.SourceCodeInfo = &descriptorpb.SourceCodeInfo{Location: lines}
+		if file, err = protodesc.NewFile(placed, p.known); err != nil {
+			return "", err
+		}
+	}
+	return (&protoprint.Printer{Compact: true, OmitComments: protoprint.CommentsAll}).PrintProtoToString(file)
+}
+
+// The numbers of fields in descriptor.proto, of which the paths of locations consist.
+const fileMessages, messageFields, messageNested = 4, 2, 3
+
+// placeNested returns the lines on which fields and nested messages must be printed for the latter
+// to keep their places, by which frames name them. A map or a group declares a message where it
+// stands. Without lines, the printer puts all fields first.
+func placeNested(all protoreflect.MessageDescriptors, path []int32) (out []*descriptorpb.SourceCodeInfo_Location) {
+	for i := range all.Len() {
+		m, own := all.Get(i), append(slices.Clip(path), int32(i))
+		var lines []*descriptorpb.SourceCodeInfo_Location
+		add := func(kind, index int) {
+			lines = append(lines, &descriptorpb.SourceCodeInfo_Location{
+				Path: append(slices.Clip(own), int32(kind), int32(index)), Span: []int32{int32(len(lines) + 1), 0, 1},
+			})
+		}
+		next, moved := 0, false
+		for j := range m.Fields().Len() {
+			if f := m.Fields().Get(j); f.IsMap() || f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2 {
+				for ; next < min(f.Message().Index(), m.Messages().Len()); next++ {
+					add(messageNested, next)
+					moved = true
+				}
+				next = max(next, f.Message().Index()+1)
+			}
+			add(messageFields, j)
+		}
+		if moved {
+			out = append(out, lines...)
+		}
+		out = append(out, placeNested(m.Messages(), append(own, messageNested))...)
+	}
+	return out
 }
 
 // normal keeps the order of messages, because frames name them by their places.

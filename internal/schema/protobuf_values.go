@@ -58,7 +58,6 @@ func (p *protoFile) decode(value []byte, index []int) ([]byte, error) {
 }
 
 func (p *protoFile) encode(b, value []byte) (_ []byte, err error) {
-	defer refusePanic(&err)
 	of := p.message(nil)
 	if of == nil {
 		return nil, errNoMessage

@@ -96,9 +96,18 @@ func Parse(text, message string, imports ...Import) (*Schema, error) {
 	return s.For(message)
 }
 
+// refusePanic is deferred around all work with a schema, because libraries trust what a client has
+// made.
+func refusePanic(err *error) {
+	if v := recover(); v != nil {
+		*err = fmt.Errorf("the schema is not valid: %v", v)
+	}
+}
+
 // ParseAs reads a schema. An import stands behind those that it needs itself. A file of Protobuf
 // may also be a FileDescriptorProto in base64.
-func ParseAs(of Type, text string, imports ...Import) (s *Schema, err error) {
+func ParseAs(of Type, text string, imports ...Import) (_ *Schema, err error) {
+	defer refusePanic(&err)
 	text = strings.TrimSpace(text)
 	imported := 0
 	for _, i := range imports {
@@ -112,7 +121,8 @@ func ParseAs(of Type, text string, imports ...Import) (s *Schema, err error) {
 	case len(text) > MaxText:
 		return nil, fmt.Errorf("the schema has %d bytes, and %d at most are taken", len(text), MaxText)
 	}
-	switch s = (&Schema{Type: of}); of {
+	s := &Schema{Type: of}
+	switch of {
 	case Avro:
 		s.format, err = parseAvro(text, imports)
 	case JSON:
@@ -130,14 +140,18 @@ func ParseAs(of Type, text string, imports ...Import) (s *Schema, err error) {
 
 // Print returns the text that a registry stores. Texts that differ only in spaces, comments or the
 // spelling of types have the same one.
-func (s *Schema) Print() (string, error) { return s.format.print() }
+func (s *Schema) Print() (_ string, err error) {
+	defer refusePanic(&err)
+	return s.format.print()
+}
 
 // Normal returns a sum that schemas also share if they differ in an order without a meaning: that
 // of properties, aliases, imports, or Protobuf's fields.
 func (s *Schema) Normal() [sha256.Size]byte { return sha256.Sum256(s.format.normal()) }
 
 // Encode is the reverse of Decode. It returns the value in a frame with the schema's id.
-func (s *Schema) Encode(id uint32, json []byte) ([]byte, error) {
+func (s *Schema) Encode(id uint32, json []byte) (_ []byte, err error) {
+	defer refusePanic(&err)
 	if len(json) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not encoded", maxValue)
 	}
@@ -151,9 +165,13 @@ var unsaid = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:
 
 // tooComplex says whether a .proto file could take much more memory than its text has.
 func tooComplex(text string) bool {
-	depth, inOption, name := 0, 0, 0
+	depth, inOption, name, dots := 0, 0, 0, 0
+	last, gap := ' ', false
 	for _, c := range unsaid.ReplaceAllString(text, " ") {
 		switch {
+		case unicode.IsSpace(c) || c == '(' || c == ')': // these may stand around the dots of a name
+			gap = true
+			continue
 		case c == '{':
 			depth++
 		case c == '}':
@@ -163,10 +181,16 @@ func tooComplex(text string) bool {
 		case c == '>':
 			inOption--
 		}
-		if name++; c != '_' && c != '.' && !unicode.IsLetter(c) && !unicode.IsDigit(c) {
-			name = 0
+		switch name++; {
+		case c == '.':
+			dots++
+		case c != '_' && !unicode.IsLetter(c) && !unicode.IsDigit(c):
+			name, dots = 0, 0
+		case gap && last != '.':
+			name, dots = 1, 0
 		}
-		if max(depth, inOption) > maxDepth || name > maxName {
+		last, gap = c, false
+		if max(depth, inOption) > maxDepth || name > maxName || dots > 2*maxDepth {
 			return true
 		}
 	}
@@ -175,7 +199,8 @@ func tooComplex(text string) bool {
 
 // Decode returns a value as JSON. The value may stand in a frame of a schema registry, or in Avro's
 // own for single objects.
-func (s *Schema) Decode(value []byte) ([]byte, error) {
+func (s *Schema) Decode(value []byte) (_ []byte, err error) {
+	defer refusePanic(&err)
 	if len(value) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not decoded", maxValue)
 	}
@@ -186,7 +211,6 @@ func (s *Schema) Decode(value []byte) ([]byte, error) {
 		return s.format.decode(value, nil)
 	}
 	var index []int
-	var err error
 	if s.Type == Protobuf {
 		index, rest, err = messageIndex(rest)
 	}
