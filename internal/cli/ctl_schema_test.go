@@ -35,7 +35,7 @@ func TestSchemasFromTheCommandLine(t *testing.T) {
 		{"produce t", "plain", false, ""},
 		{"schema @ delete t-key", "", false, "deleted"},
 		{"schema @ show --id 1", "", false, `"long"`},
-		{"consume t -e", "", false, decoded[2:] + " plain"},
+		{"consume t -e @", "", false, decoded[2:] + " plain"},
 		{`consume t -e --decode -f %k\t%s\n`, "", false, decoded},
 		{`consume t -e --decode -f %k\t%s\n @`, "", false, decoded},
 		{"consume t -e -f %k", "", false, "\x00\x00\x00\x00\x01\x0e"},

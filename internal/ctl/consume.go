@@ -56,7 +56,7 @@ func consumeCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
 			if !cmd.Flags().Changed("decode") {
-				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json")
+				c.schemas.on = c.format == "" && !strings.EqualFold(c.output, "json") && (cmd.Flags().Changed("registry") || onScreen(cmd.OutOrStdout()))
 			}
 			return c.run(cmd)
 		}}, c.options)

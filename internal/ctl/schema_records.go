@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
+	"os"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,9 +29,9 @@ func (f *schemaSource) flag(cmd *cobra.Command, o *options) {
 	f.client.flag(cmd.Flags(), "to read the topic "+ops.SchemasTopic)
 }
 
-// find returns the version at a path of the API, or the one that inTopic chooses, with its schema.
+// find returns the version that atAPI or inTopic chooses, with its schema.
 // Both are nil if there is none.
-func (f *schemaSource) find(ctx context.Context, s *session, path string, inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
+func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.Context) (*catalog.Version, error), inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	if f.client.urls == "" {
@@ -41,7 +44,7 @@ func (f *schemaSource) find(ctx context.Context, s *session, path string, inTopi
 		parsed, err := f.topic.Parse(v)
 		return v, parsed, err
 	}
-	v, err := f.get(ctx, path)
+	v, err := atAPI(ctx)
 	if v == nil || err != nil {
 		return nil, nil, err
 	}
@@ -60,6 +63,65 @@ func (f *schemaSource) get(ctx context.Context, path string) (v *catalog.Version
 		return nil, nil
 	}
 	return v, err
+}
+
+// byID is ops.Registry.Find at the API. The version's subject has the context of its references.
+func (f *schemaSource) byID(ctx context.Context, id ops.SchemaID) (*catalog.Version, error) {
+	if id.GUID != "" {
+		v, err := f.get(ctx, "/schemas/guids/"+id.GUID)
+		if err != nil || v == nil || len(v.References) == 0 {
+			return v, err
+		}
+		v.Subject, err = f.firstContext(ctx, func(in string) (bool, error) {
+			other, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%d?subject=%s", v.ID, url.QueryEscape(in)))
+			return other != nil && other.GUID == v.GUID, err
+		})
+		return v, err
+	}
+	in, err := f.firstContext(ctx, func(in string) (bool, error) {
+		var subjects []string
+		err := f.client.call(ctx, "GET", fmt.Sprintf("/schemas/ids/%v/subjects?deleted=true&subject=%s", id, url.QueryEscape(in+id.Subject)), nil, &subjects)
+		return slices.Contains(subjects, in+id.Subject), err
+	})
+	if err != nil {
+		return nil, err
+	}
+	v, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%v?subject=%s", id, url.QueryEscape(in+id.Subject)))
+	if v != nil {
+		v.Subject = in + id.Subject
+	}
+	return v, err
+}
+
+// firstContext returns the first context that has something, or else the default one. A registry
+// may lack contexts, or hide some.
+func (f *schemaSource) firstContext(ctx context.Context, has func(in string) (bool, error)) (string, error) {
+	failed := func(err error) bool {
+		e, refused := errors.AsType[*registryError](err)
+		return err != nil && (!refused || e.status >= 500)
+	}
+	var names []string
+	if err := f.client.call(ctx, "GET", "/contexts", nil, &names); failed(err) || slices.Equal(names, []string{"."}) {
+		return "", err
+	}
+	for _, name := range names {
+		in := catalog.ContextOf(":" + name)
+		if ok, err := has(in); ok || failed(err) {
+			return in, err
+		}
+	}
+	return "", nil
+}
+
+// onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
+// where scripts expect the bytes of records.
+func onScreen(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 const (
@@ -81,7 +143,7 @@ type decoding struct {
 
 func (d *decoding) flags(cmd *cobra.Command, o *options) {
 	d.known, d.misses, d.paused = map[ops.SchemaID]*schema.Schema{}, map[string]int{}, map[string]time.Time{}
-	cmd.Flags().BoolVar(&d.on, "decode", false, "print keys and values that name a registered schema as JSON; default: true, but false with --format and -o json, which copy bytes")
+	cmd.Flags().BoolVar(&d.on, "decode", false, "print keys and values that name a registered schema as JSON; default: true on a terminal or with --registry, unless --format or -o json is given")
 	d.flag(cmd, o)
 }
 
@@ -105,11 +167,8 @@ func (d *decoding) schema(ctx context.Context, s *session, id ops.SchemaID) *sch
 	if known || time.Now().Before(d.paused[id.Subject]) {
 		return of
 	}
-	path := fmt.Sprintf("/schemas/ids/%v?subject=%s", id, url.QueryEscape(id.Subject))
-	if id.GUID != "" {
-		path = "/schemas/guids/" + id.GUID
-	}
-	v, of, err := d.find(ctx, s, path, func() *catalog.Version { return d.topic.Find(id) })
+	atAPI := func(ctx context.Context) (*catalog.Version, error) { return d.byID(ctx, id) }
+	v, of, err := d.find(ctx, s, atAPI, func() *catalog.Version { return d.topic.Find(id) })
 	if err != nil && d.misses[id.Subject] < freeMisses {
 		s.note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", err))
 	}
@@ -162,7 +221,10 @@ func (e *encoder) load(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		p.version, p.schema, err = e.find(ctx, s, subjectPath(p.subject)+"/versions/latest", func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
+		atAPI := func(ctx context.Context) (*catalog.Version, error) {
+			return e.get(ctx, subjectPath(p.subject)+"/versions/latest")
+		}
+		p.version, p.schema, err = e.find(ctx, s, atAPI, func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
 		if done(); err != nil {
 			return err
 		} else if p.version == nil {
