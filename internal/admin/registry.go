@@ -15,7 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -24,9 +23,6 @@ import (
 )
 
 const (
-	// smallBody is the size up to which any number of requests are served at a time, in bytes.
-	// largeAtOnce bounds the others, and the lists of all schemas.
-	smallBody, largeAtOnce = 32 << 10, 4
 	// maxLogins is how many checked passwords are remembered.
 	maxLogins = 4096
 )
@@ -59,7 +55,7 @@ type registryHandler struct {
 	guard   *guard
 	ln      *netlimit.Listener
 	origins http.CrossOriginProtection
-	large   chan struct{}
+	room    room
 
 	salt   string
 	mu     sync.Mutex
@@ -74,7 +70,7 @@ func StartRegistry(cfg RegistryConfig) (*Server, error) {
 	}
 	shared := &Config{Logger: cfg.Logger, TLS: cfg.TLS, Identities: cfg.Identities, Audit: cfg.Audit, Hosts: cfg.Hosts}
 	h := &registryHandler{
-		RegistryConfig: cfg, guard: newGuard(shared), large: make(chan struct{}, largeAtOnce), salt: rand.Text(), logins: map[[sha256.Size]byte][]byte{},
+		RegistryConfig: cfg, guard: newGuard(shared), room: room{turns: make(chan struct{}, largeAtOnce)}, salt: rand.Text(), logins: map[[sha256.Size]byte][]byte{},
 		ln: netlimit.New(inner, netlimit.Config{Total: config.RegistryConnections, PerAddr: config.RegistryConnections * 3 / 4}),
 	}
 	return serve(shared, h.ln, h.guard, h), nil
@@ -91,21 +87,21 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuseRequest(w, refusalOf(err))
 		return
 	}
-	if r.ContentLength < 0 || r.ContentLength > smallBody || path.Base(r.URL.Path) == "schemas" {
-		select {
-		case h.large <- struct{}{}:
-			defer func() { <-h.large }()
-		case <-time.After(registry.Patience):
-			refuseRequest(w, &refusal{http.StatusServiceUnavailable, "too many large requests are being served: try again later"})
-			return
-		}
-	}
+	own := &portion{room: &h.room, w: w, r: r}
+	defer own.release()
 	req := registry.Request{Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery}
 	if r.ContentLength != 0 {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readTimeout)) // the request may have waited
-		req.Body, err = io.ReadAll(io.LimitReader(r.Body, registry.MaxBody+1))
+		own.renewDeadline()
+		req.Body, err = io.ReadAll(io.LimitReader(own, registry.MaxBody+1))
+	}
+	last := path.Base(r.URL.Path)
+	large := len(req.Body) > smallBody || last == "schemas" || last == "subjects" || last == "contexts"
+	if err == nil && large && len(req.Body) <= registry.MaxBody {
+		err = own.awaitTurn()
 	}
 	switch {
+	case errors.Is(err, errNoTurn):
+		refuseRequest(w, errNoTurn)
 	case err != nil:
 		refuseRequest(w, &refusal{http.StatusBadRequest, "the body of the request is incomplete"})
 	case len(req.Body) > registry.MaxBody:
@@ -114,6 +110,9 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answerRequest(w, status, body)
 	default:
 		status, body := h.Registry.Serve(r.Context(), req, may)
+		if own.add(len(body)) {
+			own.endTurn()
+		}
 		answerRequest(w, status, body)
 	}
 }

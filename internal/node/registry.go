@@ -25,17 +25,27 @@ func newRegistry(c *Core) (*registry.Registry, error) {
 
 // claimSchemas implements registry.Config.Claim. The topic is replicated as that of groups is.
 func claimSchemas(ctx context.Context, c *Core) error {
+	t := c.metadata.Image().Topics.At(metadata.SchemasTopic)
+	if !t.OfRegistry() {
+		img, err := c.controller.Read(ctx)
+		if err != nil {
+			return err
+		}
+		t = img.Topics.At(metadata.SchemasTopic)
+	}
+	switch {
+	case t == nil:
+	case len(t.Partitions) != 1:
+		return registry.Unusable("the topic %s has %d partitions, and a schema registry needs it with one", t.Name, len(t.Partitions))
+	case !metadata.Marked(t.Configs):
+		return registry.Unusable("the topic %s may belong to another registry: stop that one, and then run chronik topic alter %[1]s --set %s=true", t.Name, config.RegistryMark)
+	}
 	if err := c.controller.RequireVersion(ctx, transport.RegistryVersion); errors.Is(err, controller.ErrOlderNode) {
 		return registry.Unusable("the schema registry can't be used yet: %v", err)
-	} else if err != nil || c.metadata.Image().Topics.At(metadata.SchemasTopic).OfRegistry() {
+	} else if err != nil || t.OfRegistry() {
 		return err
 	}
-	img, err := c.controller.Read(ctx)
-	if err != nil {
-		return err
-	}
-	switch t := img.Topics.At(metadata.SchemasTopic); {
-	case t == nil:
+	if t == nil {
 		_, replicas, configs, ok := c.internalTopic("offsets.topic.")()
 		if !ok {
 			return errors.New("not all nodes have joined the cluster yet")
@@ -43,14 +53,10 @@ func claimSchemas(ctx context.Context, c *Core) error {
 		configs[config.RegistryMark] = "true"
 		ask := controller.NewTopic{Name: metadata.SchemasTopic, Partitions: 1, ReplicationFactor: replicas, Configs: configs}
 		return c.controller.CreateTopics(ctx, []controller.NewTopic{ask}, false)[0].Err
-	case len(t.Partitions) != 1:
-		return registry.Unusable("the topic %s has %d partitions, and a schema registry needs it with one", t.Name, len(t.Partitions))
-	case t.Configs[config.RegistryMark] != "" && !metadata.Marked(t.Configs):
-		return registry.Unusable("the topic %s is left to another registry: remove its config %s=false to use this one", t.Name, config.RegistryMark)
 	}
 	return c.controller.AlterConfigs(ctx, []controller.ConfigChange{{
 		Resource: controller.Resource{Type: controller.ResourceTopic, Name: metadata.SchemasTopic},
-		Ops:      []config.Op{{Kind: config.OpSet, Name: config.RegistryMark, Value: new("true")}, {Kind: config.OpSet, Name: "cleanup.policy", Value: new("compact")}},
+		Ops:      []config.Op{{Kind: config.OpSet, Name: "cleanup.policy", Value: new("compact")}},
 	}}, false)[0].Err
 }
 

@@ -60,7 +60,7 @@ func (s *Cluster) UpdateRegistry(ctx context.Context, g *Registry) error {
 		}
 		*g = Registry{Catalog: *catalog.New(), topic: t.ID, next: starts[0].Offset, parsed: map[*catalog.Version]parsedSchema{}}
 	}
-	at := &tail{leader: t.Partitions[0].Leader}
+	at := &tail{leader: t.Partitions[0].Leader, committed: true}
 	for {
 		records, next, err := s.fetch(ctx, SchemasTopic, t.ID, at, g.next)
 		if err != nil {

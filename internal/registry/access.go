@@ -33,16 +33,14 @@ func (p Permissions) allows(op auth.Operation, subject string) bool {
 		topic, ofTopic = strings.CutSuffix(name, "-key")
 	}
 	policy := *p.Policy
-	var ops auth.Operations
+	allowed := func(name string) auth.Operations { return policy.Allowed(p.Principal, p.Host, auth.Topic, name) }
+	ops := allowed(aclPrefix + subject)
 	if ofTopic {
-		ops = policy.Allowed(p.Principal, p.Host, auth.Topic, topic)
-		policy.AllowUncovered = false // the subjects of a protected topic are not open to all
+		ops &= allowed(topic) // it is open to all only if no ACL covers either name
+		policy.AllowUncovered = false
+		// An ACL for all topics must not undo a denial for this one.
+		ops |= allowed(topic) | allowed(aclPrefix+subject)&^policy.Denied(p.Principal, p.Host, auth.Topic, topic)
 	}
-	own := policy.Allowed(p.Principal, p.Host, auth.Topic, aclPrefix+subject)
-	if ofTopic { // an ACL for all topics must not undo a denial for this one
-		own &^= policy.Denied(p.Principal, p.Host, auth.Topic, topic)
-	}
-	ops |= own
 	if policy.Denied(p.Principal, p.Host, auth.Topic, aclPrefix+subject).Has(op) {
 		return false
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/schema"
@@ -75,12 +76,17 @@ func only(result any) change {
 	return func(*catalog.Catalog) (any, []catalog.Record, error) { return result, nil, nil }
 }
 
-// parsing calls f when few enough others parse.
-func (l *leader) parsing(f func() error) error {
+// parsing calls f when few enough others parse. A panic in a library refuses the request.
+func (l *leader) parsing(f func() error) (err error) {
 	if _, err := clock.Recv(l.r.cfg.Clock, l.ctx, l.r.parsing); err != nil {
 		return err
 	}
-	defer func() { l.r.parsing <- struct{}{} }()
+	defer func() {
+		l.r.parsing <- struct{}{}
+		if v := recover(); v != nil {
+			err = refuse(badSchema, "Invalid schema: %.2000v", v)
+		}
+	}()
 	return f()
 }
 
@@ -127,7 +133,13 @@ type print struct {
 }
 
 // prints remembers them by GUID, so that a subject's versions are parsed once.
-type prints struct{ byGUID sync.Map }
+type prints struct {
+	byGUID sync.Map
+	stored atomic.Int64
+}
+
+// maxPrints is after how many prints all are forgotten, and with them those of deleted versions.
+const maxPrints = 100_000
 
 func (p *prints) of(l *leader, v *catalog.Version) (out print, err error) {
 	key := [3]string{catalog.ContextOf(v.Subject), string(v.SchemaType), v.GUID}
@@ -140,6 +152,9 @@ func (p *prints) of(l *leader, v *catalog.Version) (out print, err error) {
 		out = print{s.Normal(), text != v.Text}
 	} else if _, unreadable := err.(*Refusal); !unreadable {
 		return out, err
+	}
+	if p.stored.Add(1)%maxPrints == 0 {
+		p.byGUID.Clear()
 	}
 	p.byGUID.Store(key, out)
 	return out, nil

@@ -51,7 +51,7 @@ type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
 	Image  func() *metadata.Image
-	// Claim keeps older nodes out, and creates or marks the topic unless that has been done.
+	// Claim keeps older nodes out, and creates the topic. It refuses one that lacks the mark.
 	Claim func(ctx context.Context) error
 	// Log is that of coord.Config.
 	Log func(partition int32) (coord.Log, bool)

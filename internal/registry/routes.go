@@ -154,6 +154,9 @@ func (c *call) take(words, parts []string) error {
 	if len(v.Text)+len(v.Metadata)+len(v.RuleSet) > schema.MaxText {
 		return ErrTooLarge
 	}
+	if len(v.References) > catalog.MaxReferences {
+		return refuse(badSchema, "a schema may have at most %d references", catalog.MaxReferences)
+	}
 	v.Subject, v.Version = c.subject, max(v.Version, 0)
 	v.Tidy()
 	return nil

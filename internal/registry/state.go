@@ -32,6 +32,7 @@ type state struct {
 	writing bool
 	waiting []write
 	prints  prints
+	held    held
 }
 
 // change decides a request: it returns the result, and the records that must be committed first.
@@ -40,14 +41,6 @@ type change func(*catalog.Catalog) (result any, records []catalog.Record, err er
 type write struct {
 	decide change
 	done   func(any, error)
-}
-
-// Replay implements coord.State.
-func (s *state) Replay(offset int64, key, value []byte) error {
-	if err := s.catalog.Apply(offset, catalog.Record{Key: key, Value: value}); !errors.Is(err, catalog.ErrTooLarge) {
-		return err
-	}
-	return nil // usable tells each client
 }
 
 // Loaded implements coord.State.
@@ -78,8 +71,10 @@ func (s *state) reply(done func(any, error), result any, err error) {
 
 func (s *state) usable() error {
 	switch {
-	case s.catalog.Bytes() > catalog.MaxLoaded:
+	case s.tooLarge():
 		return Unusable("in the topic _schemas, %v: import those that you need into an empty registry", catalog.ErrTooLarge)
+	case len(s.held.open) > 0:
+		return Unusable("the topic _schemas has an open transaction: try again when it has ended, or see chronik txn list")
 	case s.catalog.Misplaced:
 		return Unusable("the topic _schemas has records of Redpanda that are not at their offsets: import the schemas into an empty registry instead")
 	}

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -53,4 +54,36 @@ func TestClientsHaveThePermissionsOfTheirTopics(t *testing.T) {
 	ann.want("POST /subjects/t-value", posted(`"int"`), `"id":1,`)
 	s.must(s.SetPassword(t.Context(), "bob", "another-one"))
 	bob.refused("GET /schemas/ids/1", "", 401)
+}
+
+// guarded starts a node that enforces ACLs. It returns a super user, and a user without any ACL.
+func guarded(t *testing.T, allowWithoutACL bool) (root, bob site) {
+	root = start(t, 1, func(c *config.Node) {
+		c.Kafka = map[string]string{config.SuperUsers: "User:ANONYMOUS;User:root", config.AuthorizerMode: config.AuthorizerEnforce, config.AllowWithoutACL: fmt.Sprint(allowWithoutACL)}
+		c.Registry.Access = config.ForUsers
+	})
+	as := func(user string) site {
+		s := root
+		s.must(s.SetPassword(t.Context(), user, "secret-"+user))
+		s.url = strings.Replace(s.url, "//", "//"+user+":secret-"+user+"@", 1)
+		return s
+	}
+	return as("root"), as("bob")
+}
+
+func TestAUserWithoutPermissionsDoesNotStopAnotherRegistry(t *testing.T) {
+	root, bob := guarded(t, false)
+	root.foreign(stored("a", 1, `"int"`))
+	bob.refused("GET /schemas/ids/1", "", 50001, "schema.registry=true")
+	root.must(root.Client.ProduceSync(t.Context(), stored("b", 2, `"long"`)).FirstErr())
+}
+
+func TestASubjectWithAnACLIsNotOpenToAll(t *testing.T) {
+	root, bob := guarded(t, true)
+	root.must(root.CreateACLs(t.Context(), []auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "_schemas/", Pattern: auth.Prefixed},
+		Principal: auth.User("ann"), Host: "*", Operation: auth.Delete, Permission: auth.Allow}}))
+	for _, subject := range []string{"common", "t-value"} {
+		root.want("POST /subjects/"+subject+"/versions", posted(`"int"`), "200 ")
+		bob.refused("DELETE /subjects/"+subject, "", 40301)
+	}
 }

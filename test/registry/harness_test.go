@@ -132,8 +132,14 @@ func stored(subject string, id int, text string, more ...string) *kgo.Record {
 		Value: []byte(posted(text, append(more, fmt.Sprintf(`"subject":%q,"version":1,"id":%d,"deleted":false`, subject, id))...))}
 }
 
-// copyIn creates the topic with records.
+// copyIn creates the topic with records, and gives it to the registry.
 func (s site) copyIn(records ...*kgo.Record) {
+	s.foreign(records...)
+	s.must(s.configure(config.RegistryMark, "true"))
+}
+
+// foreign creates the topic with records, as another registry does.
+func (s site) foreign(records ...*kgo.Record) {
 	_, err := s.Admin.CreateTopic(s.t.Context(), 1, int16(len(s.nodes)), nil, topic)
 	s.must(err)
 	s.must(s.Client.ProduceSync(s.t.Context(), records...).FirstErr())

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,7 +47,7 @@ func TestTheTopicIsTakenOverAndGivenBack(t *testing.T) {
 		s.must(s.configure(config.RegistryMark, "false"))
 		s.refused("GET /schemas/ids/8/schema", "", 50001, "another registry")
 		s.must(s.Client.ProduceSync(ctx, r).FirstErr())
-		s.must(s.configure(config.RegistryMark, ""))
+		s.must(s.configure(config.RegistryMark, "true"))
 	}
 	lend(stored("x", 11, `"null"`))
 	s.want("POST /subjects/y/versions", posted(`"long"`), `"id":12,`)
@@ -68,4 +69,48 @@ func TestAFullRegistryCanBeEmptied(t *testing.T) {
 	s.want("DELETE /subjects/0", "", "[1]")
 	s.want("DELETE /subjects/0?permanent=true", "", "[1]")
 	s.want("POST /subjects/s/versions", large, "200 ")
+}
+
+// A tool that copies topics exactly once writes in transactions.
+func TestIDsOfATopicCopiedInATransactionAreKept(t *testing.T) {
+	s := start(t, 1)
+	s.foreign()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.nodes[0].KafkaAddr()), kgo.TransactionalID("copy"), kgo.MetadataMinAge(10*time.Millisecond))
+	s.must(err)
+	defer cl.Close()
+	s.must(cl.BeginTransaction())
+	s.must(cl.ProduceSync(t.Context(), stored("aborted", 9, `"long"`)).FirstErr())
+	s.must(cl.EndTransaction(t.Context(), kgo.TryAbort))
+	s.must(cl.BeginTransaction())
+	s.must(cl.ProduceSync(t.Context(), stored("old", 1, `"int"`)).FirstErr())
+	s.must(s.Client.ProduceSync(t.Context(), stored("plain", 2, `"null"`)).FirstErr())
+	s.must(s.configure(config.RegistryMark, "true"))
+	s.refused("GET /subjects", "", 50001, "open transaction")
+	s.must(cl.EndTransaction(t.Context(), kgo.TryCommit))
+	for end := time.Now().Add(time.Minute); strings.Contains(s.ask("GET /subjects", ""), "open transaction") && time.Now().Before(end); {
+		time.Sleep(time.Millisecond) // the marker follows the answer
+	}
+	s.want("GET /subjects", "", `["old","plain"]`)
+	s.want("POST /subjects/new/versions", posted(`"string"`), `"id":3,`)
+}
+
+func TestReplacingConfigsLeavesTheTopicToAnotherRegistry(t *testing.T) {
+	s := start(t, 1)
+	s.foreign(stored("a", 1, `"int"`))
+	s.must(s.configure(config.RegistryMark, "false"))
+	_, err := s.Admin.AlterTopicConfigsState(t.Context(), nil, topic)
+	s.must(err)
+	s.refused("GET /subjects", "", 50001, "another registry")
+}
+
+func TestTheIDsOfUnreadableAndRemovedSchemasStayTaken(t *testing.T) {
+	s := start(t, 1)
+	s.copyIn(stored("a", 5, `"int"`, `"references":7`))
+	const both = `{"type":"string"}`
+	s.want("POST /subjects/b/versions", posted(both, asJSON), `"id":6,`)
+	s.want("DELETE /subjects/b", "", "200 ")
+	s.want("DELETE /subjects/b?permanent=true", "", "200 ")
+	s.want("PUT /mode", `{"mode":"IMPORT"}`, "200 ")
+	s.refused("POST /subjects/b/versions", posted(both, `"id":6`), 42205, "another schema")
+	s.want("POST /subjects/b/versions", posted(both, asJSON, `"id":6`), "200 ")
 }

@@ -17,8 +17,11 @@ const (
 	MaxBytes = 64 << 20
 	// MaxLoaded is the size up to which records are read. Other registries have no limit.
 	MaxLoaded = 2 * MaxBytes
-	// maxDepth bounds a chain of references, and maxImports all that a schema needs.
-	maxDepth, maxImports = 100, 1000
+	// MaxReferences bounds the references of a schema, and the versions that it needs through them.
+	MaxReferences = 1000
+	// maxDepth bounds a chain of references, and maxFollowed those of a schema and of all that it
+	// needs, with the repeated ones.
+	maxDepth, maxFollowed = 100, 20 * MaxReferences
 )
 
 // id is the id of a schema. Each context counts its own.
@@ -35,11 +38,11 @@ func idOf(v *Version) id { return id{ContextOf(v.Subject), v.ID} }
 type Catalog struct {
 	subjects map[string][]*Version // by rising version
 	byID     map[id][]slot
-	bySum    map[string][]slot // by GUID, and by Sum if that differs
-	users    map[slot][]slot   // the versions that name one as a reference
+	bySum    map[string][]slot      // by GUID, and by Sum if that differs
+	users    map[slot]map[slot]bool // the versions that name one as a reference
 	settings map[slot]Settings
 	highest  map[string]int32 // id, by context
-	retired  map[id]string    // the Sum of ids that no version has any more
+	retired  map[id]string    // the typedSum of ids that no version has any more
 	stored   map[slot]stored
 	bytes    int
 	// Misplaced says that a record of Redpanda is not at the offset that it names. Redpanda would
@@ -50,7 +53,7 @@ type Catalog struct {
 // New returns the catalog of an empty topic.
 func New() *Catalog {
 	return &Catalog{
-		subjects: map[string][]*Version{}, byID: map[id][]slot{}, bySum: map[string][]slot{}, users: map[slot][]slot{},
+		subjects: map[string][]*Version{}, byID: map[id][]slot{}, bySum: map[string][]slot{}, users: map[slot]map[slot]bool{},
 		settings: map[slot]Settings{}, highest: map[string]int32{}, retired: map[id]string{}, stored: map[slot]stored{},
 	}
 }
@@ -110,7 +113,11 @@ func (c *Catalog) ByID(context string, number int32) []*Version {
 func (c *Catalog) ByGUID(guid string) []*Version { return c.in(c.bySum[guid]) }
 
 // Users returns the versions that name v as a reference, with the deleted ones.
-func (c *Catalog) Users(v *Version) []*Version { return c.in(c.users[slotOf(v)]) }
+func (c *Catalog) Users(v *Version) []*Version {
+	return c.in(slices.SortedFunc(maps.Keys(c.users[slotOf(v)]), func(a, b slot) int {
+		return cmp.Or(cmp.Compare(a.subject, b.subject), cmp.Compare(a.version, b.version))
+	}))
+}
 
 // Highest returns the highest id that a context has ever had.
 func (c *Catalog) Highest(context string) int32 { return c.highest[context] }
@@ -121,7 +128,7 @@ func (c *Catalog) Taken(v *Version) bool {
 		return !slices.ContainsFunc(have, v.Same)
 	}
 	sum, retired := c.retired[idOf(v)]
-	return retired && sum != v.Sum()
+	return retired && sum != v.typedSum()
 }
 
 // Settings returns the Config or the Mode of a subject, of a context, or with "" the global one.
@@ -159,9 +166,12 @@ func (c *Catalog) Imports(v *Version) ([]schema.Import, error) {
 
 // Imports follows the references of v. find returns nil for a version that does not exist.
 func Imports(v *Version, find func(subject string, version int32) (*Version, error)) (out []schema.Import, err error) {
-	finished := map[Reference]bool{}
+	finished, followed := map[Reference]bool{}, 0
 	var follow func(v *Version, depth int) error
 	follow = func(v *Version, depth int) error {
+		if followed += len(v.References); followed > maxFollowed {
+			return fmt.Errorf("it and its imports have more than %d references together", maxFollowed)
+		}
 		for _, r := range v.References {
 			r.Subject = v.Target(r)
 			switch done, begun := finished[r]; {
@@ -169,8 +179,8 @@ func Imports(v *Version, find func(subject string, version int32) (*Version, err
 				continue
 			case begun:
 				return fmt.Errorf("the references lead in a circle through version %d of %q", r.Version, r.Subject)
-			case depth >= maxDepth || len(finished) >= maxImports:
-				return fmt.Errorf("references may be %d deep, and %d in all", maxDepth, maxImports)
+			case depth >= maxDepth || len(finished) >= MaxReferences:
+				return fmt.Errorf("references may be %d deep, and %d in all", maxDepth, MaxReferences)
 			}
 			finished[r] = false
 			of, err := find(r.Subject, r.Version)
@@ -216,9 +226,8 @@ func (c *Catalog) remove(s slot) {
 		return
 	}
 	list(c.subjects, s.subject, v, false)
-	sum := v.Sum()
-	if c.index(v, sum, false); c.byID[idOf(v)] == nil {
-		c.retired[idOf(v)] = sum
+	if c.index(v, v.Sum(), false); c.byID[idOf(v)] == nil {
+		c.retired[idOf(v)] = v.typedSum()
 	}
 }
 
@@ -230,7 +239,15 @@ func (c *Catalog) index(v *Version, sum string, add bool) {
 		list(c.bySum, v.GUID, slotOf(v), add)
 	}
 	for _, r := range v.References {
-		list(c.users, slot{schemaKind, v.Target(r), r.Version}, slotOf(v), add)
+		target := slot{schemaKind, v.Target(r), r.Version}
+		if c.users[target] == nil {
+			c.users[target] = map[slot]bool{}
+		}
+		if add {
+			c.users[target][slotOf(v)] = true
+		} else if delete(c.users[target], slotOf(v)); len(c.users[target]) == 0 {
+			delete(c.users, target)
+		}
 	}
 }
 

@@ -65,7 +65,8 @@ type retirement struct {
 	Sum string `json:"sum"`
 }
 
-// Apply applies the next record of the topic. After an error the record has changed nothing.
+// Apply applies the next record of the topic. After an error the record has changed nothing,
+// except that an id in it is not given again.
 func (c *Catalog) Apply(offset int64, r Record) error {
 	if c.bytes > MaxLoaded {
 		return ErrTooLarge
@@ -112,7 +113,11 @@ func (c *Catalog) fill(s slot, value []byte) (known bool, err error) {
 	switch {
 	case s.kind == schemaKind:
 		v := new(Version)
-		if err := json.Unmarshal(value, v); err != nil {
+		err := json.Unmarshal(value, v) // goes on after a field of another type
+		if v.ID > 0 {
+			c.used(id{ContextOf(s.subject), v.ID})
+		}
+		if err != nil {
 			return false, err
 		}
 		if v.Subject, v.Version = s.subject, s.version; v.Text == "" || v.Version < 1 || v.ID < 0 {
@@ -235,7 +240,7 @@ func (i id) slot() slot {
 // from being given again.
 func (c *Catalog) Remove(versions []*Version) (out []Record) {
 	for _, v := range versions {
-		out = append(out, put(idOf(v).slot(), retirement{v.ID, v.Sum()}))
+		out = append(out, put(idOf(v).slot(), retirement{v.ID, v.typedSum()}))
 		out = append(out, c.tombstones(slotOf(v))...)
 	}
 	if subject := versions[0].Subject; len(versions) == len(c.subjects[subject]) {

@@ -87,6 +87,9 @@ func (v *Version) Sum() string {
 	return uuid.UUID(md5.Sum(append(append(b, v.Metadata...), v.RuleSet...))).String()
 }
 
+// typedSum also tells apart schemas of different types with one text.
+func (v *Version) typedSum() string { return v.Sum() + string(v.SchemaType) }
+
 // Property returns a property of the metadata, empty if there is none.
 func (v *Version) Property(name string) string {
 	var m struct{ Properties map[string]string }
