@@ -145,7 +145,7 @@ func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 func schemaRegister(c *registryClient) *cobra.Command {
 	var f schemaFile
 	return f.flags(&cobra.Command{Use: "register SUBJECT FILE", Short: "Add a version to a subject, unless it has this schema; - is standard input", Args: cobra.ExactArgs(2),
-		Example: "  chronik schema register orders-value order.avsc\n  chronik schema register orders-value order.proto --reference shop/item.proto=item:1",
+		Example: "  chronik schema register orders-value order.avsc\n  chronik schema register orders-value order.proto --reference shop/item.proto=shop/item.proto:1",
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
 			body, err := f.body(args[1], s.in)
 			var v catalog.Version
@@ -178,6 +178,9 @@ func schemaCheck(c *registryClient) *cobra.Command {
 			}
 			if err != nil {
 				return err
+			}
+			if err := c.call(ctx, "GET", subjectPath(args[0])+"/versions", nil, new(any)); err != nil {
+				s.note("there may have been nothing to compare with: " + err.Error())
 			}
 			lines := []string{"compatible"}
 			if !verdict.Compatible {
@@ -217,7 +220,7 @@ func schemaDelete(c *registryClient) *cobra.Command {
 				path, what = path+"/versions/"+url.PathEscape(args[1]), "version "+args[1]+" of "+args[0]
 			}
 			if permanent && !execute {
-				fmt.Fprintf(s.errs, "would delete %s for good: records that have these schemas could not be read any more\n", what)
+				fmt.Fprintf(s.errs, "would delete %s for good, which needs a delete without --permanent first: records that have these schemas could not be read any more\n", what)
 				return errNotExecuted
 			}
 			var versions any

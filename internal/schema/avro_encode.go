@@ -46,7 +46,7 @@ func (m misfit) Error() string {
 		want = nil
 	}
 	for _, branch := range m.t.branches {
-		want = append(want, branch.label())
+		want = append(want, strings.TrimSpace(branch.label()+" "+branch.logical))
 	}
 	return fmt.Sprintf("%.60s does not fit the type %.200s", m.v.append(nil, style{}), strings.Join(want, " or "))
 }
@@ -102,6 +102,8 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 					continue
 				}
 				inner = v.items[0]
+			} else if o.yields(branch, t, v) {
+				continue
 			}
 			out, err := o.append(binary.AppendVarint(b, int64(i)), branch, inner, depth)
 			if err == nil || o.steps > maxParts {
@@ -113,6 +115,22 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 		}
 	}
 	return nil, why
+}
+
+// yields reports whether a branch would round a number that another one of its union keeps better.
+func (o *avroOutput) yields(branch, union *avroType, v *tree) bool {
+	bits := map[string]int{"float": 32, "double": 64}[branch.kind]
+	if bits == 0 || !v.is('0') {
+		return false
+	}
+	if n, _ := strconv.ParseFloat(v.text, bits); strconv.FormatFloat(n, 'f', -1, bits) == v.text {
+		return false
+	}
+	return slices.ContainsFunc(union.branches, func(other *avroType) bool {
+		o.steps += 1 + len(v.text)/256
+		_, fits := o.leaf(nil, other, v)
+		return fits && other != branch && other.kind != "float"
+	})
 }
 
 var (

@@ -91,6 +91,8 @@ func protoSource(path, text string) (found protocompile.SearchResult, err error)
 		if longest > maxName || deepOptions(raw, 0) {
 			return found, errProtoTooComplex
 		}
+		addJSONNames(file.Extension)
+		eachMessage(file.MessageType, func(m *descriptorpb.DescriptorProto) { addJSONNames(slices.Concat(m.Field, m.Extension)) })
 		file.Name, file.SourceCodeInfo = &path, nil
 		return protocompile.SearchResult{Proto: file}, nil
 	}
@@ -102,6 +104,19 @@ func protoSource(path, text string) (found protocompile.SearchResult, err error)
 		return found, err
 	}
 	return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+}
+
+// addJSONNames adds the default names, which the compiler needs and generated code leaves out.
+func addJSONNames(fields []*descriptorpb.FieldDescriptorProto) {
+	for _, f := range fields {
+		words := strings.Split(f.GetName(), "_")
+		for i, w := range words {
+			if i > 0 && w != "" {
+				words[i] = strings.ToUpper(w[:1]) + w[1:]
+			}
+		}
+		f.JsonName = cmp.Or(f.JsonName, new(strings.Join(words, "")))
+	}
 }
 
 // deepOptions is tooComplex for the options in a descriptor. Their types are not known yet, so all

@@ -59,7 +59,7 @@ def protobuf():
     def file(name, imported, message, of):
         field = {"name": "part", "number": 1, "label": "LABEL_OPTIONAL", "type": "TYPE_MESSAGE", "type_name": of}
         proto = FileDescriptorProto(name=f"{PREFIX}/{name}", package="shop", syntax="proto3", dependency=[imported.name],
-                                    message_type=[{"name": "Un" + message}, {"name": message, "field": [field]}])
+                                    message_type=[{"name": "Un" + message}, {"name": message, "field": [field, {"name": "gift_note", "number": 9, "type": "TYPE_STRING", "label": "LABEL_OPTIONAL"}]}])
         return descriptor_pool.Default().AddSerializedFile(proto.SerializeToString())
 
     item = file("item.proto", money_pb2.DESCRIPTOR, "Item", ".google.type.Money")
