@@ -73,7 +73,7 @@ func topicLimitDefs() []*Def {
 		{Name: "write.caching", Type: Boolean, Default: "false", Extra: true,
 			Doc: "Acknowledges records once a majority of the replicas has them in the page cache, before they are synced. The last records can be lost if a majority loses power."},
 		{Name: RegistryMark, Type: Boolean, Default: "false", Extra: true,
-			Doc: "Only for the topic _schemas. The nodes' schema registry sets it to true with its first request, and then is the only writer. Setting it to false leaves the topic to another registry."},
+			Doc: "Only for the topic _schemas. The nodes' schema registry uses the topic only while this is true, and then is the only writer. It sets it only if it creates the topic."},
 		{Name: "leader.replication.throttled.replicas", Type: List, Default: "", Repeats: true, check: throttled,
 			Doc: "The replicas that keep to leader.replication.throttled.rate when, as leaders, they send missing records to other replicas: partition:broker pairs, or * for all."},
 		{Name: "follower.replication.throttled.replicas", Type: List, Default: "", Repeats: true, check: throttled,
