@@ -23,7 +23,7 @@ const (
 	// maxJSONObjects bounds the objects and booleans in a schema and its imports, and maxJSONPaths
 	// the bytes of their paths. The compiler keeps each path, and compares it with all others.
 	maxJSONObjects, maxJSONPaths = 5000, 2 << 20
-	// maxJSONWeight bounds all values, each counted with its depth. Each may be a mistake, for which
+	// maxJSONWeight bounds all values, counted with their depth. Each may be a mistake, for which
 	// the compiler keeps several errors with their paths.
 	maxJSONWeight = 500_000
 	// maxCauses is how many mistakes in a schema or a value are named.
@@ -192,7 +192,7 @@ func (s *jsonSchema) meter(v reflect.Value) {
 	}
 }
 
-// firstCauses appends the innermost errors, up to maxCauses. The text of all errors takes the square
+// firstCauses appends the innermost errors, up to maxCauses. The text of all takes the square
 // of their depth.
 func firstCauses(out, among []*jsonschema.ValidationError) []*jsonschema.ValidationError {
 	for _, e := range among {
@@ -225,7 +225,7 @@ type pattern struct {
 	size     int // by patternSize
 }
 
-// patternSize estimates the instructions of a pattern, in which repetitions are written out. A match
+// patternSize estimates the instructions of a pattern, with repetitions written out. A match
 // may run each of them for each byte.
 func patternSize(r *syntax.Regexp) int {
 	size := 1
