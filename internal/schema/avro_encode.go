@@ -123,7 +123,8 @@ func (o *avroOutput) yields(branch, union *avroType, v *tree) bool {
 	if bits == 0 || !v.is('0') {
 		return false
 	}
-	if n, _ := strconv.ParseFloat(v.text, bits); strconv.FormatFloat(n, 'f', -1, bits) == v.text {
+	_, fraction, _ := strings.Cut(v.text, ".")
+	if n, _ := strconv.ParseFloat(v.text, bits); strconv.FormatFloat(n, 'f', len(fraction), bits) == v.text {
 		return false
 	}
 	return slices.ContainsFunc(union.branches, func(other *avroType) bool {

@@ -133,6 +133,10 @@ const metered = "metered"
 func (s *jsonSchema) counter(r *rule) *jsonschema.Format {
 	cost := 1 + len(r.AllOf) + len(r.AnyOf) + len(r.OneOf) + len(r.Required)/8
 	return &jsonschema.Format{Name: metered, Validate: func(v any) error {
+		if d := r.DynamicRef; d != nil && d.Anchor != "" && d.Ref.DynamicAnchor == d.Anchor { // its target may have no counter
+			s.unsure = errors.New("a $dynamicRef can't be evaluated here")
+			return s.unsure
+		}
 		items, _ := v.([]any)
 		properties, _ := v.(map[string]any)
 		text, _ := v.(string)
@@ -243,11 +247,15 @@ func (p *pattern) String() string { return p.text }
 // MatchString implements jsonschema.Regexp.
 func (p *pattern) MatchString(s string) bool {
 	if p.compiled == nil && len(p.text) <= maxPattern && p.of.steps <= maxSteps {
-		p.of.steps += len(p.text)
+		p.of.steps += len(p.text) + 500*strings.Count(strings.ToLower(p.text), `\p`) // a class of Unicode is a large table
 		if parsed, err := syntax.Parse(p.text, syntax.Perl); err == nil {
 			p.size = patternSize(parsed)
 			if p.of.steps += 2 * p.size; p.of.steps <= maxSteps {
-				p.compiled, _ = regexp.Compile(p.text)
+				p.compiled, _ = regexp.Compile("()" + p.text) // the group prevents the one-pass form, which copies such tables
+			}
+			if sub := parsed.Sub; parsed.Op == syntax.OpConcat && len(sub) == 3 && sub[0].Op == syntax.OpBeginText &&
+				sub[1].Op == syntax.OpRepeat && patternSize(sub[1].Sub[0]) == 1 && sub[2].Op == syntax.OpEndText {
+				p.size = 2 // ^class{m,n}$ is in one state at a time
 			}
 		}
 	}

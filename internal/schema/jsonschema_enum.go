@@ -38,7 +38,7 @@ func (s *jsonSchema) list(r *rule) {
 		l.sum, l.steps = sha256.Sum256([]byte(all)), len(all)/keyStep
 		r.Extensions = append(r.Extensions, l)
 	}
-	if r.Const != nil {
+	if r.Const != nil && (r.Ref == nil || r.DraftVersion >= 2019) { // earlier drafts ignore what stands beside $ref
 		add(*r.Const)
 	}
 	if r.Enum != nil {
