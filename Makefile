@@ -59,8 +59,9 @@ staticcheck: ## staticcheck, installed by its module name
 fmt-check: ## fails if gofmt would change a file
 	@out=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$out" || { echo "gofmt would change:"; echo "$$out"; exit 1; }
 
-race: ## the race detector on the packages with goroutines
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .
+SERVER_CORE = $(addprefix ./internal/,broker coord multiraft node partition segment/files transport wal)
+race: ## the race detector on the packages with goroutines; BRIEF=1 on the server's core alone
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(if $(BRIEF),$(SERVER_CORE),$$($(GO) list ./internal/... | grep -vE '/internal(/sim)?$$') ./chroniktest .)
 
 fuzz: ## every fuzz target for FUZZTIME, two at a time
 	GO="$(GO)" FUZZTIME=$(FUZZTIME) sh test/fuzz.sh
