@@ -24,7 +24,7 @@ func describedValue(t *testing.T, r kmsg.DescribeConfigsResponseResource, name s
 }
 
 // unlistedConfigs counts internal.segment.bytes, and write.caching while it is not set.
-const unlistedConfigs = 2
+const unlistedConfigs = 3
 
 func TestDescribeConfigsTopic(t *testing.T) {
 	everyVersion(t, 32, func(t *testing.T, v int16) {

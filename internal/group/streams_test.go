@@ -24,7 +24,7 @@ func (w *world) stream(member string, epoch int32) *call[streams.Answer] {
 func TestStreamsMembersHaveTheirTimeAtANewCoordinator(t *testing.T) {
 	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 2})
 	a, b := w.stream("a", 0).ok(), w.stream("b", 0).ok()
-	w.stream("a", a.MemberEpoch).ok() // It must give a task up, and never does.
+	a = w.stream("a", a.MemberEpoch).ok() // It must give a task up, and never does.
 	w.move(1)
 	w.clock.Advance(9 * time.Second)
 	w.stream("a", a.MemberEpoch).ok()

@@ -229,7 +229,7 @@ func (l *Log) Durable(c *Checkpoint) error {
 	l.mu.Unlock()
 	failed := removeSideFiles(l)
 	if !slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged }) {
-		removeLeftovers(l)
+		failed = cmp.Or(failed, removeLeftovers(l))
 	}
 	removed := map[*segment]bool{}
 	for _, s := range due {
