@@ -23,7 +23,7 @@ func describedValue(t *testing.T, r kmsg.DescribeConfigsResponseResource, name s
 	return r.Configs[i]
 }
 
-// unlistedConfigs counts internal.segment.bytes, and write.caching while it is not set.
+// unlistedConfigs counts internal.segment.bytes, and write.caching and schema.registry while unset.
 const unlistedConfigs = 3
 
 func TestDescribeConfigsTopic(t *testing.T) {

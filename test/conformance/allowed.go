@@ -31,6 +31,8 @@ var allowed = []allowance{
 		reason: "A static member repeats its join because the answer was lost. Kafka refuses it until its session ends."},
 	{keys: []int16{88}, paths: []string{"HeartbeatIntervalMillis"}, kafka: "5000", steps: []string{"a second member", "the second waits", "a new changelog"},
 		reason: "A member that waits for tasks is told to ask sooner."},
+	{keys: []int16{88}, paths: []string{"MemberEpoch"}, kafka: "2", ours: "3", steps: []string{"the first keeps one task"},
+		reason: "A member gets its next epoch with the demand to give up tasks, so that a late heartbeat gives none up."},
 	{keys: []int16{88}, paths: []string{"EndpointInformationEpoch"}, steps: []string{"an endpoint"},
 		reason: "Chronik's is a hash of the endpoints, so that it means the same at the next coordinator."},
 	{keys: []int16{88}, paths: []string{"Topics.Partitions.ErrorCode"}, kafka: "0", ours: "113", steps: []string{"the task of another"},
