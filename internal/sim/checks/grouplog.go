@@ -69,6 +69,9 @@ type groupLog struct {
 	// were compacted away before they were seen, and there may have been tombstones among them.
 	last    map[string]groupKeyAt
 	hasGaps bool
+	// thinned has the offsets of batches that were compacted before they were first seen. A slow
+	// coordinator that wrote one may still report it whole.
+	thinned []int64
 }
 
 // groupKeyAt is the last record of a key.
@@ -206,7 +209,7 @@ func (l *groupLog) read(from int64, batches []byte, seen map[string]int64) {
 		}
 		expect = b.end
 		if b.base >= l.next && int64(len(b.entries)) < b.end-b.base {
-			l.hasGaps = true
+			l.hasGaps, l.thinned = true, append(l.thinned, b.base)
 		}
 		l.add(b)
 		for i := range b.entries {
@@ -232,7 +235,7 @@ func (l *groupLog) add(b *groupBatch) {
 		switch {
 		case ok && sum != e.sum:
 			w.Fail("%s-%d: offset %d holds two records", group.Topic, l.index, at)
-		case !ok && again:
+		case !ok && again && !slices.Contains(l.thinned, b.base):
 			w.Fail("%s-%d: a record has appeared at offset %d, where there was none before", group.Topic, l.index, at)
 		}
 		l.known[at] = e.sum
