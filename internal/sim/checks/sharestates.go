@@ -88,8 +88,16 @@ func (s *Shares) Check() {
 				s.w.Fail("%s: offset %d was dead, and has no dead letter", q, at)
 			}
 		}
-		s.eachRecord(q.Topic, q.Index, func(at int64, _ record.Record) error {
-			if r := q.at(at); at < q.start && r.accepts == 0 && !r.lettered {
+		last := map[string]int64{} // The leader may have compacted further than the replica that is read.
+		if q.Compacted != nil {
+			s.eachRecord(q.Topic, q.Index, func(at int64, x record.Record) error {
+				last[string(x.Key)] = at
+				return nil
+			})
+		}
+		s.eachRecord(q.Topic, q.Index, func(at int64, x record.Record) error {
+			removable := q.Compacted != nil && (at < last[string(x.Key)] || x.Value == nil)
+			if r := q.at(at); at < q.start && !removable && r.accepts == 0 && !r.lettered {
 				return fmt.Errorf("the share group has passed offset %d, which is not accepted and has no dead letter", at)
 			}
 			s.w.Counts["shared records checked in the end"]++
