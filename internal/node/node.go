@@ -293,6 +293,7 @@ func (n *Node) openPeers() (err error) {
 		members = append(members, bootstrap.Peer{Node: p.ID, Addr: p.Addr})
 		n.peers.configured[p.ID] = p.Addr
 	}
+	tc.Incarnation = func() uint64 { return n.formation.Identity().Incarnation }
 	tc.OtherAddr, tc.Joining, tc.Removed = n.peers.otherAddr, n.peers.joining, n.peers.notRemoved
 	n.formation, err = bootstrap.New(bootstrap.Options{FS: n.fs, Dir: n.cfg.DataDir, Identity: n.id, Peers: members,
 		Hello: n.peers.ask, Clock: clock.System{}, Logger: n.log})

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/broker"
@@ -68,9 +69,10 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 }
 
 // hello returns this node's description of its cluster for a Hello, and for the answer to one.
+// The payload is the incarnation.
 func (p *peers) hello(transport.PeerInfo) transport.PeerInfo {
 	in := p.node.formation.Answer()
-	info := transport.PeerInfo{ClusterID: in.ClusterID}
+	info := transport.PeerInfo{ClusterID: in.ClusterID, Payload: binary.AppendUvarint(nil, in.Incarnation)}
 	for _, f := range in.Set {
 		info.Founding = append(info.Founding, transport.Founder{NodeID: f.Node, Dir: f.Dir})
 	}
@@ -84,6 +86,7 @@ func (p *peers) ask(ctx context.Context, addr string) (bootstrap.Info, error) {
 		return bootstrap.Info{}, err
 	}
 	in := bootstrap.Info{Node: info.NodeID, Dir: info.Dir, ClusterID: info.ClusterID}
+	in.Incarnation, _ = binary.Uvarint(info.Payload) // earlier releases send none
 	for _, f := range info.Founding {
 		in.Set = append(in.Set, bootstrap.Founder{Node: f.NodeID, Dir: f.Dir})
 	}

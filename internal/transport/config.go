@@ -86,6 +86,9 @@ type Config struct {
 	// answers only Hello, and the client opens no stream. It is called often and from many
 	// goroutines. nil means that it is always "".
 	ClusterID func() string
+	// Incarnation returns the number that the cluster has got by its last recovery, 0 if it has had
+	// none. Nodes of different incarnations refuse each other. It is called like ClusterID.
+	Incarnation func() uint64
 	// Dir is the UUID of this node's data directory.
 	Dir uuid.UUID
 	// Version and MinVersion default to ProtocolVersion and minProtocolVersion; other values are
@@ -185,6 +188,8 @@ type PeerInfo struct {
 	Dir                 uuid.UUID
 	ClusterID           string // "" before the cluster is formed
 	Version, MinVersion uint32
+	// Incarnation is the peer's Config.Incarnation. It is 0 in a Hello.
+	Incarnation uint64
 	// Mark is the latest mark of the peer's data directory, and Known the latest one of this node's
 	// directory that the peer knows. Both are opaque to the transport, and empty in a Hello.
 	Mark, Known string
@@ -274,6 +279,9 @@ func (c *Config) to(peer int32) PeerInfo {
 // self returns this node's current description of itself for its peers.
 func (c *Config) self() PeerInfo {
 	p := PeerInfo{NodeID: c.NodeID, Dir: c.Dir, ClusterID: c.ClusterID(), Version: c.Version, MinVersion: c.MinVersion}
+	if c.Incarnation != nil {
+		p.Incarnation = c.Incarnation()
+	}
 	if c.ClusterVersion != nil {
 		p.MinVersion = max(p.MinVersion, c.ClusterVersion())
 	}

@@ -19,7 +19,7 @@
 //     group and replica, and for every MsgSnap. Messages already handed to the socket when a stream
 //     breaks count as lost, although they may have arrived.
 //   - Identity: an envelope, call or forward reaches a Handler only if both nodes agree on the
-//     cluster id, the node ids and the protocol version.
+//     cluster id, its incarnation, the node ids and the protocol version.
 //   - Connection: a peer counts as connected while all its streams are open and it answers on them.
 //   - Bounds: Client.Send never blocks. Every queue has a limit in bytes, and every wait has a
 //     deadline.

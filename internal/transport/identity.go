@@ -30,6 +30,8 @@ const (
 	mdMark       = "chronik-mark"
 	mdKnown      = "chronik-known"
 	mdAddr       = "chronik-addr" // escaped, because a header takes printable ASCII only
+
+	mdIncarnation = "chronik-incarnation" // hexadecimal; left out if it is 0
 )
 
 // maxAddrBytes bounds the address that a peer announces.
@@ -50,6 +52,9 @@ func (p PeerInfo) headers() metadata.MD {
 		mdVersion, strconv.FormatUint(uint64(p.Version), 10),
 		mdMinVersion, strconv.FormatUint(uint64(p.MinVersion), 10),
 	)
+	if p.Incarnation != 0 {
+		md.Set(mdIncarnation, strconv.FormatUint(p.Incarnation, 16))
+	}
 	if p.Mark != "" {
 		md.Set(mdMark, p.Mark)
 	}
@@ -94,6 +99,11 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 	if v := md.Get(mdCluster); len(v) == 1 {
 		p.ClusterID = v[0]
 	}
+	if v := md.Get(mdIncarnation); len(v) == 1 {
+		if p.Incarnation, err = strconv.ParseUint(v[0], 16, 64); err != nil {
+			return p, fmt.Errorf("header %s is %.40q", mdIncarnation, v[0])
+		}
+	}
 	if v := md.Get(mdMark); len(v) == 1 {
 		p.Mark = v[0]
 	}
@@ -125,6 +135,10 @@ func mismatch(self, peer PeerInfo) string {
 	case peer.ClusterID != self.ClusterID:
 		return fmt.Sprintf("node %d belongs to cluster %q, node %d to cluster %q: check the peer addresses and data directories",
 			peer.NodeID, peer.ClusterID, self.NodeID, self.ClusterID)
+	case peer.Incarnation != self.Incarnation:
+		return fmt.Sprintf("the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: "+
+			"stop the node that the recovery has left out, and start it with an empty --data-dir",
+			peer.NodeID, peer.Incarnation, self.NodeID, self.Incarnation)
 	case peer.NodeID == self.NodeID:
 		return fmt.Sprintf("both sides are configured as node %d: node ids must be unique", self.NodeID)
 	}

@@ -56,6 +56,12 @@ func TestNodeOfAnotherClusterIsRefused(t *testing.T) {
 	refusedBoth(t, a, b, "node 1 belongs to cluster")
 }
 
+func TestNodeOfAnotherIncarnationIsRefused(t *testing.T) {
+	recovered := func(c *Config, _ *recorder) { c.Incarnation = func() uint64 { return 1 << 63 } }
+	refusedBoth(t, newNode(t, 1, still), newNode(t, 2, still, recovered).started(), "the cluster was recovered")
+	newNode(t, 1, recovered).connect(newNode(t, 2, recovered).started())
+}
+
 func TestWrongNodeAtAnAddressIsRefused(t *testing.T) {
 	refusedBoth(t, newNode(t, 1, still), newNode(t, 3, still).started(), "node 2 was meant, this is node 3")
 }

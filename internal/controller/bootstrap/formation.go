@@ -57,6 +57,8 @@ type Info struct {
 	Dir  uuid.UUID
 	// ClusterID is empty until the node belongs to a cluster.
 	ClusterID string
+	// Incarnation is that of the node's Identity.
+	Incarnation uint64
 	// Set has the founders of the cluster if the node is a member of one. Otherwise it is the
 	// node's view: the nodes in its --peers and itself, with a zero Dir if the directory is not
 	// known yet.
@@ -126,7 +128,7 @@ func (f *Formation) Answer() Info {
 }
 
 func (f *Formation) answer() Info {
-	in := Info{Node: f.id.Node, Dir: f.id.Dir, ClusterID: f.id.ClusterID, Set: slices.Clone(f.id.Founders)}
+	in := Info{Node: f.id.Node, Dir: f.id.Dir, ClusterID: f.id.ClusterID, Incarnation: f.id.Incarnation, Set: slices.Clone(f.id.Founders)}
 	if !f.id.Member() {
 		in.Set = f.view()
 	}
@@ -205,9 +207,14 @@ func (f *Formation) Observe(p Peer, in Info) error {
 // checkMember checks the answer of a peer that belongs to a cluster already.
 func (f *Formation) checkMember(in Info) error {
 	for _, x := range f.peers {
-		if o, ok := f.views[x.Node]; ok && x.Node != in.Node && o.ClusterID != "" && o.ClusterID != in.ClusterID {
+		switch o := f.views[x.Node]; {
+		case x.Node == in.Node || o.ClusterID == "":
+		case o.ClusterID != in.ClusterID:
 			return fmt.Errorf("%w: node %d belongs to cluster %s, node %d to cluster %s: --peers must name nodes of one cluster",
 				ErrPeers, o.Node, o.ClusterID, in.Node, in.ClusterID)
+		case o.Incarnation != in.Incarnation:
+			return fmt.Errorf("%w: the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: stop the node that the recovery has left out",
+				ErrPeers, o.Node, o.Incarnation, in.Node, in.Incarnation)
 		}
 	}
 	for _, m := range in.Set {
@@ -243,12 +250,12 @@ func (f *Formation) Decide() (member bool, err error) {
 	if f.id.Member() {
 		return true, nil
 	}
-	set := f.decision()
+	set, incarnation := f.decision()
 	if set == nil {
 		return false, nil
 	}
 	next := f.id
-	next.ClusterID, next.Founders = ClusterID(set), set
+	next.ClusterID, next.Founders, next.Incarnation = ClusterID(set), set, incarnation
 	// Answer needs the same lock, so no peer learns of the decision before it is written.
 	if err := next.Save(f.o.FS, f.o.Dir); err != nil {
 		return false, err
@@ -258,27 +265,28 @@ func (f *Formation) Decide() (member bool, err error) {
 	return true, nil
 }
 
-// decision returns the founders of the cluster, or nil if it is too early to decide.
-func (f *Formation) decision() []Founder {
+// decision returns the founders of the cluster and its incarnation, or nil if it is too early to
+// decide.
+func (f *Formation) decision() (_ []Founder, incarnation uint64) {
 	for _, p := range f.peers {
 		// A cluster exists. This node is one of its founders if the set has its directory, and
 		// joins it otherwise.
 		if in := f.views[p.Node]; in.ClusterID != "" {
-			return in.Set
+			return in.Set, in.Incarnation
 		}
 	}
 	set := f.view()
 	for _, m := range set {
 		if m.Dir == uuid.Nil {
-			return nil
+			return nil, 0
 		}
 	}
 	for _, p := range f.peers {
 		if !slices.Equal(f.views[p.Node].Set, set) {
-			return nil
+			return nil, 0
 		}
 	}
-	return set
+	return set, 0
 }
 
 // Run asks the peers until the node is a member, ctx ends, or the configuration must change. Every

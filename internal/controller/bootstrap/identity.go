@@ -63,6 +63,9 @@ type Identity struct {
 	// then. Founders are sorted by node id.
 	ClusterID string    `json:"cluster,omitempty"`
 	Founders  []Founder `json:"founders,omitempty"`
+	// Incarnation is the random number that the cluster has got by its last recovery, 0 if it has
+	// had none. A node that joins takes it from its peers.
+	Incarnation uint64 `json:"incarnation,omitempty"`
 }
 
 // identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with

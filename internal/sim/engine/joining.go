@@ -71,7 +71,7 @@ func (p *Process) askIdentity(to int32) (info bootstrap.Info, err error) {
 			reply(nil, errStarting)
 			return
 		}
-		reply(json.Marshal(bootstrap.Info{Node: id.Node, Dir: id.Dir, ClusterID: id.ClusterID, Set: id.Founders}))
+		reply(json.Marshal(bootstrap.Info{Node: id.Node, Dir: id.Dir, ClusterID: id.ClusterID, Incarnation: id.Incarnation, Set: id.Founders}))
 	})
 	if err == nil {
 		err = json.Unmarshal(body, &info)
