@@ -118,9 +118,12 @@ func TestAStalledFirstRequestEndsInAReset(t *testing.T) {
 	whole := request(0, 1, []byte("records"))
 	for _, arrived := range []int{0, 2, len(whole) - 1} {
 		nc := dial(t, s)
-		send(t, nc, whole[:arrived])
 		_ = nc.SetReadDeadline(time.Now().Add(bound))
-		if _, err := nc.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		_, err := nc.Write(whole[:arrived]) // on a busy machine this meets the reset
+		if err == nil {
+			_, err = nc.Read(make([]byte, 1))
+		}
+		if !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("after %d bytes: %v", arrived, err)
 		}
 	}

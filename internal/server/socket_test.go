@@ -81,7 +81,7 @@ func TestSlowFramesAreCut(t *testing.T) {
 				c.IOTimeout, c.IdleTimeout, c.MinRate = 150*time.Millisecond, 300*time.Millisecond, firstBytes+1
 			})
 			nc := dial(t, s)
-			send(t, nc, first)
+			_, _ = nc.Write(first) // on a busy machine the server may have cut the connection already
 			closedInTime(t, nc)
 			until(t, "its bytes are given back", func() bool { return s.budget.inUse() == 0 && s.Connections() == 0 })
 		})

@@ -258,7 +258,7 @@ func TestTLSConnectionsAreBounded(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	s, _, _ := startTLS(t, ca.Dir(1), certs.NoCertificate, newEcho(), func(c *Config) { c.FirstTimeout, c.IOTimeout = 50*time.Millisecond, 50*time.Millisecond })
 	half := dial(t, s)
-	send(t, half, []byte{recordHandshake, recordVersion, 1, 0})
+	_, _ = half.Write([]byte{recordHandshake, recordVersion, 1, 0}) // it may be cut already
 	closedInTime(t, half)
 	closedInTime(t, dial(t, s))
 

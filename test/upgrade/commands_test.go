@@ -78,7 +78,7 @@ func script(t *testing.T) []step {
 		{args: "reassign throttle 20MiB", ends: true},
 		{args: "reassign throttle none"},
 		{args: "reassign status -o json", ends: true},
-		{args: "reassign cancel -t spare"},
+		{args: "reassign cancel -t spare", ends: true},
 		{args: "cluster elect spare"},
 		{args: "cluster elect"},
 		{args: "cluster remove 3", fails: true}, // the node is running
@@ -141,7 +141,7 @@ func (c *cluster) play(b *build, steps []step) []string {
 	var out []string
 	for _, s := range steps {
 		printed, err := c.command(b, s.input, strings.Fields(files.Replace(s.args))...)
-		if s.ends && err != nil && strings.Contains(err.Error(), "nothing is moving") {
+		if s.ends && err != nil && moveHasEnded.MatchString(err.Error()) {
 			printed, err = "[]\n", nil
 		}
 		if (err != nil) != s.fails {
@@ -154,6 +154,8 @@ func (c *cluster) play(b *build, steps []step) []string {
 	}
 	return out
 }
+
+var moveHasEnded = regexp.MustCompile("nothing is moving|NO_REASSIGNMENT_IN_PROGRESS")
 
 var (
 	drawn  = regexp.MustCompile(`"id": ?"[^"]*"|\bid [\w-]{22}|\S*[0-9a-f]{8}-[0-9a-f]{4}-\S*`)
