@@ -25,10 +25,11 @@ import (
 
 // deadLetters writes the dead letters (KIP-1191) of the partitions that this node leads. A record
 // stays dead in its partition until its letter is committed. So no letter is lost, and one may be
-// written twice.
+// written twice. That holds for groups without letters too, because a leader may not know yet that
+// they were turned on.
 type deadLetters struct {
 	*Shares
-	written atomic.Int64
+	written, dropped atomic.Int64
 
 	jobsMu  sync.Mutex
 	ready   []letterJob
@@ -51,6 +52,9 @@ const (
 
 // LettersWritten returns how many dead letters this node has written.
 func (s *Shares) LettersWritten() int64 { return s.letters.written.Load() }
+
+// Dropped returns how many records have died here in groups without dead letters.
+func (s *Shares) Dropped() int64 { return s.letters.dropped.Load() }
 
 // DeadRecords implements partition.ManagerConfig.DeadRecords.
 func (s *Shares) DeadRecords(p *partition.Partition, group string) {
@@ -108,7 +112,12 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if cfg := l.config(img, job.group); cfg.DeadLetters {
+	var dropped int64
+	if cfg := l.config(img, job.group); cfg.String(config.DeadLetterTopic) == "" {
+		for _, m := range op.Marks {
+			dropped += m.End - m.First
+		}
+	} else {
 		to, err := l.topic(ctx, img, cfg.String(config.DeadLetterTopic))
 		if err != nil {
 			return false, err
@@ -127,7 +136,10 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 	for i := range op.Marks {
 		op.Marks[i].Fate = share.Fate{Status: share.Done}
 	}
-	return true, l.commit(ctx, job.from, op)
+	if err = l.commit(ctx, job.from, op); err == nil {
+		l.dropped.Add(dropped)
+	}
+	return true, err
 }
 
 // topic returns a topic that takes dead letters. No ACL applies to them, so the topic must agree.

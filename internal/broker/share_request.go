@@ -67,7 +67,7 @@ func newShareRequest(b *Broker, rc *RequestContext, group, member *string, epoch
 		op.member.ID = *member
 	}
 	op.config = b.shares.config(b.cfg.Cluster.Image(), op.member.Group)
-	op.member.Settings, op.member.Current = op.config.Settings, b.shares.settings
+	op.member.Settings = op.config.Settings
 	if rc.FromPeer {
 		op.member.Via = 1 + int64(rc.peer)
 	}

@@ -65,7 +65,7 @@ func (s *Shares) config(img *metadata.Image, id string) *shareConfig {
 	c := &shareConfig{Values: v, renew: v.Bool(config.ShareRenew), maxSessions: int(l.BrokerNumber(config.ShareMaxSessions)), Settings: share.Settings{
 		LockDuration: v.Duration(config.ShareLockDuration), DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),
 		MaxLocks: v.Int(config.ShareMaxLocks), Delay: v.Duration(config.ShareRedeliveryDelay),
-		Committed: v.String(config.ShareIsolation) == "read_committed", DeadLetters: v.String(config.DeadLetterTopic) != "",
+		Committed: v.String(config.ShareIsolation) == "read_committed",
 	}}
 	known.Store(id, c)
 	return c

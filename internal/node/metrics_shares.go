@@ -78,7 +78,7 @@ func registerShares(c *Core, reg prometheus.Registerer) {
 	m.gauge("sessions", "Share sessions on this node.", func() float64 { return float64(shares.Sessions()) })
 	m.counter("delivered_records_total", "Records delivered to members of share groups, each time anew.", of(counts.Delivered.Load))
 	m.counter("expired_records_total", "Records whose member has not answered before their locks expired.", of(counts.Expired.Load))
-	m.counter("dropped_records_total", "Records that were rejected or have used up their attempts, in groups without dead letters.", of(counts.Dropped.Load))
+	m.counter("dropped_records_total", "Records that were rejected or have used up their attempts, in groups without dead letters.", of(shares.Dropped))
 	for t, name := range []string{"gap", "accept", "release", "reject", "renew"} {
 		m.labels = prometheus.Labels{"type": name}
 		m.counter("acknowledged_records_total", "Records that members of share groups have acknowledged, by type.", of(counts.Acknowledged[t].Load))

@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
@@ -26,25 +28,18 @@ func TestShareLocksOutliveAnEarlierConnectionToAnotherNode(t *testing.T) {
 	j.want("b's records, and a's acceptance of its own", []any{b.fetch(9), after.ack(1, 1, share.Accept)}, "[[0-0#2] 0]")
 }
 
-// A job hangs its workers, and the operator turns dead letters on during its last delivery.
-func TestShareRecordThatExpiresAfterDeadLettersWereTurnedOnGetsOne(t *testing.T) {
-	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
-	createTopics(t, j.c, 1, 1, "dlq.jobs")
-	alter(t, j.nodes, "dlq.jobs", set(config.DeadLetterEnable, "true"))
-	j.configure(config.ShareDeliveryLimit, "2")
-	j.subscribe()
+// The leader's settings may be from before dead letters were turned on: its metadata lag, or a lock
+// expires long after the last request.
+func TestShareRecordThatDiesUnderOldSettingsGetsALetter(t *testing.T) {
+	j := startJobsWithLetters(t, "producer")
 	j.send(1)
-	w := j.worker(j.nodes[0], "w")
-	j.want("first", []any{w.fetch(1), w.ack(0, 0, share.Release)}, "[[0-0#1] 0]")
-	j.configure(config.ShareLockDuration, "2000")
-	j.want("last", w.fetch(1), "[0-0#2]")
-	j.configure(config.DeadLetterTopic, "dlq.jobs")
-	if j.nodes[0].core.Load().partitions.ShareCounts().Expired.Load() > 0 {
-		t.Skip("the lock has expired before the config was set")
-	}
+	jobs, _ := j.nodes[0].core.Load().partitions.Lookup("jobs", 0)
+	old := &partition.ShareMember{Group: "g", ID: "w", Settings: share.Settings{LockDuration: 1, DeliveryLimit: 1, MaxLocks: 1}}
+	_, err := jobs.Shares().Lock(old, &share.Take{Member: "w", Most: 1}, 1<<20, nil)
+	j.want("locking", err, nil)
 	j.await("progress", "[1+0]", j.progress)
 	letters, _ := j.nodes[0].core.Load().partitions.Lookup("dlq.jobs", 0)
-	j.want("dead letters", letters.Readable(false), 1)
+	j.want("there is a letter", letters.Readable(false) > 0, true)
 }
 
 // Both topics have the same max.message.bytes, which counts compressed bytes.
@@ -68,7 +63,7 @@ func TestShareRecordsThatDieWithoutALetterAreCounted(t *testing.T) {
 	j.send(3)
 	w := j.worker(j.nodes[0], "w")
 	j.want("acks", []any{w.fetch(3), w.ack(0, 1, share.Reject), w.ack(2, 2, share.Accept)}, "[[0-2#1] 0 0]")
-	j.want("dropped", j.nodes[0].core.Load().partitions.ShareCounts().Dropped.Load(), 2)
+	j.await("dropped", 2, func() any { return broker.SharesOf(j.nodes[0].core.Load().broker).Dropped() })
 }
 
 // startJobsWithLetters has a group that copies its dead records to a topic with a compression.type.

@@ -46,8 +46,7 @@ type shareQueue struct {
 	*share.Queue
 	lead    *shareLead
 	group   string
-	current func(string) share.Settings // see ShareMember
-	waiters []*Waiter                   // the one that has waited longest first
+	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
 	due     time.Duration // of timer; 0: not set
 	// The sizes of the last batch that was read, and of each of its records.
@@ -70,8 +69,8 @@ const (
 
 // ShareCounts count records that share groups have got from the leaders on a node.
 type ShareCounts struct {
-	Delivered, Expired, Dropped atomic.Int64
-	Acknowledged                [share.Renew + 1]atomic.Int64 // by type
+	Delivered, Expired atomic.Int64
+	Acknowledged       [share.Renew + 1]atomic.Int64 // by type
 }
 
 // ShareCounts returns the counters, which the caller only reads.
@@ -177,7 +176,7 @@ func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
 	}
 	q := l.queues[m.Group]
 	if q == nil {
-		q = &shareQueue{lead: l, group: m.Group, current: m.Current, batchBytes: 64 << 10}
+		q = &shareQueue{lead: l, group: m.Group, batchBytes: 64 << 10}
 		if q.Queue, err = share.NewQueue(&s.p.st.shares, m.Group); err != nil {
 			return nil, err
 		}
@@ -195,8 +194,6 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 	l := q.lead
 	if op := q.Changes(); len(op.Marks) > 0 {
 		l.pending = append(l.pending, shareChange{op, q, done})
-		s.p.m.stats.shares.Dropped.Add(q.Dropped)
-		q.Dropped = 0
 	} else {
 		s.answer(done, nil)
 	}
@@ -213,9 +210,6 @@ func (s *Shares) changed(q *shareQueue, done func(error)) {
 		s.lock()
 		defer s.unlock()
 		if q.due = 0; s.serves(q) {
-			if q.current != nil {
-				q.Settings = q.current(q.group)
-			}
 			s.p.m.stats.shares.Expired.Add(q.Expire(s.now(l)))
 			s.changed(q, nil)
 		}
@@ -297,8 +291,6 @@ type ShareMember struct {
 	Group, ID string
 	Via       int64 // see share.Take
 	Settings  share.Settings
-	// Current, if it is set, returns a group's settings when locks expire. It must not block.
-	Current func(group string) share.Settings
 }
 
 // Acknowledge carries out acks that have passed share.CheckAcks. With release it then ends the

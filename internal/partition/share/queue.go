@@ -13,9 +13,8 @@ type Settings struct {
 	DeliveryLimit int16
 	MaxLocks      int64
 	// Delay holds a record back after its first delivery. It doubles with each further one.
-	Delay       time.Duration
-	Committed   bool // records of open and aborted transactions are not delivered
-	DeadLetters bool
+	Delay     time.Duration
+	Committed bool // records of open and aborted transactions are not delivered
 }
 
 const (
@@ -47,13 +46,11 @@ const (
 // Changes, commits, and reports with Applied. Times are on any monotonic clock.
 type Queue struct {
 	Settings Settings
-	// Dropped counts the records that have died without a dead letter. The caller may reset it.
-	Dropped int64
-	state   *State
-	id      string
-	group   *group
-	holds   ranges[hold]
-	marks   []Mark
+	state    *State
+	id       string
+	group    *group
+	holds    ranges[hold]
+	marks    []Mark
 	// taken counts the records that are locked or settling, and total those of all groups.
 	taken int64
 	total *int64
@@ -263,9 +260,6 @@ func (q *Queue) Skip(first, end int64) {
 }
 
 func (q *Queue) settle(m Mark) {
-	if m.Status.Dead() && !q.Settings.DeadLetters {
-		q.Dropped, m.Status = q.Dropped+m.End-m.First, Done
-	}
 	if m.Status == Done {
 		m.Fate = Fate{Status: Done}
 	}

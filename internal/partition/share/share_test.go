@@ -52,7 +52,7 @@ func (r *modelRecord) free() bool { return r.Status == Available && r.next == ni
 
 func TestQueueAgreesWithAModel(t *testing.T) {
 	const n = 60
-	set := Settings{LockDuration: 20, DeliveryLimit: 4, MaxLocks: 25, Delay: 3, DeadLetters: true}
+	set := Settings{LockDuration: 20, DeliveryLimit: 4, MaxLocks: 25, Delay: 3}
 	for seed := range uint64(60) {
 		rng, now := rand.New(rand.NewPCG(seed, 0)), time.Duration(0)
 		s, q := newTestQueue(t, set)
@@ -149,7 +149,7 @@ func compare(t *testing.T, q *Queue, model []modelRecord) int64 {
 
 func TestPoisonousRecordDiesAlone(t *testing.T) {
 	for limit := int16(2); limit <= 25; limit++ {
-		s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: limit, MaxLocks: 2000, DeadLetters: true})
+		s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: limit, MaxLocks: 2000})
 		for q.Ready(500, 1) > 0 {
 			got := q.Lock(&Take{Member: "m", Most: 500}, 0, 500, 0, nil)
 			if !slices.ContainsFunc(got, func(m Mark) bool { return m.First <= 77 && 77 < m.End }) {
@@ -186,7 +186,7 @@ func TestLateOperationsOfCoordinatorsHaveNoEffect(t *testing.T) {
 }
 
 func TestStateIsBounded(t *testing.T) {
-	s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: 5, MaxLocks: 100, DeadLetters: true})
+	s, q := newTestQueue(t, Settings{LockDuration: 1, DeliveryLimit: 5, MaxLocks: 100})
 	const end = 10 * maxRanges
 	for q.Ready(end, 1) > 0 {
 		m := q.Lock(&Take{Member: "m", Most: 100, Exact: true}, 0, end, 0, nil)[0]
