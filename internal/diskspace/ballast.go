@@ -108,13 +108,17 @@ func (b *ballast) refill(ctx context.Context, free, reserve uint64) {
 	b.mu.Unlock()
 }
 
-// write writes the file slowly, so that other writes are not delayed.
+// write allocates the file, which then reads as zeros and adds nothing to a compressed copy. Where
+// that takes no space, it writes the file slowly, so that other writes are not delayed.
 func (b *ballast) write(ctx context.Context) (err error) {
 	f, err := b.fs.Create(b.name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+	if a, ok := f.(vfs.Allocator); ok && a.Allocate(b.bytes) == nil && held(b.fs, b.name) >= b.bytes {
+		return f.Sync()
+	}
 	// Zeros would take no space on a file system that compresses, nor in a copy that has holes in
 	// their place.
 	noise := make([]byte, min(ballastChunk, b.bytes))

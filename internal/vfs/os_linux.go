@@ -87,3 +87,8 @@ func (f *osFile) StartWriteback(off, n int64) error {
 	}
 	return err
 }
+
+// Allocate implements Allocator.
+func (f *osFile) Allocate(size int64) error {
+	return f.control("fallocate", func(fd int) error { return unix.Fallocate(fd, 0, 0, size) })
+}

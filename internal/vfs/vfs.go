@@ -100,3 +100,10 @@ type FileInfo struct {
 	ModTime   time.Time
 	IsDir     bool
 }
+
+// Allocator is a File that can take space on the disk without being written.
+type Allocator interface {
+	// Allocate extends the file with zeros to size bytes. Some file systems report success and
+	// take no space: see FileInfo.Allocated.
+	Allocate(size int64) error
+}
