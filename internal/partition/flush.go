@@ -191,7 +191,7 @@ func (u *upkeep) stopIfFailed(l *segment.Log) {
 //  3. Note which producers are quiet.
 //  4. If this replica leads, propose a later log start if retention asks for it.
 //  5. Remove the files below the log start, and a full copy that entries had overtaken before it
-//     was complete.
+//     was complete. On a full disk, also remove the part of a file that lies below the log start.
 func (u *upkeep) maintain() {
 	p := u.p
 	now := p.m.cfg.Clock.Now()
@@ -218,6 +218,7 @@ func (u *upkeep) maintain() {
 		}
 	}
 	u.removeOld()
+	u.shorten()
 	p.mu.Lock()
 	applied := p.st.index
 	p.mu.Unlock()
@@ -230,7 +231,7 @@ func (u *upkeep) maintain() {
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
-		start = min(l.RetentionStart(now, cfg.Segment), p.hw.Load())
+		start = min(segment.StartInOversized(l, l.RetentionStart(now, cfg.Segment), cfg.Segment), p.hw.Load())
 		over := int64(0)
 		if cfg.Segment.RetentionBytes >= 0 {
 			over = l.Size() - cfg.Segment.RetentionBytes
@@ -241,6 +242,20 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 		return nil
 	})
 	return start
+}
+
+// shorten frees the deleted part of the first segment if the disk is full.
+func (u *upkeep) shorten() {
+	p := u.p
+	if p.m.writable(false) == nil {
+		return
+	}
+	_ = p.store.With(func(l *segment.Log) error {
+		if err := segment.Shorten(l, &p.m.shortening); err != nil {
+			p.logger.Warn("deleted records keep their space for now", "error", err)
+		}
+		return nil
+	})
 }
 
 // removeOld removes the files that the last durable checkpoint omits.

@@ -118,7 +118,8 @@ type Manager struct {
 	catchup   catchup.Node
 	sessions  atomic.Uint64
 
-	ending atomic.Bool // Close has begun, and flushes the partitions for the last time
+	ending     atomic.Bool // Close has begun, and flushes the partitions for the last time
+	shortening atomic.Bool // a worker is in segment.Shorten
 
 	// topicDirs is held while a topic's directory is removed, and while a partition's is made in
 	// it.

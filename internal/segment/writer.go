@@ -15,6 +15,7 @@ import (
 type writer struct {
 	log     *Log
 	canWait bool         // see files.Cache.SetRoom
+	hasRoom bool         // the caller has checked the space
 	segs    []*segment   // the last one is being written
 	seal    seal.Builder // of that segment
 	buf     []byte       // its last batches, which are not in the file yet
@@ -58,7 +59,10 @@ func (w *writer) add(h record.Header, batch []byte, newest int64) error {
 func (w *writer) spill() error {
 	s, n := w.last(), int64(len(w.buf))
 	pos := w.seal.End.Pos - n
-	err := w.log.env.Files.HasRoom(w.log.dir, n, w.canWait)
+	var err error
+	if !w.hasRoom {
+		err = w.log.env.Files.HasRoom(w.log.dir, n, w.canWait)
+	}
 	if err == nil {
 		_, err = statLog(s, pos) // a write behind a cut would hide it
 	}
