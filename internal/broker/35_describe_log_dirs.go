@@ -3,6 +3,8 @@ package broker
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"os"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,7 +24,7 @@ import (
 //
 // A node describes its own directory; it has only one. Null topics mean all partitions in it.
 // Partitions that are not there are left out, and those that are named twice are listed once.
-// Chronik's own tools also ask for damage (metadata.DamagedTag).
+// Chronik's own tools also ask for damage and troubles (metadata.DamagedTag, TroublesTag).
 
 func init() {
 	serve(api{
@@ -42,6 +44,7 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *RequestContext, r
 				size += int64(itemBytes*(1+len(t.Partitions)) + len(t.Topic))
 			}
 		}
+		(*out).UnknownTags.Each(func(_ uint32, value []byte) { size += int64(len(value)) })
 		return size
 	})
 	return resp[0], err
@@ -74,7 +77,13 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *RequestContext, req *k
 		dir.TotalBytes, dir.UsableBytes = int64(total), int64(free)
 	}
 	img, withDamage := b.cfg.Cluster.Image(), false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { withDamage = withDamage || tag == metadata.DamagedTag })
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		withDamage = withDamage || tag == metadata.DamagedTag
+		if tag == metadata.TroublesTag && b.cfg.Trouble != nil {
+			encoded, _ := json.Marshal(troubles(b, img)) // strings and numbers never fail
+			resp.UnknownTags.Set(tag, encoded)
+		}
+	})
 	if withDamage {
 		resp.UnknownTags.Set(metadata.DamagedTag, nil)
 	}
@@ -136,4 +145,28 @@ func (b *Broker) addLogDirTopic(dir *kmsg.DescribeLogDirsResponseDir, t *metadat
 	if len(out.Partitions) > 0 {
 		dir.Topics = append(dir.Topics, out)
 	}
+}
+
+// troubles lists this node's replicas that do not work, by topic and cause.
+func troubles(b *Broker, img *metadata.Image) (all []metadata.Trouble) {
+	letters := b.shares.letters.refusals()
+	for _, name := range b.sortedTopics(img) {
+		first := len(all)
+		for _, p := range img.Topics.At(name).Partitions {
+			cause, detail := b.cfg.Trouble(p)
+			if cause == "" {
+				if cause, detail = metadata.LettersWait, letters[p.Group]; detail == "" {
+					continue
+				}
+			}
+			i := first + slices.IndexFunc(all[first:], func(t metadata.Trouble) bool { return t.Cause == cause })
+			if i < first {
+				i, all = len(all), append(all, metadata.Trouble{Cause: cause, Topic: name, Detail: detail})
+			}
+			if all[i].Partitions = append(all[i].Partitions, p.Index); cause == metadata.Forbidden {
+				all[i].User = os.Geteuid()
+			}
+		}
+	}
+	return all
 }

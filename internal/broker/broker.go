@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -49,6 +50,8 @@ type Config struct {
 	Registerer prometheus.Registerer
 	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
 	DataDir DataDir
+	// Trouble, which may be nil, says why this node's replica of a partition does not work.
+	Trouble func(*metadata.Partition) (cause metadata.Cause, detail string)
 	// Groups coordinates the consumer groups whose partitions of __consumer_offsets this node
 	// leads; nil disables consumer groups.
 	Groups *group.Coordinator

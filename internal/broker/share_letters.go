@@ -33,8 +33,23 @@ type deadLetters struct {
 
 	jobsMu  sync.Mutex
 	ready   []letterJob
-	listed  map[letterJob]bool // ready, running or pausing; true if records have died since it began
+	listed  map[letterJob]bool             // ready, running or pausing; true if records have died since it began
+	refused map[letterJob]wrongLetterTopic // at the last attempt
 	writers int
+}
+
+// wrongLetterTopic is an error that only a change of configs ends.
+type wrongLetterTopic struct{ error }
+
+// refusals returns such an error for each Raft group whose letters wait for that.
+func (l *deadLetters) refusals() map[uint64]string {
+	l.jobsMu.Lock()
+	defer l.jobsMu.Unlock()
+	all := map[uint64]string{}
+	for job, err := range l.refused {
+		all[job.from.Group()] = max(all[job.from.Group()], err.Error())
+	}
+	return all
 }
 
 // letterJob stands for the dead records of a group in a partition.
@@ -84,6 +99,10 @@ func (l *deadLetters) work() {
 		l.jobsMu.Unlock()
 		more, err := l.step(job)
 		l.jobsMu.Lock()
+		delete(l.refused, job)
+		if wrong, ok := errors.AsType[wrongLetterTopic](err); ok {
+			l.refused[job] = wrong
+		}
 		switch {
 		case l.ctx.Err() != nil:
 		case err != nil:
@@ -146,7 +165,7 @@ func (l *deadLetters) step(job letterJob) (more bool, err error) {
 func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, name string) (*metadata.Topic, error) {
 	layers, t := l.b.configLayers(img), img.Topics.At(name)
 	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(name, prefix) {
-		return nil, fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
+		return nil, wrongLetterTopic{fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)}
 	}
 	if t == nil && strings.EqualFold(layers.BrokerValue(config.DeadLetterAutoCreate), "true") {
 		ask := controller.NewTopic{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
@@ -157,7 +176,7 @@ func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, name strin
 		t = img.Topics.At(name)
 	}
 	if t == nil || t.OfRegistry() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
-		return nil, fmt.Errorf("topic %q must exist, with %s=true", shortName(name), config.DeadLetterEnable)
+		return nil, wrongLetterTopic{fmt.Errorf("topic %q must exist, with %s=true", shortName(name), config.DeadLetterEnable)}
 	}
 	return t, nil
 }

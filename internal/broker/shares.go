@@ -37,7 +37,7 @@ func newShares(b *Broker) *Shares {
 	s := &Shares{b: b}
 	s.init(b.cfg.Clock)
 	s.sessions.all, s.sessions.byConn = map[sessionKey]*shareSession{}, map[*conn][]*shareSession{}
-	s.letters.Shares, s.letters.listed = s, map[letterJob]bool{}
+	s.letters.Shares, s.letters.listed, s.letters.refused = s, map[letterJob]bool{}, map[letterJob]wrongLetterTopic{}
 	return s
 }
 

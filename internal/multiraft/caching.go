@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -36,13 +37,14 @@ import (
 // other voters. Then it warns, and goes on without them if the Cacher allows that.
 const uncleanAfter = 10
 
-// caching is a replica's part in this. Only the shard uses it.
+// caching is a replica's part in this. Only the shard uses it, except for waiting.
 type caching struct {
 	sm   Cacher // nil: all entries are synced
 	used bool   // this process has given the log a cached write
 
 	preVotes, votes ballots
-	waitingSince    uint64 // the tick, plus 1, of the first doubtful vote since the last leader; 0: none
+	waitingSince    uint64      // the tick, plus 1, of the first doubtful vote since the last leader; 0: none
+	waiting         atomic.Bool // waitingSince is set
 	warned          bool
 	lossyTerm       uint64 // the term of the last election that Cacher.MayHaveLost is about
 }
@@ -195,6 +197,7 @@ func (c *caching) doubtfulCount(r *Replica, t *ballots) bool {
 	}
 	if c.waitingSince == 0 {
 		c.waitingSince = r.tickCount + 1
+		c.waiting.Store(true)
 	}
 	if r.tickCount < c.waitingSince+uncleanAfter*uint64(r.svc.cfg.ElectionTicks) {
 		return false
@@ -217,7 +220,13 @@ func (c *caching) leaderReady(term uint64) {
 }
 
 // leaderKnown ends the wait for voters.
-func (c *caching) leaderKnown() { c.waitingSince, c.warned = 0, false }
+func (c *caching) leaderKnown() {
+	c.waitingSince, c.warned = 0, false
+	c.waiting.Store(false)
+}
+
+// NeedsAllVotes says whether a replica has got doubtful votes since it last knew a leader.
+func NeedsAllVotes(r *Replica) bool { return r.caching.waiting.Load() }
 
 // answered gives raft a follower's answer to an append or a heartbeat.
 func (c *caching) answered(r *Replica, m raftpb.Message) {

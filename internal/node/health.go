@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
 )
 
 const (
@@ -109,4 +111,17 @@ func (n *Node) logPartitions(state string, h *cluster.Health) {
 		return
 	}
 	n.log.Warn(state, "leaderless", h.Leaderless, "under_replicated", h.UnderReplicated, "partitions", h.Partitions, "such_as", h.Suffering[0].String())
+}
+
+// troubleOf implements broker.Config.Trouble.
+func troubleOf(c *Core, p *metadata.Partition) (metadata.Cause, string) {
+	switch r, open := c.raft.Group(p.Group); {
+	case !open:
+		return c.reconciler.WhyClosed(p)
+	case r.Fenced():
+		return metadata.Fenced, ""
+	case multiraft.NeedsAllVotes(r):
+		return metadata.NeedsAllVotes, ""
+	}
+	return "", ""
 }

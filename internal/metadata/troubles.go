@@ -1,0 +1,28 @@
+package metadata
+
+// TroublesTag is the number of a tagged field of DescribeLogDirs. If the request has it, the answer
+// has the node's Troubles there, as a JSON list.
+const TroublesTag = 0x63_6874
+
+// Trouble is a node's own word on why its replicas of a topic do not work.
+type Trouble struct {
+	Cause      Cause   `json:"cause"`
+	Topic      string  `json:"topic"`
+	Partitions []int32 `json:"partitions"`
+	Detail     string  `json:"detail,omitempty"` // the error of the first one
+	User       int     `json:"user,omitempty"`   // with Forbidden: the id under which the node runs
+}
+
+// Cause is a kind of Trouble. Readers ignore those that they do not know.
+type Cause string
+
+// With the first four causes a replica takes no part in its Raft group.
+const (
+	NoMemory  Cause = "memory"    // the node has opened as many replicas as it has memory for
+	Forbidden Cause = "forbidden" // it may not open the files
+	Unopened  Cause = "unopened"  // opening has failed for another reason
+	Fenced    Cause = "fenced"    // the replica can't be trusted
+
+	NeedsAllVotes Cause = "caching" // after a crash with write.caching, a majority elects nobody
+	LettersWait   Cause = "letters" // a share group's topic for dead letters takes none
+)
