@@ -53,7 +53,7 @@ func (c *comparison) warm(ctx context.Context, s *system) error {
 // settles says whether a system is Kafka and has a row that measures latency.
 func (c *comparison) settles(s *system) bool {
 	return s.column == theirs && c.warmUp > 0 && slices.ContainsFunc(c.rows, func(r row) bool {
-		return (r.tls || c.tls) == s.tls && (r.workload() == "latency" || r.workload() == "e2e")
+		return (r.tls || c.tls) == s.tls && (r.workload() == "latency" || strings.HasSuffix(r.workload(), "e2e"))
 	})
 }
 
@@ -63,7 +63,16 @@ func (c *comparison) settle(ctx context.Context, s *system) error {
 	if !c.settles(s) {
 		return nil
 	}
-	r, err := named("e2e")
+	err := c.settleBy(ctx, s, "e2e")
+	if err == nil && slices.ContainsFunc(c.rows, func(r row) bool { return r.name == "queue-e2e" }) {
+		err = c.settleBy(ctx, s, "queue-e2e")
+	}
+	return err
+}
+
+// settleBy repeats a row until its latency is steady.
+func (c *comparison) settleBy(ctx context.Context, s *system, name string) error {
+	r, err := named(name)
 	if err != nil {
 		return err
 	}
