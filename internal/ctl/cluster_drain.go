@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/balance"
@@ -69,7 +69,7 @@ func clusterDrain(o *options) *cobra.Command {
 				fmt.Fprintf(s.errs, "node %d is being emptied: chronik cluster status shows how far that is\n", id)
 				return nil
 			}
-			return s.awaitEmpty(ctx, id)
+			return s.awaitEmpty(ctx, id, connectionFlags(cmd))
 		}}
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "let the node take part again")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node is empty, and show the progress")
@@ -77,37 +77,30 @@ func clusterDrain(o *options) *cobra.Command {
 	return cmd
 }
 
-// stuckLooks is at how many looks in a row partitions must be stuck before awaitEmpty says that
-// they may be lost. A partition has no leader during an election either.
-const stuckLooks = 5
+// stillLooks is after how many looks without progress awaitEmpty finds out the reason.
+const stillLooks = 3
 
-func (s *session) awaitEmpty(ctx context.Context, id int32) error {
+// awaitEmpty shows the progress of a drain. flags are for the commands that it advises.
+func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) error {
 	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
 		return fmt.Errorf("node %d is being emptied, and may still hold replicas: %w", id, err)
 	}
-	said, stuck := "", 0
+	said, reason, still, wasStuck := "", "", 0, false
 	for {
 		topics, err := s.Admin.ListTopicsWithInternal(ctx)
 		if err != nil {
 			return err
 		}
-		o := &ops.Overview{}
-		if err := s.ListNodes(ctx, o); err != nil {
-			return err
-		}
-		o.Moving, err = s.Moving(ctx, nil)
+		_, err = s.Moving(ctx, nil)
 		denied := errors.Is(err, kerr.ClusterAuthorizationFailed) // earlier releases needed only the topics
 		if err != nil && !denied {
 			return err
 		}
-		left, lost, internal := 0, []kadm.PartitionDetail{}, false
+		left := 0
 		for _, t := range topics.Sorted() {
 			for _, p := range t.Partitions.Sorted() {
 				if slices.Contains(p.Replicas, id) {
 					left++
-					if !denied && o.Stuck(p) {
-						lost, internal = append(lost, p), internal || t.IsInternal
-					}
 				}
 			}
 		}
@@ -123,14 +116,18 @@ func (s *session) awaitEmpty(ctx context.Context, id int32) error {
 			}
 			say = fmt.Sprintf("node %d keeps replicas until moves that were cancelled or got another target have ended: see chronik cluster status", id)
 		}
-		if left == 0 || left > len(lost) {
-			stuck = 0
-		} else if stuck++; stuck == stuckLooks {
-			return withoutMajority(id, lost, internal)
-		}
 		if say != said {
-			said = say
+			said, still, wasStuck = say, 0, false
 			fmt.Fprintln(s.errs, say)
+		} else if still++; still%stillLooks == 0 && !denied {
+			why, stuck := holdUp(ctx, s, id, flags)
+			if stuck && wasStuck { // once may be a restart
+				return fmt.Errorf("node %d can't be emptied: %s", id, why)
+			}
+			if why != reason && !stuck {
+				fmt.Fprintln(s.errs, "waiting: "+why)
+			}
+			reason, wasStuck = why, stuck
 		}
 		if err := pause(ctx); err != nil {
 			return fmt.Errorf("replicas are left on node %d, and go on moving without this command: %w", id, err)
@@ -177,22 +174,29 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 	}
 }
 
-// withoutMajority is the error about partitions that can't leave a node. internal says that some
-// belong to an internal topic. Then deleting the other topics would not empty the node.
-func withoutMajority(id int32, lost []kadm.PartitionDetail, internal bool) error {
-	var partitions, topics ops.Named
-	for _, p := range lost {
-		partitions = append(partitions, ops.PartitionName(p.Topic, p.Partition))
-		if !slices.Contains(topics, p.Topic) {
-			topics = append(topics, p.Topic)
+// holdUp says what the drain of a node waits for. stuck says that waiting does not help.
+func holdUp(ctx context.Context, s *session, id int32, flags []string) (why string, stuck bool) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	o, err := s.Overview(ctx)
+	if err != nil {
+		return "the cluster does not describe itself: " + err.Error(), false
+	}
+	found, stuck := o.Obstacles(id)
+	var lines []string
+	for _, f := range found {
+		lines = append(lines, f.What, "  "+f.WithFlags(flags).Do)
+	}
+	moves := slices.DeleteFunc(o.Moving, func(m ops.Move) bool { return !slices.Contains(m.Removing, id) })
+	if len(moves) > 0 && !stuck {
+		var all ops.Move
+		s.Measure(ctx, moves)
+		for _, m := range moves {
+			all.Copied, all.Bytes = all.Copied+m.Copied, all.Bytes+m.Bytes
 		}
+		lines = append(lines, fmt.Sprintf("%d moves are under way, and have copied %s", len(moves), all.Progress()))
 	}
-	advice := "copy what you need from their other partitions, and delete the topics with chronik topic delete " + strings.Join(topics, " ")
-	if internal {
-		advice = "internal topics are among them and can't be deleted, so restore a backup, or copy your records to a new cluster"
-	}
-	return fmt.Errorf("node %d can't be emptied, because no majority of the replicas of %s can be reached. Start their nodes with their disks. If the disks are lost, "+
-		"these partitions are lost too: %s", id, partitions, advice)
+	return cmp.Or(strings.Join(lines, "\n"), "the next moves have not begun yet"), stuck
 }
 
 func clusterRestartReady(o *options) *cobra.Command {

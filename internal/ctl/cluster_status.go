@@ -13,7 +13,8 @@ import (
 var errUnhealthy = errors.New("the cluster has faults")
 
 func clusterStatus(o *options) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the nodes, the problems, and their remedies", Args: cobra.NoArgs,
+	var cmd *cobra.Command
+	cmd = &cobra.Command{Use: "status", Short: "Show the nodes, the problems, and their remedies", Args: cobra.NoArgs,
 		Long: "Show the nodes, the problems, and their remedies. The exit code is 0 if there is no problem.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			view, err := s.Overview(ctx)
@@ -21,6 +22,9 @@ func clusterStatus(o *options) *cobra.Command {
 				return err
 			}
 			r := view.Report()
+			for i, f := range r.Findings {
+				r.Findings[i] = f.WithFlags(connectionFlags(cmd))
+			}
 			if err := s.print(r, func() { s.printStatus(r) }); err != nil {
 				return err
 			}
@@ -29,6 +33,18 @@ func clusterStatus(o *options) *cobra.Command {
 			}
 			return nil
 		})}
+	return cmd
+}
+
+// connectionFlags returns the flags with which a command was told its cluster and login, so that an
+// advised command reaches the same cluster.
+func connectionFlags(cmd *cobra.Command) (flags []string) {
+	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file"} {
+		if f := cmd.Flag(name); f != nil && f.Changed {
+			flags = append(flags, "--"+name, ops.Quoted(f.Value.String()))
+		}
+	}
+	return flags
 }
 
 func (s *session) printStatus(r *ops.Report) {

@@ -16,12 +16,13 @@ type Trouble struct {
 // Cause is a kind of Trouble. Readers ignore those that they do not know.
 type Cause string
 
-// With the first four causes a replica takes no part in its Raft group.
+// With the first five causes a replica has no vote in its Raft group.
 const (
 	NoMemory  Cause = "memory"    // the node has opened as many replicas as it has memory for
 	Forbidden Cause = "forbidden" // it may not open the files
 	Unopened  Cause = "unopened"  // opening has failed for another reason
 	Fenced    Cause = "fenced"    // the replica can't be trusted
+	Refilled  Cause = "refilled"  // it has started empty, in place of a lost one
 
 	NeedsAllVotes Cause = "caching" // after a crash with write.caching, a majority elects nobody
 	LettersWait   Cause = "letters" // a share group's topic for dead letters takes none

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,6 +121,8 @@ func troubleOf(c *Core, p *metadata.Partition) (metadata.Cause, string) {
 		return c.reconciler.WhyClosed(p)
 	case r.Fenced():
 		return metadata.Fenced, ""
+	case slices.ContainsFunc(p.All(), func(old metadata.Replica) bool { return old.Node == c.cfg.ID() && p.Lost(old.ID) }):
+		return metadata.Refilled, ""
 	case multiraft.NeedsAllVotes(r):
 		return metadata.NeedsAllVotes, ""
 	}

@@ -55,6 +55,7 @@ type Overview struct {
 	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
 	// reportsDamage has the nodes that mark damaged replicas in held. Earlier releases do not.
 	reportsDamage []int32
+	troubles      troubles
 	// silent has the nodes that are up and have failed to describe their disks.
 	silent []int32
 	// noConfigs has the nodes that are up and have failed to describe their configs.
@@ -77,8 +78,9 @@ type Node struct {
 	Replicas int    `json:"replicas"`
 	Draining bool   `json:"draining"`
 	// DiskSize and DiskFree are in bytes, 0 if unknown.
-	DiskSize int64 `json:"disk_size_bytes"`
-	DiskFree int64 `json:"disk_free_bytes"`
+	DiskSize int64  `json:"disk_size_bytes"`
+	DiskFree int64  `json:"disk_free_bytes"`
+	dir      string // its data directory, empty if unknown
 }
 
 // State is up, down, draining or empty. An empty node can be stopped and removed.
@@ -350,6 +352,7 @@ const quorumLag = 10
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.UnknownTags.Set(metadata.DamagedTag, nil)
+	req.UnknownTags.Set(metadata.TroublesTag, nil)
 	o.addDisks(s.Client.RequestSharded(ctx, req))
 }
 
@@ -372,7 +375,9 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		if hasDamagedTag(&resp.UnknownTags) {
 			o.reportsDamage = append(o.reportsDamage, n.ID)
 		}
+		o.troubles.add(n.ID, resp)
 		for _, d := range resp.Dirs {
+			n.dir = d.Dir
 			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
 			o.held[n.ID] = append(o.held[n.ID], d.Topics...)
 			for _, t := range d.Topics {
@@ -422,7 +427,8 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	for _, n := range o.nodes {
 		if n.Up {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(n.ID),
-				ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass}, compared...)})
+				ConfigNames: append([]string{config.Drain, config.PartitionBalance, config.NodeVersion, config.AuthorizerClass,
+					config.PartitionAbsence, config.LeaderThrottledRate, config.FollowerThrottledRate}, compared...)})
 		}
 	}
 	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))

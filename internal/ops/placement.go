@@ -143,35 +143,6 @@ func (r Move) Progress() string {
 	return fmt.Sprintf("%d%% of %s", r.Copied*100/r.Bytes, Size(r.Bytes))
 }
 
-// Stuck says whether a partition can't be moved, because it has no leader and no majority of its
-// replicas can be reached. During a move the previous replicas and the target count separately.
-// A partition with a leader works, whichever of them are away.
-func (o *Overview) Stuck(p kadm.PartitionDetail) bool {
-	if p.Leader >= 0 {
-		return false
-	}
-	var move Move
-	if i := slices.IndexFunc(o.Moving, func(m Move) bool { return m.Topic == p.Topic && m.Partition == p.Partition }); i >= 0 {
-		move = o.Moving[i]
-	}
-	return !o.reachesMajority(p.Replicas, move.Adding) || !o.reachesMajority(p.Replicas, move.Removing)
-}
-
-// reachesMajority says whether most nodes can be reached. Those in except do not count.
-func (o *Overview) reachesMajority(nodes, except []int32) bool {
-	all, up := 0, 0
-	for _, id := range nodes {
-		if slices.Contains(except, id) {
-			continue
-		}
-		all++
-		if n := o.node(id); n != nil && n.Up {
-			up++
-		}
-	}
-	return 2*up > all
-}
-
 // Stoppable returns the reason for which a node, or any node if it is -1, should not be stopped
 // now. remarks are about problems that do not end by waiting. The error is ErrPartial in place
 // of a yes that hidden topics could make wrong.

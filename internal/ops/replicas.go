@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/record"
 )
 
-// MoreReplicas returns the moves that give each partition of a topic three replicas, or one on each
-// node that can take it. Present replicas stay, and moving partitions are left out. A new replica
+// MoreReplicas returns the moves that give each partition of a topic three replicas, if there are
+// nodes for them. Present replicas stay, and moving partitions are left out. A new replica
 // goes to another rack if possible, and there to the node with the fewest. id is the topic's.
 func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) {
 	t := o.topic(topic)
@@ -46,7 +46,7 @@ func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) 
 			to = append(to, best.ID)
 			added[best.ID]++
 		}
-		if more := len(to) - len(p.Replicas); more > 0 {
+		if more := len(to) - len(p.Replicas); more > 0 && len(to) == 3 {
 			rows = append(rows, PlannedMove{Topic: topic, Partition: p.Partition, From: p.Replicas,
 				To: to, Bytes: int64(more) * o.bytes[of]})
 		}

@@ -38,7 +38,7 @@ const (
 	ShowMoves      Step = "moves"
 )
 
-// Action is a subcommand of chronik with its arguments.
+// Action is a subcommand of chronik with its arguments. Further commands may follow "&&" or "|".
 type Action []string
 
 // String returns the action as a command for a terminal.
@@ -47,6 +47,31 @@ func (a Action) String() string {
 		return ""
 	}
 	return "chronik " + strings.Join(a, " ")
+}
+
+// then adds a subcommand that runs if the action succeeds.
+func (a Action) then(next ...string) Action {
+	if len(a) == 0 {
+		return next
+	}
+	return slices.Concat(a, Action{"&&", "chronik"}, next)
+}
+
+// WithFlags returns the finding with flags added to each command of its action.
+func (f Finding) WithFlags(flags []string) Finding {
+	if len(f.Action) == 0 {
+		return f
+	}
+	var with Action
+	for _, word := range f.Action {
+		if word == "&&" || word == "|" {
+			with = append(with, flags...)
+		}
+		with = append(with, word)
+	}
+	f.Action = append(with, flags...)
+	f.Do = strings.TrimSpace(f.Advice + " " + f.Action.String())
+	return f
 }
 
 // judge collects findings.
@@ -80,7 +105,7 @@ func forPartitions(advice string, partitions Named) remedy {
 // forDisk returns an advice that leads to the retention of the largest topic on a node's disk.
 func (o *Overview) forDisk(advice string, node int32) remedy {
 	if topic := o.largest(node); topic != "" {
-		return remedy{advice: advice, step: LowerRetention, of: topic}
+		return remedy{advice: advice + " The largest topic there is " + topic + ".", step: LowerRetention, of: topic}
 	}
 	return remedy{advice: advice, step: ShowNodes}
 }
@@ -127,62 +152,23 @@ func (n Named) counted(one, several string) string {
 const nearlyFull = 90
 
 // freeSpace is the advice for a full disk.
-const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.ms=1d), delete topics, or enlarge the disk. Never delete files by hand."
+const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.bytes=64MiB --set segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. Never delete files by hand."
 
 // Report judges the state of the cluster.
 func (o *Overview) Report() *Report {
 	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
 	j := &judge{found: r.Findings}
-	up := 0
+	c, up := o.census(), len(o.ids(true))
+	r.Partitions, r.Leaderless, r.UnderReplicated = c.partitions, c.withoutLeader(), len(c.lacking.names)
 	for _, n := range o.nodes {
 		if n.Up {
-			up++
-			continue
-		}
-		j.bad(remedy{"Start it again. If it is gone for good, its replicas are rebuilt on other nodes after 15 minutes; then run:",
-			Action{"cluster", "remove", fmt.Sprint(n.ID)}, RemoveNode, fmt.Sprint(n.ID)},
-			"node %d (%s) can't be reached", n.ID, n.Address)
-	}
-	var leaderless, lacking, single Named
-	catchUp := map[int32]bool{}
-	for i := range o.topics {
-		t := &o.topics[i]
-		few := 0
-		for j := range t.Partitions {
-			r.Partitions++
-			p := &t.Partitions[j]
-			if p.Leader < 0 {
-				leaderless = append(leaderless, PartitionName(*t.Topic, p.Partition))
-			}
-			if m := o.missing(t, p); len(m) > 0 {
-				lacking = append(lacking, PartitionName(*t.Topic, p.Partition))
-				for _, id := range m {
-					if n := o.node(id); n != nil && n.Up {
-						catchUp[id] = true
-					}
-				}
-			}
-			if len(p.Replicas) < min(3, up) {
-				few++
-			}
-		}
-		if few > 0 && !t.IsInternal {
-			single = append(single, *t.Topic)
+			o.judgeTroubles(j, n)
+		} else {
+			o.judgeDown(j, c, n)
 		}
 	}
-	leaderless.usersFirst()
-	lacking.usersFirst()
-	r.Leaderless, r.UnderReplicated = len(leaderless), len(lacking)
-	if len(leaderless) > 0 {
-		j.bad(forPartitions("A partition is led while most of its replicas can be reached: bring their nodes back.", leaderless), "%s no leader, and can't be used: %s", leaderless.counted("partition has", "partitions have"), leaderless)
-	}
-	if len(lacking) > 0 {
-		do := forPartitions("They get their replicas back when those nodes are back.", lacking)
-		if len(catchUp) > 0 {
-			do = remedy{"Replicas are catching up. Wait before you stop another node:", Action{"cluster", "restart-ready", "--wait"}, ShowNodes, ""}
-		}
-		j.bad(do, "%s a replica: %s", lacking.counted("partition lacks", "partitions lack"), lacking)
-	}
+	o.judgeLeaderless(j, c)
+	c.judgeLacking(j)
 	if what := o.damage(); what != "" {
 		j.bad(remedy{advice: damageAdvice, step: ShowNodes}, "%s", what)
 	}
@@ -195,7 +181,7 @@ func (o *Overview) Report() *Report {
 		j.note(remedy{advice: "Add nodes: the third one makes it three by itself."}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
 	}
 	if o.headless {
-		j.bad(remedy{advice: "Bring back most of the nodes that vote on it.", step: ShowNodes}, "the cluster's metadata has no leader, and nothing can be created or changed")
+		o.judgeHeadless(j)
 	}
 	for _, n := range o.nodes {
 		if changes := o.undecided[n.ID]; changes != "" {
@@ -208,11 +194,7 @@ func (o *Overview) Report() *Report {
 	if lagging := slices.DeleteFunc(slices.Clone(o.lagging), func(id int32) bool { return id == removedNode }); len(lagging) > 0 {
 		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(lagging))
 	}
-	if len(single) > 0 {
-		j.note(remedy{advice: fmt.Sprintf("Give them more: chronik reassign plan %s -r %d >plan.json, then chronik reassign start --plan plan.json --wait", strings.Join(single[:min(3, len(single))], " "), min(3, up)),
-			step: AddReplicas, of: single[0]},
-			"%s fewer than %d replicas, and can't be used while a node is down: %s", single.counted("topic has", "topics have"), min(3, up), single)
-	}
+	o.judgeFew(j, c.few)
 	if o.Partial {
 		j.note(remedy{advice: "An administrator can allow that: chronik acl allow USER describe --topic '*'"}, "topics that you may not describe were not judged")
 	}
@@ -222,11 +204,7 @@ func (o *Overview) Report() *Report {
 	if o.Paused {
 		j.note(remedy{action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}, "partitions do not move by themselves")
 	}
-	if !o.OneAddress() && slices.ContainsFunc(o.nodes, func(n *Node) bool { return n.Draining }) {
-		if stuck := balance.Stuck(o.BalanceState()); len(stuck) > 0 {
-			j.bad(remedy{advice: balance.StuckAdvice, step: ShowMoves}, "a node can't be emptied: %s", stuck[0])
-		}
-	}
+	o.judgeMoves(j)
 	r.Findings = j.found
 	r.Healthy = !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Bad })
 	return r
@@ -258,7 +236,11 @@ func (o *Overview) judgeDisks(j *judge) {
 		if full >= nearlyFull {
 			say = j.bad
 		}
-		say(o.forDisk("Partitions move to other nodes if those have space. Otherwise add nodes or disk space, or lower the retention of topics.", n.ID), "the disk of node %d is %d%% full", n.ID, full)
+		advice := "Add nodes or disk space, or lower the retention of topics."
+		if len(o.nodes) > 1 && !o.Paused {
+			advice = "Partitions move away if a node without them has space. Otherwise add nodes or disk space, or lower the retention of topics."
+		}
+		say(o.forDisk(advice, n.ID), "the disk of node %d is %d%% full", n.ID, full)
 	}
 }
 

@@ -36,7 +36,7 @@ func TestFindingsNameTheirNextStep(t *testing.T) {
 	for _, f := range troubled().Report().Findings {
 		got = append(got, fmt.Sprint(f.Step, ":", f.Of))
 	}
-	want := "[remove node:5 partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
+	want := "[nodes: partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
 	if fmt.Sprint(got) != want {
 		t.Errorf("the steps are\n%v, want\n%s", got, want)
 	}

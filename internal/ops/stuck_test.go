@@ -3,10 +3,10 @@ package ops
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A drain advises to delete the topics of stuck partitions. So a move to a dead node must not make
+// A drain advises to give up records of stuck partitions. So a move to a dead node must not make
 // a working partition seem lost, and a move to running nodes must not hide a lost one.
 func TestOnlyPartitionsWithoutAMajorityAreStuck(t *testing.T) {
 	type ids = []int32
@@ -25,7 +25,8 @@ func TestOnlyPartitionsWithoutAMajorityAreStuck(t *testing.T) {
 		"most previous replicas are dead":        {-1, ids{1, 2, 3, 8, 9}, ids{2, 3}, ids{8, 9}, true},
 	} {
 		o := &Overview{nodes: nodes, Moving: []Move{{Topic: "t", Adding: c.adding, Removing: c.removing}}}
-		if got := o.Stuck(kadm.PartitionDetail{Topic: "t", Leader: c.leader, Replicas: c.replicas}); got != c.stuck {
+		o.topics = []kmsg.MetadataResponseTopic{{Topic: new("t"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: c.leader, Replicas: c.replicas}}}}
+		if _, got := o.Obstacles(8); got != c.stuck {
 			t.Errorf("%s: stuck is %t", name, got)
 		}
 	}
