@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // The disk is full. The commands say so, and what to do.
@@ -36,6 +38,34 @@ func TestCommandsNameAFullDisk(t *testing.T) {
 	if out := must(t, "", "consume", "orders", "-e"); !strings.HasPrefix(out, "kept\n") {
 		t.Errorf("consumed %q", out)
 	}
+}
+
+// One file has all records of the topic, and the full disk takes no more that would end it.
+func TestLowerRetentionFreesAFullDisk(t *testing.T) {
+	beside(t)
+	disk := single(t, func(c *config.Node) { c.Kafka["log.retention.check.interval.ms"] = "1000" })
+	must(t, "", "topic", "create", "big", "-p", "1")
+	must(t, strings.Repeat(strings.Repeat("x", 9999)+"\n", 600), "produce", "big", "-z", "none")
+	disk.SetCapacity(disk.Used() + 100<<20)
+	must(t, "", "topic", "alter", "big", "--set", "retention.bytes=1MiB", "--set", "segment.bytes=1MiB", "--execute")
+	eventually(t, func() error {
+		if size := bytesBelow(disk, "/data/topics/big"); size > 3<<20 {
+			return fmt.Errorf("the topic takes %d bytes", size)
+		}
+		return nil
+	})
+	if out := must(t, "", "consume", "big", "-e"); len(out) < 1e6 {
+		t.Errorf("only %d bytes are left", len(out))
+	}
+}
+
+func bytesBelow(disk vfs.FS, path string) int64 {
+	info, _ := disk.Stat(path) // a file may have gone
+	entries, _ := disk.List(path)
+	for _, e := range entries {
+		info.Size += bytesBelow(disk, filepath.Join(path, e))
+	}
+	return info.Size
 }
 
 // The reserve is used up, so that coordinators refuse too. The commands for groups name the disk.

@@ -36,7 +36,7 @@ func TestFindingsNameTheirNextStep(t *testing.T) {
 	for _, f := range troubled().Report().Findings {
 		got = append(got, fmt.Sprint(f.Step, ":", f.Of))
 	}
-	want := "[nodes: partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
+	want := "[remove node:5 partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
 	if fmt.Sprint(got) != want {
 		t.Errorf("the steps are\n%v, want\n%s", got, want)
 	}
@@ -63,7 +63,7 @@ func TestMoreReplicasGoToAnAvoidedNodeLast(t *testing.T) {
 // Behind one address, the drained node seems to hold everything and to be the only one.
 func TestADrainBehindOneAddressIsNoFault(t *testing.T) {
 	o := troubled()
-	o.nodes, o.topics = []*Node{{ID: 1, Up: true, Draining: true}}, o.topics[2:]
+	o.nodes, o.topics = []*Node{{ID: 1, Up: true, Draining: true, Replicas: 1}}, o.topics[2:]
 	for _, oneAddress := range []bool{false, true} {
 		o.unlisted = oneAddress
 		if r := o.Report(); r.Healthy != oneAddress {
@@ -120,5 +120,12 @@ func TestDamageOfHiddenTopicsIsNotNamed(t *testing.T) {
 	}
 	if got := o.damage(); got != "2 replicas have damaged records: short-0 on node 1, single-0 on node 1" {
 		t.Error(got)
+	}
+}
+
+func TestAdvisedCommandsReachTheSameCluster(t *testing.T) {
+	f := Finding{Advice: "Run:", Action: Action{"a"}.then("b", "|", "chronik", "c")}.WithFlags([]string{"-b", Quoted("[::1]:1")})
+	if want := "Run: chronik a -b '[::1]:1' && chronik b -b '[::1]:1' | chronik c -b '[::1]:1'"; f.Do != want {
+		t.Error(f.Do)
 	}
 }
