@@ -1,7 +1,7 @@
 // Command pods runs the pods of the chart as processes of one machine, and updates them as
 // Kubernetes does: all start at once, and later each is replaced when the startup probe of the one
-// before succeeds. It shows that the first start does not wait for itself, and that an update loses
-// nothing.
+// before succeeds. It shows that the first start does not wait for itself, and that neither an
+// update nor the loss of a volume loses anything.
 //
 // It needs root, and a machine of its own: it writes /etc/hosts and the files that pods mount
 // (test/release/apart.sh).
@@ -56,7 +56,7 @@ func run(manifests, secret string) error {
 		return err
 	}
 	var set appsv1.StatefulSet
-	var settings corev1.ConfigMap
+	var settings corev1.ConfigMap // with the keys of all ConfigMaps
 	for doc := range strings.SplitSeq(string(text), "\n---\n") {
 		switch {
 		case strings.Contains(doc, "\nkind: StatefulSet\n"):
@@ -75,7 +75,7 @@ func run(manifests, secret string) error {
 	hosts := "127.0.0.1 localhost\n"
 	for i := range pods {
 		id := int(set.Spec.Ordinals.Start) + i
-		pods[i] = newPod(&set, id)
+		pods[i] = newPod(&set, &settings, id)
 		hosts += fmt.Sprintf("%s %s.%s.default.svc.cluster.local\n", pods[i].ip, pods[i].name, set.Spec.ServiceName)
 	}
 	if err := os.WriteFile("/etc/hosts", []byte(hosts), 0o644); err != nil {
@@ -89,7 +89,8 @@ func run(manifests, secret string) error {
 	return err
 }
 
-// update starts the cluster, writes records, replaces every pod, and reads the records.
+// update starts the cluster, writes records, replaces every pod, and reads the records. The second
+// pod gets an empty volume.
 func update(pods []*pod) error {
 	for _, p := range pods {
 		if err := p.start(); err != nil {
@@ -116,6 +117,11 @@ func update(pods []*pod) error {
 			other := pods[(i+1)%len(pods)]
 			if _, err := other.run("", other.spec.StartupProbe.Exec.Command...); err == nil {
 				return fmt.Errorf("%s is down, and the update would go on with %s", p.name, other.name)
+			}
+		}
+		if i == 1 {
+			if err := os.RemoveAll("/data/" + p.name); err != nil {
+				return err
 			}
 		}
 		if err := errors.Join(p.start(), p.await()); err != nil {
@@ -171,7 +177,7 @@ func mount(set *appsv1.StatefulSet, settings *corev1.ConfigMap, secret string) e
 	return nil
 }
 
-func newPod(set *appsv1.StatefulSet, id int) *pod {
+func newPod(set *appsv1.StatefulSet, settings *corev1.ConfigMap, id int) *pod {
 	p := &pod{name: fmt.Sprintf("%s-%d", set.Name, id), ip: fmt.Sprintf("127.0.0.%d", id+1), spec: set.Spec.Template.Spec.Containers[0]}
 	fields := map[string]string{
 		"metadata.name": p.name,
@@ -182,8 +188,10 @@ func newPod(set *appsv1.StatefulSet, id int) *pod {
 	p.env = []string{"CHRONIK_KAFKA_ADDR=" + net.JoinHostPort(p.ip, "9092"), "CHRONIK_ADMIN_ADDR=" + net.JoinHostPort(p.ip, "9644"), "CHRONIK_DATA_DIR=/data/" + p.name}
 	for _, e := range p.spec.Env {
 		value := strings.ReplaceAll(e.Value, "$(POD_NAME)", p.name)
-		if e.ValueFrom != nil {
-			value = fields[e.ValueFrom.FieldRef.FieldPath]
+		if from := e.ValueFrom; from != nil && from.ConfigMapKeyRef != nil {
+			value = settings.Data[from.ConfigMapKeyRef.Key]
+		} else if from != nil {
+			value = fields[from.FieldRef.FieldPath]
 		}
 		for _, m := range p.spec.VolumeMounts {
 			if m.SubPathExpr != "" && value == m.MountPath {

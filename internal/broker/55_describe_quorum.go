@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"strconv"
@@ -25,7 +26,8 @@ import (
 //
 // Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets
 // are exclusive, as in Kafka. Every node takes the request and asks the leader, because only the
-// leader knows the progress of the replicas.
+// leader knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait
+// with a new data directory (metadata.ClaimsTag).
 
 func init() {
 	serve(api{
@@ -73,6 +75,12 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *RequestContext, r 
 		resp.Topics, resp.Nodes = nil, nil
 		resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, b.withUndecided(err))
 	}
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == metadata.ClaimsTag && b.cfg.Directories != nil {
+			claims, _ := json.Marshal(b.cfg.Directories.Claims()) // texts and numbers can't fail
+			resp.UnknownTags.Set(tag, claims)
+		}
+	})
 	return resp, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // UnregisterBroker (key 64), 0. KIP-500.
@@ -17,6 +18,8 @@ import (
 // The request removes a stopped node from the cluster for good. Unlike Kafka, Chronik refuses it
 // while the node runs or has replicas, because a replica counts for its partition's majority until
 // it has been moved to another node.
+//
+// With metadata.AbandonTag it gives up only the node's old data directory.
 
 func init() {
 	serve(api{
@@ -35,13 +38,19 @@ func handleUnregisterBroker(b *Broker, ctx context.Context, rc *RequestContext, 
 	}
 	ctx, cancel := b.adminContext(ctx, 0)
 	defer cancel()
-	err := b.cfg.Controller.RemoveNode(ctx, req.BrokerID)
+	remove, done := b.cfg.Controller.RemoveNode, "a node was removed from the cluster"
+	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == metadata.AbandonTag && b.cfg.Directories != nil {
+			remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
+		}
+	})
+	err := remove(ctx, req.BrokerID)
 	if errors.Is(err, controller.ErrUnknownNode) {
 		err = coded(kerr.BrokerIDNotRegistered, err.Error())
 	}
 	if err == nil {
 		log := changeLog{b: b, rc: rc}
-		log.Info("a node was removed from the cluster", "node", req.BrokerID)
+		log.Info(done, "node", req.BrokerID)
 	}
 	resp.ErrorCode, resp.ErrorMessage = b.refusal(rc, err)
 	return resp, nil

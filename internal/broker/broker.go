@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/capacity"
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/defaults"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/metadata"
@@ -67,6 +68,8 @@ type Config struct {
 	// Undecided lists the metadata changes in this node's log that it does not know to be
 	// committed. May be nil.
 	Undecided func() []string
+	// Directories has the nodes that wait with a new data directory. It may be nil.
+	Directories *controller.Directories
 	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
 	// nil disables ElectLeaders.
 	TransferLeadership func(raftGroup uint64, node int32)

@@ -258,6 +258,7 @@ func TestCommandLineMistakesSayWhatToDo(t *testing.T) {
 		{[]string{"cluster", "elct"}, "did you mean elect?"},
 		{[]string{"cluster", "elect", "missing"}, "UNKNOWN_TOPIC"},
 		{[]string{"cluster", "remove", "7"}, "7"},
+		{[]string{"cluster", "abandon-disk", "1", "--execute"}, "does not wait"},
 		{[]string{"reassign", "start"}, "plan"},
 		{[]string{"reassign", "start", "--plan", "/no/such/file"}, "no such file"},
 		{[]string{"reassign", "start", "--plan", empty}, "t-0 has no replicas"},

@@ -60,11 +60,16 @@ func ReplicasOf(o Observer, img *metadata.Image, p *metadata.Partition) (r Repli
 		switch {
 		case img.Nodes[node] == nil || !o.Live(node):
 			r.Offline = append(r.Offline, node)
-		case !slices.Contains(r.Adding, node) && !o.Lags(p.Group, node):
+		case !slices.Contains(r.Adding, node) && !o.Lags(p.Group, node) && !refills(p, node):
 			r.InSync = append(r.InSync, node)
 		}
 	}
 	return r
+}
+
+// refills says whether a node has lost its replica, and the new one has not taken its place yet.
+func refills(p *metadata.Partition, node int32) bool {
+	return p.Change != nil && slices.ContainsFunc(p.Replicas, func(r metadata.Replica) bool { return r.Node == node && p.Lost(r.ID) })
 }
 
 // Suffering is a partition without a leader, or without some of its replicas.

@@ -198,8 +198,10 @@ func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
 // its addresses change; it may be repeated.
 //
 // A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a
-// learner there before Register returns. A node whose id belongs to another data directory is
-// refused with ErrNodeIdentity. Register ignores MetadataReplica, Voter and Version of n.
+// learner there before Register returns. A known id with a new data directory takes the place of
+// the old directory (directories.go); the error matches ErrNodeInUse while it has to wait for that.
+// A retired directory, and the id of a running node, are refused with ErrNodeIdentity. Register
+// ignores MetadataReplica, Voter and Version of n.
 func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
 	n.Version = c.cfg.Version
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)

@@ -63,6 +63,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, dama
 		refusal, damage = applyChangeReplicas(b, op.ChangeReplicas)
 	case *controllerpb.Command_EndChange:
 		refusal, damage = applyEndChange(b, op.EndChange)
+	case *controllerpb.Command_ReplaceDirectory:
+		refusal, damage = applyReplaceDirectory(b, op.ReplaceDirectory)
 	case *controllerpb.Command_RemoveNode:
 		refusal, damage = applyRemoveNode(b, op.RemoveNode)
 	case *controllerpb.Command_RequireVersion:
@@ -126,17 +128,17 @@ func sameIdentity(old, n *metadata.Node) error {
 		return nil
 	}
 	return refuse(ErrNodeIdentity, "node id %d belongs to data directory %s, this one is %s: "+
-		"if the disk was emptied or replaced, start the node with a new, unused --node-id; if not, start it with its own --data-dir",
+		"if the disk was emptied or replaced, upgrade the node, or start it with a new, unused --node-id; if not, start it with its own --data-dir",
 		n.ID, old.Dir, n.Dir)
 }
 
-// notRetired refuses the data directory of a node that was removed, because the votes and records
-// in its log are outdated. The error is nil or an *Error.
+// notRetired refuses a data directory that was replaced, or whose node was removed, because the
+// votes and records in its log are outdated. The error is nil or an *Error.
 func notRetired(b *metadata.Builder, n *metadata.Node) error {
 	if !b.Retired(n.Dir) {
 		return nil
 	}
-	return refuse(ErrNodeIdentity, "data directory %s is that of a node that was removed from the cluster: "+
+	return refuse(ErrNodeIdentity, "data directory %s is that of a node that was removed from the cluster, or has run with another directory since: "+
 		"to come back, start the node with an empty --data-dir", n.Dir)
 }
 

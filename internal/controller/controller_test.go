@@ -337,7 +337,7 @@ func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
 	}
 }
 
-// A node whose disk was emptied needs a new node id (rules 5 and 6 of docs/internals/raft.md).
+// A node of an earlier release needs a new node id after its disk was emptied.
 func TestRegisterNodeRefusesAnotherDirectory(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 2)
 	c := fc.ctl(2)

@@ -29,6 +29,8 @@ type decision struct {
 	// request. A partition that has changed since, because a client has ordered a move for example,
 	// is left as it is.
 	planned *metadata.Image
+	// cleared is set if the request may retire a data directory.
+	cleared *clearance
 	n       int // items
 	// next is the first item that is not decided. committed is the first one whose decision is not
 	// applied yet.
@@ -62,6 +64,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 			p := w.Reassign.Partitions[i]
 			return partitionKey(p.Topic, p.Partition)
 		})
+	case *controllerpb.Ask_AbandonDirectory:
+		d.n = 1
 	case *controllerpb.Ask_ChangeUsers:
 		d.n = len(w.ChangeUsers.Changes)
 	case *controllerpb.Ask_CreateAcls:
@@ -208,6 +212,8 @@ func (r *round) take(d *decision) {
 		cmd = r.replace(d, w.Replace)
 	case *controllerpb.Ask_EndChange:
 		cmd = r.endChange(d, w.EndChange)
+	case *controllerpb.Ask_AbandonDirectory:
+		cmd = abandonDirectory(r, d, w.AbandonDirectory.Node, mark, done)
 	case *controllerpb.Ask_RemoveNode:
 		cmd = r.removeNode(d, w.RemoveNode.Node, mark, done)
 	case *controllerpb.Ask_RequireVersion:
@@ -319,18 +325,22 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 		item.Error = refuse(ErrOlderNode, "the cluster uses features that the release of node %d does not know: upgrade it", n.ID).proto()
 		return nil
 	}
+	if e, ok := notRetired(r.b, n).(*Error); ok {
+		item.Error = e.proto()
+		return nil
+	}
 	old := r.b.Node(n.ID)
-	if old != nil {
-		if e, ok := sameIdentity(old, n).(*Error); ok {
+	replaces := old != nil && old.Dir != n.Dir
+	switch {
+	case replaces:
+		if e := mayReplace(r, d, old, n); e != nil {
 			item.Error = e.proto()
 			return nil
 		}
+		n.MetadataReplica, n.Voter = r.b.NextReplica(), old.Voter // it votes once it has caught up
+	case old != nil:
 		n.MetadataReplica, n.Voter = old.MetadataReplica, old.Voter
-	} else {
-		if e, ok := notRetired(r.b, n).(*Error); ok {
-			item.Error = e.proto()
-			return nil
-		}
+	default:
 		if n.ID == 0 && r.c.cfg.TakesZero != nil && !r.c.cfg.TakesZero() {
 			item.Error = refuse(ErrOlderNode, "a node with id 0 can't join while others are down, or run a release that can't connect to it: start and upgrade them first, "+
 				"or give it another id").proto()
@@ -348,6 +358,9 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 	d.ans.Members = nil
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		d.ans.Members = append(d.ans.Members, nodeProto(members[id]))
+	}
+	if replaces {
+		return replaceDirectory(r, old, n)
 	}
 	if old != nil && old.Equal(n) {
 		return nil

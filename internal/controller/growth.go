@@ -111,6 +111,14 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	byID := func(a, b *metadata.Node) int { return cmp.Compare(a.ID, b.ID) }
 	slices.SortFunc(voters, byID)
 	slices.SortFunc(others, byID)
+	if len(voters) == 2 && len(others) == 0 {
+		// One of two voters can't be removed, because the other is no majority once it has stopped.
+		for i, n := range voters {
+			if stays := voters[1-i].ID; Drains(img.BrokerConfigs[n.ID]) && slices.Contains(live, stays) {
+				return []int32{stays}
+			}
+		}
+	}
 	keep := slices.Clone(voters)
 	most := Voters(len(img.Nodes))
 	if most < 3 {

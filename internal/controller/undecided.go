@@ -59,6 +59,8 @@ func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 	switch op := cmd.Op.(type) {
 	case *controllerpb.Command_RegisterNode:
 		add("register node %d", op.RegisterNode.GetNode().GetId())
+	case *controllerpb.Command_ReplaceDirectory:
+		add("retire the old data directory of node %d", op.ReplaceDirectory.GetNode().GetId())
 	case *controllerpb.Command_RemoveNode:
 		add("remove node %d", op.RemoveNode.Node)
 	case *controllerpb.Command_CreateTopics:

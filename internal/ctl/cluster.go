@@ -17,6 +17,7 @@ func clusterCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "cluster", Short: "Show a cluster's state, empty and remove nodes, or run a cluster on this machine"}, o)
 	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o), clusterElect(o), clusterBalance(o), clusterExplain(o))
+	cmd.AddCommand(clusterAbandonDisk(o))
 	return cmd
 }
 
@@ -37,8 +38,7 @@ func clusterRemove(o *options) *cobra.Command {
 	var do consent
 	cmd := &cobra.Command{Use: "remove NODE", Short: "Remove a stopped node from the cluster for good", Args: cobra.ExactArgs(1),
 		Long: "Remove a stopped node from the cluster for good. It must not hold partitions: move them to other nodes first (chronik reassign). " +
-			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory, " +
-			"unless the node founded the cluster. " + consentHelp,
+			"The cluster will refuse the node's data directory from then on. Its node id can be used again, with an empty directory. " + consentHelp,
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {

@@ -121,13 +121,18 @@ func (b *Builder) PutNode(n *Node) { b.nodes[n.ID], b.changed = n, true }
 // RemoveNode removes a node and its configs. Its data directory counts as Retired from then on.
 func (b *Builder) RemoveNode(n *Node) {
 	b.nodes[n.ID], b.changed = nil, true
-	b.retired = append(b.retired[:len(b.retired):len(b.retired)], n.Dir)
+	b.Retire(n.Dir)
 	if b.BrokerConfigs(n.ID) != nil {
 		b.PutBrokerConfigs(n.ID, nil)
 	}
 }
 
-// Retired reports whether a data directory belongs to a node that was removed.
+// Retire makes the cluster refuse a data directory for good.
+func (b *Builder) Retire(dir uuid.UUID) {
+	b.retired, b.changed = append(slices.Clip(b.retired), dir), true
+}
+
+// Retired reports whether a data directory was replaced, or its node removed.
 func (b *Builder) Retired(dir uuid.UUID) bool { return slices.Contains(b.retired, dir) }
 
 // Topic returns a topic by name, or nil.

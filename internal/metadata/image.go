@@ -178,8 +178,8 @@ type Image struct {
 	// so that a request that is repeated after an unknown outcome is not carried out twice.
 	// Builder.MarkRequest bounds it.
 	Requests []RequestMark
-	// Retired are the data directories of nodes that were removed from the cluster, in order of
-	// removal. They are refused when they come back.
+	// Retired are the data directories that were replaced, or whose nodes were removed, the oldest
+	// first. They are refused when they come back.
 	Retired []uuid.UUID
 	// Users and ACLs are nil if there never were any.
 	Users *auth.Users

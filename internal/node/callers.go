@@ -90,8 +90,8 @@ func (p *peers) joining() bool {
 	return p.node.core.Load() == nil && !p.node.formation.Identity().Founding()
 }
 
-// notRemoved returns an error if a peer has the directory of a removed node. Its id may belong to
-// another node by now. The peer may still call, so that it learns of its removal.
+// notRemoved returns an error if a peer has a retired directory. Its id may belong to another
+// directory by now. The peer may still call, so that it learns of its removal.
 func (p *peers) notRemoved(peer transport.PeerInfo) error {
 	if c := p.node.core.Load(); c != nil && slices.Contains(c.metadata.Image().Retired, peer.Dir) {
 		return fmt.Errorf("the process that answers as node %d was removed from the cluster: stop it", peer.NodeID)

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
@@ -315,7 +316,7 @@ func produceThroughFollowers(t *testing.T, nodes []*testNode, leader *testNode, 
 }
 
 // A node with a new id joins an existing cluster: it gets the metadata and partitions of new
-// topics, and can restart. With an empty disk its id is refused.
+// topics, and can restart, also with an empty disk.
 func TestNewNodeJoins(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
@@ -388,17 +389,8 @@ func TestNewNodeJoins(t *testing.T) {
 	n.stop()
 	n.cfg.Peers = slices.Clone(nodes[0].cfg.Peers)
 	n.fs = vfs.NewMem(99) // the disk is lost
-	if err := n.open(); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-n.Failed():
-		wantError(t, n.Err(), "node 4", "--node-id")
-	case <-n.Ready():
-		t.Error("an emptied disk came back under its old node id")
-	case <-time.After(bound):
-		t.Fatalf("neither refused nor ready: %v", n.readiness())
-	}
+	n.start()
+	eventually(t, joined)
 }
 
 // The --peers of a new node name one node of the cluster rightly, which does not lead the metadata.
@@ -457,9 +449,8 @@ func TestClusterGrownFromOneNodeSurvivesIt(t *testing.T) {
 	eventually(t, commit)
 }
 
-// The id of a founder whose disk was emptied is refused, with an error that says what to do. The
-// machine can join under a new id.
-func TestEmptiedDiskIsRefusedAndJoinsUnderANewID(t *testing.T) {
+// A founder whose disk was emptied gets its replicas and its vote back. Its old disk is refused.
+func TestAnEmptiedDiskIsFilledAgain(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)
@@ -469,37 +460,26 @@ func TestEmptiedDiskIsRefusedAndJoinsUnderANewID(t *testing.T) {
 		produce(t, c, "orders", i, "kept")
 	}
 	nodes[1].stop()
+	old := nodes[1].fs
 	nodes[1].fs = vfs.NewMem(99)
-	if err := nodes[1].open(); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-nodes[1].Failed():
-		wantError(t, nodes[1].Err(), "cluster "+nodes[0].image().ClusterID, "node 2", "--node-id")
-	case <-nodes[1].Ready():
-		t.Fatal("an emptied disk came back under its old node id")
-	case <-time.After(bound):
-		t.Fatalf("neither refused nor ready: %v", nodes[1].readiness())
-	}
-	if code, text := get(t, "http://"+nodes[1].AdminAddr()+"/readyz"); code != 503 || !strings.Contains(text, "--node-id") {
-		t.Errorf("readyz of the refused node: %d %q", code, text)
-	}
-	nodes[1].stop()
-
-	// The same machine and address, with a new id.
-	n := newTestNode(t, 4, func(cfg *config.Node) {
-		for _, p := range nodes[0].cfg.Peers {
-			if p.ID != 2 {
-				cfg.Peers = append(cfg.Peers, p)
+	nodes[1].start()
+	eventually(t, func() error { return votersOfMetadata(t, nodes, 1, 2, 3) })
+	eventually(t, func() error {
+		for _, p := range nodes[1].image().Topics.At("orders").Partitions {
+			if p.Change != nil {
+				return fmt.Errorf("orders-%d is being filled", p.Index)
 			}
 		}
-		cfg.RaftAddr = nodes[1].cfg.RaftAddr
+		return nil
 	})
-	n.start()
-	live := []*testNode{nodes[0], nodes[2], n}
-	eventually(t, func() error { return reach(live, live...) }) // replicas are placed on nodes that are known to be alive
-	createTopics(t, client(t, live), 6, 3, "more")
-	eventually(t, func() error { return allLed(live, "more") })
+	nodes[1].stop()
+	filled := nodes[1].fs
+	nodes[1].refusedFor(controller.ErrNodeIdentity, old)
+	nodes[1].fs = filled
+	nodes[1].start()
+	eventually(t, func() error { return allLed(nodes, "orders") })
+	nodes[0].stop()
+	live := nodes[1:]
 	for i := range int32(6) {
 		if got := consume(t, live, "orders", i, 1); got[0] != "kept" {
 			t.Errorf("orders-%d: %q", i, got)

@@ -80,6 +80,8 @@ type CoreConfig struct {
 	Older func(member func(node int32) bool) bool
 	// Current is that of controller.Config.
 	Current func(nodes []int32) (others []int32)
+	// Follow is bootstrap.Formation.Follow.
+	Follow func(context.Context) (incarnation uint64, err error)
 	// Callers is that of reconcile.Config.
 	Callers func() config.Peers
 	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes

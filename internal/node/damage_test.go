@@ -230,7 +230,7 @@ func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
 		}
 		return nil
 	})
-	wantError(t, bad.Err(), "metadata", "damaged", "--data-dir", "--node-id")
+	wantError(t, bad.Err(), "metadata", "damaged", "--data-dir")
 }
 
 // The next pass begins an hour later, and the node may have been restarted again by then.

@@ -263,7 +263,7 @@ func TestRefusedStarts(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(n.cfg.DataDir, walName)); err != nil {
 			t.Fatal(err)
 		}
-		wantError(t, n.open(), "its log (wal) is missing", "never an older copy", "--node-id")
+		wantError(t, n.open(), "its log (wal) is missing", "never an older copy", "--data-dir")
 	})
 	t.Run("only the log's lock is left", func(t *testing.T) {
 		n := onRealDisk(t)

@@ -60,6 +60,8 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 		return c.controller.HandleCall(ctx, from, method, body)
 	case cluster.ReportMethod:
 		return c.report().Encode(), nil
+	case reconcile.WithoutMethod:
+		return c.reconciler.HandleWithout(ctx, body)
 	case reconcile.MembersMethod:
 		return c.reconciler.HandleMembers(ctx, body)
 	case registry.Method:

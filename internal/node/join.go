@@ -29,11 +29,13 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 			}
 		}
 	}
+	claims := false // the cluster knows this node's id with another directory
 	ctl, err := controller.New(controller.Config{
 		Version: transport.ProtocolVersion,
 		NodeID:  c.cfg.ID(), Machine: machine, Caller: c.env.Peers, Peers: func() []int32 { return peers }, Clock: c.env.Clock, Logger: c.log,
 		Learned: func(_ uint64, nodes []*metadata.Node) { // --peers may lack the leader
 			for _, n := range nodes {
+				claims = claims || n.ID == c.cfg.ID() && n.Dir != c.env.Identity.Dir
 				if n.ID == c.cfg.ID() || n.RaftAddr == "" {
 					continue
 				}
@@ -68,11 +70,24 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	if err != nil {
 		return r, err
 	}
+	again, told := false, ""
 	err = reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {
+		if again && c.env.Follow != nil && c.env.WAL.Group(metadata.MetadataGroup) == nil {
+			if c.env.Identity.Incarnation, err = c.env.Follow(attempt); err != nil {
+				return err
+			}
+		}
+		again = true
 		if err := c.clocks().Await(attempt, peers, c.stage); err != nil {
 			return err
 		}
 		r, err = ctl.Register(attempt, c.describe(at))
+		if claims && err != nil && ctx.Err() == nil && !errors.Is(err, controller.ErrNodeIdentity) && err.Error() != told {
+			told = err.Error()
+			c.stage("the place of its old data directory: " + told)
+			c.log.Warn("this node has a new data directory, and waits for the place of its old one. If the old disk is only unmounted, "+
+				"stop the node and mount it. Otherwise see chronik cluster status", "reason", err)
+		}
 		return err
 	})
 	return r, err

@@ -3,11 +3,11 @@ package node
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -30,8 +30,8 @@ func (n *testNode) refusedFor(reason error, disk vfs.FS) {
 	n.stop()
 }
 
-// A node that has joined loses its disk. It starts with an empty one and is refused. Then a backup
-// is put back. The marks of the refused directory must not have replaced those of the real one.
+// A node that has joined loses its disk. It starts with an empty one and must wait. Then a backup
+// is put back. The marks of the waiting directory must not have replaced those of the real one.
 func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
 	t.Parallel()
 	founder := newTestCluster(t, 1)[0]
@@ -41,11 +41,24 @@ func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
 		cfg.Peers, cfg.RaftAddr = slices.Clone(founder.cfg.Peers), addr
 	})
 	n.start()
+	both := []*testNode{founder, n}
+	eventually(t, func() error { return reach(both, both...) })
+	createTopics(t, client(t, both), 1, 2, "needs-both")
 	n.stop()
 	backup := n.fs.(*vfs.Mem).CrashCloneWith(vfs.LoseUnsynced())
 	n.start()
 	n.stop()
-	n.refusedFor(controller.ErrNodeIdentity, vfs.NewMem(99))
+	n.fs = vfs.NewMem(99)
+	if err := n.open(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, func() error {
+		if why := n.Waiting(); !strings.Contains(why, "needs-both-0") {
+			return errors.New("the node waits for " + why)
+		}
+		return nil
+	})
+	n.stop()
 	founder.stop() // a leader of the same term would notice entries that the copy lacks
 	founder.start()
 	n.refusedFor(bootstrap.ErrOldCopy, backup)

@@ -245,11 +245,11 @@ func hasLog(fsys vfs.FS, dir string) bool {
 }
 
 // openLog opens the write-ahead log. A member of a cluster whose log is missing has lost its votes,
-// and must not start again under the same id (rule 5 of docs/internals/raft.md).
+// and must not start again with the same identity (rule 5 of docs/internals/raft.md).
 func (n *Node) openLog() (err error) {
 	dir := filepath.Join(n.cfg.DataDir, walName)
 	missing := fmt.Errorf("data directory %s: its log (%s) is missing, and with it the node's votes and data: put it back if it was moved, "+
-		"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir and a new --node-id", n.cfg.DataDir, walName)
+		"but never an older copy, which loses acknowledged records. Otherwise give the node an empty --data-dir", n.cfg.DataDir, walName)
 	if n.id.Member() && !hasLog(n.fs, n.cfg.DataDir) {
 		return missing
 	}
@@ -354,6 +354,7 @@ func (n *Node) run() error {
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, Peers: n.client, Logger: n.log, Audit: n.audit,
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: func(c *Core) { n.core.Store(c) },
 		Restored:   n.marks.Load().Fresh(),
+		Follow:     n.formation.Follow,
 		Callers:    n.peers.callers.all,
 		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first
 	}
@@ -396,8 +397,8 @@ func (n *Node) run() error {
 	return nil
 }
 
-// first returns the first of several joined errors. If this node's disk was emptied, all peers
-// report the same error.
+// first returns the first of several joined errors. Several peers may cause
+// the same error.
 func first(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok && len(joined.Unwrap()) > 0 && strings.Contains(err.Error(), "\n") {
 		return first(joined.Unwrap()[0])

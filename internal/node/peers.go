@@ -69,10 +69,13 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 }
 
 // hello returns this node's description of its cluster for a Hello, and for the answer to one.
-// The payload is the incarnation.
+// The payload is the incarnation as a uvarint, and one more byte if the node is joining.
 func (p *peers) hello(transport.PeerInfo) transport.PeerInfo {
 	in := p.node.formation.Answer()
 	info := transport.PeerInfo{ClusterID: in.ClusterID, Payload: binary.AppendUvarint(nil, in.Incarnation)}
+	if p.joining() {
+		info.Payload = append(info.Payload, 1)
+	}
 	for _, f := range in.Set {
 		info.Founding = append(info.Founding, transport.Founder{NodeID: f.Node, Dir: f.Dir})
 	}
@@ -86,7 +89,9 @@ func (p *peers) ask(ctx context.Context, addr string) (bootstrap.Info, error) {
 		return bootstrap.Info{}, err
 	}
 	in := bootstrap.Info{Node: info.NodeID, Dir: info.Dir, ClusterID: info.ClusterID}
-	in.Incarnation, _ = binary.Uvarint(info.Payload) // earlier releases send none
+	if incarnation, n := binary.Uvarint(info.Payload); n > 0 { // earlier releases send none
+		in.Incarnation, in.Joining = incarnation, len(info.Payload) > n
+	}
 	for _, f := range info.Founding {
 		in.Set = append(in.Set, bootstrap.Founder{Node: f.NodeID, Dir: f.Dir})
 	}

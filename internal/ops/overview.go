@@ -61,6 +61,7 @@ type Overview struct {
 	// noConfigs has the nodes that are up and have failed to describe their configs.
 	noConfigs []int32
 	agreement agreement
+	claims    claims
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -290,8 +291,10 @@ func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{Partition: 0}}}}
+	req.UnknownTags.Set(metadata.ClaimsTag, nil)
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err == nil {
+		o.claims = claimsIn(resp)
 		err = Answer(resp.ErrorCode, resp.ErrorMessage)
 	}
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {

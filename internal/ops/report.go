@@ -163,6 +163,8 @@ func (o *Overview) Report() *Report {
 	for _, n := range o.nodes {
 		if n.Up {
 			o.judgeTroubles(j, n)
+		} else if claim, waits := o.Claim(n.ID); waits {
+			judgeClaim(j, claim)
 		} else {
 			o.judgeDown(j, c, n)
 		}

@@ -39,7 +39,7 @@ func (r *Reconciler) LogDamaged(h wal.Hit) {
 func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 	if raftGroup == metadata.MetadataGroup {
 		r.cfg.Fail(fmt.Errorf("the cluster's metadata on this node can't be trusted any more: %w; restart the node, and if it says so again, "+
-			"start it with an empty --data-dir and a new --node-id", err))
+			"start it with an empty --data-dir", err))
 		return
 	}
 	if beyondRepair(err) {
@@ -49,7 +49,7 @@ func (r *Reconciler) Fenced(raftGroup, replica uint64, err error) {
 
 func damagedMetadata(d *wal.Damage) error {
 	return fmt.Errorf("the cluster's metadata on this node is damaged (%s offset %d: %s): its vote can't be trusted; "+
-		"restart the node, and if it says so again, keep its directory and start it with an empty --data-dir and a new --node-id", d.File, d.Offset, d.Reason)
+		"restart the node, and if it says so again, keep its directory and start it with an empty --data-dir", d.File, d.Offset, d.Reason)
 }
 
 // beyondRepair says whether an error means that a replica must be replaced, because its log, or the

@@ -91,6 +91,8 @@ const (
 	// registerTimeout bounds one attempt to register, and registerInterval is the time between two.
 	registerTimeout  = 10 * time.Second
 	registerInterval = 200 * time.Millisecond
+	// claimInterval takes its place while the node's old data directory can't be retired.
+	claimInterval = time.Second
 )
 
 // Register repeats attempt, which registers this node with the cluster, until it succeeds, the
@@ -103,8 +105,12 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 		if err == nil || errors.Is(err, controller.ErrNodeIdentity) || ctx.Err() != nil {
 			return err
 		}
-		logger.Info("registering with the cluster has failed; it is tried again", "error", err)
-		if err := clock.Sleep(ctx, clk, registerInterval); err != nil {
+		pause := claimInterval // attempt says why the node waits
+		if !errors.Is(err, controller.ErrNodeInUse) {
+			pause = registerInterval
+			logger.Info("registering with the cluster has failed; it is tried again", "error", err)
+		}
+		if err := clock.Sleep(ctx, clk, pause); err != nil {
 			return err
 		}
 	}

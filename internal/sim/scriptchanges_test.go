@@ -13,17 +13,11 @@ import (
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
-// Wipe kills a node, empties its disk, and starts it under its old id. It returns when the cluster
-// has refused the node, which then stays down.
-func (s *Script) Wipe(node int32) error {
+// Wipe kills a node and empties its disk. The node stays down.
+func (s *Script) Wipe(node int32) {
 	n := s.w.Nodes[node-1]
 	n.Wipe()
-	n.Boot(-1, vfs.LoseUnsynced())
-	if err := s.Refused(node); err != nil {
-		return err
-	}
 	s.w.SetStanding(n, engine.Discarded)
-	return nil
 }
 
 // Refused waits until the cluster has refused a node that was started.

@@ -69,6 +69,9 @@ const (
 	// RegistryVersion is the first version whose nodes have the schema registry, and keep clients
 	// from writing to its topic. Clusters that have used it need it.
 	RegistryVersion = 4
+	// NewDirectoryVersion is the first version whose nodes can give a node's id to a new data
+	// directory. Clusters that have done so need it.
+	NewDirectoryVersion = 4
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20

@@ -129,7 +129,7 @@ func TestForeignDirIsRefused(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(dir, "wal")); err != nil {
 			t.Fatal(err)
 		}
-		untouched(t, dir, func() { refuses(t, alone(t, dir), dir, "wal", "--node-id") })
+		untouched(t, dir, func() { refuses(t, alone(t, dir), dir, "wal", "--data-dir") })
 	})
 	t.Run("without its identity", func(t *testing.T) {
 		t.Parallel()

@@ -47,17 +47,16 @@ func TestPeersOfTwoClustersAreRefused(t *testing.T) {
 		"--peers", fmt.Sprintf("1@%s,2@%s,3@%s", p[0], p[3], p[4])), "node 1", "node 2", "--peers", "one cluster")
 }
 
-// TestNodeIDOfAMemberIsRefused: a node with an empty disk, or with the command line of another one,
-// must not join under an id that is in use.
+// TestNodeIDOfAMemberIsRefused: a node with the command line of another one must not join under an
+// id that is in use.
 func TestNodeIDOfAMemberIsRefused(t *testing.T) {
 	t.Parallel()
 	p := ports(t, 3)
-	nodes, args := pair(t, [2]string{p[0], p[1]})
+	_, args := pair(t, [2]string{p[0], p[1]})
 	peers := flagOf(args[0], "--peers")
 	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--node-id", "2", "--raft-addr", p[2], "--peers", peers), "node 2", "--node-id")
 	roundTrip(t, flagOf(args[1], "--kafka-addr"), "ours", "unharmed")
-	nodes[1].kill()
-	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--node-id", "2", "--raft-addr", p[1], "--peers", peers), "node 2", "--node-id")
+	refuses(t, alone(t, filepath.Join(t.TempDir(), "data"), "--node-id", "1", "--raft-addr", p[2], "--peers", peers), "node 1", "--node-id")
 }
 
 // TestTwoNodesOfOneIDDoNotFormACluster: both nodes have --node-id 1, and each has the other in its

@@ -86,30 +86,16 @@ func statusOf(pid int) string {
 	return string(b)
 }
 
-// wipe empties the disk of a node. The node has forgotten its votes, so that the cluster must
-// refuse its old id. It joins under a new id and takes over the replicas of the old one. The old
-// node is removed from the cluster, and another node votes on the metadata in its place.
+// wipe empties the disk of a node. It joins under a new id and takes over the replicas of the old
+// one. The old node is removed from the cluster, and another node votes on the metadata in its
+// place.
 func wipe(ctx context.Context, r *run, s shot) (bool, error) {
 	m := r.machines[s.a]
 	m.node.Kill()
 	if err := empty(m.node.Dir); err != nil {
 		return false, err
 	}
-	r.renew(m, m.node.ID, r.peers()) // with the present peers, so that only its disk is a reason to refuse it
-	if err := r.launchExpecting(m); err != nil {
-		return true, err
-	}
-	refused, cancel := context.WithTimeout(ctx, recovers)
-	err := m.node.Ended(refused)
-	cancel()
-	if err == nil || m.node.ExitCode() != 1 || !strings.Contains(m.node.Tail(), "start the node with a new, unused --node-id") {
-		m.node.Kill()
-		return true, fmt.Errorf("a node with an emptied disk came back as if nothing had been: %w\n%s", err, m.node.Tail())
-	}
 	old := m.node.ID
-	if err := empty(m.node.Dir); err != nil {
-		return true, err
-	}
 	r.lastID++
 	r.renew(m, r.lastID, r.peers(m))
 	if err := r.launch(m); err != nil {

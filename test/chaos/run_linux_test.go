@@ -147,15 +147,6 @@ func (r *run) renew(m *machine, id int, peers string) {
 // launch starts the node of a machine.
 func (r *run) launch(m *machine) error { return m.node.Start() }
 
-// launchExpecting starts a node that is expected to end by itself.
-func (r *run) launchExpecting(m *machine) error {
-	if err := m.node.Start(); err != nil {
-		return err
-	}
-	m.node.Expect()
-	return nil
-}
-
 // processes returns the names of the machines by process id.
 func (r *run) processes() map[int]string {
 	r.mu.Lock()

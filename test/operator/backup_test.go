@@ -218,7 +218,7 @@ func TestAnOldCopyOfOneNodeIsRefused(t *testing.T) {
 // retire takes a node whose disk is lost out of the cluster, as the manual says.
 func (c *cluster) retire(id string) {
 	c.t.Helper()
-	for _, command := range inline(c.t, "operations.md", "## Replace a lost disk") {
+	for _, command := range inline(c.t, "operations.md", "### With another id") {
 		c.must(strings.ReplaceAll(command, "OLD", id))
 	}
 }

@@ -18,7 +18,7 @@ expect() { grep -qF -- "$2" "$temp/$1" || { echo "$1 does not have: $2" >&2; exi
 refuse() { if grep -qF -- "$2" "$temp/$1"; then echo "$1 has: $2" >&2; exit 1; fi; }
 
 render plain
-expect plain 'value: "1@plain-chronik-1.plain-chronik-nodes.default.svc.cluster.local:5001,2@plain-chronik-2.'
+expect plain 'peers: "1@plain-chronik-1.plain-chronik-nodes.default.svc.cluster.local:5001,2@plain-chronik-2.'
 expect plain 'podManagementPolicy: Parallel'
 expect plain "$("$helm" show chart "$chart" | sed -n 's/^appVersion: /image: "chronik:/p')\""
 
@@ -53,7 +53,7 @@ expect policy 'port: 9094'
 expect policy 'port: 15008'
 refuse policy 'port: 443'
 
-render alone --set nodes=1,founders=1,settings.num-partitions=6,kafkaConfig.'log\.retention\.ms'=604800000
+render alone --set nodes=1,settings.num-partitions=6,kafkaConfig.'log\.retention\.ms'=604800000
 expect alone 'num-partitions = "6"'
 expect alone '"log.retention.ms" = "604800000"'
 
@@ -91,5 +91,5 @@ render open --set networkPolicy.enabled=false,tls.secretName=certs \
 expect open 'value: "ssl://0.0.0.0:9092,plaintext://0.0.0.0:9093"'
 if grep -q NetworkPolicy "$temp/open"; then echo "the policy can't be turned off" >&2; exit 1; fi
 
-if "$helm" template few "$chart" --set nodes=2 >"$temp/few" 2>&1; then echo "two nodes can't start a cluster of three" >&2; exit 1; fi
-expect few 'the first start needs all founders'
+render grown --set nodes=3,founders=1 # earlier charts have this value
+expect grown ',3@grown-chronik-3.' # or pod 1 founds a second cluster when its volume is lost

@@ -1,9 +1,6 @@
 # The number of nodes. Add nodes by raising it. Before you lower it, move the partitions of the last nodes away and stop them: docs/install.md.
 nodes: 3
 
-# The nodes that form the cluster together when it starts for the first time: 1 to this number. Never change it afterwards.
-founders: 3
-
 image:
   # Where you have pushed the image of the release.
   repository: chronik

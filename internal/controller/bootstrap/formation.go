@@ -33,17 +33,13 @@ import (
 // from a directory to its successor, so one of the two would have had to go back, which is
 // impossible.
 //
-// A second cluster can follow only if every disk that knew the first one is gone, because any disk
+// A second cluster can follow only if the disks of all nodes in --peers are gone, because any disk
 // that is left answers that it is a member. The decision needs all nodes, not a majority: two wiped
-// voters out of three are a majority, and their cluster would be empty.
+// voters out of three are a majority, and their cluster would be empty. A founder with a new
+// directory is no founder: it joins.
 
-var (
-	// ErrIdentityLost: the cluster knows this node's id with another data directory, so this one
-	// was probably emptied.
-	ErrIdentityLost = errors.New("node id belongs to another data directory")
-	// ErrPeers: the nodes have different --peers.
-	ErrPeers = errors.New("the nodes do not agree about --peers")
-)
+// ErrPeers: the nodes have different --peers.
+var ErrPeers = errors.New("the nodes do not agree about --peers")
 
 // Peer is a node named in --peers.
 type Peer struct {
@@ -59,6 +55,8 @@ type Info struct {
 	ClusterID string
 	// Incarnation is that of the node's Identity.
 	Incarnation uint64
+	// Joining says that the node has no place in its cluster yet. Its incarnation may be outdated.
+	Joining bool
 	// Set has the founders of the cluster if the node is a member of one. Otherwise it is the
 	// node's view: the nodes in its --peers and itself, with a zero Dir if the directory is not
 	// known yet.
@@ -153,7 +151,7 @@ func (f *Formation) Identity() Identity {
 	return id
 }
 
-// Observe processes the answer of a peer. If the error matches ErrIdentityLost or ErrPeers, the
+// Observe processes the answer of a peer. If the error matches ErrPeers, the
 // node can't form a cluster until an operator changes its configuration. The answers of a peer must
 // be given to Observe one at a time, in the order of the questions.
 func (f *Formation) Observe(p Peer, in Info) error {
@@ -212,15 +210,9 @@ func (f *Formation) checkMember(in Info) error {
 		case o.ClusterID != in.ClusterID:
 			return fmt.Errorf("%w: node %d belongs to cluster %s, node %d to cluster %s: --peers must name nodes of one cluster",
 				ErrPeers, o.Node, o.ClusterID, in.Node, in.ClusterID)
-		case o.Incarnation != in.Incarnation:
+		case o.Incarnation != in.Incarnation && !o.Joining && !in.Joining:
 			return fmt.Errorf("%w: the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: stop the node that the recovery has left out",
 				ErrPeers, o.Node, o.Incarnation, in.Node, in.Incarnation)
-		}
-	}
-	for _, m := range in.Set {
-		if m.Node == f.id.Node && m.Dir != f.id.Dir {
-			return fmt.Errorf("%w: cluster %s knows node %d with data directory %s, this one is %s: if the disk was emptied or replaced, "+
-				"start the node with a new, unused --node-id; if not, start it with its own --data-dir", ErrIdentityLost, in.ClusterID, f.id.Node, m.Dir, f.id.Dir)
 		}
 	}
 	return nil
@@ -271,7 +263,7 @@ func (f *Formation) decision() (_ []Founder, incarnation uint64) {
 	for _, p := range f.peers {
 		// A cluster exists. This node is one of its founders if the set has its directory, and
 		// joins it otherwise.
-		if in := f.views[p.Node]; in.ClusterID != "" {
+		if in := f.views[p.Node]; in.ClusterID != "" && !in.Joining {
 			return in.Set, in.Incarnation
 		}
 	}
@@ -366,8 +358,29 @@ func (f *Formation) failures() string {
 	return strings.Join(out, "; ")
 }
 
-// round asks all peers at the same time, and processes their answers in order of node id.
-func (f *Formation) round(ctx context.Context) error {
+// Follow takes the incarnation that the cluster's nodes agree on, and returns that of this node. It
+// is for a member that has no log of the metadata yet: the cluster may be recovered while the node
+// waits for its place.
+func (f *Formation) Follow(ctx context.Context) (incarnation uint64, err error) {
+	answers := f.ask(ctx)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next, seen := f.id, map[uint64]bool{}
+	for _, in := range answers {
+		if in.ClusterID == f.id.ClusterID && !in.Joining {
+			next.Incarnation, seen[in.Incarnation] = in.Incarnation, true
+		}
+	}
+	if len(seen) == 1 && next.Incarnation != f.id.Incarnation {
+		if err = next.Save(f.o.FS, f.o.Dir); err == nil {
+			f.id = next
+		}
+	}
+	return f.id.Incarnation, err
+}
+
+// ask asks all peers at the same time, and returns their answers by node id.
+func (f *Formation) ask(ctx context.Context) map[int32]Info {
 	answers := make(map[int32]Info, len(f.peers))
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -391,6 +404,12 @@ func (f *Formation) round(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
+	return answers
+}
+
+// round asks all peers, and processes their answers in order of node id.
+func (f *Formation) round(ctx context.Context) error {
+	answers := f.ask(ctx)
 	var errs []error
 	for _, p := range f.peers {
 		if in, ok := answers[p.Node]; ok {

@@ -38,7 +38,6 @@ type worldNode struct {
 	disk     *vfs.Mem
 	f        *Formation // nil while the node is down
 	inflight map[int32][]Info
-	end      error
 }
 
 func newWorld(t testing.TB, n int, seed uint64) *world {
@@ -91,9 +90,7 @@ func (w *world) record(n *worldNode) {
 func (w *world) step(wipes *int) {
 	n := w.nodes[w.rng.IntN(len(w.nodes))]
 	if n.f == nil {
-		if n.end == nil {
-			w.start(n)
-		}
+		w.start(n)
 		return
 	}
 	switch k := w.rng.IntN(100); {
@@ -107,10 +104,7 @@ func (w *world) step(wipes *int) {
 		if q := n.inflight[id]; len(q) > 0 {
 			n.inflight[id] = q[1:]
 			if err := n.f.Observe(w.peers[id-1], q[0]); err != nil {
-				if !errors.Is(err, ErrIdentityLost) {
-					w.t.Fatalf("node %d: %v", n.id, err)
-				}
-				n.f, n.end = nil, err
+				w.t.Fatalf("node %d: %v", n.id, err)
 			}
 		}
 	case k < 97:
@@ -176,7 +170,7 @@ func TestBootstrapFormsOneCluster(t *testing.T) {
 // Disks are emptied while the cluster forms. There may be no cluster then, but never two (rule 6 of
 // docs/internals/raft.md).
 func TestBootstrapNeverFormsTwoClusters(t *testing.T) {
-	formed, refused := 0, 0
+	formed, joined := 0, 0
 	for seed := range uint64(250) {
 		w := newWorld(t, 2+int(seed%3), seed)
 		wipes := 4
@@ -185,15 +179,15 @@ func TestBootstrapNeverFormsTwoClusters(t *testing.T) {
 		}
 		formed += len(w.founded)
 		for _, n := range w.nodes {
-			if n.end != nil {
-				refused++
+			if n.f != nil && n.f.Identity().Member() && !n.f.Identity().Founding() {
+				joined++
 			}
 		}
 	}
-	if formed < 125 || refused < 50 {
-		t.Errorf("the test hardly tests: %d clusters formed, %d nodes refused", formed, refused)
+	if formed < 125 || joined < 25 {
+		t.Errorf("the test hardly tests: %d clusters formed, %d nodes joined", formed, joined)
 	}
-	t.Logf("%d of 250 formed a cluster, %d wiped nodes were refused", formed, refused)
+	t.Logf("%d of 250 formed a cluster, %d wiped nodes joined it", formed, joined)
 }
 
 // Two voters, which are a majority, lose their disks. They must not found another cluster, with or
@@ -229,12 +223,12 @@ func TestTwoWipedVotersDoNotFoundASecondCluster(t *testing.T) {
 		}
 	}
 	err := errors.Join(exchange(w.nodes...)...)
-	if !errors.Is(err, ErrIdentityLost) || !strings.Contains(err.Error(), "--node-id") {
+	if err != nil {
 		t.Errorf("with the survivor up: %v", err)
 	}
 	for _, n := range w.nodes[1:] {
-		if n.f.Identity().Member() {
-			t.Errorf("node %d is a member", n.id)
+		if id := n.f.Identity(); id.ClusterID != old || id.Founding() {
+			t.Errorf("node %d does not join the survivor: %+v", n.id, id)
 		}
 	}
 	if w.nodes[0].f.Identity().ClusterID != old {
@@ -465,7 +459,7 @@ func TestRunFormsAndStaysQuietAfterwards(t *testing.T) {
 	}
 }
 
-func TestRunEndsWithItsContextAndOnIdentityLost(t *testing.T) {
+func TestRunEndsWithItsContextOrJoins(t *testing.T) {
 	disk := vfs.NewMem(1)
 	id, err := Open(OpenOptions{FS: disk, Dir: "d", Node: 1, Rand: rand.Reader})
 	if err != nil {
@@ -492,8 +486,37 @@ func TestRunEndsWithItsContextAndOnIdentityLost(t *testing.T) {
 	if f, err = New(o); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Run(context.Background()); !errors.Is(err, ErrIdentityLost) {
-		t.Error(err)
+	if id, err := f.Run(context.Background()); err != nil || id.Founding() {
+		t.Error(id, err)
+	}
+}
+
+// Two nodes wait with empty disks while the survivor is recovered.
+func TestAWaitingNodeFollowsARecovery(t *testing.T) {
+	disk := vfs.NewMem(1)
+	id, err := Open(OpenOptions{FS: disk, Dir: "d", Node: 1, Rand: rand.Reader})
+	if err != nil {
+		t.Fatal(err)
+	}
+	set := []Founder{{1, uuid.New()}, {2, uuid.New()}, {3, uuid.New()}}
+	answers := map[string]*Info{
+		"waiting":  {Node: 2, Dir: uuid.New(), ClusterID: ClusterID(set), Set: set, Joining: true},
+		"survivor": {Node: 3, Dir: set[2].Dir, ClusterID: ClusterID(set), Set: set, Incarnation: 7},
+	}
+	f, err := New(Options{FS: disk, Dir: "d", Identity: id, Peers: []Peer{{2, "waiting"}, {3, "survivor"}}, Clock: clock.System{},
+		Hello: func(_ context.Context, addr string) (Info, error) { return *answers[addr], nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if id, err = f.Run(t.Context()); err != nil || id.Incarnation != 7 {
+		t.Fatal(id, err)
+	}
+	answers["survivor"].Incarnation = 8
+	if got, err := f.Follow(t.Context()); err != nil || got != 8 {
+		t.Fatal(got, err)
+	}
+	if id, err = ReadIdentity(disk, "d"); err != nil || id.Incarnation != 8 {
+		t.Fatal(id, err)
 	}
 }
 

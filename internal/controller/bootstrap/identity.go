@@ -239,7 +239,7 @@ func encodeIdentity(id *Identity) ([]byte, error) {
 func decodeIdentity(b []byte) (*Identity, error) {
 	var f identityFile
 	if err := json.Unmarshal(b, &f); err != nil {
-		return nil, fmt.Errorf("%w: the node's identity can't be read (%w): restore the file, or give the node an empty --data-dir and a new --node-id", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: the node's identity can't be read (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
 	}
 	// The format comes first: another format may have another checksum.
 	var format struct {
@@ -257,7 +257,7 @@ func decodeIdentity(b []byte) (*Identity, error) {
 		err = id.check()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: the node's identity can't be trusted (%w): restore the file, or give the node an empty --data-dir and a new --node-id", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: the node's identity can't be trusted (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
 	}
 	return &id, nil
 }

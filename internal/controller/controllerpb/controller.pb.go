@@ -106,6 +106,7 @@ type Command struct {
 	//	*Command_ChangeReplicas
 	//	*Command_EndChange
 	//	*Command_RemoveNode
+	//	*Command_ReplaceDirectory
 	//	*Command_ChangeUsers
 	//	*Command_ChangeAcls
 	//	*Command_ChangeQuotas
@@ -248,6 +249,15 @@ func (x *Command) GetRemoveNode() *RemoveNode {
 	return nil
 }
 
+func (x *Command) GetReplaceDirectory() *ReplaceDirectory {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ReplaceDirectory); ok {
+			return x.ReplaceDirectory
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetChangeUsers() *ChangeUsers {
 	if x != nil {
 		if x, ok := x.Op.(*Command_ChangeUsers); ok {
@@ -333,6 +343,10 @@ type Command_RemoveNode struct {
 	RemoveNode *RemoveNode `protobuf:"bytes,11,opt,name=remove_node,json=removeNode,proto3,oneof"`
 }
 
+type Command_ReplaceDirectory struct {
+	ReplaceDirectory *ReplaceDirectory `protobuf:"bytes,40,opt,name=replace_directory,json=replaceDirectory,proto3,oneof"`
+}
+
 type Command_ChangeUsers struct {
 	ChangeUsers *ChangeUsers `protobuf:"bytes,12,opt,name=change_users,json=changeUsers,proto3,oneof"`
 }
@@ -370,6 +384,8 @@ func (*Command_ChangeReplicas) isCommand_Op() {}
 func (*Command_EndChange) isCommand_Op() {}
 
 func (*Command_RemoveNode) isCommand_Op() {}
+
+func (*Command_ReplaceDirectory) isCommand_Op() {}
 
 func (*Command_ChangeUsers) isCommand_Op() {}
 
@@ -1133,6 +1149,60 @@ func (x *RemoveNode) GetSuccessor() int32 {
 	return 0
 }
 
+// ReplaceDirectory retires the data directory of a node. Its replicas are lost, and the node's new directory gets new ones.
+type ReplaceDirectory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node with its new directory, and its new replica of the metadata.
+	Node          *Node  `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	OldDir        []byte `protobuf:"bytes,2,opt,name=old_dir,json=oldDir,proto3" json:"old_dir,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplaceDirectory) Reset() {
+	*x = ReplaceDirectory{}
+	mi := &file_controller_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplaceDirectory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplaceDirectory) ProtoMessage() {}
+
+func (x *ReplaceDirectory) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplaceDirectory.ProtoReflect.Descriptor instead.
+func (*ReplaceDirectory) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *ReplaceDirectory) GetNode() *Node {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *ReplaceDirectory) GetOldDir() []byte {
+	if x != nil {
+		return x.OldDir
+	}
+	return nil
+}
+
 // SetVoters names all nodes that vote on the metadata.
 type SetVoters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1143,7 +1213,7 @@ type SetVoters struct {
 
 func (x *SetVoters) Reset() {
 	*x = SetVoters{}
-	mi := &file_controller_proto_msgTypes[15]
+	mi := &file_controller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1225,7 @@ func (x *SetVoters) String() string {
 func (*SetVoters) ProtoMessage() {}
 
 func (x *SetVoters) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[15]
+	mi := &file_controller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1238,7 @@ func (x *SetVoters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
 func (*SetVoters) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{15}
+	return file_controller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetVoters) GetNodes() []int32 {
@@ -1188,7 +1258,7 @@ type AllocateProducerIDs struct {
 
 func (x *AllocateProducerIDs) Reset() {
 	*x = AllocateProducerIDs{}
-	mi := &file_controller_proto_msgTypes[16]
+	mi := &file_controller_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1200,7 +1270,7 @@ func (x *AllocateProducerIDs) String() string {
 func (*AllocateProducerIDs) ProtoMessage() {}
 
 func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[16]
+	mi := &file_controller_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1213,7 +1283,7 @@ func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateProducerIDs.ProtoReflect.Descriptor instead.
 func (*AllocateProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{16}
+	return file_controller_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AllocateProducerIDs) GetFirst() int64 {
@@ -1249,7 +1319,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1331,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1344,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{17}
+	return file_controller_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ChangeUsers) GetSet() []*Credential {
@@ -1330,7 +1400,7 @@ type EndedLogin struct {
 
 func (x *EndedLogin) Reset() {
 	*x = EndedLogin{}
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1412,7 @@ func (x *EndedLogin) String() string {
 func (*EndedLogin) ProtoMessage() {}
 
 func (x *EndedLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1425,7 @@ func (x *EndedLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedLogin.ProtoReflect.Descriptor instead.
 func (*EndedLogin) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{18}
+	return file_controller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EndedLogin) GetId() []byte {
@@ -1388,7 +1458,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1400,7 +1470,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1413,7 +1483,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{19}
+	return file_controller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Credential) GetUser() string {
@@ -1468,7 +1538,7 @@ type ChangeACLs struct {
 
 func (x *ChangeACLs) Reset() {
 	*x = ChangeACLs{}
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1550,7 @@ func (x *ChangeACLs) String() string {
 func (*ChangeACLs) ProtoMessage() {}
 
 func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1563,7 @@ func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeACLs.ProtoReflect.Descriptor instead.
 func (*ChangeACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{20}
+	return file_controller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeACLs) GetAdd() []*ACL {
@@ -1526,7 +1596,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1608,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1621,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ACL) GetResourceType() int32 {
@@ -1612,7 +1682,7 @@ type ChangeQuotas struct {
 
 func (x *ChangeQuotas) Reset() {
 	*x = ChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1694,7 @@ func (x *ChangeQuotas) String() string {
 func (*ChangeQuotas) ProtoMessage() {}
 
 func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1707,7 @@ func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQuotas.ProtoReflect.Descriptor instead.
 func (*ChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{22}
+	return file_controller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeQuotas) GetQuotas() []*Quota {
@@ -1663,7 +1733,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1745,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1758,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{23}
+	return file_controller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Quota) GetUser() string {
@@ -1758,7 +1828,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1770,7 +1840,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1783,7 +1853,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24}
+	return file_controller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Image) GetClusterId() string {
@@ -1939,7 +2009,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1951,7 +2021,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1964,7 +2034,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Node) GetId() int32 {
@@ -2048,7 +2118,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2130,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2143,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Endpoint) GetListener() string {
@@ -2120,6 +2190,7 @@ type Ask struct {
 	//	*Ask_Replace
 	//	*Ask_EndChange
 	//	*Ask_RemoveNode
+	//	*Ask_AbandonDirectory
 	//	*Ask_ChangeUsers
 	//	*Ask_CreateAcls
 	//	*Ask_DeleteAcls
@@ -2133,7 +2204,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2216,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2229,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27}
+	return file_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Ask) GetId() []byte {
@@ -2295,6 +2366,15 @@ func (x *Ask) GetRemoveNode() *AskRemoveNode {
 	return nil
 }
 
+func (x *Ask) GetAbandonDirectory() *AskAbandonDirectory {
+	if x != nil {
+		if x, ok := x.What.(*Ask_AbandonDirectory); ok {
+			return x.AbandonDirectory
+		}
+	}
+	return nil
+}
+
 func (x *Ask) GetChangeUsers() *AskChangeUsers {
 	if x != nil {
 		if x, ok := x.What.(*Ask_ChangeUsers); ok {
@@ -2398,6 +2478,10 @@ type Ask_RemoveNode struct {
 	RemoveNode *AskRemoveNode `protobuf:"bytes,13,opt,name=remove_node,json=removeNode,proto3,oneof"`
 }
 
+type Ask_AbandonDirectory struct {
+	AbandonDirectory *AskAbandonDirectory `protobuf:"bytes,40,opt,name=abandon_directory,json=abandonDirectory,proto3,oneof"`
+}
+
 type Ask_ChangeUsers struct {
 	ChangeUsers *AskChangeUsers `protobuf:"bytes,14,opt,name=change_users,json=changeUsers,proto3,oneof"`
 }
@@ -2444,6 +2528,8 @@ func (*Ask_EndChange) isAsk_What() {}
 
 func (*Ask_RemoveNode) isAsk_What() {}
 
+func (*Ask_AbandonDirectory) isAsk_What() {}
+
 func (*Ask_ChangeUsers) isAsk_What() {}
 
 func (*Ask_CreateAcls) isAsk_What() {}
@@ -2464,7 +2550,7 @@ type Barrier struct {
 
 func (x *Barrier) Reset() {
 	*x = Barrier{}
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2562,7 @@ func (x *Barrier) String() string {
 func (*Barrier) ProtoMessage() {}
 
 func (x *Barrier) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2575,7 @@ func (x *Barrier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Barrier.ProtoReflect.Descriptor instead.
 func (*Barrier) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{28}
+	return file_controller_proto_rawDescGZIP(), []int{29}
 }
 
 type AskCreateTopics struct {
@@ -2501,7 +2587,7 @@ type AskCreateTopics struct {
 
 func (x *AskCreateTopics) Reset() {
 	*x = AskCreateTopics{}
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2599,7 @@ func (x *AskCreateTopics) String() string {
 func (*AskCreateTopics) ProtoMessage() {}
 
 func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2612,7 @@ func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AskCreateTopics) GetTopics() []*AskCreateTopics_Topic {
@@ -2545,7 +2631,7 @@ type AskDeleteTopics struct {
 
 func (x *AskDeleteTopics) Reset() {
 	*x = AskDeleteTopics{}
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2643,7 @@ func (x *AskDeleteTopics) String() string {
 func (*AskDeleteTopics) ProtoMessage() {}
 
 func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2656,7 @@ func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AskDeleteTopics) GetTopics() []*AskDeleteTopics_Key {
@@ -2589,7 +2675,7 @@ type AskCreatePartitions struct {
 
 func (x *AskCreatePartitions) Reset() {
 	*x = AskCreatePartitions{}
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +2687,7 @@ func (x *AskCreatePartitions) String() string {
 func (*AskCreatePartitions) ProtoMessage() {}
 
 func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +2700,7 @@ func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AskCreatePartitions) GetTopics() []*AskCreatePartitions_Topic {
@@ -2633,7 +2719,7 @@ type AskAlterConfigs struct {
 
 func (x *AskAlterConfigs) Reset() {
 	*x = AskAlterConfigs{}
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2645,7 +2731,7 @@ func (x *AskAlterConfigs) String() string {
 func (*AskAlterConfigs) ProtoMessage() {}
 
 func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2658,7 +2744,7 @@ func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AskAlterConfigs) GetChanges() []*AskAlterConfigs_Change {
@@ -2679,7 +2765,7 @@ type AskReassign struct {
 
 func (x *AskReassign) Reset() {
 	*x = AskReassign{}
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2777,7 @@ func (x *AskReassign) String() string {
 func (*AskReassign) ProtoMessage() {}
 
 func (x *AskReassign) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2790,7 @@ func (x *AskReassign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign.ProtoReflect.Descriptor instead.
 func (*AskReassign) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AskReassign) GetKeepReplicationFactor() bool {
@@ -2734,7 +2820,7 @@ type AskReplace struct {
 
 func (x *AskReplace) Reset() {
 	*x = AskReplace{}
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2746,7 +2832,7 @@ func (x *AskReplace) String() string {
 func (*AskReplace) ProtoMessage() {}
 
 func (x *AskReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2759,7 +2845,7 @@ func (x *AskReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReplace.ProtoReflect.Descriptor instead.
 func (*AskReplace) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AskReplace) GetGroup() uint64 {
@@ -2792,7 +2878,7 @@ type AskRemoveNode struct {
 
 func (x *AskRemoveNode) Reset() {
 	*x = AskRemoveNode{}
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2890,7 @@ func (x *AskRemoveNode) String() string {
 func (*AskRemoveNode) ProtoMessage() {}
 
 func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,10 +2903,55 @@ func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRemoveNode.ProtoReflect.Descriptor instead.
 func (*AskRemoveNode) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskRemoveNode) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+// AskAbandonDirectory gives a node's id to the directory that waits for it, although partitions need the old one.
+type AskAbandonDirectory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AskAbandonDirectory) Reset() {
+	*x = AskAbandonDirectory{}
+	mi := &file_controller_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AskAbandonDirectory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AskAbandonDirectory) ProtoMessage() {}
+
+func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AskAbandonDirectory.ProtoReflect.Descriptor instead.
+func (*AskAbandonDirectory) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *AskAbandonDirectory) GetNode() int32 {
 	if x != nil {
 		return x.Node
 	}
@@ -2839,7 +2970,7 @@ type AskChangeUsers struct {
 
 func (x *AskChangeUsers) Reset() {
 	*x = AskChangeUsers{}
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +2982,7 @@ func (x *AskChangeUsers) String() string {
 func (*AskChangeUsers) ProtoMessage() {}
 
 func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +2995,7 @@ func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskChangeUsers) GetChanges() []*AskChangeUsers_Change {
@@ -2890,7 +3021,7 @@ type AskCreateACLs struct {
 
 func (x *AskCreateACLs) Reset() {
 	*x = AskCreateACLs{}
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +3033,7 @@ func (x *AskCreateACLs) String() string {
 func (*AskCreateACLs) ProtoMessage() {}
 
 func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +3046,7 @@ func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateACLs.ProtoReflect.Descriptor instead.
 func (*AskCreateACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskCreateACLs) GetAcls() []*ACL {
@@ -2934,7 +3065,7 @@ type AskDeleteACLs struct {
 
 func (x *AskDeleteACLs) Reset() {
 	*x = AskDeleteACLs{}
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3077,7 @@ func (x *AskDeleteACLs) String() string {
 func (*AskDeleteACLs) ProtoMessage() {}
 
 func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3090,7 @@ func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskDeleteACLs) GetFilters() []*AskDeleteACLs_Filter {
@@ -2979,7 +3110,7 @@ type AskChangeQuotas struct {
 
 func (x *AskChangeQuotas) Reset() {
 	*x = AskChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3122,7 @@ func (x *AskChangeQuotas) String() string {
 func (*AskChangeQuotas) ProtoMessage() {}
 
 func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3135,7 @@ func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeQuotas.ProtoReflect.Descriptor instead.
 func (*AskChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{39}
+	return file_controller_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AskChangeQuotas) GetEntities() []*ChangeQuotas {
@@ -3023,7 +3154,7 @@ type AskProducerIDs struct {
 
 func (x *AskProducerIDs) Reset() {
 	*x = AskProducerIDs{}
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3166,7 @@ func (x *AskProducerIDs) String() string {
 func (*AskProducerIDs) ProtoMessage() {}
 
 func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3179,7 @@ func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskProducerIDs.ProtoReflect.Descriptor instead.
 func (*AskProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40}
+	return file_controller_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AskProducerIDs) GetCount() int64 {
@@ -3083,7 +3214,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3095,7 +3226,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3108,7 +3239,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{41}
+	return file_controller_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Answer) GetStatus() int32 {
@@ -3191,7 +3322,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3334,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3347,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42}
+	return file_controller_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Error) GetKind() int32 {
@@ -3248,7 +3379,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3391,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3404,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{43}
+	return file_controller_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Item) GetError() *Error {
@@ -3328,7 +3459,7 @@ type RequireVersion struct {
 
 func (x *RequireVersion) Reset() {
 	*x = RequireVersion{}
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3340,7 +3471,7 @@ func (x *RequireVersion) String() string {
 func (*RequireVersion) ProtoMessage() {}
 
 func (x *RequireVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3353,7 +3484,7 @@ func (x *RequireVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireVersion.ProtoReflect.Descriptor instead.
 func (*RequireVersion) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{44}
+	return file_controller_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RequireVersion) GetVersion() uint32 {
@@ -3376,7 +3507,7 @@ type ChangeReplicas_Partition struct {
 
 func (x *ChangeReplicas_Partition) Reset() {
 	*x = ChangeReplicas_Partition{}
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3519,7 @@ func (x *ChangeReplicas_Partition) String() string {
 func (*ChangeReplicas_Partition) ProtoMessage() {}
 
 func (x *ChangeReplicas_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3567,7 @@ type ChangeReplicas_Slot struct {
 
 func (x *ChangeReplicas_Slot) Reset() {
 	*x = ChangeReplicas_Slot{}
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +3579,7 @@ func (x *ChangeReplicas_Slot) String() string {
 func (*ChangeReplicas_Slot) ProtoMessage() {}
 
 func (x *ChangeReplicas_Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3622,7 @@ type Image_Topic struct {
 
 func (x *Image_Topic) Reset() {
 	*x = Image_Topic{}
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3634,7 @@ func (x *Image_Topic) String() string {
 func (*Image_Topic) ProtoMessage() {}
 
 func (x *Image_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3647,7 @@ func (x *Image_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Topic.ProtoReflect.Descriptor instead.
 func (*Image_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24, 0}
+	return file_controller_proto_rawDescGZIP(), []int{25, 0}
 }
 
 func (x *Image_Topic) GetName() string {
@@ -3577,7 +3708,7 @@ type Image_Partition struct {
 
 func (x *Image_Partition) Reset() {
 	*x = Image_Partition{}
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3720,7 @@ func (x *Image_Partition) String() string {
 func (*Image_Partition) ProtoMessage() {}
 
 func (x *Image_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3733,7 @@ func (x *Image_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Partition.ProtoReflect.Descriptor instead.
 func (*Image_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24, 1}
+	return file_controller_proto_rawDescGZIP(), []int{25, 1}
 }
 
 func (x *Image_Partition) GetGroup() uint64 {
@@ -3685,7 +3816,7 @@ type Image_BrokerConfigs struct {
 
 func (x *Image_BrokerConfigs) Reset() {
 	*x = Image_BrokerConfigs{}
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3697,7 +3828,7 @@ func (x *Image_BrokerConfigs) String() string {
 func (*Image_BrokerConfigs) ProtoMessage() {}
 
 func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3710,7 +3841,7 @@ func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_BrokerConfigs.ProtoReflect.Descriptor instead.
 func (*Image_BrokerConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24, 2}
+	return file_controller_proto_rawDescGZIP(), []int{25, 2}
 }
 
 func (x *Image_BrokerConfigs) GetNode() int32 {
@@ -3737,7 +3868,7 @@ type Image_GroupConfigs struct {
 
 func (x *Image_GroupConfigs) Reset() {
 	*x = Image_GroupConfigs{}
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3880,7 @@ func (x *Image_GroupConfigs) String() string {
 func (*Image_GroupConfigs) ProtoMessage() {}
 
 func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3893,7 @@ func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_GroupConfigs.ProtoReflect.Descriptor instead.
 func (*Image_GroupConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24, 3}
+	return file_controller_proto_rawDescGZIP(), []int{25, 3}
 }
 
 func (x *Image_GroupConfigs) GetGroup() string {
@@ -3789,7 +3920,7 @@ type Image_Request struct {
 
 func (x *Image_Request) Reset() {
 	*x = Image_Request{}
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3801,7 +3932,7 @@ func (x *Image_Request) String() string {
 func (*Image_Request) ProtoMessage() {}
 
 func (x *Image_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3814,7 +3945,7 @@ func (x *Image_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Request.ProtoReflect.Descriptor instead.
 func (*Image_Request) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24, 4}
+	return file_controller_proto_rawDescGZIP(), []int{25, 4}
 }
 
 func (x *Image_Request) GetId() []byte {
@@ -3845,7 +3976,7 @@ type AskCreateTopics_Topic struct {
 
 func (x *AskCreateTopics_Topic) Reset() {
 	*x = AskCreateTopics_Topic{}
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +3988,7 @@ func (x *AskCreateTopics_Topic) String() string {
 func (*AskCreateTopics_Topic) ProtoMessage() {}
 
 func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +4001,7 @@ func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29, 0}
+	return file_controller_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *AskCreateTopics_Topic) GetName() string {
@@ -3918,7 +4049,7 @@ type AskDeleteTopics_Key struct {
 
 func (x *AskDeleteTopics_Key) Reset() {
 	*x = AskDeleteTopics_Key{}
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3930,7 +4061,7 @@ func (x *AskDeleteTopics_Key) String() string {
 func (*AskDeleteTopics_Key) ProtoMessage() {}
 
 func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3943,7 +4074,7 @@ func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics_Key.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics_Key) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30, 0}
+	return file_controller_proto_rawDescGZIP(), []int{31, 0}
 }
 
 func (x *AskDeleteTopics_Key) GetName() string {
@@ -3972,7 +4103,7 @@ type AskCreatePartitions_Topic struct {
 
 func (x *AskCreatePartitions_Topic) Reset() {
 	*x = AskCreatePartitions_Topic{}
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4115,7 @@ func (x *AskCreatePartitions_Topic) String() string {
 func (*AskCreatePartitions_Topic) ProtoMessage() {}
 
 func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4128,7 @@ func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31, 0}
+	return file_controller_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *AskCreatePartitions_Topic) GetName() string {
@@ -4038,7 +4169,7 @@ type AskAlterConfigs_Change struct {
 
 func (x *AskAlterConfigs_Change) Reset() {
 	*x = AskAlterConfigs_Change{}
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4181,7 @@ func (x *AskAlterConfigs_Change) String() string {
 func (*AskAlterConfigs_Change) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4194,7 @@ func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Change.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32, 0}
+	return file_controller_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *AskAlterConfigs_Change) GetType() int32 {
@@ -4113,7 +4244,7 @@ type AskAlterConfigs_Op struct {
 
 func (x *AskAlterConfigs_Op) Reset() {
 	*x = AskAlterConfigs_Op{}
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4125,7 +4256,7 @@ func (x *AskAlterConfigs_Op) String() string {
 func (*AskAlterConfigs_Op) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4138,7 +4269,7 @@ func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Op.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Op) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32, 1}
+	return file_controller_proto_rawDescGZIP(), []int{33, 1}
 }
 
 func (x *AskAlterConfigs_Op) GetKind() int32 {
@@ -4176,7 +4307,7 @@ type AskReassign_Partition struct {
 
 func (x *AskReassign_Partition) Reset() {
 	*x = AskReassign_Partition{}
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4188,7 +4319,7 @@ func (x *AskReassign_Partition) String() string {
 func (*AskReassign_Partition) ProtoMessage() {}
 
 func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4201,7 +4332,7 @@ func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign_Partition.ProtoReflect.Descriptor instead.
 func (*AskReassign_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33, 0}
+	return file_controller_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *AskReassign_Partition) GetTopic() string {
@@ -4245,7 +4376,7 @@ type AskChangeUsers_Change struct {
 
 func (x *AskChangeUsers_Change) Reset() {
 	*x = AskChangeUsers_Change{}
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4388,7 @@ func (x *AskChangeUsers_Change) String() string {
 func (*AskChangeUsers_Change) ProtoMessage() {}
 
 func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4401,7 @@ func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers_Change.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36, 0}
+	return file_controller_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *AskChangeUsers_Change) GetCredential() *Credential {
@@ -4310,7 +4441,7 @@ type AskDeleteACLs_Filter struct {
 
 func (x *AskDeleteACLs_Filter) Reset() {
 	*x = AskDeleteACLs_Filter{}
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4322,7 +4453,7 @@ func (x *AskDeleteACLs_Filter) String() string {
 func (*AskDeleteACLs_Filter) ProtoMessage() {}
 
 func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4335,7 +4466,7 @@ func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs_Filter.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs_Filter) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38, 0}
+	return file_controller_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *AskDeleteACLs_Filter) GetResourceType() int32 {
@@ -4396,7 +4527,7 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"base_index\x18\x01 \x01(\x04R\tbaseIndex\x12\x1a\n" +
 	"\bproposal\x18\x02 \x01(\x06R\bproposal\x12:\n" +
-	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\xec\b\n" +
+	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\xc4\t\n" +
 	"\aCommand\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\fR\arequest\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\fR\x04done\x12J\n" +
@@ -4412,7 +4543,8 @@ const file_controller_proto_rawDesc = "" +
 	"end_change\x18\n" +
 	" \x01(\v2 .chronik.controller.v1.EndChangeH\x00R\tendChange\x12D\n" +
 	"\vremove_node\x18\v \x01(\v2!.chronik.controller.v1.RemoveNodeH\x00R\n" +
-	"removeNode\x12G\n" +
+	"removeNode\x12V\n" +
+	"\x11replace_directory\x18( \x01(\v2'.chronik.controller.v1.ReplaceDirectoryH\x00R\x10replaceDirectory\x12G\n" +
 	"\fchange_users\x18\f \x01(\v2\".chronik.controller.v1.ChangeUsersH\x00R\vchangeUsers\x12D\n" +
 	"\vchange_acls\x18\r \x01(\v2!.chronik.controller.v1.ChangeACLsH\x00R\n" +
 	"changeAcls\x12J\n" +
@@ -4485,7 +4617,10 @@ const file_controller_proto_rawDesc = "" +
 	"RemoveNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\fR\x03dir\x12\x1c\n" +
-	"\tsuccessor\x18\x03 \x01(\x05R\tsuccessor\"!\n" +
+	"\tsuccessor\x18\x03 \x01(\x05R\tsuccessor\"\\\n" +
+	"\x10ReplaceDirectory\x12/\n" +
+	"\x04node\x18\x01 \x01(\v2\x1b.chronik.controller.v1.NodeR\x04node\x12\x17\n" +
+	"\aold_dir\x18\x02 \x01(\fR\x06oldDir\"!\n" +
 	"\tSetVoters\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"A\n" +
 	"\x13AllocateProducerIDs\x12\x14\n" +
@@ -4609,8 +4744,7 @@ const file_controller_proto_rawDesc = "" +
 	"\bEndpoint\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
-	"\x04port\x18\x03 \x01(\x05R\x04port\"\xcf\n" +
-	"\n" +
+	"\x04port\x18\x03 \x01(\x05R\x04port\"\xaa\v\n" +
 	"\x03Ask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x14\n" +
@@ -4629,7 +4763,8 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"end_change\x18\f \x01(\v2 .chronik.controller.v1.EndChangeH\x00R\tendChange\x12G\n" +
 	"\vremove_node\x18\r \x01(\v2$.chronik.controller.v1.AskRemoveNodeH\x00R\n" +
-	"removeNode\x12J\n" +
+	"removeNode\x12Y\n" +
+	"\x11abandon_directory\x18( \x01(\v2*.chronik.controller.v1.AskAbandonDirectoryH\x00R\x10abandonDirectory\x12J\n" +
 	"\fchange_users\x18\x0e \x01(\v2%.chronik.controller.v1.AskChangeUsersH\x00R\vchangeUsers\x12G\n" +
 	"\vcreate_acls\x18\x0f \x01(\v2$.chronik.controller.v1.AskCreateACLsH\x00R\n" +
 	"createAcls\x12G\n" +
@@ -4691,6 +4826,8 @@ const file_controller_proto_rawDesc = "" +
 	"\areplica\x18\x02 \x01(\x04R\areplica\x12\x1c\n" +
 	"\tconfirmed\x18\x03 \x01(\bR\tconfirmed\"#\n" +
 	"\rAskRemoveNode\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\x05R\x04node\")\n" +
+	"\x13AskAbandonDirectory\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\"\x94\x02\n" +
 	"\x0eAskChangeUsers\x12F\n" +
 	"\achanges\x18\x01 \x03(\v2,.chronik.controller.v1.AskChangeUsers.ChangeR\achanges\x12\x14\n" +
@@ -4763,7 +4900,7 @@ func file_controller_proto_rawDescGZIP() []byte {
 	return file_controller_proto_rawDescData
 }
 
-var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_controller_proto_goTypes = []any{
 	(*Batch)(nil),                     // 0: chronik.controller.v1.Batch
 	(*Command)(nil),                   // 1: chronik.controller.v1.Command
@@ -4780,51 +4917,53 @@ var file_controller_proto_goTypes = []any{
 	(*ChangeReplicas)(nil),            // 12: chronik.controller.v1.ChangeReplicas
 	(*EndChange)(nil),                 // 13: chronik.controller.v1.EndChange
 	(*RemoveNode)(nil),                // 14: chronik.controller.v1.RemoveNode
-	(*SetVoters)(nil),                 // 15: chronik.controller.v1.SetVoters
-	(*AllocateProducerIDs)(nil),       // 16: chronik.controller.v1.AllocateProducerIDs
-	(*ChangeUsers)(nil),               // 17: chronik.controller.v1.ChangeUsers
-	(*EndedLogin)(nil),                // 18: chronik.controller.v1.EndedLogin
-	(*Credential)(nil),                // 19: chronik.controller.v1.Credential
-	(*ChangeACLs)(nil),                // 20: chronik.controller.v1.ChangeACLs
-	(*ACL)(nil),                       // 21: chronik.controller.v1.ACL
-	(*ChangeQuotas)(nil),              // 22: chronik.controller.v1.ChangeQuotas
-	(*Quota)(nil),                     // 23: chronik.controller.v1.Quota
-	(*Image)(nil),                     // 24: chronik.controller.v1.Image
-	(*Node)(nil),                      // 25: chronik.controller.v1.Node
-	(*Endpoint)(nil),                  // 26: chronik.controller.v1.Endpoint
-	(*Ask)(nil),                       // 27: chronik.controller.v1.Ask
-	(*Barrier)(nil),                   // 28: chronik.controller.v1.Barrier
-	(*AskCreateTopics)(nil),           // 29: chronik.controller.v1.AskCreateTopics
-	(*AskDeleteTopics)(nil),           // 30: chronik.controller.v1.AskDeleteTopics
-	(*AskCreatePartitions)(nil),       // 31: chronik.controller.v1.AskCreatePartitions
-	(*AskAlterConfigs)(nil),           // 32: chronik.controller.v1.AskAlterConfigs
-	(*AskReassign)(nil),               // 33: chronik.controller.v1.AskReassign
-	(*AskReplace)(nil),                // 34: chronik.controller.v1.AskReplace
-	(*AskRemoveNode)(nil),             // 35: chronik.controller.v1.AskRemoveNode
-	(*AskChangeUsers)(nil),            // 36: chronik.controller.v1.AskChangeUsers
-	(*AskCreateACLs)(nil),             // 37: chronik.controller.v1.AskCreateACLs
-	(*AskDeleteACLs)(nil),             // 38: chronik.controller.v1.AskDeleteACLs
-	(*AskChangeQuotas)(nil),           // 39: chronik.controller.v1.AskChangeQuotas
-	(*AskProducerIDs)(nil),            // 40: chronik.controller.v1.AskProducerIDs
-	(*Answer)(nil),                    // 41: chronik.controller.v1.Answer
-	(*Error)(nil),                     // 42: chronik.controller.v1.Error
-	(*Item)(nil),                      // 43: chronik.controller.v1.Item
-	(*RequireVersion)(nil),            // 44: chronik.controller.v1.RequireVersion
-	(*ChangeReplicas_Partition)(nil),  // 45: chronik.controller.v1.ChangeReplicas.Partition
-	(*ChangeReplicas_Slot)(nil),       // 46: chronik.controller.v1.ChangeReplicas.Slot
-	(*Image_Topic)(nil),               // 47: chronik.controller.v1.Image.Topic
-	(*Image_Partition)(nil),           // 48: chronik.controller.v1.Image.Partition
-	(*Image_BrokerConfigs)(nil),       // 49: chronik.controller.v1.Image.BrokerConfigs
-	(*Image_GroupConfigs)(nil),        // 50: chronik.controller.v1.Image.GroupConfigs
-	(*Image_Request)(nil),             // 51: chronik.controller.v1.Image.Request
-	(*AskCreateTopics_Topic)(nil),     // 52: chronik.controller.v1.AskCreateTopics.Topic
-	(*AskDeleteTopics_Key)(nil),       // 53: chronik.controller.v1.AskDeleteTopics.Key
-	(*AskCreatePartitions_Topic)(nil), // 54: chronik.controller.v1.AskCreatePartitions.Topic
-	(*AskAlterConfigs_Change)(nil),    // 55: chronik.controller.v1.AskAlterConfigs.Change
-	(*AskAlterConfigs_Op)(nil),        // 56: chronik.controller.v1.AskAlterConfigs.Op
-	(*AskReassign_Partition)(nil),     // 57: chronik.controller.v1.AskReassign.Partition
-	(*AskChangeUsers_Change)(nil),     // 58: chronik.controller.v1.AskChangeUsers.Change
-	(*AskDeleteACLs_Filter)(nil),      // 59: chronik.controller.v1.AskDeleteACLs.Filter
+	(*ReplaceDirectory)(nil),          // 15: chronik.controller.v1.ReplaceDirectory
+	(*SetVoters)(nil),                 // 16: chronik.controller.v1.SetVoters
+	(*AllocateProducerIDs)(nil),       // 17: chronik.controller.v1.AllocateProducerIDs
+	(*ChangeUsers)(nil),               // 18: chronik.controller.v1.ChangeUsers
+	(*EndedLogin)(nil),                // 19: chronik.controller.v1.EndedLogin
+	(*Credential)(nil),                // 20: chronik.controller.v1.Credential
+	(*ChangeACLs)(nil),                // 21: chronik.controller.v1.ChangeACLs
+	(*ACL)(nil),                       // 22: chronik.controller.v1.ACL
+	(*ChangeQuotas)(nil),              // 23: chronik.controller.v1.ChangeQuotas
+	(*Quota)(nil),                     // 24: chronik.controller.v1.Quota
+	(*Image)(nil),                     // 25: chronik.controller.v1.Image
+	(*Node)(nil),                      // 26: chronik.controller.v1.Node
+	(*Endpoint)(nil),                  // 27: chronik.controller.v1.Endpoint
+	(*Ask)(nil),                       // 28: chronik.controller.v1.Ask
+	(*Barrier)(nil),                   // 29: chronik.controller.v1.Barrier
+	(*AskCreateTopics)(nil),           // 30: chronik.controller.v1.AskCreateTopics
+	(*AskDeleteTopics)(nil),           // 31: chronik.controller.v1.AskDeleteTopics
+	(*AskCreatePartitions)(nil),       // 32: chronik.controller.v1.AskCreatePartitions
+	(*AskAlterConfigs)(nil),           // 33: chronik.controller.v1.AskAlterConfigs
+	(*AskReassign)(nil),               // 34: chronik.controller.v1.AskReassign
+	(*AskReplace)(nil),                // 35: chronik.controller.v1.AskReplace
+	(*AskRemoveNode)(nil),             // 36: chronik.controller.v1.AskRemoveNode
+	(*AskAbandonDirectory)(nil),       // 37: chronik.controller.v1.AskAbandonDirectory
+	(*AskChangeUsers)(nil),            // 38: chronik.controller.v1.AskChangeUsers
+	(*AskCreateACLs)(nil),             // 39: chronik.controller.v1.AskCreateACLs
+	(*AskDeleteACLs)(nil),             // 40: chronik.controller.v1.AskDeleteACLs
+	(*AskChangeQuotas)(nil),           // 41: chronik.controller.v1.AskChangeQuotas
+	(*AskProducerIDs)(nil),            // 42: chronik.controller.v1.AskProducerIDs
+	(*Answer)(nil),                    // 43: chronik.controller.v1.Answer
+	(*Error)(nil),                     // 44: chronik.controller.v1.Error
+	(*Item)(nil),                      // 45: chronik.controller.v1.Item
+	(*RequireVersion)(nil),            // 46: chronik.controller.v1.RequireVersion
+	(*ChangeReplicas_Partition)(nil),  // 47: chronik.controller.v1.ChangeReplicas.Partition
+	(*ChangeReplicas_Slot)(nil),       // 48: chronik.controller.v1.ChangeReplicas.Slot
+	(*Image_Topic)(nil),               // 49: chronik.controller.v1.Image.Topic
+	(*Image_Partition)(nil),           // 50: chronik.controller.v1.Image.Partition
+	(*Image_BrokerConfigs)(nil),       // 51: chronik.controller.v1.Image.BrokerConfigs
+	(*Image_GroupConfigs)(nil),        // 52: chronik.controller.v1.Image.GroupConfigs
+	(*Image_Request)(nil),             // 53: chronik.controller.v1.Image.Request
+	(*AskCreateTopics_Topic)(nil),     // 54: chronik.controller.v1.AskCreateTopics.Topic
+	(*AskDeleteTopics_Key)(nil),       // 55: chronik.controller.v1.AskDeleteTopics.Key
+	(*AskCreatePartitions_Topic)(nil), // 56: chronik.controller.v1.AskCreatePartitions.Topic
+	(*AskAlterConfigs_Change)(nil),    // 57: chronik.controller.v1.AskAlterConfigs.Change
+	(*AskAlterConfigs_Op)(nil),        // 58: chronik.controller.v1.AskAlterConfigs.Op
+	(*AskReassign_Partition)(nil),     // 59: chronik.controller.v1.AskReassign.Partition
+	(*AskChangeUsers_Change)(nil),     // 60: chronik.controller.v1.AskChangeUsers.Change
+	(*AskDeleteACLs_Filter)(nil),      // 61: chronik.controller.v1.AskDeleteACLs.Filter
 }
 var file_controller_proto_depIdxs = []int32{
 	1,  // 0: chronik.controller.v1.Batch.commands:type_name -> chronik.controller.v1.Command
@@ -4833,88 +4972,91 @@ var file_controller_proto_depIdxs = []int32{
 	6,  // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
 	7,  // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
 	9,  // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
-	16, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
+	17, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
 	12, // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
 	13, // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
 	14, // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
-	17, // 10: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
-	20, // 11: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
-	22, // 12: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
-	15, // 13: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
-	44, // 14: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
-	25, // 15: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
-	4,  // 16: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
-	5,  // 17: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
-	11, // 18: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
-	8,  // 19: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
-	5,  // 20: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
-	10, // 21: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
-	11, // 22: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
-	45, // 23: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
-	19, // 24: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
-	19, // 25: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
-	18, // 26: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	21, // 27: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
-	21, // 28: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
-	23, // 29: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
-	25, // 30: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
-	47, // 31: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
-	49, // 32: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
-	51, // 33: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
-	50, // 34: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
-	19, // 35: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
-	21, // 36: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
-	23, // 37: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
-	18, // 38: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	26, // 39: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
-	29, // 40: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
-	30, // 41: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
-	31, // 42: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
-	32, // 43: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
-	40, // 44: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
-	25, // 45: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
-	28, // 46: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
-	33, // 47: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
-	34, // 48: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
-	13, // 49: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
-	35, // 50: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
-	36, // 51: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
-	37, // 52: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
-	38, // 53: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
-	39, // 54: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
-	15, // 55: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
-	44, // 56: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
-	52, // 57: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
-	53, // 58: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
-	54, // 59: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
-	55, // 60: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
-	57, // 61: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
-	58, // 62: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
-	21, // 63: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
-	59, // 64: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
-	22, // 65: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
-	42, // 66: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
-	43, // 67: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
-	25, // 68: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
-	25, // 69: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
-	42, // 70: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
-	21, // 71: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
-	46, // 72: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
-	48, // 73: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
-	11, // 74: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
-	11, // 75: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
-	11, // 76: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
-	5,  // 77: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	11, // 78: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
-	5,  // 79: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	56, // 80: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
-	19, // 81: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
-	18, // 82: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
-	83, // [83:83] is the sub-list for method output_type
-	83, // [83:83] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	15, // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
+	18, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
+	21, // 12: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
+	23, // 13: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
+	16, // 14: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
+	46, // 15: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
+	26, // 16: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
+	4,  // 17: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
+	5,  // 18: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
+	11, // 19: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
+	8,  // 20: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
+	5,  // 21: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
+	10, // 22: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
+	11, // 23: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
+	47, // 24: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
+	26, // 25: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
+	20, // 26: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
+	20, // 27: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
+	19, // 28: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	22, // 29: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
+	22, // 30: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
+	24, // 31: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
+	26, // 32: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
+	49, // 33: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
+	51, // 34: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
+	53, // 35: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
+	52, // 36: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
+	20, // 37: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
+	22, // 38: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
+	24, // 39: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
+	19, // 40: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	27, // 41: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
+	30, // 42: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
+	31, // 43: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
+	32, // 44: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
+	33, // 45: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
+	42, // 46: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
+	26, // 47: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
+	29, // 48: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
+	34, // 49: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
+	35, // 50: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
+	13, // 51: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
+	36, // 52: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
+	37, // 53: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
+	38, // 54: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
+	39, // 55: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
+	40, // 56: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
+	41, // 57: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
+	16, // 58: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
+	46, // 59: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
+	54, // 60: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
+	55, // 61: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
+	56, // 62: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
+	57, // 63: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
+	59, // 64: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
+	60, // 65: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
+	22, // 66: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
+	61, // 67: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
+	23, // 68: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
+	44, // 69: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
+	45, // 70: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
+	26, // 71: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
+	26, // 72: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
+	44, // 73: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
+	22, // 74: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
+	48, // 75: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
+	50, // 76: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
+	11, // 77: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
+	11, // 78: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
+	11, // 79: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
+	5,  // 80: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	11, // 81: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
+	5,  // 82: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	58, // 83: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
+	20, // 84: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
+	19, // 85: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
+	86, // [86:86] is the sub-list for method output_type
+	86, // [86:86] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_controller_proto_init() }
@@ -4932,14 +5074,15 @@ func file_controller_proto_init() {
 		(*Command_ChangeReplicas)(nil),
 		(*Command_EndChange)(nil),
 		(*Command_RemoveNode)(nil),
+		(*Command_ReplaceDirectory)(nil),
 		(*Command_ChangeUsers)(nil),
 		(*Command_ChangeAcls)(nil),
 		(*Command_ChangeQuotas)(nil),
 		(*Command_SetVoters)(nil),
 		(*Command_RequireVersion)(nil),
 	}
-	file_controller_proto_msgTypes[23].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[27].OneofWrappers = []any{
+	file_controller_proto_msgTypes[24].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[28].OneofWrappers = []any{
 		(*Ask_CreateTopics)(nil),
 		(*Ask_DeleteTopics)(nil),
 		(*Ask_CreatePartitions)(nil),
@@ -4951,6 +5094,7 @@ func file_controller_proto_init() {
 		(*Ask_Replace)(nil),
 		(*Ask_EndChange)(nil),
 		(*Ask_RemoveNode)(nil),
+		(*Ask_AbandonDirectory)(nil),
 		(*Ask_ChangeUsers)(nil),
 		(*Ask_CreateAcls)(nil),
 		(*Ask_DeleteAcls)(nil),
@@ -4958,15 +5102,15 @@ func file_controller_proto_init() {
 		(*Ask_SetVoters)(nil),
 		(*Ask_RequireVersion)(nil),
 	}
-	file_controller_proto_msgTypes[56].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[59].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[58].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[61].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_proto_rawDesc), len(file_controller_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

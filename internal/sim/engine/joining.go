@@ -7,16 +7,18 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // This file is about how a node with an empty disk joins the cluster. It asks its --peers for their
-// identity, adopts the id of their cluster, and registers. The cluster refuses nodes that were
-// removed or have lost their disk.
+// identity, adopts the id of their cluster, and registers. The cluster refuses directories
+// that it has retired.
 
 // How long a node pauses between the rounds in which it asks its peers, and how long it waits for
 // an answer.
@@ -102,18 +104,55 @@ func (n *Node) newUUID() io.Reader {
 	return bytes.NewReader([]byte{2, byte(n.ID), byte(n.disks), 15: 0})
 }
 
+// joining says whether a process with another disk than the node's first has no place yet. It
+// accepts no connection then (transport.Config.Joining).
+func (p *Process) joining() bool { return p.Core == nil && p.Node.disks > 1 }
+
+// retires says whether the metadata of the process call the directory of a peer retired
+// (transport.Config.Removed).
+func (p *Process) retires(peer *Process) bool {
+	return p.Core != nil && peer.identity != nil && slices.Contains(p.Core.Metadata().Image().Retired, peer.identity.Dir)
+}
+
+// Wipe kills the node and replaces its disk by an empty one. It returns the old disk.
+func (n *Node) Wipe() (old *vfs.Mem) {
+	n.Kill()
+	if n.SyncFault != nil {
+		n.SyncFault.Remove()
+	}
+	old = n.FS
+	old.SetCapacity(0)
+	n.newDisk()
+	n.Ruined, n.Full, n.SyncFault, n.remounted = false, false, nil, false
+	n.w.Log("node %d: its disk is emptied", n.ID)
+	return old
+}
+
+// Remount kills the node and gives it the disk back that Wipe has taken. If the cluster has retired
+// that disk, it is emptied once the node is refused.
+func (n *Node) Remount(old *vfs.Mem) {
+	n.Kill()
+	n.FS, n.Full, n.SyncFault, n.remounted = old, false, nil, true
+	n.w.Log("node %d: its old disk is mounted again", n.ID)
+}
+
 // isRefusal returns whether an error means that the cluster does not accept a node.
 func isRefusal(err error) bool {
-	return errors.Is(err, bootstrap.ErrIdentityLost) || errors.Is(err, controller.ErrNodeIdentity) || errors.Is(err, bootstrap.ErrOldCopy)
+	return errors.Is(err, controller.ErrNodeIdentity) || errors.Is(err, bootstrap.ErrOldCopy)
 }
 
 // isRefused ends a process whose node the cluster has refused.
 func (n *Node) isRefused(err error) {
 	w := n.w
 	w.Log("node %d is refused: %v", n.ID, err)
+	if n.remounted && n.Standing == Member { // its operator does what the error says
+		w.Counts["remounted disks refused"]++
+		n.Refused++
+		n.Wipe()
+		n.RestartIn(helloPause)
+		return
+	}
 	switch n.Standing {
-	case Wiped:
-		w.Counts["wiped nodes refused under their old id"]++
 	case Restored:
 		w.Counts["old copies refused"]++
 	case Removed:

@@ -108,7 +108,8 @@ func (n *Network) Each(f func(l *Link)) {
 // started.
 func (n *Network) open(l *Link) bool {
 	back := n.Link(l.To.ID, l.From.ID)
-	return l.From.Up() && l.To.Up() && l.To.Standing != Removed && !l.Cut && !back.Cut && !l.HalfOpen && !back.HalfOpen
+	return l.From.Up() && l.To.Up() && l.To.Standing != Removed && !l.Cut && !back.Cut && !l.HalfOpen && !back.HalfOpen &&
+		!l.To.Process.joining() && !l.From.Process.retires(l.To.Process)
 }
 
 // check looks at a link after a while, because its state may have changed. It breaks the connection
@@ -172,6 +173,15 @@ func (n *Network) started(p *Process) {
 		l.out = [streams][]transport.Envelope{}
 		n.check(l, n.between(time.Millisecond, 30*time.Millisecond))
 		n.check(n.Link(o.ID, p.Node.ID), n.between(time.Millisecond, 30*time.Millisecond))
+	}
+}
+
+// accepts has the other nodes connect to a process that has got its place in the cluster.
+func (n *Network) accepts(p *Process) {
+	for _, o := range n.w.Nodes {
+		if o != p.Node {
+			n.check(n.Link(o.ID, p.Node.ID), n.between(time.Millisecond, 30*time.Millisecond))
+		}
 	}
 }
 
@@ -331,7 +341,7 @@ func (n *Network) deliver(p, dest *Process, l *Link, envs []transport.Envelope) 
 		}
 		n.w.observer.Arrived(p, dest, &envs[i])
 	}
-	if !lost && dest.Core != nil {
+	if !lost && dest.Core != nil && !dest.retires(p) {
 		dest.Core.HandleEnvelopes(l.From.ID, envs)
 		n.w.Recheck(dest)
 	}

@@ -42,6 +42,7 @@ type Node struct {
 	Leaving     bool // its replicas are being moved away
 	Off         bool // its operator has stopped it, and it stays down
 	disks       int  // how many it has had
+	remounted   bool // it has run with another disk in between, so the cluster may refuse this one
 	Refused     int  // how often the cluster has refused it
 }
 
@@ -50,7 +51,6 @@ type Standing int
 
 const (
 	Member    Standing = iota
-	Wiped              // its disk was emptied: the cluster must refuse it under its old id
 	Restored           // its disk was replaced by an old copy: it must stop
 	Removed            // from the cluster, which must refuse its data directory
 	Discarded          // switched off for good
@@ -58,7 +58,7 @@ const (
 
 // String describes the node, as in "node 3 is removed".
 func (s Standing) String() string {
-	return [...]string{"a member", "a node whose disk was emptied", "a node with an old disk", "removed", "switched off"}[s]
+	return [...]string{"a member", "a node with an old disk", "removed", "switched off"}[s]
 }
 
 // Process is a process of a node, from its start to its end.
@@ -201,8 +201,8 @@ func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 			n.tree(dataDir)
 			w.Fail("node %d does not start: %v", n.ID, err)
 		default:
-			if n.Standing == Wiped {
-				w.Fail("node %d takes part under its old id, with an empty disk", n.ID)
+			if n.disks > 1 {
+				w.Network.accepts(p)
 			}
 			n.tickLater(p, UpTo(w.Rand, w.Config.Tick))
 			switch err := p.Core.Register(context.Background(), []metadata.Endpoint{{Listener: metadata.PlaintextListener, Host: Host(n.ID), Port: kafkaPort}}); {
@@ -496,16 +496,6 @@ func (n *Node) tree(dir string) {
 		}
 		n.w.Log("  %s %d bytes", full, fi.Size)
 	}
-}
-
-// Wipe kills the node and replaces its disk by an empty one.
-func (n *Node) Wipe() {
-	w := n.w
-	n.Kill()
-	n.newDisk()
-	n.Ruined, n.Full, n.SyncFault = false, false, nil
-	w.Log("node %d: its disk is emptied", n.ID)
-	w.SetStanding(n, Wiped)
 }
 
 // PauseFor stops the process as SIGSTOP does, and continues it after d.

@@ -86,8 +86,8 @@ func (w *Nemesis) mayHoldReplicas() (out []*engine.Node) {
 
 func (w *Nemesis) mayAdd() bool { return len(w.Nodes) < len(w.Founders)+maxJoining }
 
-// wipeDisk empties the disk of a node, preferably of a ruined one, and replaces the node. Sometimes
-// the node is first started again under its old id.
+// wipeDisk empties the disk of a node, preferably of a ruined one. The node returns under its old
+// id, which needs the newest protocol, or is replaced.
 func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()
 	if w.changing() || !w.mayAdd() || w.Workload.Replication < 3 || img == nil || checks.CountVoters(img) < 3 {
@@ -100,7 +100,11 @@ func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 	if img.Nodes[n.ID] == nil {
 		return false // it has not joined yet
 	}
-	w.replace(n, r.IntN(3) > 0)
+	if way := r.IntN(5); way > 0 && w.Config.Current {
+		w.refill(n, way > 2 && n.FlippedBits == 0 && n.SyncFault == nil)
+	} else {
+		w.replace(n)
+	}
 	return true
 }
 

@@ -33,15 +33,43 @@ func (w *Nemesis) operate(ch *change, do func(o *operator)) {
 	})
 }
 
-// replace empties the disk of a node, and replaces the node. If tried is true, the node is first
-// started under its old id.
-func (w *Nemesis) replace(n *engine.Node, tried bool) {
-	n.Wipe()
-	w.operate(&change{kind: "a wiped node is replaced", old: n}, func(o *operator) {
-		if tried {
-			o.startRefused(n)
+// refill starts a node with an empty disk under its old id, and only waits. If unmounted is true,
+// the old disk comes back a moment later, before or after the cluster has retired it.
+func (w *Nemesis) refill(n *engine.Node, unmounted bool) {
+	old := n.Wipe()
+	w.operate(&change{kind: "a node returns with an empty disk", old: n}, func(o *operator) {
+		n.RestartIn(o.Between(ms, 500*ms))
+		if unmounted {
+			o.Sleep(o.Between(100*ms, 1500*ms))
+			n.Remount(old)
+			n.RestartIn(o.Between(ms, 300*ms))
+			w.Counts["disks remounted"]++
+			o.Sleep(5000 * ms) // the last request of the empty disk may still be carried out
 		}
-		o.switchOff(n)
+		for !o.refilled(n) || !o.outOfTheQuorum(retired) {
+			o.Sleep(o.Between(50*ms, 300*ms))
+		}
+		w.Counts["wiped nodes back under their old id"]++
+	})
+}
+
+// refilled returns whether a node serves, and no partition has a replica on an earlier disk of it.
+func (o *operator) refilled(n *engine.Node) bool {
+	o.ch.doing = "a node is to get its replicas back"
+	if !n.Up() || !n.Process.Registered {
+		return false
+	}
+	img := o.w.LatestImage()
+	return !slices.ContainsFunc(checks.PartitionsOf(img), func(ref metadata.PartitionRef) bool {
+		return slices.ContainsFunc(ref.Partition.All(), func(r metadata.Replica) bool { return slices.Contains(img.Retired, r.Dir) })
+	})
+}
+
+// replace empties the disk of a node, and replaces the node by one with another id.
+func (w *Nemesis) replace(n *engine.Node) {
+	n.Wipe()
+	w.SetStanding(n, engine.Discarded)
+	w.operate(&change{kind: "a wiped node is replaced", old: n}, func(o *operator) {
 		o.ch.new = w.AddNode()
 		// It runs on the same machine.
 		o.ch.new.TakeClock(n)
@@ -163,7 +191,7 @@ func (o *operator) remove(n *engine.Node) {
 	}
 	for o.evacuate(n); !o.unregistered(n); o.evacuate(n) {
 	}
-	for !o.outOfTheQuorum(n) {
+	for !o.outOfTheQuorum(n.ID) {
 		o.Sleep(o.Between(50*ms, 300*ms))
 	}
 }
@@ -275,10 +303,13 @@ func (o *operator) unregistered(n *engine.Node) bool {
 	}
 }
 
+// retired is how DescribeQuorum names a member whose data directory is not registered any more.
+const retired = -1
+
 // outOfTheQuorum returns whether a node neither votes on the metadata nor learns it.
-func (o *operator) outOfTheQuorum(n *engine.Node) bool {
+func (o *operator) outOfTheQuorum(node int32) bool {
 	o.ch.doing = "a removed node's vote on the metadata is to be another's"
 	voters, learners, err := o.Quorum()
 	all := append(voters, learners...)
-	return err == nil && !slices.Contains(all, n.ID) && !slices.Contains(all, -1) // -1 is a member of the quorum that is not registered any more
+	return err == nil && !slices.Contains(all, node) && !slices.Contains(all, retired)
 }

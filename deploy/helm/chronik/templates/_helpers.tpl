@@ -24,10 +24,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{ include "chronik.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
-{{/* The founders, as --peers names them. It stays the same when nodes are added, so that these join instead of forming a cluster. */}}
+{{/* All nodes, as --peers names them. Pods with empty volumes form a cluster only if none of these belongs to one. */}}
 {{- define "chronik.peers" -}}
 {{- $peers := list -}}
-{{- range $id := untilStep 1 (int (add1 .Values.founders)) 1 -}}
+{{- range $id := untilStep 1 (int (add1 .Values.nodes)) 1 -}}
 {{- $peers = append $peers (printf "%d@%s-%d.%s:5001" $id (include "chronik.name" $) $id (include "chronik.domain" $)) -}}
 {{- end -}}
 {{- join "," $peers -}}

@@ -1,7 +1,4 @@
 {{- if lt (int .Values.nodes) 1 }}{{ fail "nodes is the number of nodes: at least 1" }}{{ end }}
-{{- if and .Release.IsInstall (lt (int .Values.nodes) (int .Values.founders)) }}
-{{- fail (printf "the first start needs all founders: founders is %v, so nodes can't be %v" .Values.founders .Values.nodes) }}
-{{- end }}
 {{- if not (has .Values.antiAffinity (list "soft" "hard")) }}{{ fail "antiAffinity is soft or hard" }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -105,7 +102,10 @@ spec:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             {{- end }}
             - name: CHRONIK_PEERS
-              value: {{ include "chronik.peers" . | quote }}
+              valueFrom:
+                configMapKeyRef:
+                  name: {{ include "chronik.name" . }}-peers
+                  key: peers
             - name: CHRONIK_RAFT_ADDR
               value: 0.0.0.0:5001
             - name: CHRONIK_ADVERTISED_RAFT_ADDR

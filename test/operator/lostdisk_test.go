@@ -1,0 +1,46 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
+)
+
+// A node returns with an empty disk and is filled again. The second time a topic with one replica
+// keeps it waiting, until the operator gives the disk up.
+func TestADiskIsLost(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	c := start(t)
+	n := c.Nodes[2]
+	// Any command may meet an election.
+	retry := func(command string) {
+		c.must("until " + strings.TrimSpace(command) + "\ndo sleep 0.2; done")
+	}
+	loseDisk := func() {
+		n.Kill()
+		c.wipe(n)
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wait := section(t, "operations.md", "## Replace a lost disk")[0]
+	c.must("chronik topic create safe -p 3 -r 3 && seq 100 | chronik produce safe")
+	loseDisk()
+	c.ready(n)
+	retry(wait)
+
+	c.must("chronik topic create single -p 1 -r 1 && chronik cluster balance --pause")
+	retry("chronik reassign plan single --to 3 >plan.json && chronik reassign start --plan plan.json --wait")
+	loseDisk()
+	abandon := strings.TrimSpace(section(t, "operations.md", "### If the node waits")[0])
+	retry("[[ $(chronik cluster status) == *'waits with an empty disk'*single-0*'" + abandon + "'* ]]")
+	retry("[[ $(chronik cluster abandon-disk 3 2>&1) == *'nothing was changed'* ]]")
+	retry(abandon + " || [[ $(chronik cluster status) =~ $'\\n'3\\ +up ]]")
+	c.ready(n)
+	c.must("chronik topic delete single --execute")
+	retry(wait)
+	c.Nodes[0].Kill()
+	retry("[ $(chronik consume safe -e | wc -l) = 100 ]")
+}
