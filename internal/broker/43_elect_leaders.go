@@ -20,9 +20,9 @@ import (
 // v2  flexible
 //
 // A preferred election moves the leadership to the first of a partition's replicas. This node asks
-// the current leader to hand over, and the answer comes when the new leader serves. There are no
-// unclean elections: every leader has every acknowledged record, and without a majority that proves
-// this there can be no leader.
+// the current leader to hand over, and the answer comes when the new leader serves. An unclean
+// election discards replicas for good, which Kafka's tools do not expect. So it is refused unless
+// the request has metadata.UncleanTag.
 
 func init() {
 	serve(api{
@@ -31,6 +31,15 @@ func init() {
 		request: wire.Parse("1+ 1 [ s ( 4 ) ] 4"),
 		answer:  wire.Parse("4 1+ 2 [ s [ 4 2 s ] ]"),
 	})
+}
+
+// Elections is the part of Config that ElectLeaders uses.
+type Elections struct {
+	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
+	// nil disables ElectLeaders.
+	TransferLeadership func(raftGroup uint64, node int32)
+	// ElectUnclean is recovery.Service.Elect. If it is nil, metadata.UncleanTag is ignored.
+	ElectUnclean func(ctx context.Context, named map[string][]int32, execute bool) ([]metadata.UncleanElection, error)
 }
 
 const electPreferred, electUnclean = 0, 1
@@ -74,6 +83,9 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *RequestContext, r km
 			return nil, fmt.Errorf("%s: %w", requestName(rc.Key, rc.Version, rc.ClientID), errBusy)
 		}
 		defer b.elections.Release(1)
+	}
+	if execute, ok := uncleanRequest(req); ok && b.cfg.ElectUnclean != nil {
+		return recoverPartitions(ctx, b, req, execute)
 	}
 	img := b.cfg.Cluster.Image()
 	if all {
@@ -151,7 +163,7 @@ func (b *Broker) elect(ctx context.Context, rc *RequestContext, may permit, img 
 	case kind == electUnclean && leader >= 0:
 		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case kind == electUnclean:
-		return coded(kerr.EligibleLeadersNotAvailable, "There are no unclean elections here: a leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back.")
+		return coded(kerr.EligibleLeadersNotAvailable, "A leader is elected as soon as a majority of the partition's replicas can be reached. Bring their nodes back, or give them up with chronik cluster elect --unclean.")
 	case leader == preferred:
 		return coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case !b.cfg.Cluster.Live(preferred):

@@ -70,9 +70,7 @@ type Config struct {
 	Undecided func() []string
 	// Directories has the nodes that wait with a new data directory. It may be nil.
 	Directories *controller.Directories
-	// TransferLeadership begins to hand the leadership of a Raft group that is led here to a node.
-	// nil disables ElectLeaders.
-	TransferLeadership func(raftGroup uint64, node int32)
+	Elections
 	// Listeners has the listeners by the name that the server gives Connect. One that is missing
 	// has the zero ListenerConfig.
 	Listeners map[string]ListenerConfig

@@ -26,7 +26,7 @@ var apiNotes = map[int16]string{
 	34: "a node has one data directory; any other is not found (57)",
 	37: "refused for `__consumer_offsets` (44), because groups would lose their offsets",
 	38: "there are no tokens: 38 to 41 answer that they are disabled (61)",
-	43: "preferred leaders; there are no unclean elections (83 or 84)",
+	43: "preferred leaders; unclean elections get 83 or 84, and need `chronik cluster elect --unclean`",
 	44: "as 32",
 	55: "of the metadata; a voter's \"fetch\" is its last answer to the leader",
 	57: "a cluster always has the highest version of each feature",

@@ -40,6 +40,7 @@ func logCommand() *cobra.Command {
 		},
 	}
 	o := dumpOptions{reported: map[fileByte]bool{}, checkpoints: map[string]map[uint64]wal.Checkpoint{}, next: map[string]int64{}}
+	var committed bool
 	dump := &cobra.Command{
 		Use:   "dump DIR|FILE",
 		Short: "Print the records of a partition or segment file, or the entries of a write-ahead log",
@@ -50,7 +51,11 @@ func logCommand() *cobra.Command {
 			}
 			warnRunning(args[0], cmd.ErrOrStderr())
 			o.out, o.errs = cmd.OutOrStdout(), cmd.ErrOrStderr()
-			err := o.dump(args[0])
+			run := o.dump
+			if committed {
+				run = o.dumpCommitted
+			}
+			err := run(args[0])
 			if errors.Is(err, errEnough) {
 				return nil
 			}
@@ -62,6 +67,8 @@ func logCommand() *cobra.Command {
 	f.Int64Var(&o.from, "from", 0, "the offset to start at; in a write-ahead log, the raft index")
 	f.IntVar(&o.most, "max", math.MaxInt, "print at most this many lines; lost files are named after the last record")
 	f.BoolVar(&o.batches, "batches", false, "print batch headers instead of records")
+	f.BoolVar(&committed, "committed", false, "print only what a read_committed consumer gets; with -o json, as produce --input json takes it")
+	dump.MarkFlagsMutuallyExclusive("committed", "batches")
 	cmd.AddCommand(verify, dump)
 	return cmd
 }
@@ -103,6 +110,8 @@ type dumpOptions struct {
 	checkpoints map[string]map[uint64]wal.Checkpoint
 	// next has the offset behind the last printed batch, by the partition's directory.
 	next map[string]int64
+	// committed is nil without --committed.
+	committed *committedDump
 }
 
 // dump prints a file or directory of any kind.
@@ -177,6 +186,11 @@ func (o *dumpOptions) dump(path string) error {
 }
 
 func (o *dumpOptions) damaged(bad *segment.DamageError) error {
+	if o.committed != nil { // its output has only records
+		o.committed.damaged = true
+		_, err := fmt.Fprintln(o.errs, "DAMAGED  "+bad.Error())
+		return err
+	}
 	return o.line("DAMAGED  "+bad.Error(), damagedLine{bad.File, bad.Offset, bad.Error()})
 }
 
@@ -240,12 +254,11 @@ type recordLine struct {
 }
 
 func newRecordLine(offset int64, r record.Record) recordLine {
-	whole, byName := kgo.Record{Key: r.Key, Value: r.Value}, map[string]string{}
+	byName := map[string]string{}
 	for _, x := range r.Headers {
-		whole.Headers = append(whole.Headers, kgo.RecordHeader{Key: string(x.Key), Value: x.Value})
 		byName[string(x.Key)] = string(x.Value)
 	}
-	j := ops.NewRecord(&whole)
+	j := ops.NewRecord(wholeRecord(offset, r))
 	return recordLine{offset, r.Timestamp, j.Key, j.KeyBytes, j.Value, j.Bytes, byName, j.Headers}
 }
 
@@ -265,13 +278,30 @@ func (o *dumpOptions) batch(h record.Header, b []byte, pos int64) error {
 			return nil
 		}
 		l := newRecordLine(h.BaseOffset+int64(r.OffsetDelta), r)
-		return o.line(fmt.Sprintf("%d  %s  key %s  value %s", l.Offset, when(l.Timestamp), quoted(r.Key), quoted(r.Value)), l)
+		return o.line(recordText(l.Offset, r), l)
 	})
-	if errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge) {
+	if unreadable(err) {
 		return o.line(fmt.Sprintf("UNREADABLE  records of offsets %d-%d, as their producer sent them: %v", h.BaseOffset, h.LastOffset(), err),
 			unreadableLine{h.BaseOffset, h.LastOffset(), err.Error()})
 	}
 	return err
+}
+
+// unreadable reports whether an error of record.Records is about the records.
+func unreadable(err error) bool {
+	return errors.Is(err, record.ErrInvalid) || errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge)
+}
+
+func wholeRecord(offset int64, r record.Record) *kgo.Record {
+	whole := &kgo.Record{Offset: offset, Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+	for _, x := range r.Headers {
+		whole.Headers = append(whole.Headers, kgo.RecordHeader{Key: string(x.Key), Value: x.Value})
+	}
+	return whole
+}
+
+func recordText(offset int64, r record.Record) string {
+	return fmt.Sprintf("%d  %s  key %s  value %s", offset, when(r.Timestamp), quoted(r.Key), quoted(r.Value))
 }
 
 func quoted(b []byte) string {
@@ -302,6 +332,9 @@ type walLine struct {
 
 // wal prints the records of a write-ahead log, or only those of one of its files.
 func (o *dumpOptions) wal(dir, only string) error {
+	if o.committed != nil {
+		return fmt.Errorf("%s is a write-ahead log: --committed needs the directory of a topic or partition", dir)
+	}
 	other := func(file string) bool { return only != "" && filepath.Base(file) != filepath.Base(only) }
 	err := wal.Scan(vfs.OS{}, dir, func(r wal.Record) error {
 		if other(r.File) || r.Index != 0 && int64(r.Index) < o.from {

@@ -93,6 +93,7 @@ func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 		if isListed[f.Path] = true; !f.Row.MayContinue() && f.End <= o.from {
 			continue
 		}
+		f.Covered = o.committed != nil // the write-ahead log has the rest
 		if _, err := o.segment(f, 0); os.IsNotExist(err) {
 			lost = append(lost, &segment.DamageError{File: f.Path, Reason: fmt.Sprintf("offsets %d to %d: file is missing", f.Base, f.End-1)})
 		} else if err != nil {
@@ -101,6 +102,9 @@ func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 	}
 	var later []salvage.File
 	for _, f := range found {
+		if f.Base >= end && o.committed != nil {
+			continue // the write-ahead log has its records
+		}
 		if f.Base >= end {
 			f.Row = new(manifest.Row)
 			later = append(later, f)
@@ -109,6 +113,9 @@ func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 		}
 	}
 	err := o.unlisted(later)
+	if err == nil && o.committed != nil {
+		err = o.loggedBatches(filepath.Dir(filepath.Clean(dir)))
+	}
 	for i := 0; i < len(lost) && err == nil; i++ {
 		err = o.damaged(lost[i])
 	}
@@ -168,6 +175,9 @@ func (o *dumpOptions) segment(f salvage.File, from int64) (end int64, err error)
 			fmt.Fprintf(o.errs, "%s: the offsets go back to %d, so records may be printed twice\n", f.Path, base)
 		}
 		o.next[replica], behindDamage = end, false
+		if o.committed != nil {
+			return o.committedBatch(replica, x.Header, x.Batch)
+		}
 		return o.batch(x.Header, x.Batch, x.Pos)
 	})
 	return end, err

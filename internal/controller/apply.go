@@ -71,6 +71,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, dama
 		b.RequireVersion(op.RequireVersion.Version)
 	case *controllerpb.Command_SetVoters:
 		refusal, damage = applySetVoters(b, op.SetVoters)
+	case *controllerpb.Command_Recover:
+		applyRecover(b, op.Recover)
 	case *controllerpb.Command_ChangeUsers:
 		damage = applyChangeUsers(b, op.ChangeUsers)
 	case *controllerpb.Command_ChangeAcls:

@@ -63,7 +63,7 @@ func unseal(magic, what string, b []byte, m proto.Message) error {
 // EncodeImage encodes an image for snapshots and checkpoints. Equal images give equal bytes.
 func EncodeImage(img *metadata.Image) ([]byte, error) {
 	out := &controllerpb.Image{
-		ClusterId: img.ClusterID, Index: img.Index,
+		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, SchemaFloor: img.SchemaFloor,
 		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
 	}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
@@ -116,7 +116,7 @@ func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
 		Partitions: make([]*controllerpb.Image_Partition, len(t.Partitions)),
 	}
 	for i, p := range t.Partitions {
-		pp := &controllerpb.Image_Partition{Group: p.Group, Founders: p.Founders}
+		pp := &controllerpb.Image_Partition{Group: p.Group, Founders: p.Founders, Recovery: recoveryProto(p.Recovery), Wanted: p.Wanted}
 		own := false // a replica has its own log id
 		for _, r := range p.All() {
 			pp.Replicas = append(pp.Replicas, r.ID)
@@ -158,6 +158,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	img.ClusterID, img.Index = in.ClusterId, in.Index
 	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
 	img.MinVersion = in.MinVersion
+	img.Incarnation, img.SchemaFloor = in.Incarnation, in.SchemaFloor
 	if img.NextGroup <= metadata.MetadataGroup || img.NextReplica == 0 || img.NextProducerID < 0 {
 		return nil, fmt.Errorf("next ids %d, %d, %d", img.NextGroup, img.NextReplica, img.NextProducerID)
 	}
@@ -265,7 +266,7 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 		}
 		all[j].Log = id
 	}
-	p := &metadata.Partition{Group: pp.Group, Replicas: all, Founders: pp.Founders}
+	p := &metadata.Partition{Group: pp.Group, Replicas: all, Founders: pp.Founders, Recovery: recoveryFromProto(pp.Recovery), Wanted: pp.Wanted}
 	if len(pp.Target) == 0 {
 		if pp.Adding != 0 || len(pp.Lost) != 0 || pp.Number != 0 {
 			return nil, fmt.Errorf("a change of replicas without a target")

@@ -68,6 +68,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 		d.n = 1
 	case *controllerpb.Ask_ChangeUsers:
 		d.n = len(w.ChangeUsers.Changes)
+	case *controllerpb.Ask_Recover:
+		d.n = 1
 	case *controllerpb.Ask_CreateAcls:
 		d.n = len(w.CreateAcls.Acls)
 	case *controllerpb.Ask_DeleteAcls:
@@ -93,7 +95,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 func (d *decision) repeatable() bool {
 	switch d.ask.What.(type) {
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_SetVoters,
-		*controllerpb.Ask_RequireVersion, *controllerpb.Ask_Barrier:
+		*controllerpb.Ask_RequireVersion, *controllerpb.Ask_Recover, *controllerpb.Ask_Barrier:
 		return true
 	}
 	return d.ask.ValidateOnly
@@ -220,6 +222,8 @@ func (r *round) take(d *decision) {
 		cmd = r.requireVersion(d, w.RequireVersion)
 	case *controllerpb.Ask_SetVoters:
 		cmd = r.setVoters(d, w.SetVoters)
+	case *controllerpb.Ask_Recover:
+		cmd = decideRecover(r, d, w.Recover)
 	case *controllerpb.Ask_ChangeUsers:
 		cmd = r.changeUsers(d, w.ChangeUsers, mark, done)
 	case *controllerpb.Ask_CreateAcls:

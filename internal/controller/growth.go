@@ -41,7 +41,7 @@ type growth struct {
 // Grow takes the next step if the cluster's own data should be on other nodes, and this node leads.
 // It is to be called every few seconds, by one goroutine. factors says how many replicas the
 // partitions of internal topics should have; there is at most one on each node. Grow also gives
-// these topics a cleanup.policy if they have none.
+// these topics a cleanup.policy if they have none, and recovered partitions their replicas.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
 		c.growth.away = nil // another leader may have seen these nodes since
@@ -67,7 +67,7 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 			}
 		}
 	}
-	return refused
+	return cmp.Or(regrow(ctx, c, len(live)), refused)
 }
 
 // restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier

@@ -16,7 +16,7 @@ import (
 func clusterCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "cluster", Short: "Show a cluster's state, empty and remove nodes, or run a cluster on this machine"}, o)
-	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o), clusterElect(o), clusterBalance(o), clusterExplain(o))
+	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o), withUnclean(o, clusterElect(o)), clusterBalance(o), clusterExplain(o))
 	cmd.AddCommand(clusterAbandonDisk(o))
 	return cmd
 }

@@ -30,6 +30,8 @@ type Builder struct {
 	quotas                 *quota.Set
 	hasFirstUsers          bool
 	minVersion             uint32
+	schemaFloor            int32
+	pendingRecoveries      int
 
 	nodes        map[int32]*Node // nil value: removed
 	brokers      map[int32]map[string]string
@@ -50,7 +52,7 @@ func NewBuilder(base *Image) *Builder {
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
 		topics: base.Topics.Edit(), topicsByID: base.TopicsByID.Edit(), groups: base.Groups.Edit(), groupConfigs: base.GroupConfigs.Edit(),
-		dotted: base.dotted.Edit(),
+		dotted: base.dotted.Edit(), schemaFloor: base.SchemaFloor, pendingRecoveries: base.PendingRecoveries,
 	}
 }
 
@@ -170,12 +172,16 @@ func (b *Builder) Load(node int32) Load {
 	return b.loads[node]
 }
 
-// addLoad adds n to the load of a node for each replica of a topic. n is 1 or -1.
+// addLoad adds n to the load of a node for each replica of a topic, and to the count of pending
+// recoveries for each of those. n is 1 or -1.
 func (b *Builder) addLoad(t *Topic, n int) {
 	if b.loads == nil {
 		b.loads = cloned(b.base.loads)
 	}
 	for _, p := range t.Partitions {
+		if p.Recovery.Pending() {
+			b.pendingRecoveries += n
+		}
 		for i, r := range p.Target() {
 			l := b.loads[r.Node]
 			l.Replicas += n
@@ -291,6 +297,7 @@ func (b *Builder) Build() *Image {
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,
 		Requests: b.requests, Retired: b.retired, Users: b.users, ACLs: b.acls, Quotas: b.quotas, HasFirstUsers: b.hasFirstUsers,
 		dotted: b.dotted.Map(), loads: b.base.loads,
+		Incarnation: b.base.Incarnation, SchemaFloor: b.schemaFloor, PendingRecoveries: b.pendingRecoveries,
 	}
 	if b.loads != nil {
 		maps.DeleteFunc(b.loads, func(_ int32, l Load) bool { return l == Load{} })

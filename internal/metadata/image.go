@@ -127,6 +127,10 @@ type Partition struct {
 	Founders []uint64
 	// Change is the current change of the replicas, or nil. See change.go.
 	Change *Change
+	// Recovery is the last time that the partition has continued without its majority.
+	Recovery Recovery
+	// Wanted is how many replicas it had before it lost some by a recovery, until they are back.
+	Wanted int32
 }
 
 // Topic is a topic of the image.
@@ -192,6 +196,12 @@ type Image struct {
 	// MinVersion is the oldest version of the protocol between nodes that knows all features which
 	// the cluster has used (controller.RequireVersion). Older nodes are refused. It never falls.
 	MinVersion uint32
+	// Incarnation is the one that the last recovery of the cluster has founded, 0 without any.
+	Incarnation uint64
+	// SchemaFloor is below the id of each new schema. Lower ids may have been given out and lost.
+	SchemaFloor int32
+	// PendingRecoveries counts the partitions whose Recovery is pending.
+	PendingRecoveries int
 }
 
 // Secured reports whether the image has state for access control. Nodes that do not know this state

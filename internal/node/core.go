@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/reconcile"
+	"github.com/chronik-go/chronik/internal/recovery"
 	"github.com/chronik-go/chronik/internal/registry"
 	"github.com/chronik-go/chronik/internal/scrub"
 	"github.com/chronik-go/chronik/internal/throttle"
@@ -84,6 +85,8 @@ type CoreConfig struct {
 	Follow func(context.Context) (incarnation uint64, err error)
 	// Callers is that of reconcile.Config.
 	Callers func() config.Peers
+	// Invite is that of recovery.Founding. It is needed if Identity.Recovery keeps other nodes.
+	Invite func(ctx context.Context, n *metadata.Node) error
 	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes
 	// everything small with it.
 	Tune *Tuning
@@ -121,6 +124,8 @@ func tuned[T any](f func(*T), cfg T) T {
 type Core struct {
 	// Registry takes the requests of the schema registry's clients.
 	Registry *registry.Registry
+	// Recovery continues partitions that have lost their majority.
+	Recovery *recovery.Service
 
 	env  CoreConfig
 	cfg  *config.Node
@@ -161,6 +166,9 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.memory.report = env.CleanerMemory
+	if err := foundAgain(ctx, c); err != nil {
+		return nil, err
+	}
 	place, err := reconcile.FindPlace(ctx, env.Identity, env.WAL, c.join)
 	if err != nil {
 		return nil, err
@@ -200,6 +208,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		return nil, err
 	}
 	c.openReconciler()
+	c.Recovery = newRecovery(c)
 	if env.Opened != nil {
 		env.Opened(c)
 	}
@@ -243,7 +252,9 @@ func (c *Core) Start() {
 		c.coordinator.Wake()
 		c.transactions.Wake()
 		c.Registry.Wake()
+		c.Recovery.ImageChanged()
 	})
+	c.Recovery.ImageChanged()
 	c.reconciler.Start(c.ctx)
 	for _, id := range c.env.Peers.Peers() {
 		tellConnection(c, id) // The peer may have connected before the core was open.
@@ -267,6 +278,7 @@ func tellConnection(c *Core, peer int32) {
 // over by then, and serves no clients.
 func (c *Core) Close() error {
 	c.cancel()
+	c.Recovery.Close()
 	c.broker.Close()
 	c.Registry.Close()
 	c.reconciler.Wait()

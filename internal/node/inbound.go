@@ -6,6 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/reconcile"
+	"github.com/chronik-go/chronik/internal/recovery"
 	"github.com/chronik-go/chronik/internal/registry"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -66,6 +67,8 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 		return c.reconciler.HandleMembers(ctx, body)
 	case registry.Method:
 		return c.Registry.HandleCall(ctx, body)
+	case recovery.Method, recovery.MetadataMethod:
+		return c.Recovery.HandleCall(ctx, method, body)
 	case cluster.TimeMethod:
 		return c.clocks().Tell(), nil
 	}

@@ -356,6 +356,7 @@ func (n *Node) run() error {
 		Restored:   n.marks.Load().Fresh(),
 		Follow:     n.formation.Follow,
 		Callers:    n.peers.callers.all,
+		Invite:     n.peers.invite,
 		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first
 	}
 	if n.tokens != nil {

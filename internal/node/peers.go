@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/google/uuid"
+
 	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/transport"
@@ -69,11 +71,15 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 }
 
 // hello returns this node's description of its cluster for a Hello, and for the answer to one.
-// The payload is the incarnation as a uvarint, and one more byte if the node is joining.
-func (p *peers) hello(transport.PeerInfo) transport.PeerInfo {
+// The payload is the incarnation as a uvarint. In a Hello any invitation follows, and in an answer
+// one more byte if the node is joining.
+func (p *peers) hello(from transport.PeerInfo) transport.PeerInfo {
+	p.accept(from)
 	in := p.node.formation.Answer()
 	info := transport.PeerInfo{ClusterID: in.ClusterID, Payload: binary.AppendUvarint(nil, in.Incarnation)}
-	if p.joining() {
+	if from.Dir == uuid.Nil {
+		info.Payload = append(info.Payload, p.invitation()...)
+	} else if p.joining() {
 		info.Payload = append(info.Payload, 1)
 	}
 	for _, f := range in.Set {

@@ -69,6 +69,9 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 		if err != nil {
 			return 0, err
 		}
+		if c.kind == commandAdopt {
+			return 0, adoptFetched(p, e, c.arg)
+		}
 		p.commitState(e, nil, &c)
 		if c.kind == commandLogStart {
 			return 0, p.moveLogStart()
@@ -204,6 +207,8 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		case commandLogStart:
 			st.start = max(st.start, min(c.arg, st.end))
 			st.shares.Trim(min(c.arg, st.end))
+		case commandAdopt:
+			st.end = max(st.end, c.arg) // compaction may have left a gap
 		case commandShare:
 			p.shares.apply()
 		case commandExpireProducers:

@@ -34,6 +34,9 @@ const (
 	// commandShare changes share groups. The body has the operations (package share), and the
 	// argument is the term in which they were made.
 	commandShare commandKind = 3
+	// commandAdopt adds the records in the segments below the argument, an offset, to the state
+	// (TakeOver). No other replica applies it, because all later members begin with a snapshot.
+	commandAdopt commandKind = 4
 )
 
 type command struct {
@@ -66,7 +69,7 @@ func decodeCommand(b []byte) (command, error) {
 	}
 	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b))}
 	switch c.kind {
-	case commandLogStart, commandExpireProducers, commandShare:
+	case commandLogStart, commandExpireProducers, commandShare, commandAdopt:
 		if c.arg < 0 || (c.kind == commandShare) != (len(b) > commandSize) {
 			return command{}, fmt.Errorf("%w: negative argument, or wrong length", errCommand)
 		}

@@ -84,6 +84,8 @@ type ManagerConfig struct {
 	// internal says that the batch is for one of the cluster's own topics, which may use the space
 	// that is kept in reserve. It is called for every batch.
 	Writable func(internal bool) error
+	// Recovering is metadata.Image.Recovering. It is called for every batch, and may be nil.
+	Recovering func(topic string, index int32) bool
 	// FreeReserve frees the disk space that is kept in reserve, and says whether there was any. It
 	// is called when a full disk refuses a committed entry.
 	FreeReserve func() bool
@@ -241,6 +243,9 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	// Any other new replica starts empty, and gets its state from the leader.
 	if founders := part.Founding(); !known && slices.Contains(founders, p.self) {
 		cp = wal.Checkpoint{Index: 1, Term: 1}
+		if part.Recovery.Pending() && len(founders) == 1 { // it follows lost replicas, and their terms
+			cp.Term = part.Recovery.Term + metadata.RecoveryGap
+		}
 		cp.ConfState.Voters = founders
 	}
 	// A replica whose log is damaged is fenced from the start, and needs no files. Opening them
@@ -257,7 +262,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 		}
 	}
 	r, err := m.cfg.Host.Register(Registration{
-		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: Members(part), SM: p,
+		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: MembersFor(part, p.self), SM: p,
 		Cacher: cacher{p}, Campaign: part.Target()[0].ID == p.self, Unfit: p.health.Unfit(),
 	})
 	if err != nil {

@@ -119,6 +119,10 @@ func (p *Partition) produceIn(term uint64, t *Transaction, records []byte, done 
 		fail(err)
 		return
 	}
+	if (term == 0 || t != nil) && p.m.recovering(p) { // the recovery needs the coordinators' own writes
+		fail(errRecovering)
+		return
+	}
 	if err := p.m.writable(p.internal); err != nil {
 		fail(fmt.Errorf("%w: %w", ErrStorage, err))
 		return

@@ -192,6 +192,10 @@ func (p *Partition) EndTransaction(term uint64, e Ending, done func(offset int64
 		done(-1, err)
 		return
 	}
+	if e.Number != 0 && p.m.recovering(p) { // the open transaction may be an earlier one, whose marker is lost
+		done(-1, fmt.Errorf("%w: the partition is being recovered", multiraft.ErrOverloaded))
+		return
+	}
 	r.Enqueue(&endProposal{p: p, Ending: e, term: term, done: done, base: -1})
 }
 

@@ -93,7 +93,7 @@ func (n *candidate) admissible() error {
 // a new one.
 func (n *candidate) added(all *catalog.Catalog) (any, []catalog.Record, error) {
 	v, context := n.v, catalog.ContextOf(n.subject)
-	v.ID, v.GUID, v.Deleted = all.Highest(context)+1, v.Sum(), false
+	v.ID, v.GUID, v.Deleted = max(all.Highest(context), n.leader.r.cfg.Image().SchemaFloor)+1, v.Sum(), false
 	for _, other := range all.ByGUID(v.GUID) {
 		if catalog.ContextOf(other.Subject) == context && other.Same(&v) {
 			v.ID, v.GUID = other.ID, other.GUID

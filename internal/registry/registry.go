@@ -222,9 +222,17 @@ func (r *Registry) HandleCall(ctx context.Context, body []byte) ([]byte, error) 
 	return catalog.Marshal(r.lead(ctx, *c)), nil
 }
 
+// load starts the loader, unless it runs.
+func (r *Registry) load() {
+	r.begin.Do(func() { r.loader.Go(func() { r.runtime.Run(r.ctx) }) })
+}
+
 // lead answers a request as the leader.
 func (r *Registry) lead(ctx context.Context, c call) *answer {
-	r.begin.Do(func() { r.loader.Go(func() { r.runtime.Run(r.ctx) }) })
+	r.load()
+	if r.cfg.Image().Recovering(metadata.SchemasTopic, 0) { // the floor of ids is not raised yet
+		return failed(coord.ErrLoading, false)
+	}
 	if err := r.ctx.Err(); err != nil {
 		return failed(err, false)
 	}

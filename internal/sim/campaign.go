@@ -29,6 +29,8 @@ type Campaign struct {
 	Cuts  int
 	// Brief sets Options.Brief. Such runs need not include every fault.
 	Brief bool
+	// Recover sets Options.Recover.
+	Recover bool
 	// Failures is the number of violations that ends the campaign; 0 means 1.
 	Failures int
 	// Whole disables the search for the fewest faults with which a seed still fails.
@@ -65,7 +67,7 @@ func (t Total) Sound() bool { return t.Runs > 0 && t.Violations == 0 && len(t.Mi
 
 // options returns the options of the i-th run.
 func (c Campaign) options(i uint64) Options {
-	return Options{Seed: c.From + i, Power: c.Power, Brief: c.Brief}
+	return Options{Seed: c.From + i, Power: c.Power, Brief: c.Brief, Recover: c.Recover}
 }
 
 // Run runs the seeds, and takes their results in order.
@@ -101,12 +103,14 @@ func (c Campaign) Run() Total {
 	t.Late = c.For > 0 && t.Wall >= c.For
 	switch {
 	case t.Violations > 0 || c.Brief:
+	case c.Recover && t.Runs >= enoughSeeds:
+		t.Missing = missing(t.Counts, nil, mustHappenInDisasters)
 	case c.Power && t.Runs >= enoughStorms:
 		t.Missing = missing(t.Counts, faults.FaultNames(true), mustHappenInStorms)
 	case !c.Power && t.Runs >= enoughSeeds:
 		t.Missing = missing(t.Counts, faults.FaultNames(false), mustHappen)
 	}
-	if t.Violations == 0 && !c.Power {
+	if t.Violations == 0 && !c.Power && !c.Recover {
 		t.Missing = append(t.Missing, t.unprobed()...)
 	}
 	return t

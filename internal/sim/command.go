@@ -27,6 +27,7 @@ type simOptions struct {
 	bench       bool
 	power       bool
 	brief       bool
+	recovers    bool
 	cuts        int
 	jobs        int
 	worker      bool
@@ -74,6 +75,8 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 	f.BoolVar(&o.bench, "bench", false, "measure how much faster than real time three nodes with eight partitions are simulated")
 	f.BoolVar(&o.power, "power", false, "cut the power of whole clusters again and again, under load, in recovery and in elections; no acknowledged record may be lost")
 	f.BoolVar(&o.brief, "brief", false, "run each cluster for a fifth of the time; this takes half as long and finds less")
+	f.BoolVar(&o.recovers, "recover", false, "lose majorities and recover the clusters; no acknowledged record that a survivor holds may be lost")
+	cmd.MarkFlagsMutuallyExclusive("recover", "power")
 	f.IntVar(&o.cuts, "cuts", 0, "with --power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of seeds to run at a time, each in its own process")
 	f.BoolVar(&o.worker, "worker", false, "run the seeds that standard input names")
@@ -83,7 +86,7 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 }
 
 func simOne(o simOptions, out io.Writer) error {
-	opt := Options{Seed: o.seed, Power: o.power, Brief: o.brief}
+	opt := Options{Seed: o.seed, Power: o.power, Brief: o.brief, Recover: o.recovers}
 	if o.faults != "" {
 		only, err := parseFaults(o.faults)
 		if err != nil {
@@ -136,7 +139,7 @@ func simMany(o simOptions, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 	t := Campaign{
-		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out, Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief,
+		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out, Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief, Recover: o.recovers,
 		Jobs: o.jobs, Worker: func() *exec.Cmd {
 			cmd := exec.Command(exe, "sim", "--worker")
 			cmd.Env = append(os.Environ(), "GOMAXPROCS=1")

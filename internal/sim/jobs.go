@@ -19,9 +19,10 @@ import (
 
 // order describes a run for a worker.
 type order struct {
-	Seed  uint64
-	Power bool
-	Brief bool
+	Seed    uint64
+	Power   bool
+	Brief   bool
+	Recover bool
 }
 
 // Work runs orders from in, one after the other, until in ends.
@@ -35,7 +36,7 @@ func Work(in io.Reader, out io.Writer) error {
 		case err != nil:
 			return fmt.Errorf("reading the next run: %w", err)
 		}
-		if err := e.Encode(Run(Options{Seed: o.Seed, Power: o.Power, Brief: o.Brief})); err != nil {
+		if err := e.Encode(Run(Options{Seed: o.Seed, Power: o.Power, Brief: o.Brief, Recover: o.Recover})); err != nil {
 			return err
 		}
 	}
@@ -149,7 +150,7 @@ func (w *worker) run(o Options) (r Result) {
 			return failed("starting a worker", err)
 		}
 	}
-	if err := json.NewEncoder(w.in).Encode(order{o.Seed, o.Power, o.Brief}); err != nil {
+	if err := json.NewEncoder(w.in).Encode(order{o.Seed, o.Power, o.Brief, o.Recover}); err != nil {
 		return failed("the worker has ended", err)
 	}
 	line, err := w.out.ReadBytes('\n')

@@ -16,6 +16,9 @@ var _ engine.Observer = (*world)(nil)
 
 // Observe implements Observer.
 func (w *world) Observe() {
+	if w.lostMajority {
+		return
+	}
 	w.Model.CheckReplicas()
 	w.Throttles.Observe()
 	w.Quotas.Observe()

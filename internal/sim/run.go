@@ -35,6 +35,8 @@ type Options struct {
 	// Brief makes the time with faults, and the load after it, five times shorter. It has no effect
 	// together with Power.
 	Brief bool
+	// Recover loses majorities and recovers the cluster, in place of all other faults.
+	Recover bool
 }
 
 // Result is the result of a run.
@@ -78,6 +80,10 @@ func Run(o Options) (res Result) {
 	w.Log("settings %+v", w.set)
 	for _, n := range w.Nodes {
 		n.Boot(-1, vfs.LoseUnsynced())
+	}
+	if o.Recover {
+		w.disaster.Play()
+		return res
 	}
 	w.Start()
 	if w.Storm != nil {

@@ -19,6 +19,10 @@ type world struct {
 	hollow  bool                 // the run has failed because it has not tested anything
 	// schemas is nil without clients of the schema registry.
 	schemas *clients.SchemaLoad
+	// disaster is nil without Options.Recover.
+	disaster *faults.Disaster
+	// lostMajority ends the checks of Observe, because logs may become shorter.
+	lostMajority bool
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
 	// lost. A test sets it to -1 first.
 	mayBeLostFrom int64
@@ -28,6 +32,9 @@ type world struct {
 const unheardEvery = 20
 
 func newWorld(o Options) *world {
+	if o.Recover {
+		return newDisasterWorld(o)
+	}
 	draw := engine.RandStreams(o.Seed)
 	if o.Power {
 		set := powerSettings(draw(4))

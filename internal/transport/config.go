@@ -66,6 +66,8 @@ const (
 	ShareVersion = 4
 	// StreamsVersion is the same for streams groups.
 	StreamsVersion = 4
+	// RecoveryVersion is the first whose nodes know recoveries (package recovery).
+	RecoveryVersion = 4
 	// RegistryVersion is the first version whose nodes have the schema registry, and keep clients
 	// from writing to its topic. Clusters that have used it need it.
 	RegistryVersion = 4

@@ -46,6 +46,8 @@ type Config struct {
 	MaxMessageBytes func() int
 	// TrustsClock says whether transactional ids may expire by the time of Clock. nil: they may.
 	TrustsClock func() bool
+	// Recovering is metadata.Image.Recovering. It may be nil unless Settle is called.
+	Recovering func(topic string, index int32) bool
 }
 
 // Coordinator coordinates the transactional ids whose partitions this node leads. It is safe for
@@ -79,6 +81,11 @@ func New(cfg Config) (*Coordinator, error) {
 
 // ask passes a request to the shard of its transactional id. See coord.Ask.
 func ask[T any](c *Coordinator, id string, done func(T, error), handle func(s *shard, done func(T, error))) {
+	if c.recovering(id) {
+		var none T
+		done(none, ErrLoading)
+		return
+	}
 	coord.Ask(c.Runtime, id, done, func(st coord.State, done func(T, error)) { handle(st.(*shard), done) })
 }
 

@@ -60,6 +60,9 @@ func (s *shard) marked(t *transaction, number int64, p Partition, err error) {
 // until that is written: its record comes later in the log. Without this record a new coordinator
 // only sends the markers again.
 func (s *shard) complete(t *transaction) {
+	if t.writing {
+		return // Settle is fencing the producer. The markers are sent again after that.
+	}
 	s.StopTimer(&t.markerTimer)
 	t.unmarked = nil
 	now := s.coordinator.WallTime()

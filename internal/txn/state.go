@@ -75,6 +75,7 @@ type facts struct {
 	// before. It is the transaction's number.
 	started int64
 	updated int64 // in ms since 1970
+	origin  origin
 }
 
 func newFacts(producer int64) facts {
@@ -88,6 +89,7 @@ const (
 	// follows yet. Release e197422 would give the producer the epoch that fences, and could not end
 	// its next transaction. Without tagBefore that release fences the producer.
 	tagBeforeLast = 10_001
+	tagOrigin     = 10_002 // facts.origin
 	tagTopicID    = 10_000 // the id of a topic in the transaction
 )
 
@@ -117,6 +119,9 @@ func (f *facts) record(id string) coord.Record {
 		}
 		v.UnknownTags.Set(tag, binary.BigEndian.AppendUint16(nil, uint16(f.before)))
 	}
+	if o := f.origin; o.after != 0 {
+		v.UnknownTags.Set(tagOrigin, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint16(nil, uint16(o.epoch)), uint64(o.after)))
+	}
 	return coord.Record{Key: keyOf(id), Value: v.AppendTo(nil)}
 }
 
@@ -145,6 +150,9 @@ func parseFacts(value []byte) (facts, error) {
 	}
 	slices.SortFunc(f.partitions, comparePartitions)
 	v.UnknownTags.Each(func(tag uint32, b []byte) {
+		if tag == tagOrigin && len(b) == 10 {
+			f.origin = origin{int16(binary.BigEndian.Uint16(b)), int64(binary.BigEndian.Uint64(b[2:]))}
+		}
 		if (tag == tagBefore || tag == tagBeforeLast) && len(b) == 2 {
 			f.before = int16(binary.BigEndian.Uint16(b))
 		}
@@ -191,6 +199,10 @@ func (f *facts) with(more []Partition, now int64) facts {
 	next.updated = now
 	if f.state != Ongoing {
 		next.state, next.partitions, next.started = Ongoing, nil, max(now, f.started+1)
+		next.origin = origin{f.epoch, f.started}
+		if f.state == Empty || f.started == 0 || f.origin.after != 0 && f.origin.epoch != f.epoch {
+			next.origin.after = firstOfEpoch
+		}
 	}
 	next.partitions = slices.Concat(next.partitions, more)
 	slices.SortFunc(next.partitions, comparePartitions)

@@ -36,9 +36,19 @@ type GroupReport struct {
 
 // Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a
 // server uses the directory it may report a file that is being reused as damaged. Errors are those
-// of the file system, and ErrNewerFormat. It returns the entries of the sound groups in read, which
-// must have none in extents.
-func Verify(fsys vfs.FS, dir string, read ...uint64) (rep Report, err error) {
+// of the file system, and ErrNewerFormat. It returns the entries of the sound groups in read.
+func Verify(fsys vfs.FS, dir string, read ...uint64) (Report, error) {
+	return Walk(fsys, dir, func(g *GroupReport, entries func() ([]raftpb.Entry, error)) (err error) {
+		if slices.Contains(read, g.Group) {
+			g.Entries, err = entries()
+		}
+		return err
+	})
+}
+
+// Walk is Verify, and calls visit for each group. During that call, entries returns the entries
+// behind the group's checkpoint, or none if the group is damaged.
+func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]raftpb.Entry, error)) error) (rep Report, err error) {
 	l := &Log{opt: Options{FS: fsys, Dir: dir, Logger: slog.New(slog.DiscardHandler), Limits: defaultLimits}, groups: map[uint64]*Group{}, removed: map[uint64]*tombstone{}}
 	names, err := fsys.List(dir)
 	if err != nil {
@@ -88,13 +98,23 @@ func Verify(fsys vfs.FS, dir string, read ...uint64) (rep Report, err error) {
 	for _, id := range l.Groups() {
 		g := l.groups[id]
 		x := GroupReport{Group: id, Hard: g.hs, Checkpoint: g.cp, First: g.first, Last: g.last, Damage: g.damage}
-		if slices.Contains(read, id) && g.damage == nil && g.last > g.cp.Index {
-			if x.Entries, err = g.readFile(g.cp.Index+1, g.last+1, math.MaxUint64, false); err != nil {
-				return rep, fmt.Errorf("wal: reading the entries of group %d: %w", id, err)
-			}
+		if err := visit(&x, func() ([]raftpb.Entry, error) { return readLive(g) }); err != nil {
+			return rep, fmt.Errorf("wal: reading the entries of group %d: %w", id, err)
 		}
 		rep.Groups = append(rep.Groups, x)
 	}
 	slices.SortFunc(rep.Groups, func(a, b GroupReport) int { return int(a.Group) - int(b.Group) })
 	return rep, nil
+}
+
+// readLive reads the entries behind the checkpoint of a group that Walk has found.
+func readLive(g *Group) ([]raftpb.Entry, error) {
+	if g.damage != nil || g.last <= g.cp.Index {
+		return nil, nil
+	}
+	if err := g.openExtents(); err != nil {
+		return nil, err
+	}
+	defer g.closeExtents()
+	return g.readFile(g.cp.Index+1, g.last+1, math.MaxUint64, false)
 }

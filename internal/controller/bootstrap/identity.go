@@ -66,6 +66,8 @@ type Identity struct {
 	// Incarnation is the random number that the cluster has got by its last recovery, 0 if it has
 	// had none. A node that joins takes it from its peers.
 	Incarnation uint64 `json:"incarnation,omitempty"`
+	// Recovery is set on the node that founds this incarnation, or has founded it.
+	Recovery *Recovery `json:"recovery,omitempty"`
 }
 
 // identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with

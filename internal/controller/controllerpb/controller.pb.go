@@ -112,6 +112,7 @@ type Command struct {
 	//	*Command_ChangeQuotas
 	//	*Command_SetVoters
 	//	*Command_RequireVersion
+	//	*Command_Recover
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -303,6 +304,15 @@ func (x *Command) GetRequireVersion() *RequireVersion {
 	return nil
 }
 
+func (x *Command) GetRecover() *Recover {
+	if x != nil {
+		if x, ok := x.Op.(*Command_Recover); ok {
+			return x.Recover
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -367,6 +377,10 @@ type Command_RequireVersion struct {
 	RequireVersion *RequireVersion `protobuf:"bytes,16,opt,name=require_version,json=requireVersion,proto3,oneof"`
 }
 
+type Command_Recover struct {
+	Recover *Recover `protobuf:"bytes,45,opt,name=recover,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Op() {}
 
 func (*Command_CreateTopics) isCommand_Op() {}
@@ -396,6 +410,8 @@ func (*Command_ChangeQuotas) isCommand_Op() {}
 func (*Command_SetVoters) isCommand_Op() {}
 
 func (*Command_RequireVersion) isCommand_Op() {}
+
+func (*Command_Recover) isCommand_Op() {}
 
 type RegisterNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1248,6 +1264,128 @@ func (x *SetVoters) GetNodes() []int32 {
 	return nil
 }
 
+// Recover has steps of the recoveries of partitions (controller.RecoveryStep).
+type Recover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Steps         []*Recover_Step        `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recover) Reset() {
+	*x = Recover{}
+	mi := &file_controller_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recover) ProtoMessage() {}
+
+func (x *Recover) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recover.ProtoReflect.Descriptor instead.
+func (*Recover) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Recover) GetSteps() []*Recover_Step {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+// Recovery is a metadata.Recovery.
+type Recovery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Stage         int32                  `protobuf:"varint,2,opt,name=stage,proto3" json:"stage,omitempty"`
+	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	End           int64                  `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"`
+	Torn          int32                  `protobuf:"varint,5,opt,name=torn,proto3" json:"torn,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recovery) Reset() {
+	*x = Recovery{}
+	mi := &file_controller_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recovery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recovery) ProtoMessage() {}
+
+func (x *Recovery) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
+func (*Recovery) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Recovery) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Recovery) GetStage() int32 {
+	if x != nil {
+		return x.Stage
+	}
+	return 0
+}
+
+func (x *Recovery) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Recovery) GetEnd() int64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *Recovery) GetTorn() int32 {
+	if x != nil {
+		return x.Torn
+	}
+	return 0
+}
+
 type AllocateProducerIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	First         int64                  `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
@@ -1258,7 +1396,7 @@ type AllocateProducerIDs struct {
 
 func (x *AllocateProducerIDs) Reset() {
 	*x = AllocateProducerIDs{}
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1270,7 +1408,7 @@ func (x *AllocateProducerIDs) String() string {
 func (*AllocateProducerIDs) ProtoMessage() {}
 
 func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1283,7 +1421,7 @@ func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateProducerIDs.ProtoReflect.Descriptor instead.
 func (*AllocateProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{17}
+	return file_controller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AllocateProducerIDs) GetFirst() int64 {
@@ -1319,7 +1457,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1469,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1482,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{18}
+	return file_controller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeUsers) GetSet() []*Credential {
@@ -1400,7 +1538,7 @@ type EndedLogin struct {
 
 func (x *EndedLogin) Reset() {
 	*x = EndedLogin{}
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1412,7 +1550,7 @@ func (x *EndedLogin) String() string {
 func (*EndedLogin) ProtoMessage() {}
 
 func (x *EndedLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1425,7 +1563,7 @@ func (x *EndedLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedLogin.ProtoReflect.Descriptor instead.
 func (*EndedLogin) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{19}
+	return file_controller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EndedLogin) GetId() []byte {
@@ -1458,7 +1596,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1608,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1621,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{20}
+	return file_controller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Credential) GetUser() string {
@@ -1538,7 +1676,7 @@ type ChangeACLs struct {
 
 func (x *ChangeACLs) Reset() {
 	*x = ChangeACLs{}
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1688,7 @@ func (x *ChangeACLs) String() string {
 func (*ChangeACLs) ProtoMessage() {}
 
 func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1701,7 @@ func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeACLs.ProtoReflect.Descriptor instead.
 func (*ChangeACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeACLs) GetAdd() []*ACL {
@@ -1596,7 +1734,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1746,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1759,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{22}
+	return file_controller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ACL) GetResourceType() int32 {
@@ -1682,7 +1820,7 @@ type ChangeQuotas struct {
 
 func (x *ChangeQuotas) Reset() {
 	*x = ChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1832,7 @@ func (x *ChangeQuotas) String() string {
 func (*ChangeQuotas) ProtoMessage() {}
 
 func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1845,7 @@ func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQuotas.ProtoReflect.Descriptor instead.
 func (*ChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{23}
+	return file_controller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeQuotas) GetQuotas() []*Quota {
@@ -1733,7 +1871,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1745,7 +1883,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1758,7 +1896,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24}
+	return file_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Quota) GetUser() string {
@@ -1822,13 +1960,15 @@ type Image struct {
 	Quotas        []*Quota      `protobuf:"bytes,17,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	EndedLogins   []*EndedLogin `protobuf:"bytes,18,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
 	MinVersion    uint32        `protobuf:"varint,19,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
+	Incarnation   uint64        `protobuf:"varint,45,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	SchemaFloor   int32         `protobuf:"varint,46,opt,name=schema_floor,json=schemaFloor,proto3" json:"schema_floor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1980,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1993,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Image) GetClusterId() string {
@@ -1989,6 +2129,20 @@ func (x *Image) GetMinVersion() uint32 {
 	return 0
 }
 
+func (x *Image) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *Image) GetSchemaFloor() int32 {
+	if x != nil {
+		return x.SchemaFloor
+	}
+	return 0
+}
+
 type Node struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Id              int32                  `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2009,7 +2163,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2021,7 +2175,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2034,7 +2188,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Node) GetId() int32 {
@@ -2118,7 +2272,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2130,7 +2284,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2143,7 +2297,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27}
+	return file_controller_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Endpoint) GetListener() string {
@@ -2197,6 +2351,7 @@ type Ask struct {
 	//	*Ask_ChangeQuotas
 	//	*Ask_SetVoters
 	//	*Ask_RequireVersion
+	//	*Ask_Recover
 	What          isAsk_What `protobuf_oneof:"what"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2204,7 +2359,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2371,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2384,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{28}
+	return file_controller_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Ask) GetId() []byte {
@@ -2429,6 +2584,15 @@ func (x *Ask) GetRequireVersion() *RequireVersion {
 	return nil
 }
 
+func (x *Ask) GetRecover() *Recover {
+	if x != nil {
+		if x, ok := x.What.(*Ask_Recover); ok {
+			return x.Recover
+		}
+	}
+	return nil
+}
+
 type isAsk_What interface {
 	isAsk_What()
 }
@@ -2506,6 +2670,10 @@ type Ask_RequireVersion struct {
 	RequireVersion *RequireVersion `protobuf:"bytes,21,opt,name=require_version,json=requireVersion,proto3,oneof"`
 }
 
+type Ask_Recover struct {
+	Recover *Recover `protobuf:"bytes,45,opt,name=recover,proto3,oneof"`
+}
+
 func (*Ask_CreateTopics) isAsk_What() {}
 
 func (*Ask_DeleteTopics) isAsk_What() {}
@@ -2542,6 +2710,8 @@ func (*Ask_SetVoters) isAsk_What() {}
 
 func (*Ask_RequireVersion) isAsk_What() {}
 
+func (*Ask_Recover) isAsk_What() {}
+
 type Barrier struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2550,7 +2720,7 @@ type Barrier struct {
 
 func (x *Barrier) Reset() {
 	*x = Barrier{}
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2732,7 @@ func (x *Barrier) String() string {
 func (*Barrier) ProtoMessage() {}
 
 func (x *Barrier) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2745,7 @@ func (x *Barrier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Barrier.ProtoReflect.Descriptor instead.
 func (*Barrier) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_proto_rawDescGZIP(), []int{31}
 }
 
 type AskCreateTopics struct {
@@ -2587,7 +2757,7 @@ type AskCreateTopics struct {
 
 func (x *AskCreateTopics) Reset() {
 	*x = AskCreateTopics{}
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2769,7 @@ func (x *AskCreateTopics) String() string {
 func (*AskCreateTopics) ProtoMessage() {}
 
 func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2782,7 @@ func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AskCreateTopics) GetTopics() []*AskCreateTopics_Topic {
@@ -2631,7 +2801,7 @@ type AskDeleteTopics struct {
 
 func (x *AskDeleteTopics) Reset() {
 	*x = AskDeleteTopics{}
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2813,7 @@ func (x *AskDeleteTopics) String() string {
 func (*AskDeleteTopics) ProtoMessage() {}
 
 func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2826,7 @@ func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AskDeleteTopics) GetTopics() []*AskDeleteTopics_Key {
@@ -2675,7 +2845,7 @@ type AskCreatePartitions struct {
 
 func (x *AskCreatePartitions) Reset() {
 	*x = AskCreatePartitions{}
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2857,7 @@ func (x *AskCreatePartitions) String() string {
 func (*AskCreatePartitions) ProtoMessage() {}
 
 func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2870,7 @@ func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AskCreatePartitions) GetTopics() []*AskCreatePartitions_Topic {
@@ -2719,7 +2889,7 @@ type AskAlterConfigs struct {
 
 func (x *AskAlterConfigs) Reset() {
 	*x = AskAlterConfigs{}
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2901,7 @@ func (x *AskAlterConfigs) String() string {
 func (*AskAlterConfigs) ProtoMessage() {}
 
 func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2914,7 @@ func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AskAlterConfigs) GetChanges() []*AskAlterConfigs_Change {
@@ -2765,7 +2935,7 @@ type AskReassign struct {
 
 func (x *AskReassign) Reset() {
 	*x = AskReassign{}
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2777,7 +2947,7 @@ func (x *AskReassign) String() string {
 func (*AskReassign) ProtoMessage() {}
 
 func (x *AskReassign) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2790,7 +2960,7 @@ func (x *AskReassign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign.ProtoReflect.Descriptor instead.
 func (*AskReassign) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskReassign) GetKeepReplicationFactor() bool {
@@ -2820,7 +2990,7 @@ type AskReplace struct {
 
 func (x *AskReplace) Reset() {
 	*x = AskReplace{}
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2832,7 +3002,7 @@ func (x *AskReplace) String() string {
 func (*AskReplace) ProtoMessage() {}
 
 func (x *AskReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2845,7 +3015,7 @@ func (x *AskReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReplace.ProtoReflect.Descriptor instead.
 func (*AskReplace) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AskReplace) GetGroup() uint64 {
@@ -2878,7 +3048,7 @@ type AskRemoveNode struct {
 
 func (x *AskRemoveNode) Reset() {
 	*x = AskRemoveNode{}
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +3060,7 @@ func (x *AskRemoveNode) String() string {
 func (*AskRemoveNode) ProtoMessage() {}
 
 func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3073,7 @@ func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRemoveNode.ProtoReflect.Descriptor instead.
 func (*AskRemoveNode) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskRemoveNode) GetNode() int32 {
@@ -2923,7 +3093,7 @@ type AskAbandonDirectory struct {
 
 func (x *AskAbandonDirectory) Reset() {
 	*x = AskAbandonDirectory{}
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2935,7 +3105,7 @@ func (x *AskAbandonDirectory) String() string {
 func (*AskAbandonDirectory) ProtoMessage() {}
 
 func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2948,7 +3118,7 @@ func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAbandonDirectory.ProtoReflect.Descriptor instead.
 func (*AskAbandonDirectory) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskAbandonDirectory) GetNode() int32 {
@@ -2970,7 +3140,7 @@ type AskChangeUsers struct {
 
 func (x *AskChangeUsers) Reset() {
 	*x = AskChangeUsers{}
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2982,7 +3152,7 @@ func (x *AskChangeUsers) String() string {
 func (*AskChangeUsers) ProtoMessage() {}
 
 func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2995,7 +3165,7 @@ func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskChangeUsers) GetChanges() []*AskChangeUsers_Change {
@@ -3021,7 +3191,7 @@ type AskCreateACLs struct {
 
 func (x *AskCreateACLs) Reset() {
 	*x = AskCreateACLs{}
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3203,7 @@ func (x *AskCreateACLs) String() string {
 func (*AskCreateACLs) ProtoMessage() {}
 
 func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3216,7 @@ func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateACLs.ProtoReflect.Descriptor instead.
 func (*AskCreateACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{39}
+	return file_controller_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AskCreateACLs) GetAcls() []*ACL {
@@ -3065,7 +3235,7 @@ type AskDeleteACLs struct {
 
 func (x *AskDeleteACLs) Reset() {
 	*x = AskDeleteACLs{}
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3077,7 +3247,7 @@ func (x *AskDeleteACLs) String() string {
 func (*AskDeleteACLs) ProtoMessage() {}
 
 func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3090,7 +3260,7 @@ func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40}
+	return file_controller_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AskDeleteACLs) GetFilters() []*AskDeleteACLs_Filter {
@@ -3110,7 +3280,7 @@ type AskChangeQuotas struct {
 
 func (x *AskChangeQuotas) Reset() {
 	*x = AskChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3292,7 @@ func (x *AskChangeQuotas) String() string {
 func (*AskChangeQuotas) ProtoMessage() {}
 
 func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3305,7 @@ func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeQuotas.ProtoReflect.Descriptor instead.
 func (*AskChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{41}
+	return file_controller_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AskChangeQuotas) GetEntities() []*ChangeQuotas {
@@ -3154,7 +3324,7 @@ type AskProducerIDs struct {
 
 func (x *AskProducerIDs) Reset() {
 	*x = AskProducerIDs{}
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3166,7 +3336,7 @@ func (x *AskProducerIDs) String() string {
 func (*AskProducerIDs) ProtoMessage() {}
 
 func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3179,7 +3349,7 @@ func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskProducerIDs.ProtoReflect.Descriptor instead.
 func (*AskProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42}
+	return file_controller_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AskProducerIDs) GetCount() int64 {
@@ -3214,7 +3384,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +3396,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +3409,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{43}
+	return file_controller_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Answer) GetStatus() int32 {
@@ -3322,7 +3492,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3334,7 +3504,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3347,7 +3517,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{44}
+	return file_controller_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Error) GetKind() int32 {
@@ -3379,7 +3549,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3391,7 +3561,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3404,7 +3574,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{45}
+	return file_controller_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Item) GetError() *Error {
@@ -3459,7 +3629,7 @@ type RequireVersion struct {
 
 func (x *RequireVersion) Reset() {
 	*x = RequireVersion{}
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3641,7 @@ func (x *RequireVersion) String() string {
 func (*RequireVersion) ProtoMessage() {}
 
 func (x *RequireVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3654,7 @@ func (x *RequireVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireVersion.ProtoReflect.Descriptor instead.
 func (*RequireVersion) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{46}
+	return file_controller_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RequireVersion) GetVersion() uint32 {
@@ -3507,7 +3677,7 @@ type ChangeReplicas_Partition struct {
 
 func (x *ChangeReplicas_Partition) Reset() {
 	*x = ChangeReplicas_Partition{}
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3689,7 @@ func (x *ChangeReplicas_Partition) String() string {
 func (*ChangeReplicas_Partition) ProtoMessage() {}
 
 func (x *ChangeReplicas_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3567,7 +3737,7 @@ type ChangeReplicas_Slot struct {
 
 func (x *ChangeReplicas_Slot) Reset() {
 	*x = ChangeReplicas_Slot{}
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3749,7 @@ func (x *ChangeReplicas_Slot) String() string {
 func (*ChangeReplicas_Slot) ProtoMessage() {}
 
 func (x *ChangeReplicas_Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,6 +3779,82 @@ func (x *ChangeReplicas_Slot) GetNode() int32 {
 	return 0
 }
 
+type Recover_Step struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	To            *Recovery              `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Replicas      []uint64               `protobuf:"varint,3,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
+	Node          int32                  `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
+	SchemaFloor   int32                  `protobuf:"varint,5,opt,name=schema_floor,json=schemaFloor,proto3" json:"schema_floor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Recover_Step) Reset() {
+	*x = Recover_Step{}
+	mi := &file_controller_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Recover_Step) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Recover_Step) ProtoMessage() {}
+
+func (x *Recover_Step) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Recover_Step.ProtoReflect.Descriptor instead.
+func (*Recover_Step) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{17, 0}
+}
+
+func (x *Recover_Step) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *Recover_Step) GetTo() *Recovery {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Recover_Step) GetReplicas() []uint64 {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *Recover_Step) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *Recover_Step) GetSchemaFloor() int32 {
+	if x != nil {
+		return x.SchemaFloor
+	}
+	return 0
+}
+
 type Image_Topic struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -3622,7 +3868,7 @@ type Image_Topic struct {
 
 func (x *Image_Topic) Reset() {
 	*x = Image_Topic{}
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +3880,7 @@ func (x *Image_Topic) String() string {
 func (*Image_Topic) ProtoMessage() {}
 
 func (x *Image_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +3893,7 @@ func (x *Image_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Topic.ProtoReflect.Descriptor instead.
 func (*Image_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25, 0}
+	return file_controller_proto_rawDescGZIP(), []int{27, 0}
 }
 
 func (x *Image_Topic) GetName() string {
@@ -3701,14 +3947,16 @@ type Image_Partition struct {
 	Target []uint64 `protobuf:"varint,8,rep,packed,name=target,proto3" json:"target,omitempty"`
 	Lost   []uint64 `protobuf:"varint,9,rep,packed,name=lost,proto3" json:"lost,omitempty"`
 	// The number of the current change.
-	Number        uint64 `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
+	Number        uint64    `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
+	Recovery      *Recovery `protobuf:"bytes,45,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	Wanted        int32     `protobuf:"varint,46,opt,name=wanted,proto3" json:"wanted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image_Partition) Reset() {
 	*x = Image_Partition{}
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3968,7 @@ func (x *Image_Partition) String() string {
 func (*Image_Partition) ProtoMessage() {}
 
 func (x *Image_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +3981,7 @@ func (x *Image_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Partition.ProtoReflect.Descriptor instead.
 func (*Image_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25, 1}
+	return file_controller_proto_rawDescGZIP(), []int{27, 1}
 }
 
 func (x *Image_Partition) GetGroup() uint64 {
@@ -3806,6 +4054,20 @@ func (x *Image_Partition) GetNumber() uint64 {
 	return 0
 }
 
+func (x *Image_Partition) GetRecovery() *Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+func (x *Image_Partition) GetWanted() int32 {
+	if x != nil {
+		return x.Wanted
+	}
+	return 0
+}
+
 type Image_BrokerConfigs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -3816,7 +4078,7 @@ type Image_BrokerConfigs struct {
 
 func (x *Image_BrokerConfigs) Reset() {
 	*x = Image_BrokerConfigs{}
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +4090,7 @@ func (x *Image_BrokerConfigs) String() string {
 func (*Image_BrokerConfigs) ProtoMessage() {}
 
 func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +4103,7 @@ func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_BrokerConfigs.ProtoReflect.Descriptor instead.
 func (*Image_BrokerConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25, 2}
+	return file_controller_proto_rawDescGZIP(), []int{27, 2}
 }
 
 func (x *Image_BrokerConfigs) GetNode() int32 {
@@ -3868,7 +4130,7 @@ type Image_GroupConfigs struct {
 
 func (x *Image_GroupConfigs) Reset() {
 	*x = Image_GroupConfigs{}
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +4142,7 @@ func (x *Image_GroupConfigs) String() string {
 func (*Image_GroupConfigs) ProtoMessage() {}
 
 func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +4155,7 @@ func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_GroupConfigs.ProtoReflect.Descriptor instead.
 func (*Image_GroupConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25, 3}
+	return file_controller_proto_rawDescGZIP(), []int{27, 3}
 }
 
 func (x *Image_GroupConfigs) GetGroup() string {
@@ -3920,7 +4182,7 @@ type Image_Request struct {
 
 func (x *Image_Request) Reset() {
 	*x = Image_Request{}
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3932,7 +4194,7 @@ func (x *Image_Request) String() string {
 func (*Image_Request) ProtoMessage() {}
 
 func (x *Image_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3945,7 +4207,7 @@ func (x *Image_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Request.ProtoReflect.Descriptor instead.
 func (*Image_Request) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25, 4}
+	return file_controller_proto_rawDescGZIP(), []int{27, 4}
 }
 
 func (x *Image_Request) GetId() []byte {
@@ -3976,7 +4238,7 @@ type AskCreateTopics_Topic struct {
 
 func (x *AskCreateTopics_Topic) Reset() {
 	*x = AskCreateTopics_Topic{}
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3988,7 +4250,7 @@ func (x *AskCreateTopics_Topic) String() string {
 func (*AskCreateTopics_Topic) ProtoMessage() {}
 
 func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4001,7 +4263,7 @@ func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30, 0}
+	return file_controller_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *AskCreateTopics_Topic) GetName() string {
@@ -4049,7 +4311,7 @@ type AskDeleteTopics_Key struct {
 
 func (x *AskDeleteTopics_Key) Reset() {
 	*x = AskDeleteTopics_Key{}
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4061,7 +4323,7 @@ func (x *AskDeleteTopics_Key) String() string {
 func (*AskDeleteTopics_Key) ProtoMessage() {}
 
 func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4074,7 +4336,7 @@ func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics_Key.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics_Key) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31, 0}
+	return file_controller_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *AskDeleteTopics_Key) GetName() string {
@@ -4103,7 +4365,7 @@ type AskCreatePartitions_Topic struct {
 
 func (x *AskCreatePartitions_Topic) Reset() {
 	*x = AskCreatePartitions_Topic{}
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4377,7 @@ func (x *AskCreatePartitions_Topic) String() string {
 func (*AskCreatePartitions_Topic) ProtoMessage() {}
 
 func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4390,7 @@ func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32, 0}
+	return file_controller_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *AskCreatePartitions_Topic) GetName() string {
@@ -4169,7 +4431,7 @@ type AskAlterConfigs_Change struct {
 
 func (x *AskAlterConfigs_Change) Reset() {
 	*x = AskAlterConfigs_Change{}
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4443,7 @@ func (x *AskAlterConfigs_Change) String() string {
 func (*AskAlterConfigs_Change) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4456,7 @@ func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Change.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33, 0}
+	return file_controller_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *AskAlterConfigs_Change) GetType() int32 {
@@ -4244,7 +4506,7 @@ type AskAlterConfigs_Op struct {
 
 func (x *AskAlterConfigs_Op) Reset() {
 	*x = AskAlterConfigs_Op{}
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4518,7 @@ func (x *AskAlterConfigs_Op) String() string {
 func (*AskAlterConfigs_Op) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4531,7 @@ func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Op.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Op) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33, 1}
+	return file_controller_proto_rawDescGZIP(), []int{35, 1}
 }
 
 func (x *AskAlterConfigs_Op) GetKind() int32 {
@@ -4307,7 +4569,7 @@ type AskReassign_Partition struct {
 
 func (x *AskReassign_Partition) Reset() {
 	*x = AskReassign_Partition{}
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4319,7 +4581,7 @@ func (x *AskReassign_Partition) String() string {
 func (*AskReassign_Partition) ProtoMessage() {}
 
 func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +4594,7 @@ func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign_Partition.ProtoReflect.Descriptor instead.
 func (*AskReassign_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34, 0}
+	return file_controller_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *AskReassign_Partition) GetTopic() string {
@@ -4376,7 +4638,7 @@ type AskChangeUsers_Change struct {
 
 func (x *AskChangeUsers_Change) Reset() {
 	*x = AskChangeUsers_Change{}
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4388,7 +4650,7 @@ func (x *AskChangeUsers_Change) String() string {
 func (*AskChangeUsers_Change) ProtoMessage() {}
 
 func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4401,7 +4663,7 @@ func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers_Change.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38, 0}
+	return file_controller_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *AskChangeUsers_Change) GetCredential() *Credential {
@@ -4441,7 +4703,7 @@ type AskDeleteACLs_Filter struct {
 
 func (x *AskDeleteACLs_Filter) Reset() {
 	*x = AskDeleteACLs_Filter{}
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4453,7 +4715,7 @@ func (x *AskDeleteACLs_Filter) String() string {
 func (*AskDeleteACLs_Filter) ProtoMessage() {}
 
 func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4466,7 +4728,7 @@ func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs_Filter.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs_Filter) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40, 0}
+	return file_controller_proto_rawDescGZIP(), []int{42, 0}
 }
 
 func (x *AskDeleteACLs_Filter) GetResourceType() int32 {
@@ -4527,7 +4789,8 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"base_index\x18\x01 \x01(\x04R\tbaseIndex\x12\x1a\n" +
 	"\bproposal\x18\x02 \x01(\x06R\bproposal\x12:\n" +
-	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\xc4\t\n" +
+	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\x80\n" +
+	"\n" +
 	"\aCommand\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\fR\arequest\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\fR\x04done\x12J\n" +
@@ -4551,7 +4814,8 @@ const file_controller_proto_rawDesc = "" +
 	"\rchange_quotas\x18\x0e \x01(\v2#.chronik.controller.v1.ChangeQuotasH\x00R\fchangeQuotas\x12A\n" +
 	"\n" +
 	"set_voters\x18\x0f \x01(\v2 .chronik.controller.v1.SetVotersH\x00R\tsetVoters\x12P\n" +
-	"\x0frequire_version\x18\x10 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersionB\x04\n" +
+	"\x0frequire_version\x18\x10 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersion\x12:\n" +
+	"\arecover\x18- \x01(\v2\x1e.chronik.controller.v1.RecoverH\x00R\arecoverB\x04\n" +
 	"\x02op\"?\n" +
 	"\fRegisterNode\x12/\n" +
 	"\x04node\x18\x01 \x01(\v2\x1b.chronik.controller.v1.NodeR\x04node\"\x8d\x01\n" +
@@ -4622,7 +4886,21 @@ const file_controller_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\v2\x1b.chronik.controller.v1.NodeR\x04node\x12\x17\n" +
 	"\aold_dir\x18\x02 \x01(\fR\x06oldDir\"!\n" +
 	"\tSetVoters\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"A\n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"\xe7\x01\n" +
+	"\aRecover\x129\n" +
+	"\x05steps\x18\x01 \x03(\v2#.chronik.controller.v1.Recover.StepR\x05steps\x1a\xa0\x01\n" +
+	"\x04Step\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12/\n" +
+	"\x02to\x18\x02 \x01(\v2\x1f.chronik.controller.v1.RecoveryR\x02to\x12\x1a\n" +
+	"\breplicas\x18\x03 \x03(\x04R\breplicas\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\x05R\x04node\x12!\n" +
+	"\fschema_floor\x18\x05 \x01(\x05R\vschemaFloor\"r\n" +
+	"\bRecovery\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05stage\x18\x02 \x01(\x05R\x05stage\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\x03R\x03end\x12\x12\n" +
+	"\x04torn\x18\x05 \x01(\x05R\x04torn\"A\n" +
 	"\x13AllocateProducerIDs\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x03R\x05first\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x03R\x05count\"\x83\x02\n" +
@@ -4673,7 +4951,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05valueB\a\n" +
 	"\x05_userB\t\n" +
 	"\a_clientB\x05\n" +
-	"\x03_ip\"\x8f\f\n" +
+	"\x03_ip\"\xa9\r\n" +
 	"\x05Image\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -4697,7 +4975,9 @@ const file_controller_proto_rawDesc = "" +
 	"\x06quotas\x18\x11 \x03(\v2\x1c.chronik.controller.v1.QuotaR\x06quotas\x12D\n" +
 	"\fended_logins\x18\x12 \x03(\v2!.chronik.controller.v1.EndedLoginR\vendedLogins\x12\x1f\n" +
 	"\vmin_version\x18\x13 \x01(\rR\n" +
-	"minVersion\x1a\xc8\x01\n" +
+	"minVersion\x12 \n" +
+	"\vincarnation\x18- \x01(\x04R\vincarnation\x12!\n" +
+	"\fschema_floor\x18. \x01(\x05R\vschemaFloor\x1a\xc8\x01\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1a\n" +
@@ -4705,7 +4985,7 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x03(\v2&.chronik.controller.v1.Image.PartitionR\n" +
 	"partitions\x127\n" +
-	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x1a\xf3\x01\n" +
+	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x1a\xc8\x02\n" +
 	"\tPartition\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\x04R\breplicas\x12\x14\n" +
@@ -4717,7 +4997,9 @@ const file_controller_proto_rawDesc = "" +
 	"\x06target\x18\b \x03(\x04R\x06target\x12\x12\n" +
 	"\x04lost\x18\t \x03(\x04R\x04lost\x12\x16\n" +
 	"\x06number\x18\n" +
-	" \x01(\x04R\x06number\x1a\\\n" +
+	" \x01(\x04R\x06number\x12;\n" +
+	"\brecovery\x18- \x01(\v2\x1f.chronik.controller.v1.RecoveryR\brecovery\x12\x16\n" +
+	"\x06wanted\x18. \x01(\x05R\x06wanted\x1a\\\n" +
 	"\rBrokerConfigs\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x127\n" +
 	"\aconfigs\x18\x02 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x1a]\n" +
@@ -4744,7 +5026,7 @@ const file_controller_proto_rawDesc = "" +
 	"\bEndpoint\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
-	"\x04port\x18\x03 \x01(\x05R\x04port\"\xaa\v\n" +
+	"\x04port\x18\x03 \x01(\x05R\x04port\"\xe6\v\n" +
 	"\x03Ask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x14\n" +
@@ -4773,7 +5055,8 @@ const file_controller_proto_rawDesc = "" +
 	"\rchange_quotas\x18\x11 \x01(\v2&.chronik.controller.v1.AskChangeQuotasH\x00R\fchangeQuotas\x12A\n" +
 	"\n" +
 	"set_voters\x18\x12 \x01(\v2 .chronik.controller.v1.SetVotersH\x00R\tsetVoters\x12P\n" +
-	"\x0frequire_version\x18\x15 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersionB\x06\n" +
+	"\x0frequire_version\x18\x15 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersion\x12:\n" +
+	"\arecover\x18- \x01(\v2\x1e.chronik.controller.v1.RecoverH\x00R\arecoverB\x06\n" +
 	"\x04what\"\t\n" +
 	"\aBarrier\"\xc1\x02\n" +
 	"\x0fAskCreateTopics\x12D\n" +
@@ -4900,7 +5183,7 @@ func file_controller_proto_rawDescGZIP() []byte {
 	return file_controller_proto_rawDescData
 }
 
-var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_controller_proto_goTypes = []any{
 	(*Batch)(nil),                     // 0: chronik.controller.v1.Batch
 	(*Command)(nil),                   // 1: chronik.controller.v1.Command
@@ -4919,51 +5202,54 @@ var file_controller_proto_goTypes = []any{
 	(*RemoveNode)(nil),                // 14: chronik.controller.v1.RemoveNode
 	(*ReplaceDirectory)(nil),          // 15: chronik.controller.v1.ReplaceDirectory
 	(*SetVoters)(nil),                 // 16: chronik.controller.v1.SetVoters
-	(*AllocateProducerIDs)(nil),       // 17: chronik.controller.v1.AllocateProducerIDs
-	(*ChangeUsers)(nil),               // 18: chronik.controller.v1.ChangeUsers
-	(*EndedLogin)(nil),                // 19: chronik.controller.v1.EndedLogin
-	(*Credential)(nil),                // 20: chronik.controller.v1.Credential
-	(*ChangeACLs)(nil),                // 21: chronik.controller.v1.ChangeACLs
-	(*ACL)(nil),                       // 22: chronik.controller.v1.ACL
-	(*ChangeQuotas)(nil),              // 23: chronik.controller.v1.ChangeQuotas
-	(*Quota)(nil),                     // 24: chronik.controller.v1.Quota
-	(*Image)(nil),                     // 25: chronik.controller.v1.Image
-	(*Node)(nil),                      // 26: chronik.controller.v1.Node
-	(*Endpoint)(nil),                  // 27: chronik.controller.v1.Endpoint
-	(*Ask)(nil),                       // 28: chronik.controller.v1.Ask
-	(*Barrier)(nil),                   // 29: chronik.controller.v1.Barrier
-	(*AskCreateTopics)(nil),           // 30: chronik.controller.v1.AskCreateTopics
-	(*AskDeleteTopics)(nil),           // 31: chronik.controller.v1.AskDeleteTopics
-	(*AskCreatePartitions)(nil),       // 32: chronik.controller.v1.AskCreatePartitions
-	(*AskAlterConfigs)(nil),           // 33: chronik.controller.v1.AskAlterConfigs
-	(*AskReassign)(nil),               // 34: chronik.controller.v1.AskReassign
-	(*AskReplace)(nil),                // 35: chronik.controller.v1.AskReplace
-	(*AskRemoveNode)(nil),             // 36: chronik.controller.v1.AskRemoveNode
-	(*AskAbandonDirectory)(nil),       // 37: chronik.controller.v1.AskAbandonDirectory
-	(*AskChangeUsers)(nil),            // 38: chronik.controller.v1.AskChangeUsers
-	(*AskCreateACLs)(nil),             // 39: chronik.controller.v1.AskCreateACLs
-	(*AskDeleteACLs)(nil),             // 40: chronik.controller.v1.AskDeleteACLs
-	(*AskChangeQuotas)(nil),           // 41: chronik.controller.v1.AskChangeQuotas
-	(*AskProducerIDs)(nil),            // 42: chronik.controller.v1.AskProducerIDs
-	(*Answer)(nil),                    // 43: chronik.controller.v1.Answer
-	(*Error)(nil),                     // 44: chronik.controller.v1.Error
-	(*Item)(nil),                      // 45: chronik.controller.v1.Item
-	(*RequireVersion)(nil),            // 46: chronik.controller.v1.RequireVersion
-	(*ChangeReplicas_Partition)(nil),  // 47: chronik.controller.v1.ChangeReplicas.Partition
-	(*ChangeReplicas_Slot)(nil),       // 48: chronik.controller.v1.ChangeReplicas.Slot
-	(*Image_Topic)(nil),               // 49: chronik.controller.v1.Image.Topic
-	(*Image_Partition)(nil),           // 50: chronik.controller.v1.Image.Partition
-	(*Image_BrokerConfigs)(nil),       // 51: chronik.controller.v1.Image.BrokerConfigs
-	(*Image_GroupConfigs)(nil),        // 52: chronik.controller.v1.Image.GroupConfigs
-	(*Image_Request)(nil),             // 53: chronik.controller.v1.Image.Request
-	(*AskCreateTopics_Topic)(nil),     // 54: chronik.controller.v1.AskCreateTopics.Topic
-	(*AskDeleteTopics_Key)(nil),       // 55: chronik.controller.v1.AskDeleteTopics.Key
-	(*AskCreatePartitions_Topic)(nil), // 56: chronik.controller.v1.AskCreatePartitions.Topic
-	(*AskAlterConfigs_Change)(nil),    // 57: chronik.controller.v1.AskAlterConfigs.Change
-	(*AskAlterConfigs_Op)(nil),        // 58: chronik.controller.v1.AskAlterConfigs.Op
-	(*AskReassign_Partition)(nil),     // 59: chronik.controller.v1.AskReassign.Partition
-	(*AskChangeUsers_Change)(nil),     // 60: chronik.controller.v1.AskChangeUsers.Change
-	(*AskDeleteACLs_Filter)(nil),      // 61: chronik.controller.v1.AskDeleteACLs.Filter
+	(*Recover)(nil),                   // 17: chronik.controller.v1.Recover
+	(*Recovery)(nil),                  // 18: chronik.controller.v1.Recovery
+	(*AllocateProducerIDs)(nil),       // 19: chronik.controller.v1.AllocateProducerIDs
+	(*ChangeUsers)(nil),               // 20: chronik.controller.v1.ChangeUsers
+	(*EndedLogin)(nil),                // 21: chronik.controller.v1.EndedLogin
+	(*Credential)(nil),                // 22: chronik.controller.v1.Credential
+	(*ChangeACLs)(nil),                // 23: chronik.controller.v1.ChangeACLs
+	(*ACL)(nil),                       // 24: chronik.controller.v1.ACL
+	(*ChangeQuotas)(nil),              // 25: chronik.controller.v1.ChangeQuotas
+	(*Quota)(nil),                     // 26: chronik.controller.v1.Quota
+	(*Image)(nil),                     // 27: chronik.controller.v1.Image
+	(*Node)(nil),                      // 28: chronik.controller.v1.Node
+	(*Endpoint)(nil),                  // 29: chronik.controller.v1.Endpoint
+	(*Ask)(nil),                       // 30: chronik.controller.v1.Ask
+	(*Barrier)(nil),                   // 31: chronik.controller.v1.Barrier
+	(*AskCreateTopics)(nil),           // 32: chronik.controller.v1.AskCreateTopics
+	(*AskDeleteTopics)(nil),           // 33: chronik.controller.v1.AskDeleteTopics
+	(*AskCreatePartitions)(nil),       // 34: chronik.controller.v1.AskCreatePartitions
+	(*AskAlterConfigs)(nil),           // 35: chronik.controller.v1.AskAlterConfigs
+	(*AskReassign)(nil),               // 36: chronik.controller.v1.AskReassign
+	(*AskReplace)(nil),                // 37: chronik.controller.v1.AskReplace
+	(*AskRemoveNode)(nil),             // 38: chronik.controller.v1.AskRemoveNode
+	(*AskAbandonDirectory)(nil),       // 39: chronik.controller.v1.AskAbandonDirectory
+	(*AskChangeUsers)(nil),            // 40: chronik.controller.v1.AskChangeUsers
+	(*AskCreateACLs)(nil),             // 41: chronik.controller.v1.AskCreateACLs
+	(*AskDeleteACLs)(nil),             // 42: chronik.controller.v1.AskDeleteACLs
+	(*AskChangeQuotas)(nil),           // 43: chronik.controller.v1.AskChangeQuotas
+	(*AskProducerIDs)(nil),            // 44: chronik.controller.v1.AskProducerIDs
+	(*Answer)(nil),                    // 45: chronik.controller.v1.Answer
+	(*Error)(nil),                     // 46: chronik.controller.v1.Error
+	(*Item)(nil),                      // 47: chronik.controller.v1.Item
+	(*RequireVersion)(nil),            // 48: chronik.controller.v1.RequireVersion
+	(*ChangeReplicas_Partition)(nil),  // 49: chronik.controller.v1.ChangeReplicas.Partition
+	(*ChangeReplicas_Slot)(nil),       // 50: chronik.controller.v1.ChangeReplicas.Slot
+	(*Recover_Step)(nil),              // 51: chronik.controller.v1.Recover.Step
+	(*Image_Topic)(nil),               // 52: chronik.controller.v1.Image.Topic
+	(*Image_Partition)(nil),           // 53: chronik.controller.v1.Image.Partition
+	(*Image_BrokerConfigs)(nil),       // 54: chronik.controller.v1.Image.BrokerConfigs
+	(*Image_GroupConfigs)(nil),        // 55: chronik.controller.v1.Image.GroupConfigs
+	(*Image_Request)(nil),             // 56: chronik.controller.v1.Image.Request
+	(*AskCreateTopics_Topic)(nil),     // 57: chronik.controller.v1.AskCreateTopics.Topic
+	(*AskDeleteTopics_Key)(nil),       // 58: chronik.controller.v1.AskDeleteTopics.Key
+	(*AskCreatePartitions_Topic)(nil), // 59: chronik.controller.v1.AskCreatePartitions.Topic
+	(*AskAlterConfigs_Change)(nil),    // 60: chronik.controller.v1.AskAlterConfigs.Change
+	(*AskAlterConfigs_Op)(nil),        // 61: chronik.controller.v1.AskAlterConfigs.Op
+	(*AskReassign_Partition)(nil),     // 62: chronik.controller.v1.AskReassign.Partition
+	(*AskChangeUsers_Change)(nil),     // 63: chronik.controller.v1.AskChangeUsers.Change
+	(*AskDeleteACLs_Filter)(nil),      // 64: chronik.controller.v1.AskDeleteACLs.Filter
 }
 var file_controller_proto_depIdxs = []int32{
 	1,  // 0: chronik.controller.v1.Batch.commands:type_name -> chronik.controller.v1.Command
@@ -4972,91 +5258,96 @@ var file_controller_proto_depIdxs = []int32{
 	6,  // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
 	7,  // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
 	9,  // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
-	17, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
+	19, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
 	12, // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
 	13, // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
 	14, // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
 	15, // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
-	18, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
-	21, // 12: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
-	23, // 13: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
+	20, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
+	23, // 12: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
+	25, // 13: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
 	16, // 14: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
-	46, // 15: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
-	26, // 16: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
-	4,  // 17: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
-	5,  // 18: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
-	11, // 19: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
-	8,  // 20: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
-	5,  // 21: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
-	10, // 22: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
-	11, // 23: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
-	47, // 24: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
-	26, // 25: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
-	20, // 26: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
-	20, // 27: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
-	19, // 28: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	22, // 29: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
-	22, // 30: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
-	24, // 31: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
-	26, // 32: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
-	49, // 33: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
-	51, // 34: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
-	53, // 35: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
-	52, // 36: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
-	20, // 37: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
-	22, // 38: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
-	24, // 39: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
-	19, // 40: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	27, // 41: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
-	30, // 42: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
-	31, // 43: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
-	32, // 44: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
-	33, // 45: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
-	42, // 46: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
-	26, // 47: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
-	29, // 48: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
-	34, // 49: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
-	35, // 50: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
-	13, // 51: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
-	36, // 52: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
-	37, // 53: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
-	38, // 54: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
-	39, // 55: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
-	40, // 56: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
-	41, // 57: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
-	16, // 58: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
-	46, // 59: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
-	54, // 60: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
-	55, // 61: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
-	56, // 62: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
-	57, // 63: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
-	59, // 64: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
-	60, // 65: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
-	22, // 66: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
-	61, // 67: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
-	23, // 68: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
-	44, // 69: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
-	45, // 70: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
-	26, // 71: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
-	26, // 72: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
-	44, // 73: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
-	22, // 74: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
-	48, // 75: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
-	50, // 76: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
-	11, // 77: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
-	11, // 78: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
-	11, // 79: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
-	5,  // 80: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	11, // 81: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
-	5,  // 82: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	58, // 83: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
-	20, // 84: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
-	19, // 85: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
-	86, // [86:86] is the sub-list for method output_type
-	86, // [86:86] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	48, // 15: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
+	17, // 16: chronik.controller.v1.Command.recover:type_name -> chronik.controller.v1.Recover
+	28, // 17: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
+	4,  // 18: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
+	5,  // 19: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
+	11, // 20: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
+	8,  // 21: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
+	5,  // 22: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
+	10, // 23: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
+	11, // 24: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
+	49, // 25: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
+	28, // 26: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
+	51, // 27: chronik.controller.v1.Recover.steps:type_name -> chronik.controller.v1.Recover.Step
+	22, // 28: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
+	22, // 29: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
+	21, // 30: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	24, // 31: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
+	24, // 32: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
+	26, // 33: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
+	28, // 34: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
+	52, // 35: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
+	54, // 36: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
+	56, // 37: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
+	55, // 38: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
+	22, // 39: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
+	24, // 40: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
+	26, // 41: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
+	21, // 42: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	29, // 43: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
+	32, // 44: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
+	33, // 45: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
+	34, // 46: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
+	35, // 47: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
+	44, // 48: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
+	28, // 49: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
+	31, // 50: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
+	36, // 51: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
+	37, // 52: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
+	13, // 53: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
+	38, // 54: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
+	39, // 55: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
+	40, // 56: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
+	41, // 57: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
+	42, // 58: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
+	43, // 59: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
+	16, // 60: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
+	48, // 61: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
+	17, // 62: chronik.controller.v1.Ask.recover:type_name -> chronik.controller.v1.Recover
+	57, // 63: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
+	58, // 64: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
+	59, // 65: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
+	60, // 66: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
+	62, // 67: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
+	63, // 68: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
+	24, // 69: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
+	64, // 70: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
+	25, // 71: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
+	46, // 72: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
+	47, // 73: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
+	28, // 74: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
+	28, // 75: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
+	46, // 76: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
+	24, // 77: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
+	50, // 78: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
+	18, // 79: chronik.controller.v1.Recover.Step.to:type_name -> chronik.controller.v1.Recovery
+	53, // 80: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
+	11, // 81: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
+	18, // 82: chronik.controller.v1.Image.Partition.recovery:type_name -> chronik.controller.v1.Recovery
+	11, // 83: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
+	11, // 84: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
+	5,  // 85: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	11, // 86: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
+	5,  // 87: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	61, // 88: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
+	22, // 89: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
+	21, // 90: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_controller_proto_init() }
@@ -5080,9 +5371,10 @@ func file_controller_proto_init() {
 		(*Command_ChangeQuotas)(nil),
 		(*Command_SetVoters)(nil),
 		(*Command_RequireVersion)(nil),
+		(*Command_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[24].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[28].OneofWrappers = []any{
+	file_controller_proto_msgTypes[26].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[30].OneofWrappers = []any{
 		(*Ask_CreateTopics)(nil),
 		(*Ask_DeleteTopics)(nil),
 		(*Ask_CreatePartitions)(nil),
@@ -5101,16 +5393,17 @@ func file_controller_proto_init() {
 		(*Ask_ChangeQuotas)(nil),
 		(*Ask_SetVoters)(nil),
 		(*Ask_RequireVersion)(nil),
+		(*Ask_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[58].OneofWrappers = []any{}
 	file_controller_proto_msgTypes[61].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[64].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_proto_rawDesc), len(file_controller_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -23,6 +23,8 @@ type File struct {
 	// Row says how much of the file a checkpoint covers. It is nil without a checkpoint, and zero
 	// for a file that was begun behind it.
 	Row *manifest.Row
+	// Covered limits a scan to the bytes that Row covers.
+	Covered bool
 }
 
 var fileName = regexp.MustCompile(`^([0-9]{20})(?:\.([0-9]+)\.)?`)

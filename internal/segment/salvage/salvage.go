@@ -52,7 +52,7 @@ func (f File) Scan(fsys vfs.FS, visit func(Found) error) error {
 	case !s.damaged && s.sum != end.Sum && (f.Row.Unsealed == nil || f.Row.Unsealed.Summed):
 		s.damage("the batches before this byte do not have the checkpoint's sum, so their offsets or records may be wrong")
 	}
-	if f.Row.MayContinue() {
+	if f.Row.MayContinue() && !f.Covered {
 		s.size = size
 		s.run(false)
 	}

@@ -341,7 +341,7 @@ func (n *Network) deliver(p, dest *Process, l *Link, envs []transport.Envelope) 
 		}
 		n.w.observer.Arrived(p, dest, &envs[i])
 	}
-	if !lost && dest.Core != nil && !dest.retires(p) {
+	if !lost && dest.Core != nil && !dest.retires(p) && !estranged(p, dest) {
 		dest.Core.HandleEnvelopes(l.From.ID, envs)
 		n.w.Recheck(dest)
 	}
@@ -484,7 +484,7 @@ func (p *Process) Call(ctx context.Context, to int32, method uint16, body []byte
 		}
 		p.Node.w.Spawn(dest, func() {
 			out, err := []byte(nil), errStarting
-			if dest.Core != nil {
+			if dest.Core != nil && !estranged(p, dest) {
 				ctx, cancel := clock.WithTimeout(calling, machineClock{dest}, left)
 				defer cancel()
 				out, err = dest.Core.HandleCall(ctx, from, method, request)

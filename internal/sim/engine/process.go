@@ -59,7 +59,7 @@ func (p *Process) open() error {
 	}
 	core, err := nodepkg.OpenCore(context.Background(), nodepkg.CoreConfig{
 		Config: p.config(), Identity: *identity, FS: p.fs, Clock: clk, WAL: p.log, Peers: p, Logger: logger, Fail: fatal,
-		Tune: p.tuning(), Opened: func(c *nodepkg.Core) { p.Core = c },
+		Tune: p.tuning(), Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
 	})
 	if err != nil || p.Dead {
 		return err

@@ -1,0 +1,76 @@
+package metadata
+
+// RecoveryGap is by how much a recovery raises terms, indexes and ids above the highest ones that
+// the survivors know. The lost nodes may have used some of the numbers in between.
+const RecoveryGap = 1_000_000
+
+// Stage says how far the recovery of a partition has come. Within one recovery it only rises.
+type Stage int32
+
+const (
+	// Choosing means that the replicas exchange no messages, so that their logs can be compared.
+	Choosing Stage = iota + 1
+	// Settling means that the replica with the best log is the only one. It takes no records until
+	// its transactions have ended, and no group's offset is beyond its end.
+	Settling
+	// Recovered means that the partition works again.
+	Recovered
+)
+
+// Recovery is the last time that a partition has continued without its majority (package recovery).
+type Recovery struct {
+	// Number counts the partition's recoveries. It is 0 if there was none.
+	Number uint64
+	Stage  Stage
+	// Term is above all terms before the recovery, and below all later ones. While Choosing it is
+	// that of the recovery before.
+	Term uint64
+	// End is the offset at which the surviving log ended, once the partition has Recovered.
+	End int64
+	// Torn counts the open transactions that were aborted for lack of a decision.
+	Torn int32
+}
+
+// Pending reports whether the recovery has begun and not ended.
+func (r Recovery) Pending() bool { return r.Stage == Choosing || r.Stage == Settling }
+
+// Recovering reports whether a partition exists and its recovery is pending.
+func (img *Image) Recovering(topic string, index int32) bool {
+	if img.PendingRecoveries == 0 {
+		return false
+	}
+	t := img.Topics.At(topic)
+	return t != nil && index >= 0 && int(index) < len(t.Partitions) && t.Partitions[index].Recovery.Pending()
+}
+
+// RaiseSchemaFloor raises Image.SchemaFloor.
+func (b *Builder) RaiseSchemaFloor(id int32) { b.schemaFloor, b.changed = max(b.schemaFloor, id), true }
+
+// UncleanTag is the number of a tagged field of ElectLeaders that asks for the recovery of
+// partitions without a leader. It has one byte: 0 asks for the plan, and 1 for its execution. In
+// the answer it has an UncleanAnswer as JSON. Kafka and earlier releases ignore the field.
+const UncleanTag = 0x63_6875
+
+// UncleanAnswer answers UncleanTag.
+type UncleanAnswer struct {
+	Partitions []UncleanElection `json:"partitions"`
+	// Error says why the request has failed, or what the recoveries wait for.
+	Error string `json:"error,omitempty"`
+}
+
+// UncleanElection is the plan or the result for one partition.
+type UncleanElection struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	// Node has the log with which the partition continues. Empty says that none has survived.
+	Node  int32 `json:"node"`
+	Empty bool  `json:"empty"`
+	// Lost are the nodes whose replicas can't be reached or used.
+	Lost []int32 `json:"lost"`
+	// End and Torn are as in Recovery. Until Done, End counts only the applied records.
+	End  int64 `json:"end"`
+	Torn int32 `json:"torn"`
+	Done bool  `json:"done"`
+	// Skipped says that the partition stays as it is: it is Empty, and its topic was not named.
+	Skipped bool `json:"skipped"`
+}

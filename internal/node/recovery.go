@@ -1,0 +1,72 @@
+package node
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+
+	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/recovery"
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// foundAgain carries out the order of `chronik recover`, if the node has one.
+func foundAgain(ctx context.Context, c *Core) error {
+	e := c.env
+	return recovery.Found(ctx, recovery.Founding{
+		Identity: e.Identity, WAL: e.WAL, Clock: e.Clock, Logger: c.log, Peers: e.Peers, Invite: e.Invite, Stage: c.stage,
+	})
+}
+
+func newRecovery(c *Core) *recovery.Service {
+	return recovery.New(recovery.Config{
+		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, ElectionTimeout: c.cfg.Limits.ElectionTimeout,
+		Peers: c.env.Peers, View: c.view, WAL: c.env.WAL, RaftGroups: c.raft, Partitions: c.partitions, Metadata: c.metadata,
+		Controller: c.controller, Groups: c.coordinator, Transactions: c.transactions, Registry: c.Registry, Reconciled: c.reconciler.Await,
+	})
+}
+
+// recovering returns metadata.Image.Recovering for the current image.
+func recovering(c *Core) func(topic string, index int32) bool {
+	return func(topic string, index int32) bool { return c.metadata.Image().Recovering(topic, index) }
+}
+
+// invite implements CoreConfig.Invite by a Hello, to the address of --peers or the registered one.
+func (p *peers) invite(ctx context.Context, n *metadata.Node) error {
+	err := fmt.Errorf("no address of node %d is known: name it in --peers", n.ID)
+	for _, addr := range []string{p.configured[n.ID], n.RaftAddr} {
+		if addr == "" {
+			continue
+		}
+		if _, err = p.node.client.Hello(ctx, addr); err == nil {
+			return p.node.client.AddPeer(n.ID, addr)
+		}
+	}
+	return err
+}
+
+// invitation returns what follows the incarnation in the payload of this node's Hello: the order of
+// its recovery as JSON, while the node starts.
+func (p *peers) invitation() []byte {
+	order := p.node.formation.Identity().Recovery
+	if order == nil || p.node.core.Load() != nil {
+		return nil
+	}
+	b, _ := json.Marshal(order) // it can't fail
+	return b
+}
+
+// accept follows the invitation in a peer's Hello, if it has one for this node.
+func (p *peers) accept(from transport.PeerInfo) {
+	incarnation, n := binary.Uvarint(from.Payload)
+	other := bootstrap.Identity{Node: from.NodeID, ClusterID: from.ClusterID, Incarnation: incarnation}
+	c := p.node.core.Load()
+	if n <= 0 || json.Unmarshal(from.Payload[n:], &other.Recovery) != nil || c == nil || !c.Recovery.MayFollow() {
+		return
+	}
+	if err := p.node.formation.Accept(other); err != nil {
+		p.node.log.Error("this node can't follow the recovery of the cluster", "error", err)
+	}
+}

@@ -1,0 +1,136 @@
+package partition
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// errRecovering refuses records while the recovery of a partition is pending.
+var errRecovering = fmt.Errorf("%w: the partition is being recovered", multiraft.ErrNotLeader)
+
+func (m *Manager) recovering(p *Partition) bool {
+	return m.cfg.Recovering != nil && m.cfg.Recovering(p.topic, p.index)
+}
+
+// MembersFor returns the replicas with which one of them exchanges messages, and itself.
+func MembersFor(part *metadata.Partition, self uint64) []multiraft.Member {
+	return slices.DeleteFunc(Members(part), func(m multiraft.Member) bool {
+		return part.Recovery.Stage == metadata.Choosing && m.Replica != self
+	})
+}
+
+// TakeOver has a replica continue alone with all records that it has (multiraft.Survivor). The
+// caller repeats the call until the replica leads in a term above term.
+//
+// A catch-up that has not ended leaves records in the segments that no entry has. They are
+// committed. So they become a part of the state, and entries that contradict them are dropped.
+func TakeOver(p *Partition, s multiraft.Survivor, term uint64) error {
+	g := p.store.Acquire()
+	defer p.store.Release()
+	if g == nil {
+		return multiraft.ErrStopped
+	}
+	end, below := g.State().End, uint64(math.MaxUint64)
+	if end > p.hw.Load() {
+		cp, _, err := p.m.cfg.Host.Checkpoint(p.logID)
+		if err != nil {
+			return err
+		}
+		if m, err := manifest.Decode(cp.Local); err != nil || m.End() < end {
+			p.upkeep.saveDurably() // a restart must find the records to which the command refers
+			return nil
+		}
+		if below, err = s.FirstUncommitted(func(e raftpb.Entry) bool { return contradicts(g, e, end) }); err != nil {
+			return err
+		}
+	}
+	s.TakeOver(term, below, command{kind: commandAdopt, arg: end}.encode(int32(term)))
+	return nil
+}
+
+// contradicts reports whether the segments, which end at an offset, have other batches than e.
+func contradicts(g *store.Generation, e raftpb.Entry, end int64) bool {
+	return nil != record.Each(Batches(e), func(h record.Header, _ []byte) error {
+		if h.BaseOffset >= end {
+			return nil
+		}
+		return compare(g, &h, end)
+	})
+}
+
+// adoptFetched adds the batches of the segments up to an offset to the applied state, for
+// commandAdopt in the entry e.
+func adoptFetched(p *Partition, e *raftpb.Entry, end int64) error {
+	var headers []record.Header
+	p.entryMarkers = p.entryMarkers[:0]
+	note := func(h record.Header, batch []byte) error {
+		if headers = append(headers, h); !h.IsControl() {
+			return nil
+		}
+		m, err := record.ParseMarker(batch)
+		p.entryMarkers = append(p.entryMarkers, m)
+		return err
+	}
+	err := p.store.With(func(l *segment.Log) (err error) {
+		var batches []byte
+		for next := max(p.st.end, l.State().Start); next < end && err == nil; {
+			if batches, next, err = l.Read(segment.Request{Offset: next, Limit: end, MaxBytes: 1 << 20, Buf: batches}); err == nil {
+				err = record.Each(batches, note)
+			}
+		}
+		return err
+	})
+	if err == nil {
+		p.commitState(e, headers, &command{kind: commandAdopt, arg: end})
+	}
+	return err
+}
+
+// Batches returns the record batches of an entry, nil if it is of another kind.
+func Batches(e raftpb.Entry) []byte {
+	if e.Type != raftpb.EntryNormal || isCommand(e.Data) {
+		return nil
+	}
+	return e.Data
+}
+
+// Bounds returns the first offset of a replica that is not open, and the one after its last record,
+// if all entries behind its checkpoint count as committed.
+func Bounds(cp wal.Checkpoint, entries []raftpb.Entry) (start, end int64, err error) {
+	s, err := decodeState(cp.State)
+	if err != nil {
+		return 0, 0, err
+	}
+	if m, err := manifest.Decode(cp.Local); err == nil { // earlier releases have written none
+		s.end = max(s.end, m.End())
+	}
+	for _, e := range entries {
+		if c, err := decodeCommand(e.Data); err == nil && c.kind == commandLogStart {
+			s.start = max(s.start, c.arg)
+		}
+		err = cmp.Or(err, record.Each(Batches(e), func(h record.Header, _ []byte) error {
+			s.end = max(s.end, h.LastOffset()+1)
+			return nil
+		}))
+	}
+	return s.start, s.end, err
+}
+
+// LastEnded returns the number of a producer's last transaction that has ended in a partition, 0 if
+// there is none.
+func LastEnded(p *Partition, producer int64) int64 {
+	_, ended := p.transactionOf(&record.Header{ProducerID: producer})
+	return ended
+}

@@ -1,0 +1,152 @@
+package checks
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/wal"
+)
+
+// Ledger has what clients were told by a cluster that loses majorities, and checks the promises of
+// a recovery. Each batch has one record, with a value of its own.
+type Ledger struct {
+	w *Model
+	// Losses counts the times that nodes were lost.
+	Losses int
+	// TornReported says that a node has reported a transaction as possibly torn.
+	TornReported bool
+
+	sent    []*Entry
+	byValue map[string]*Entry
+	numbers map[string]bool
+}
+
+// Entry is a record that was sent.
+type Entry struct {
+	record.TopicPartition
+	Value  string
+	Offset int64    // -1 until it is acknowledged
+	In     *Outcome // nil outside a transaction
+	atRisk bool     // no survivor of some loss has held it
+}
+
+// Outcome is what a producer knows of the end of its transaction.
+type Outcome struct {
+	Losses                 int // at its beginning
+	CommitAsked, Committed bool
+}
+
+// NewLedger returns an empty ledger.
+func NewLedger(w *Model) *Ledger {
+	return &Ledger{w: w, byValue: map[string]*Entry{}, numbers: map[string]bool{}}
+}
+
+// Send returns a new record.
+func (l *Ledger) Send(tp record.TopicPartition, in *Outcome, padding int) *Entry {
+	e := &Entry{TopicPartition: tp, Value: fmt.Sprint(len(l.sent), strings.Repeat(".", padding)), Offset: -1, In: in}
+	l.sent, l.byValue[e.Value] = append(l.sent, e), e
+	return e
+}
+
+// Given notes a number that the cluster must give out only once.
+func (l *Ledger) Given(format string, args ...any) {
+	number := fmt.Sprintf(format, args...)
+	if l.numbers[number] {
+		l.w.Fail("%s was given twice", number)
+	}
+	l.numbers[number] = true
+}
+
+func valueIn(batch []byte) (value string) {
+	_ = record.Records(batch, 1<<20, func(r record.Record) error { value = string(r.Value); return nil }) // else it is unknown
+	return value
+}
+
+// Lose notes that all other nodes than the survivors are lost at this moment. The replicas that
+// a move takes away do not count.
+func (l *Ledger) Lose(survivors []*engine.Node, topics []string, move controller.Reassignment) {
+	l.Losses++
+	flushed, logged := map[record.TopicPartition]int64{}, map[string]bool{}
+	for _, n := range survivors {
+		err := n.DurableLogs(topics, func(tp record.TopicPartition, cp wal.Checkpoint, entries []raftpb.Entry) {
+			if tp.Topic == move.Topic && tp.Partition == move.Partition && !slices.Contains(move.Nodes, n.ID) {
+				return
+			}
+			if m, err := manifest.Decode(cp.Local); err == nil {
+				flushed[tp] = max(flushed[tp], m.End())
+				if s, err := partition.Summarize(cp.State); err == nil && len(entries) == 0 && s.End < m.End() {
+					l.w.Counts["survivors in the middle of a catch-up"]++
+				}
+			}
+			for _, e := range entries {
+				_ = record.Each(partition.Batches(e), func(_ record.Header, b []byte) error { logged[valueIn(b)] = true; return nil })
+			}
+		})
+		if err != nil {
+			l.w.Fail("reading the disk of node %d: %v", n.ID, err)
+		}
+	}
+	for _, e := range l.sent {
+		e.atRisk = e.atRisk || !logged[e.Value] && (e.Offset < 0 || e.Offset >= flushed[e.TopicPartition])
+	}
+}
+
+// Check reads a replica whose transactions have all ended. rec is its partition's last recovery.
+func (l *Ledger) Check(p *partition.Partition, rec metadata.Recovery) {
+	tp := record.TopicPartition{Topic: p.Topic(), Partition: p.Index()}
+	found, open := map[int64]*Entry{}, map[int64][]*Entry{}
+	raw, err := ReadReplica(p, 0, p.HighWatermark())
+	err = cmp.Or(err, record.Each(raw, func(h record.Header, b []byte) error {
+		if rec.Number > 0 && h.BaseOffset >= rec.End != (uint64(h.LeaderEpoch) > rec.Term) {
+			return fmt.Errorf("offset %d has epoch %d, and the recovery is %+v", h.BaseOffset, h.LeaderEpoch, rec)
+		}
+		if h.IsControl() {
+			m, err := record.ParseMarker(b)
+			for _, e := range open[h.ProducerID] {
+				l.checkEnd(e, m.Commit)
+			}
+			delete(open, h.ProducerID)
+			return err
+		}
+		e := l.byValue[valueIn(b)]
+		if found[h.BaseOffset] = e; e == nil {
+			return fmt.Errorf("nobody has sent the record at offset %d", h.BaseOffset)
+		}
+		if h.IsTransactional() {
+			open[h.ProducerID] = append(open[h.ProducerID], e)
+		}
+		return nil
+	}))
+	if err != nil {
+		l.w.Fail("%v: %v", tp, err)
+	}
+	for _, e := range l.sent {
+		switch {
+		case e.TopicPartition != tp || e.Offset < 0 || found[e.Offset] == e:
+		case e.atRisk && rec.Number > 0:
+			l.w.Counts["acknowledged records that no survivor held"]++
+			e.Offset = -1
+		default:
+			l.w.Fail("%v: the acknowledged record at offset %d is lost, although a survivor held it; the recovery is %+v", tp, e.Offset, rec)
+		}
+	}
+}
+
+func (l *Ledger) checkEnd(e *Entry, committed bool) {
+	switch {
+	case committed && !e.In.CommitAsked:
+		l.w.Fail("%v: the record at offset %d is committed, and its producer has never asked for that", e.TopicPartition, e.Offset)
+	case !committed && e.In.Committed && (!l.TornReported || e.In.Losses == l.Losses):
+		l.w.Fail("%v: the record at offset %d of a committed transaction is aborted, and not reported as torn", e.TopicPartition, e.Offset)
+	}
+}

@@ -1,0 +1,124 @@
+package txn
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/coord"
+)
+
+// A partition's log does not have the number of an open transaction. It has the producer's epoch,
+// and the number of the transaction that ended last. If a recovery has lost markers or decisions,
+// these two must prove that the coordinator's last decision is about the open transaction.
+
+// origin says how a transaction began. It is zero in the records of earlier releases.
+type origin struct {
+	epoch int16 // of its batches
+	// after is the number of the producer's transaction before it, or one of the constants below.
+	after int64
+}
+
+const (
+	firstOfEpoch = -1
+	onlyOfEpoch  = -2 // its end has raised the epoch (KIP-890)
+)
+
+// Open is a transaction that is open in a partition.
+type Open struct {
+	Partition Partition
+	Producer  int64
+	Epoch     int16
+	First     int64 // the offset of its first record
+	LastEnded int64 // partition.LastEnded
+}
+
+// Verdict says what a recovery does with an open transaction.
+type Verdict int8
+
+const (
+	// Torn aborts it, because no decision has its number. It may be committed in other partitions.
+	Torn Verdict = iota
+	Abort
+	Commit
+	// Leave leaves it to its coordinator.
+	Leave
+)
+
+// ErrSettling means that Settle has begun writes, and must be called again.
+var ErrSettling = errors.New("transactions are being aborted")
+
+// Settle prepares a partition of Topic for the end of the pending recoveries (Config.Recovering).
+// It aborts the ongoing transactions that may have lost records. If the partition itself is being
+// recovered, its producers may have later epochs than it knows. So it uses up their epochs: they
+// are fenced, and their successors get new producer ids.
+//
+// done gets a verdict for each of open, which is Torn if this partition does not have its producer.
+func (c *Coordinator) Settle(index int32, open []Open, done func([]Verdict, error)) {
+	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]Verdict, error)) {
+		s, outdated := st.(*shard), c.cfg.Recovering(Topic, index)
+		recovering := func(p Partition) bool { return c.cfg.Recovering(p.Topic, p.Index) }
+		byProducer := map[int64]*transaction{}
+		var err error
+		for _, t := range s.sorted() {
+			byProducer[t.producer] = t
+			abort := t.state == Ongoing && (outdated || slices.ContainsFunc(t.partitions, recovering))
+			fence := outdated && t.epoch >= 0 && (t.epoch <= lastEpoch || t.before >= 0)
+			if abort || fence {
+				err = ErrSettling
+				s.abandon(t, fence)
+			}
+		}
+		verdicts := make([]Verdict, len(open))
+		for i, o := range open {
+			if t := byProducer[o.Producer]; t != nil {
+				verdicts[i] = t.verdict(o, recovering(o.Partition), outdated)
+			}
+		}
+		s.Reply(func() { done(verdicts, err) })
+	})
+}
+
+// abandon aborts the transaction if it is ongoing, and with fence uses up the producer's epochs.
+func (s *shard) abandon(t *transaction, fence bool) {
+	if t.writing || s.unloaded {
+		return
+	}
+	next := t.facts
+	if t.state == Ongoing {
+		next = t.aborted(true, s.coordinator.WallTime())
+		if fence {
+			next.origin = origin{} // a lost decision may have committed it, so this one proves nothing
+			s.log.Warn("a transaction without a surviving decision is aborted, and is possibly torn", "id", t.id, "producer", t.producer)
+		}
+	}
+	if fence {
+		next.epoch, next.before, next.next = lastEpoch+1, -1, -1
+	}
+	s.write(t, next, func(error) {})
+}
+
+// verdict decides about an open transaction of the producer. shortened says that its partition may
+// have lost markers, and outdated that f may lack later transactions.
+func (f *facts) verdict(o Open, shortened, outdated bool) Verdict {
+	marking := f.state.ends() && hasNamed(f.partitions, o.Partition.Topic, o.Partition.Index) && o.LastEnded < f.started
+	if !shortened && (!outdated || marking && f.committed()) {
+		return Leave
+	}
+	after := f.origin.after
+	notEarlier := after == firstOfEpoch || after > 0 && after == o.LastEnded
+	notLater := marking || !outdated
+	same := f.origin.epoch == o.Epoch && (after == onlyOfEpoch || notEarlier && notLater)
+	switch {
+	case !same || f.state == Empty || f.state == Ongoing:
+		return Torn
+	case f.committed():
+		return Commit
+	}
+	return Abort
+}
+
+// recovering reports whether the partition of an id is being recovered. It serves no client then.
+func (c *Coordinator) recovering(id string) bool {
+	n := c.cfg.Partitions()
+	return n > 0 && c.cfg.Recovering != nil && c.cfg.Recovering(Topic, c.PartitionOf(id, n))
+}
