@@ -179,14 +179,16 @@ func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 		}
 		return nil
 	})
-	small := strings.Repeat("x\n", 11_000) // more than a poll takes, so the client doesn't fetch ahead
+	// More than a poll takes, so that the client doesn't fetch ahead. A fetch may end before the
+	// last small batches, so there are far more.
+	small := strings.Repeat("x\n", 30_000)
 	for _, input := range []string{small, large, "last"} {
 		must(t, input, "produce", "t", "-z", "none")
 	}
 	out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", "t", "--before", "-1", "--execute") })}
 	var errs strings.Builder
 	code := execute([]string{"consume", "t", "--until-end", "-f", ".", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
-	if want := "t-0: offsets before 11004 were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
+	if want := "t-0: offsets before 30004 were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
 		t.Errorf("code %d, %q; want %q", code, &errs, want)
 	}
 }
