@@ -52,6 +52,10 @@ var layers = rules{
 		"payload":  0, // what broker hands to server
 		"loglines": 0, // what many partitions log at once
 		"batchgen": 0, // for tests, and for the simulator
+		"search":   0, // finds records by text and fields
+		"history":  0, // the last hour, for graphs
+		"profile":  1, // named clusters of the command line
+		"intake":   4, // reads records from people's files
 		"numbered": 0, // rules for what readers get
 		"schema":   0, // Avro, JSON Schema and Protobuf
 	},
@@ -61,6 +65,7 @@ var layers = rules{
 		"segment":   {"vfs", "clock", "record", "extent", "probe", "defaults"},
 		"record":    {"crc"},
 		"quota":     {"cow"},
+		"intake":    {"ops"},
 		"payload":   {"vfs"},
 		"transport": {"clock", "netlimit", "crc", "defaults"},
 		"metadata":  {"auth"}, // the image has the users and ACLs

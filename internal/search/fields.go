@@ -1,0 +1,130 @@
+package search
+
+import (
+	"bytes"
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+// value is the content of a field. Its text may be a part of the record.
+type value struct {
+	text []byte
+	kind kind
+}
+
+type kind uint8
+
+const (
+	absent  kind = iota
+	words        // a string without its quotes, or bytes that are no JSON
+	literal      // a number, true, false or null
+	nested       // an object or an array
+)
+
+// lookup finds a field in JSON, or a pair NAME=VALUE in a line of text. An empty path stands for
+// all of b. JSON is read only up to the field, and is not validated.
+func lookup(b []byte, path []string) value {
+	switch {
+	case b == nil && len(path) == 0:
+		return value{[]byte("null"), literal}
+	case len(path) == 0:
+		return value{b, words}
+	}
+	at := trim(b)
+	object := len(at) > 0 && at[0] == '{'
+	for i := 0; i < len(path) && len(at) > 0; i++ {
+		at = member(at, path[i])
+	}
+	if len(at) == 0 && !object {
+		return pair(b, strings.Join(path, "."))
+	}
+	return decode(at[:length(at)])
+}
+
+// trim removes the white space and the punctuation before a value.
+func trim(b []byte) []byte {
+	for len(b) > 0 && (b[0] <= ' ' || b[0] == ',' || b[0] == ':') {
+		b = b[1:]
+	}
+	return b
+}
+
+// member returns b from a member of the object or array on with which it begins, or nil.
+func member(b []byte, name string) []byte {
+	open := b[0]
+	if open != '{' && open != '[' {
+		return nil
+	}
+	b = trim(b[1:])
+	for i := 0; len(b) > 0 && b[0] != '}' && b[0] != ']'; i++ {
+		if open == '{' {
+			key := b[:length(b)]
+			if b = trim(b[len(key):]); string(decode(key).text) == name {
+				return b
+			}
+		} else if strconv.Itoa(i) == name {
+			return b
+		}
+		b = trim(b[length(b):])
+	}
+	return nil
+}
+
+// length returns the length of the value with which b begins.
+func length(b []byte) int {
+	depth := 0
+	for i := 0; i < len(b); i++ {
+		switch c := b[i]; {
+		case c == '"':
+			for i++; i < len(b) && b[i] != '"'; i++ {
+				if b[i] == '\\' {
+					i++
+				}
+			}
+			if depth == 0 {
+				return min(i+1, len(b))
+			}
+		case c == '{' || c == '[':
+			depth++
+		case depth == 0 && (c <= ' ' || c == ',' || c == '}' || c == ']'):
+			return i
+		case c == '}' || c == ']':
+			if depth--; depth == 0 {
+				return i + 1
+			}
+		}
+	}
+	return len(b)
+}
+
+func decode(raw []byte) value {
+	switch n := len(raw); {
+	case n == 0:
+		return value{}
+	case raw[0] == '{' || raw[0] == '[':
+		return value{raw, nested}
+	case raw[0] != '"':
+		return value{raw, literal}
+	case n > 1 && raw[n-1] == '"' && bytes.IndexByte(raw, '\\') < 0:
+		return value{raw[1 : n-1], words}
+	}
+	var s string
+	if json.Unmarshal(raw, &s) != nil {
+		return value{}
+	}
+	return value{[]byte(s), words}
+}
+
+// pair finds NAME=VALUE among the words of a line, as logs have them.
+func pair(line []byte, name string) value {
+	rest, ok := bytes.CutPrefix(line, []byte(name+"="))
+	if !ok {
+		_, rest, _ = bytes.Cut(line, []byte(" "+name+"="))
+	}
+	v := decode(rest[:length(rest)])
+	if v.kind == literal {
+		v.kind = words
+	}
+	return v
+}

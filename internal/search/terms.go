@@ -1,0 +1,269 @@
+package search
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// term is a part of an expression. String writes it so that it has only one reading.
+type term interface {
+	match(*kgo.Record) bool
+	fmt.Stringer
+}
+
+// junction joins terms by the word "and" or "or".
+type junction struct {
+	word  string
+	terms []term
+}
+
+func (j junction) match(r *kgo.Record) bool {
+	decides := j.word == "or"
+	for _, t := range j.terms {
+		if t.match(r) == decides {
+			return decides
+		}
+	}
+	return !decides
+}
+
+func (j junction) String() string {
+	parts := make([]string, len(j.terms))
+	for i, t := range j.terms {
+		parts[i] = t.String()
+		if _, nested := t.(junction); nested {
+			parts[i] = "(" + parts[i] + ")"
+		}
+	}
+	return strings.Join(parts, " "+j.word+" ")
+}
+
+type negation struct{ of term }
+
+func (n negation) match(r *kgo.Record) bool { return !n.of.match(r) }
+func (n negation) String() string           { return "not (" + n.of.String() + ")" }
+
+// text is found in any part of a record, in upper or lower case.
+type text struct {
+	typed, lower []byte
+	// escaped is the text as JSON writers spell it that keep to ASCII. It is nil for ASCII.
+	escaped []byte
+	found   atomic.Bool
+}
+
+func newText(s string) *text {
+	t := &text{typed: []byte(s), lower: []byte(strings.ToLower(s))}
+	for _, unit := range utf16.Encode([]rune(s)) {
+		if unit < utf8.RuneSelf {
+			t.escaped = append(t.escaped, lowered[unit])
+		} else {
+			t.escaped = fmt.Appendf(t.escaped, `\u%04x`, unit)
+		}
+	}
+	if len(t.escaped) == len(s) {
+		t.escaped = nil
+	}
+	return t
+}
+
+// lowered has the lower case of ASCII's letters, and all other bytes as they are.
+var lowered = func() (table [256]byte) {
+	for c := range table {
+		if table[c] = byte(c); c >= 'A' && c <= 'Z' {
+			table[c] += 'a' - 'A'
+		}
+	}
+	return table
+}()
+
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
+
+func (t *text) in(b []byte) bool {
+	if t.escaped != nil {
+		lower := bytes.ToLower(b)
+		return bytes.Contains(b, t.typed) || bytes.Contains(lower, t.lower) || bytes.Contains(lower, t.escaped)
+	}
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	lower := slices.Grow((*buffer)[:0], len(b))[:len(b)]
+	for i, c := range b {
+		lower[i] = lowered[c]
+	}
+	*buffer = lower
+	return bytes.Contains(lower, t.lower)
+}
+
+func (t *text) match(r *kgo.Record) bool {
+	ok := t.in(r.Value) || t.in(r.Key) || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return t.in(h.Value) || t.in([]byte(h.Key)) })
+	if ok {
+		t.found.Store(true)
+	}
+	return ok
+}
+
+func (t *text) String() string { return strconv.Quote(string(t.typed)) }
+
+// comparison compares a field with a value. It is false for a record that lacks the field.
+type comparison struct {
+	field, op, want string
+	path            []string
+	numeric         bool // want is a number without quotes
+	number          float64
+	part            *text // want, for contains
+	seen            atomic.Uint32
+}
+
+// The bits of comparison.seen say what has happened with at least one record.
+const (
+	tried uint32 = 1 << iota
+	present
+	scalar
+	compared
+	otherCase
+	matched
+)
+
+func (c *comparison) has(bit uint32) bool { return c.seen.Load()&bit != 0 }
+
+func (c *comparison) saw(bit uint32) {
+	if !c.has(bit) {
+		c.seen.Or(bit)
+	}
+}
+
+func (c *comparison) String() string {
+	if c.numeric {
+		return c.field + " " + c.op + " " + c.want
+	}
+	return fmt.Sprintf("%s %s %q", c.field, c.op, c.want)
+}
+
+func (c *comparison) match(r *kgo.Record) (ok bool) {
+	c.saw(tried)
+	if c.path[0] == "header" && len(c.path) > 1 {
+		name := strings.Join(c.path[1:], ".")
+		ok = slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == name && c.holds(value{h.Value, words}) })
+	} else if v := c.of(r); v.kind != absent {
+		ok = c.holds(v)
+	}
+	if ok {
+		c.saw(matched)
+	}
+	return ok
+}
+
+// of finds the field in a record. A path may begin with the record's part, as in value.id.
+func (c *comparison) of(r *kgo.Record) value {
+	if c.field == "key" {
+		return lookup(r.Key, nil)
+	}
+	v := lookup(r.Value, c.path)
+	switch {
+	case v.kind != absent:
+	case c.path[0] == "key":
+		return lookup(r.Key, c.path[1:])
+	case c.path[0] == "value" || c.path[0] == "$":
+		return lookup(r.Value, c.path[1:])
+	}
+	return v
+}
+
+func (c *comparison) holds(v value) bool {
+	c.saw(present)
+	if c.op == "contains" {
+		c.saw(scalar | compared)
+		return c.part.in(v.text)
+	}
+	if v.kind == nested {
+		return c.op == "!="
+	}
+	c.saw(scalar)
+	if c.op == "=" || c.op == "!=" {
+		c.saw(compared)
+		return c.equals(v) == (c.op == "=")
+	}
+	order, ok := c.order(v)
+	if !ok {
+		return false
+	}
+	c.saw(compared)
+	return order < 0 && c.op[0] == '<' || order > 0 && c.op[0] == '>' || order == 0 && strings.HasSuffix(c.op, "=")
+}
+
+// equals compares JSON's numbers by their values, and all else as written: "007" is not 7.
+func (c *comparison) equals(v value) bool {
+	if string(v.text) == c.want {
+		return true
+	}
+	if v.kind == literal {
+		if order, ok := c.order(v); ok {
+			return order == 0
+		}
+	}
+	if bytes.EqualFold(bytes.TrimSpace(v.text), []byte(c.want)) {
+		c.saw(otherCase)
+	}
+	return false
+}
+
+// order compares numbers with numbers, also with those in strings, and text with text.
+func (c *comparison) order(v value) (order int, ok bool) {
+	if !c.numeric {
+		return bytes.Compare(v.text, []byte(c.want)), v.kind == words
+	}
+	have := string(bytes.TrimSpace(v.text))
+	n, ok := number(have)
+	if !ok || n != c.number || have == c.want {
+		return cmp.Compare(n, c.number), ok
+	}
+	// Ids have more digits than a float64 tells apart.
+	a, okA := new(big.Float).SetPrec(4 * maxDigits).SetString(have)
+	b, okB := new(big.Float).SetPrec(4 * maxDigits).SetString(c.want)
+	if !okA || !okB {
+		return 0, false
+	}
+	return a.Cmp(b), true
+}
+
+// maxDigits bounds the length of a number.
+const maxDigits = 100
+
+// number reads a decimal number.
+func number(s string) (float64, bool) {
+	if len(s) > maxDigits || strings.Trim(s, "0123456789+-.eE") != "" {
+		return 0, false
+	}
+	n, err := strconv.ParseFloat(s, 64)
+	return n, err == nil
+}
+
+// doubt says why the comparison may never have held.
+func (c *comparison) doubt() string {
+	switch {
+	case !c.has(tried) || c.has(matched):
+	case !c.has(present):
+		return fmt.Sprintf("No record that was searched has %s. Mind upper and lower case, and give the whole path, as in items[0].sku.", c.field)
+	case !c.has(scalar):
+		return fmt.Sprintf("The field %s is an object or a list: name a part of it, or use contains.", c.field)
+	case !c.has(compared) && c.numeric:
+		return fmt.Sprintf("The field %s holds no numbers. To compare text, write %q.", c.field, c.want)
+	case !c.has(compared):
+		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
+	case c.has(otherCase):
+		return fmt.Sprintf("Some records differ only in case or spaces: %s contains %q finds them.", c.field, c.want)
+	case strings.ContainsAny(c.want, "*%"):
+		return "Values have no wildcards: contains finds a part of a field."
+	}
+	return ""
+}
