@@ -3,11 +3,15 @@ package node
 import (
 	"context"
 	"fmt"
+	"maps"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker"
+	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -74,3 +78,39 @@ func (n *Node) Reaches(node int32) error {
 
 // ConsoleAccess returns the value of --console-access in force.
 func (n *Node) ConsoleAccess() string { return n.cfg.ConsoleFor() }
+
+// pageFacts is the part of a node that tells the console what Kafka's protocol can't.
+type pageFacts struct {
+	of      *Node
+	history history.Recorder
+}
+
+// ClientAddr returns the address that the node advertises on its first listener.
+func (f *pageFacts) ClientAddr() string {
+	n := f.of
+	if c := n.core.Load(); c != nil {
+		if me := c.metadata.Image().Nodes[n.ID()]; me != nil {
+			host, port := me.KafkaHost, me.KafkaPort
+			if len(me.Endpoints) > 0 {
+				host, port = me.Endpoints[0].Host, me.Endpoints[0].Port
+			}
+			return net.JoinHostPort(host, fmt.Sprint(port))
+		}
+	}
+	return n.KafkaAddr()
+}
+
+// History returns the last hour of all nodes, as history.Gather does. The node must be ready.
+func (f *pageFacts) History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32) {
+	n := f.of
+	nodes := slices.Sorted(maps.Keys(n.core.Load().metadata.Image().Nodes))
+	return history.Gather(ctx, q, nodes, func(ctx context.Context, id int32, body []byte) ([]byte, error) {
+		switch {
+		case id == n.ID():
+			return n.history.HandleCall(body)
+		case n.client.PeerVersion(id) < history.Version:
+			return nil, fmt.Errorf("node %d can't be reached, or runs an earlier release", id)
+		}
+		return n.client.Call(ctx, id, history.Method, body)
+	})
+}

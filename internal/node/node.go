@@ -100,6 +100,7 @@ type Node struct {
 
 	health partitionHealth
 	registryPort
+	pageFacts
 	status
 	ctx       context.Context // ends when the node closes
 	cancel    context.CancelFunc
@@ -125,6 +126,7 @@ func Open(o Options) (*Node, error) {
 		audit:  auth.NewAudit(o.Logger, o.Clock),
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.pageFacts.of = n
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
 		n.console = o.Console(n)
 	}
@@ -142,6 +144,9 @@ func Open(o Options) (*Node, error) {
 			n.fail(err)
 		}
 	})
+	if o.Console != nil { // also if this node's console is off, because those of the others ask
+		n.wg.Go(func() { keepHistory(n) })
+	}
 	return n, nil
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -56,6 +57,9 @@ func (p *peers) HandleCall(ctx context.Context, from int32, method uint16, body 
 	c := p.node.core.Load()
 	if c == nil {
 		return nil, errStarting
+	}
+	if method == history.Method {
+		return p.node.history.HandleCall(body)
 	}
 	return c.HandleCall(ctx, from, method, body)
 }

@@ -1,0 +1,141 @@
+// Package history keeps the last hour of a node's traffic and of its groups' lag in memory, for the
+// graphs of the console. Each node records what it leads and coordinates, at the same times of its
+// clock. The node that makes a page asks all nodes, and adds their answers up.
+//
+// It checks no permissions: a query must name only what the person may see.
+package history
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// Step is the time between two samples, and Points is how many are kept.
+	Step   = 20 * time.Second
+	Points = int(time.Hour / Step)
+	// Unknown is the value of a point without a sample.
+	Unknown = -1
+	// maxSeries bounds the memory to about 8 MiB.
+	maxSeries = 8192
+)
+
+// Measure is what a series counts.
+type Measure int
+
+// Lag is in records. The others are rates a second.
+const (
+	RecordsIn Measure = iota
+	BytesIn
+	BytesOut
+	Lag
+	measures
+)
+
+// Counters count the traffic of a topic, by Measure. They may begin again at 0.
+type Counters [Lag]int64
+
+// Reader is a group in one topic.
+type Reader struct{ Group, Topic string }
+
+// Sample is the state of a node at one moment.
+type Sample struct {
+	Traffic map[string]Counters // by topic
+	Lags    map[Reader]int64
+	// MoreTopics and MoreLags say that the node has too many to tell all apart.
+	MoreTopics, MoreLags bool
+}
+
+// key names a series. Without a topic it is the sum of all.
+type key struct {
+	Reader
+	measure Measure
+}
+
+type series struct {
+	values [Points]float32 // a ring, by slot
+	idle   int             // samples since the last value
+}
+
+// column describes one position of all rings.
+type column struct {
+	slot                        int64
+	rates, moreTopics, moreLags bool
+}
+
+// slotOf numbers the steps since 1970.
+func slotOf(t time.Time) int64 { return t.Unix() / int64(Step/time.Second) }
+
+func position(slot int64) int { return int(uint64(slot) % uint64(Points)) }
+
+// Recorder holds the history of one node. The zero value is empty. It is safe for concurrent use.
+type Recorder struct {
+	mu      sync.Mutex
+	columns [Points]column
+	series  map[key]*series
+	before  map[string]Counters // of the last sample
+	at      time.Time           // of the last sample
+}
+
+// Record adds a sample, and keeps its maps.
+func (r *Recorder) Record(at time.Time, s Sample) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.series == nil {
+		r.series = map[key]*series{}
+	}
+	i, elapsed := position(slotOf(at)), at.Sub(r.at)
+	c := &r.columns[i]
+	*c = column{slotOf(at), elapsed > 0 && elapsed < time.Hour, s.MoreTopics, s.MoreLags}
+	for k, of := range r.series {
+		of.values[i] = Unknown
+		if of.idle++; of.idle >= Points {
+			delete(r.series, k)
+		}
+	}
+	for topic, counters := range s.Traffic {
+		for m, n := range counters {
+			if before := r.before[topic][m]; n >= before {
+				n -= before
+			}
+			if c.rates {
+				rate := float32(float64(n) / elapsed.Seconds())
+				r.add(key{measure: Measure(m)}, i, rate)
+				c.moreTopics = !r.add(key{Reader{Topic: topic}, Measure(m)}, i, rate) || c.moreTopics
+			}
+		}
+	}
+	for reader, lag := range s.Lags {
+		c.moreLags = !r.add(key{reader, Lag}, i, float32(lag)) || c.moreLags
+	}
+	r.before, r.at = s.Traffic, at
+}
+
+// add adds to a point. It returns false if there is no room for the series.
+func (r *Recorder) add(k key, i int, value float32) bool {
+	of := r.series[k]
+	if of == nil {
+		if len(r.series) >= maxSeries && k.Topic != "" {
+			return false
+		}
+		of = &series{values: unknown()}
+		r.series[k] = of
+	}
+	of.values[i], of.idle = sum(of.values[i], value), 0
+	return true
+}
+
+func unknown() (line [Points]float32) {
+	for i := range line {
+		line[i] = Unknown
+	}
+	return line
+}
+
+// sum adds the values that are known.
+func sum(a, b float32) float32 {
+	if a == Unknown || b == Unknown {
+		return max(a, b)
+	}
+	return a + b
+}

@@ -1,0 +1,132 @@
+package history
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+)
+
+const (
+	// Method is the call with which a node asks another. Query and Answer travel as JSON.
+	Method uint16 = 0x0e40
+	// Version is the first version of the protocol between nodes that has Method.
+	Version = 4
+	// AllTopics stands for the sum of all topics' traffic in a query.
+	AllTopics = ""
+
+	// settle is how long nodes may take for a sample, including the difference of their clocks.
+	settle = 5 * time.Second
+	// patience is how long a page waits for a node.
+	patience = 2 * time.Second
+)
+
+// Query asks for the sum of some topics' traffic, or for a group's lag in them.
+type Query struct {
+	Topics []string
+	Group  string
+	End    time.Time // of the last point; see Latest
+}
+
+// Latest returns the time of the last point that all nodes should have.
+func Latest(now time.Time) time.Time { return now.Add(-settle).Truncate(Step) }
+
+// Answer has a line for each Measure, with the oldest point first.
+type Answer struct {
+	Lines [measures][Points]float32
+	// Samples counts the points at which the node ran.
+	Samples int
+	// Crowded says that values may be missing, because a node has too many topics or groups.
+	Crowded bool
+}
+
+func newAnswer() (a Answer) {
+	for m := range a.Lines {
+		a.Lines[m] = unknown()
+	}
+	return a
+}
+
+// Answer returns this node's part of the answer to a query.
+func (r *Recorder) Answer(q Query) Answer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a, asked := newAnswer(), []Measure{RecordsIn, BytesIn, BytesOut}
+	if q.Group != "" {
+		asked = []Measure{Lag}
+	}
+	for _, m := range asked {
+		var found []*series
+		for _, topic := range q.Topics {
+			if of := r.series[key{Reader{q.Group, topic}, m}]; of != nil {
+				found = append(found, of)
+			}
+		}
+		a.Samples = 0
+		for p := range Points {
+			slot := slotOf(q.End) - int64(Points-1-p)
+			c, point, known := r.columns[position(slot)], &a.Lines[m][p], 0
+			if c.slot != slot || m != Lag && !c.rates {
+				continue
+			}
+			for _, of := range found {
+				if v := of.values[position(slot)]; v != Unknown {
+					*point, known = sum(*point, v), known+1
+				}
+			}
+			a.Samples++
+			if known < len(q.Topics) && (m == Lag && c.moreLags || m != Lag && c.moreTopics) {
+				a.Crowded = true
+			} else if m != Lag {
+				*point = max(*point, 0) // a topic gets counters with its first record
+			}
+		}
+	}
+	return a
+}
+
+// HandleCall answers a call of Method.
+func (r *Recorder) HandleCall(body []byte) ([]byte, error) {
+	var q Query
+	if err := json.Unmarshal(body, &q); err != nil {
+		return nil, err
+	}
+	return json.Marshal(r.Answer(q))
+}
+
+// Gather adds up the answers of nodes, for each of which call makes a call of Method. lacking has
+// those that did not answer, or that lack a part of the others' time.
+func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Context, int32, []byte) ([]byte, error)) (all Answer, lacking []int32) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	question, _ := json.Marshal(q) // strings and a time of this era
+	answers := make([]*Answer, len(nodes))
+	var calls sync.WaitGroup
+	for i, node := range nodes {
+		calls.Go(func() {
+			var a Answer
+			if body, err := call(ctx, node, question); err == nil && json.Unmarshal(body, &a) == nil {
+				answers[i] = &a
+			}
+		})
+	}
+	calls.Wait()
+	all = newAnswer()
+	for _, a := range answers {
+		if a == nil {
+			continue
+		}
+		all.Samples, all.Crowded = max(all.Samples, a.Samples), all.Crowded || a.Crowded
+		for m := range a.Lines {
+			for p, v := range a.Lines[m] {
+				all.Lines[m][p] = sum(all.Lines[m][p], v)
+			}
+		}
+	}
+	for i, a := range answers {
+		if a == nil || a.Samples < all.Samples-1 { // nodes that start together may differ by one
+			lacking = append(lacking, nodes[i])
+		}
+	}
+	return all, lacking
+}

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/history"
+	"github.com/chronik-go/chronik/internal/metadata"
+)
+
+// keepHistory takes a sample at each step of the wall clock, until the node closes.
+func keepHistory(n *Node) {
+	select {
+	case <-n.Ready():
+	case <-n.ctx.Done():
+	}
+	for n.ctx.Err() == nil {
+		RecordHistory(n, time.Now())
+		select {
+		case <-time.After(time.Until(time.Now().Truncate(history.Step).Add(history.Step))):
+		case <-n.ctx.Done():
+		}
+	}
+}
+
+// RecordHistory adds the present figures of a ready node to its history, as those of a time. They
+// are the figures of the metrics, so no sleeping partition wakes.
+func RecordHistory(n *Node, at time.Time) {
+	c := n.core.Load()
+	s := history.Sample{Traffic: map[string]history.Counters{}, Lags: map[history.Reader]int64{}}
+	for _, t := range c.partitions.Traffic() {
+		if !metadata.IsInternal(t.Topic) {
+			s.Traffic[t.Topic] = history.Counters{history.RecordsIn: t.ProducedRecords, history.BytesIn: t.ProducedBytes, history.BytesOut: t.FetchedBytes}
+		}
+	}
+	_, s.MoreTopics = s.Traffic["(others)"] // as the metrics call those without counters of their own
+	lags, queues := c.findLags(), findQueues(c.partitions)
+	s.MoreLags = lags.left > 0 || len(queues) > maxLags
+	for _, l := range lags.all {
+		s.Lags[history.Reader{Group: l.group, Topic: l.topic}] = l.sum
+	}
+	for _, q := range queues[:min(len(queues), maxLags)] {
+		if len(q.group) <= maxLabel {
+			s.Lags[history.Reader{Group: q.group, Topic: q.topic}] = q.lag
+		}
+	}
+	n.history.Record(at, s)
+}
