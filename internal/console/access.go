@@ -61,6 +61,7 @@ func access(r *request) (view, error) {
 			return view{}, err
 		}
 	}
+	aclColumns.sort(r, acls)
 	p.ACLs, p.pager = paged(r, acls, func(a ops.ACL) string { return a.Principal + " " + a.Resource })
 	p.Users = slices.DeleteFunc(p.Users, func(u ops.User) bool {
 		return !strings.Contains(strings.ToLower(u.User), strings.ToLower(p.Find))
@@ -237,4 +238,11 @@ func deleteUser(r *request) (string, error) {
 		return "", err
 	}
 	return "/access", r.DeleteUsers(r.ctx, []string{user})
+}
+
+var aclColumns = columns[ops.ACL]{
+	"principal":  by(func(x ops.ACL) string { return x.Principal }),
+	"permission": by(func(x ops.ACL) string { return x.Permission }),
+	"operation":  by(func(x ops.ACL) string { return x.Operation }),
+	"resource":   by(func(x ops.ACL) string { return x.Resource }),
 }

@@ -6,7 +6,8 @@
 // answers with its data, in the form of chronik … -o json.
 //
 // All that a page shows is asked for by Kafka's protocol, as the person viewing it (people.go). So
-// the permissions, quotas and logs of the cluster hold here too.
+// the permissions, quotas and logs of the cluster hold here too. Only the graphs come from the
+// nodes' history, for names that the cluster has described to that person (graphs.go).
 package console
 
 import (
@@ -25,8 +26,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chronik-go/chronik/internal/admin"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
@@ -48,6 +52,10 @@ type Node interface {
 	Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error)
 	// Reaches returns an error if a node can't answer now.
 	Reaches(node int32) error
+	// ClientAddr is the address at which Kafka's clients reach this node.
+	ClientAddr() string
+	// History returns the last hour of the cluster, and the nodes whose part of it is not whole.
+	History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32)
 }
 
 // Console implements admin.Console.
@@ -57,6 +65,7 @@ type Console struct {
 	people    people
 	guard     *http.CrossOriginProtection
 	searches  chan struct{} // has an element for each search under way
+	exports   chan struct{} // and for each export
 	followers seats
 	version   string // of the files below ui, for their addresses
 	templates templates
@@ -75,6 +84,7 @@ const maxForm = 1 << 20
 // New returns the console of a node. Close must be called.
 func New(n Node) *Console {
 	c := &Console{node: n, mux: http.NewServeMux(), guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
+	c.exports, c.templates.node = make(chan struct{}, maxExports), n
 	c.people.start(n)
 	c.version = versionOf(ui)
 	c.routes()
@@ -192,7 +202,7 @@ func (c *Console) do(path string, f change) {
 			case wantsJSON(hr):
 				w.WriteHeader(http.StatusNoContent)
 			default:
-				http.Redirect(w, hr, to, http.StatusSeeOther)
+				redirect(w, hr, to)
 			}
 		})
 	})
@@ -267,6 +277,7 @@ type frame struct {
 	Invite                       bool   // the person may log in
 	Notes                        []string
 	Menu                         []entry
+	query                        url.Values
 }
 
 type entry struct {
@@ -283,7 +294,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		_ = e.Encode(v.Data)
 		return
 	}
-	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes}
+	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(), Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes, query: r.URL.Query()}
 	if f.User == "" {
 		f.User = r.visitor.Certificate
 	}
@@ -312,7 +323,7 @@ func (c *Console) write(w http.ResponseWriter, r *http.Request, status int, name
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	send(w, r, status, b.Bytes())
+	send(w, r, status, relative(b.Bytes(), rootOf(r)))
 }
 
 // failure is an error with the status of its answer.
@@ -341,6 +352,10 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	switch {
 	case refused(err):
 		status, p = http.StatusForbidden, r.refusal(err)
+	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client would suspect TLS
+		status, p.Error = http.StatusBadGateway, "A node has stopped answering. Load the page again, and the others are asked."
+	case errors.Is(err, ops.ErrUnread):
+		status = http.StatusServiceUnavailable
 	case errors.As(err, &f):
 		status = f.status
 	}
@@ -348,7 +363,7 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 		status, p.Error = http.StatusGatewayTimeout, fmt.Sprintf("The cluster has not answered within %v.", requestTime)
 		p.Help = "A node may hang: the overview says which can't be reached."
 	}
-	c.render(w, r, status, "problem", view{Title: "That did not work", Data: p, Live: status == http.StatusServiceUnavailable})
+	c.render(w, r, status, "problem", view{Title: "That did not work", Data: p, Live: status == http.StatusServiceUnavailable && !errors.Is(err, ops.ErrUnread)})
 }
 
 // problem is the content of an error page.

@@ -36,6 +36,7 @@ type site struct {
 	t *testing.T
 	*ops.Cluster
 	node   *node.Node
+	all    []*node.Node
 	addr   string
 	client http.Client
 }
@@ -52,7 +53,7 @@ func serveOf(t *testing.T, size int, edit ...func(*config.Node)) *site {
 		t.Fatal(err)
 	}
 	t.Cleanup(cl.Close)
-	s := &site{t: t, node: n, Cluster: &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
+	s := &site{t: t, node: n, all: nodes, Cluster: &ops.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: bound, Note: func(string) {}}, addr: "http://" + n.AdminAddr()}
 	jar, _ := cookiejar.New(nil)
 	s.client = http.Client{Jar: jar, Timeout: bound}
 	t.Cleanup(s.client.CloseIdleConnections)
@@ -87,7 +88,8 @@ func (s *site) ask(method, path string, form url.Values, header ...string) (int,
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return res.StatusCode, string(b)
+	// Tests name addresses from the root. One that would lead elsewhere stays relative.
+	return res.StatusCode, strings.ReplaceAll(string(b), `="`+rootOf(res.Request), `="/`)
 }
 
 // page returns a page that must be there.
@@ -443,7 +445,7 @@ func TestRecordsComeNewestFirst(t *testing.T) {
 	next, want := "/topic?name=t", n-1
 	for next != "" {
 		body := s.page(next)
-		for _, m := range regexp.MustCompile(`>r(\d+)<`).FindAllStringSubmatch(body, -1) {
+		for _, m := range regexp.MustCompile(`<summary>r(\d+)<`).FindAllStringSubmatch(body, -1) {
 			if m[1] != fmt.Sprintf("%03d", want) {
 				t.Fatalf("%s instead of %d on %s", m[1], want, next)
 			}

@@ -217,5 +217,5 @@ func (d *decoder) remark() string {
 // decode takes the schema that a person gives, and shows the records with it.
 func decode(r *request) (string, error) {
 	packed, err := given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
-	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition", r.FormValue("partition"), "schema", packed)), err
+	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition", r.FormValue("partition"), "order", r.FormValue("order"), "schema", packed)), err
 }

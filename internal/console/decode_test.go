@@ -44,7 +44,7 @@ func TestValuesAreShownWithTheSchemaThatIsGiven(t *testing.T) {
 	if body := s.page("/topic?name=t&find=" + url.QueryEscape("id = 4711") + schema); !strings.Contains(body, "4711") {
 		t.Errorf("a search in decoded values:\n%s", body)
 	}
-	if body := s.page("/record?name=t&partition=0&offset=0" + schema); !strings.Contains(html.UnescapeString(body), `"name": "ann"`) {
+	if body := s.page("/record?name=t&partition=0&offset=0" + schema); !strings.Contains(html.UnescapeString(body), `"name"</span>: <span class="j-string">"ann"`) {
 		t.Errorf("a record:\n%s", body)
 	}
 	for _, bad := range []string{"{", "hello world", strings.Repeat("// no schema\n", 1<<20), "t-value"} {

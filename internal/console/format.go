@@ -18,16 +18,18 @@ import (
 )
 
 // functions are those of the templates. Times are shown in a zone.
-func functions(zone *time.Location) template.FuncMap {
+func functions(zone *time.Location, at Node) template.FuncMap {
 	return template.FuncMap{
 		"n": count, "size": size, "text": visible, "path": path, "join": strings.Join, "list": ops.List,
-		"time":   func(t time.Time) string { return t.In(zone).Format("2006-01-02 15:04:05.000") },
-		"zone":   func() string { return zoneName(zone) },
-		"day":    func(t time.Time) string { return t.In(zone).Format("2006-01-02") },
-		"clock":  func(t time.Time) string { return t.In(zone).Format("15:04:05.000") },
-		"size64": func(n int) string { return size(int64(n)) },
-		"source": sourceName, "missing": missing,
-		"lines": lines, "lower": strings.ToLower, "state": state,
+		"time":      func(t time.Time) string { return t.In(zone).Format("2006-01-02 15:04:05.000") },
+		"zone":      func() string { return zoneName(zone) },
+		"day":       func(t time.Time) string { return t.In(zone).Format("2006-01-02") },
+		"clock":     func(t time.Time) string { return t.In(zone).Format("15:04:05.000") },
+		"minute":    func(t time.Time) string { return t.In(zone).Format("15:04") },
+		"addressed": func(command string) string { return addressed(command, at.ClientAddr()) },
+		"size64":    func(n int) string { return size(int64(n)) },
+		"source":    sourceName, "missing": missing,
+		"lines": lines, "coloured": coloured, "lower": strings.ToLower, "state": state,
 		"number": func(head string) bool { return strings.HasSuffix(head, "#") },
 		"label":  func(head string) string { return strings.TrimSuffix(head, "#") },
 		"plural": func(n any, one, many string) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -17,7 +18,16 @@ type groupsPage struct {
 	Groups []ops.GroupLag
 }
 
-// groups lists the groups. Only those that the page shows are asked for their lag.
+var groupColumns = columns[ops.GroupLag]{
+	"name":    by(func(x ops.GroupLag) string { return x.Group }),
+	"type":    by(func(x ops.GroupLag) string { return x.Type }),
+	"state":   by(func(x ops.GroupLag) string { return state(x.State) }),
+	"members": by(func(x ops.GroupLag) int { return x.Members }),
+	"topics":  by(func(x ops.GroupLag) int { return len(x.Topics) }),
+	"lag":     by(func(x ops.GroupLag) int64 { return x.Lag }),
+}
+
+// groups lists the groups.
 func groups(r *request) (view, error) {
 	all, err := r.Groups(r.ctx, nil, nil)
 	if err != nil {
@@ -29,30 +39,25 @@ func groups(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: all}, nil
 	}
-	shown, pages := paged(r, all, func(g ops.Group) string { return g.Group })
-	p := groupsPage{pager: pages}
-	var names []string
-	for _, g := range shown {
-		names = append(names, g.Group)
+	rows := make([]ops.GroupLag, len(all))
+	for i, g := range all {
+		rows[i] = ops.GroupLag{Group: g.Group, Type: g.Type, State: g.State, Lag: -1}
 	}
-	if len(names) > 0 {
-		found, err := r.DescribeGroups(r.ctx, names)
-		if err != nil {
-			r.Note(sentence(err))
-		}
-		lags := map[string]ops.GroupLag{}
-		for _, g := range found {
-			lags[g.Group] = ops.LagOf(g)
-		}
-		for _, g := range shown {
-			l, ok := lags[g.Group]
-			if !ok {
-				l = ops.GroupLag{Group: g.Group, Type: g.Type, State: g.State, Lag: -1}
+	p, name := groupsPage{}, func(g ops.GroupLag) string { return g.Group }
+	p.Groups, p.pager = measured(r, rows, name, groupColumns, func(rows []ops.GroupLag) {
+		for some := range slices.Chunk(rows, 5*perPage) {
+			found, err := r.DescribeGroups(r.ctx, namesOf(some, name))
+			if err != nil {
+				r.Note(sentence(err))
 			}
-			p.Groups = append(p.Groups, l)
+			for i, row := range some {
+				if at := slices.IndexFunc(found, func(g ops.GroupDetail) bool { return g.Group == row.Group }); at >= 0 {
+					some[i] = ops.LagOf(found[at])
+				}
+			}
 		}
-	}
-	return view{Title: "Groups", Nav: "Groups", Live: true, Data: p}, nil
+	}, "members", "topics", "lag")
+	return view{Title: "Groups", Nav: "Groups", Live: !p.costly, Data: p}, nil
 }
 
 type groupPage struct {
@@ -60,6 +65,7 @@ type groupPage struct {
 	Topics []string
 	Shown  []groupRow
 	Hidden int
+	Graphs *graphs
 	// MoreTasks counts the tasks that are left out.
 	MoreTasks int
 }
@@ -69,6 +75,13 @@ type groupRow struct {
 	ops.PartitionLag
 	Since  string // the time of the oldest record that was not read yet
 	Client string
+}
+
+var lagColumns = columns[groupRow]{
+	"topic":     by(func(x groupRow) string { return x.Topic }),
+	"partition": by(func(x groupRow) int32 { return x.Partition }),
+	"end":       by(func(x groupRow) int64 { return x.End }),
+	"lag":       by(func(x groupRow) int64 { return x.Lag }),
 }
 
 // maxSince bounds for how many partitions the oldest unread record is looked up.
@@ -96,7 +109,7 @@ func group(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: []ops.GroupDetail{*g}}, nil
 	}
-	p := groupPage{GroupDetail: *g, MoreTasks: max(len(g.Tasks)-5*perPage, 0)}
+	p := groupPage{GroupDetail: *g, Graphs: lagGraph(r, g), MoreTasks: max(len(g.Tasks)-5*perPage, 0)}
 	p.Tasks = p.Tasks[:len(p.Tasks)-p.MoreTasks]
 	clients := map[string]string{}
 	for _, m := range g.Members {
@@ -109,6 +122,7 @@ func group(r *request) (view, error) {
 		p.Shown = append(p.Shown, groupRow{PartitionLag: l, Client: clients[l.Member]})
 	}
 	slices.SortStableFunc(p.Shown, func(a, b groupRow) int { return int(min(max(b.Lag-a.Lag, -1), 1)) })
+	lagColumns.sort(r, p.Shown)
 	p.Hidden = max(len(p.Shown)-5*perPage, 0)
 	p.Shown = p.Shown[:len(p.Shown)-p.Hidden]
 	for i := range p.Shown[:min(len(p.Shown), maxSince)] {
@@ -146,12 +160,12 @@ func planOffsets(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	to, topic := strings.TrimSpace(r.FormValue("to")), r.FormValue("topic")
-	var only []string
-	if topic != "" {
-		only = []string{topic}
+	to := strings.TrimSpace(r.FormValue("to"))
+	only, partitions, flags, err := seekScope(r, g)
+	if err != nil {
+		return view{}, err
 	}
-	rows, err := r.PlanSeek(r.ctx, g.Group, only, nil, to, 0)
+	rows, err := r.PlanSeek(r.ctx, g.Group, only, partitions, to, 0)
 	if to == "" {
 		err = errors.New("say where to: start, end, an offset, or a time such as yesterday, 2h or 2026-01-31T12:00")
 	}
@@ -159,7 +173,7 @@ func planOffsets(r *request) (view, error) {
 		return view{}, failure{400, err}
 	}
 	p := plan{Back: string(path("/group", "name", g.Group)), Head: []string{"Topic", "Partition#", "Now at#", "Then at#", "Effect"},
-		Command: "chronik group seek " + quote(g.Group) + " --to " + quote(to) + topicFlag(topic) + " --execute"}
+		Command: "chronik group seek " + quote(g.Group) + " --to " + quote(to) + flags + " --execute"}
 	move := seekPlan{}
 	var names []string
 	for _, s := range rows {
@@ -203,11 +217,23 @@ func planOffsets(r *request) (view, error) {
 	return confirmView("Move offsets", "Groups", p), nil
 }
 
-func topicFlag(topic string) string {
-	if topic == "" {
-		return ""
+// seekScope reads which topic and partition a form moves, and returns the flags that say the same.
+func seekScope(r *request, g *ops.GroupDetail) (topics []string, partitions []int32, flags string, err error) {
+	if topic := r.FormValue("topic"); topic != "" {
+		topics, flags = []string{topic}, " --topic "+quote(topic)
 	}
-	return " --topic " + topic
+	text := strings.TrimSpace(r.FormValue("partition"))
+	if text == "" {
+		return topics, nil, flags, nil
+	}
+	n, err := strconv.ParseUint(text, 10, 31)
+	if err != nil {
+		return nil, nil, "", badRequest("%q is not the number of a partition", visible(text))
+	}
+	if topics == nil && len(ops.LagOf(*g).Topics) > 1 {
+		return nil, nil, "", badRequest("the group reads several topics: choose the one whose partition %d shall move", n)
+	}
+	return topics, []int32{int32(n)}, fmt.Sprintf("%s --partition %d", flags, n), nil
 }
 
 // moveOffsets commits the offsets that planOffsets has shown, unless the group has moved or a topic

@@ -165,15 +165,16 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	}
 	users := c.node.Users()
 	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(), ends: uint64(time.Now().Add(loginTime).Unix())}
-	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), Path: "/", MaxAge: int(loginTime / time.Second),
+	// Without a path the cookie is for the console's root, and not for other programs of a proxy.
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
-	http.Redirect(w, r, l.To, http.StatusSeeOther)
+	redirect(w, r, l.To)
 }
 
 // logOut ends the login on all nodes, so that a copy of the cookie is worth nothing.
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 	v := visitorOf(r)
-	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Path: "/", MaxAge: -1, HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), MaxAge: -1, HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
 	if s, ok := c.session(r); ok {
 		ctx, cancel := context.WithTimeout(r.Context(), requestTime)
 		defer cancel()
@@ -182,7 +183,7 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	http.Redirect(w, r, "/", http.StatusSeeOther)
+	redirect(w, r, "/")
 }
 
 // localPath returns a path of this console, so that no link leads elsewhere after the login.

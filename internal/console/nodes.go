@@ -20,6 +20,16 @@ type nodeRow struct {
 	Unknown bool   // the person may not see enough for an answer
 }
 
+var nodeColumns = columns[nodeRow]{
+	"node":     by(func(x nodeRow) int32 { return x.ID }),
+	"state":    by(func(x nodeRow) string { return x.State() }),
+	"version":  by(func(x nodeRow) string { return x.Version }),
+	"rack":     by(func(x nodeRow) string { return x.Rack }),
+	"leads":    by(func(x nodeRow) int { return x.Leads }),
+	"replicas": by(func(x nodeRow) int { return x.Replicas }),
+	"disk":     by(func(x nodeRow) float64 { return float64(x.DiskSize-x.DiskFree) / float64(max(x.DiskSize, 1)) }),
+}
+
 // nodes lists the nodes, and says which may be stopped now.
 func nodes(r *request) (view, error) {
 	o, err := r.Overview(r.ctx)
@@ -44,6 +54,7 @@ func nodes(r *request) (view, error) {
 		}
 		p.Nodes = append(p.Nodes, nodeRow{n, why, unknown})
 	}
+	nodeColumns.sort(r, p.Nodes)
 	return view{Title: "Nodes", Nav: "Nodes", Live: true, Data: p}, nil
 }
 

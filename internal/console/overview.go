@@ -1,6 +1,7 @@
 package console
 
 import (
+	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
@@ -18,10 +19,12 @@ func overview(r *request) (view, error) {
 		return view{Data: report}, nil
 	}
 	p := overviewPage{Report: report, Up: up(report.Nodes), Partial: o.Partial}
-	p.Topics, p.Partitions = o.Topics()
+	var own int
+	p.Topics, own = o.Topics()
 	p.Empty = p.Topics == 0 && !o.Partial
-	if len(report.Nodes) > 0 {
-		p.Broker = kafkaAddress(report.Nodes)
+	p.Internal = report.Partitions - own
+	if !p.Empty && !o.Partial { // the sum would tell of hidden topics
+		p.Graphs = graphsOf(r, "", history.AllTopics)
 	}
 	for _, f := range report.Findings {
 		if f.Bad {
@@ -39,9 +42,9 @@ type overviewPage struct {
 	Findings        []finding
 	Faults, Remarks int
 	Topics, Up      int
-	Partitions      int // without those of internal topics, which Report counts
+	Internal        int // the partitions of internal topics, which Report and the findings count too
 	Empty, Partial  bool
-	Broker          string
+	Graphs          *graphs
 	Refusal         problem // set in place of Report for a person without permission to describe the cluster
 }
 
@@ -83,14 +86,4 @@ func up(nodes []*ops.Node) (n int) {
 		}
 	}
 	return n
-}
-
-// kafkaAddress returns the address of a node that is up, for commands to copy.
-func kafkaAddress(nodes []*ops.Node) string {
-	for _, n := range nodes {
-		if n.Up {
-			return n.Address
-		}
-	}
-	return nodes[0].Address
 }

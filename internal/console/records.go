@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"html/template"
 	"net/http"
 	"slices"
 	"strconv"
@@ -19,13 +20,16 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/ops"
+	"github.com/chronik-go/chronik/internal/search"
 )
 
 const (
 	// recordsPerPage is how many records a page has, and clipped how many bytes of a value a list
 	// shows at most.
 	recordsPerPage = 50
-	clipped        = 1 << 10
+	clipped        = 4 << 10
+	// shortKey is how many bytes fit the column of keys, unless it is widened.
+	shortKey = 15
 	// A search ends after searchTime or searchBytes, and can go on from there.
 	searchTime  = 5 * time.Second
 	searchBytes = 1 << 30
@@ -48,14 +52,18 @@ type recordsPage struct {
 	Partition  string
 	Partitions []int32
 	Records    []row
-	Older      string // the address of the records before these
+	Next       string // the address of the next page
 	Searched   int64
 	Back       time.Time
 	Spent      bool
 	Follow     string // the address of the records written from now on, which begin at Since
 	Since      string
 	Help       string
-	Broker     string
+	Order      string // "oldest", or empty for the newest first
+	Reading    string // how the search was read
+	Doubts     []string
+	Unread     string
+	LongKeys   bool
 	Schema     string // the parameter schema, which links pass on
 	Given      given
 }
@@ -78,12 +86,28 @@ func newRow(r ops.Clipped, schema string) row {
 
 // KeyText returns the key for people.
 func (r row) KeyText() string {
-	if r.Key == nil {
-		return ""
+	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
+		return hex.EncodeToString(r.Key)
 	}
-	t, _ := preview(r.Key, len(r.Key) >= clipped)
-	return t
+	return string(r.Key)
 }
+
+// Opened returns the value as the opened row shows it.
+func (r row) Opened() template.HTML {
+	text, kind := whole(r.Value, r.Cut)
+	if kind == "JSON" && len(text) > 4*clipped { // it is mostly indentation
+		text, kind = string(r.Value), "text"
+	} else if r.Cut && kind == "text" && strings.HasPrefix(text, "{") {
+		kind = "JSON"
+	}
+	return coloured(text, kind)
+}
+
+// ShownHeaders returns the headers for people.
+func (r row) ShownHeaders() []header { return headersOf(r.Record) }
+
+// Short reports whether the record's own page shows more than the row.
+func (r row) Short() bool { return r.Partial || len(r.Headers) > maxHeaders }
 
 // preview returns the beginning of a value on one line.
 func preview(b []byte, cut bool) (text, kind string) {
@@ -121,33 +145,51 @@ func (r *request) oneTopic() (ops.Topic, error) {
 	return t, err
 }
 
-// records shows the newest records of a topic, or those that are searched for.
-func records(r *request) (view, error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return view{}, err
+// selection is the records that the parameters of a page or an export ask for.
+type selection struct {
+	topic   ops.Topic
+	query   ops.Newest
+	wanted  *search.Search // nil for all
+	decoder *decoder
+}
+
+// newSelection reads these parameters. Records are decoded until ctx ends.
+func newSelection(ctx context.Context, r *request) (s selection, err error) {
+	if s.topic, err = r.oneTopic(); err != nil {
+		return s, err
 	}
-	p := recordsPage{Topic: t, Tab: "records", Find: r.FormValue("find"), From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"), Help: ops.MatchHelp, Schema: r.FormValue("schema")}
-	for i := range t.Partitions {
-		p.Partitions = append(p.Partitions, int32(i))
+	if s.decoder, err = r.decoder(ctx); err != nil {
+		return s, err
 	}
-	d, err := r.decoder(r.ctx)
-	if err != nil {
-		return view{}, err
+	s.query = ops.Newest{Topic: s.topic.Name, Decode: s.decoder.record, Forward: r.FormValue("order") == "oldest",
+		Most: recordsPerPage, Within: searchTime, Bytes: searchBytes, Clip: clipped}
+	if s.wanted = search.Parse(r.FormValue("find")); s.wanted != nil {
+		s.query.Match = s.wanted.Match
 	}
-	p.Given = d.Given
-	q := ops.Newest{Topic: t.Name, Decode: d.record, Match: ops.ParseMatch(p.Find), Most: recordsPerPage, Within: searchTime, Bytes: searchBytes, Clip: clipped}
-	if p.Partition != "" {
-		n, err := strconv.ParseInt(p.Partition, 10, 32)
-		if err != nil || n < 0 || int(n) >= t.Partitions {
-			return view{}, badRequest("%s has no partition %q", visible(t.Name), visible(p.Partition))
+	if text := r.FormValue("partition"); text != "" {
+		n, err := strconv.ParseInt(text, 10, 32)
+		if err != nil || n < 0 || int(n) >= s.topic.Partitions {
+			return s, badRequest("%s has no partition %q", visible(s.topic.Name), visible(text))
 		}
-		q.Partitions = []int32{int32(n)}
+		s.query.Partitions = []int32{int32(n)}
 	}
-	if q.Before, err = r.before(t.Name, p.From, q.Partitions); err != nil {
+	if from := strings.TrimSpace(r.FormValue("from")); strings.HasPrefix(from, "<") {
+		s.query.Before, err = r.before(s.topic.Name, from)
+	} else if from != "" {
+		if s.query.Position, err = ops.ParsePosition(from, time.Now().In(r.zone)); err != nil {
+			err = failure{http.StatusBadRequest, err}
+		}
+	}
+	return s, err
+}
+
+// records shows the newest or the oldest records of a topic, or those that are searched for.
+func records(r *request) (view, error) {
+	s, err := newSelection(r.ctx, r)
+	if err != nil {
 		return view{}, err
 	}
-	if q.Match != nil { // each search may read a gigabyte
+	if s.wanted != nil { // each search may read a gigabyte
 		select {
 		case r.console.searches <- struct{}{}:
 			defer func() { <-r.console.searches }()
@@ -155,56 +197,82 @@ func records(r *request) (view, error) {
 			return view{}, r.ctx.Err()
 		}
 	}
-	found, err := r.Newest(r.ctx, q)
+	found, err := r.Newest(r.ctx, s.query)
 	if err != nil {
 		return view{}, err
 	}
 	if wantsJSON(r.Request) {
-		out := []ops.Record{}
-		size := 0
-		for _, rec := range found.Records {
-			whole := rec.Record
-			if rec.Partial {
-				if whole, err = r.Record(r.ctx, t.Name, rec.Partition, rec.Offset); err != nil {
-					return view{}, err
-				}
-				d.record(whole)
-			}
-			for _, h := range whole.Headers {
-				size += headerJSON + len(h.Key) + len(h.Value)
-			}
-			if size += len(whole.Key) + len(whole.Value); size > maxAnswer {
-				return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", ops.Size(maxAnswer))}
-			}
-			out = append(out, ops.NewRecord(whole))
-		}
-		return view{Data: out}, nil
+		return s.forPrograms(r, found)
+	}
+	t := s.topic
+	p := recordsPage{Topic: t, Tab: "records", Find: strings.TrimSpace(r.FormValue("find")), From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"),
+		Help: search.Help, Schema: r.FormValue("schema"), Given: s.decoder.Given, Searched: found.Searched, Back: found.Back, Spent: found.Spent, Unread: found.Unread.String()}
+	for i := range t.Partitions {
+		p.Partitions = append(p.Partitions, int32(i))
+	}
+	if s.wanted != nil {
+		p.Reading, p.Doubts = s.wanted.Reading(), s.wanted.Doubts()
 	}
 	var shown []*kgo.Record
 	for _, rec := range found.Records {
 		p.Records, shown = append(p.Records, newRow(rec, p.Schema)), append(shown, rec.Record)
+		p.LongKeys = p.LongKeys || len(rec.Key) > shortKey
 	}
 	withheld := r.withheld(shown...)
 	for i, rec := range shown {
 		p.Records[i].Withheld = withheld[rec]
 	}
-	r.Note(d.remark())
-	p.Searched, p.Back, p.Spent = found.Searched, found.Back, found.Spent
-	if len(found.Before) > 0 {
-		p.Older = string(path("/topic", "name", t.Name, "find", p.Find, "partition", p.Partition, "schema", p.Schema, "from", before(found.Before)))
-	}
-	if p.From == "" {
+	r.Note(s.decoder.remark())
+	if s.query.Forward {
+		p.Order = "oldest"
+	} else if p.From == "" {
 		p.Follow = string(path("/topic/follow", "name", t.Name, "id", t.ID, "find", p.Find, "partition", p.Partition, "schema", p.Schema))
 		p.Since = strings.TrimPrefix(before(found.End), "<")
-	} else if strings.HasPrefix(p.From, "<") {
-		p.From = ""
 	}
-	if len(p.Records) == 0 {
-		if o, err := r.Nodes(r.ctx); err == nil && len(o) > 0 {
-			p.Broker = kafkaAddress(o)
-		}
+	if strings.HasPrefix(p.From, "<") { // the form and exports begin where the first page did
+		p.From = r.FormValue("began")
+	}
+	if len(found.Before) > 0 {
+		p.Next = string(p.link("/topic", "from", before(found.Before), "began", p.From))
 	}
 	return view{Title: visible(t.Name), Nav: "Topics", Data: p}, nil
+}
+
+// link returns an address with the page's search and further parameters.
+func (p recordsPage) link(to string, more ...any) template.URL {
+	return path(to, append(more, "name", p.Topic.Name, "find", p.Find, "partition", p.Partition, "schema", p.Schema, "order", p.Order)...)
+}
+
+// Export returns the address of all matches as a file.
+func (p recordsPage) Export(format string) template.URL {
+	return p.link("/topic/export", "from", p.From, "format", format)
+}
+
+// forPrograms returns the records of a page whole.
+func (s selection) forPrograms(r *request, found *ops.Found) (view, error) {
+	err := found.Unread.Err()
+	if err != nil {
+		return view{}, err
+	}
+	out := []ops.Record{}
+	size := 0
+	for _, rec := range found.Records {
+		whole := rec.Record
+		if rec.Partial {
+			if whole, err = r.Record(r.ctx, rec.Topic, rec.Partition, rec.Offset); err != nil {
+				return view{}, err
+			}
+			s.decoder.record(whole)
+		}
+		for _, h := range whole.Headers {
+			size += headerJSON + len(h.Key) + len(h.Value)
+		}
+		if size += len(whole.Key) + len(whole.Value); size > maxAnswer {
+			return view{}, failure{http.StatusRequestEntityTooLarge, fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", ops.Size(maxAnswer))}
+		}
+		out = append(out, ops.NewRecord(whole))
+	}
+	return view{Data: out}, nil
 }
 
 // withheld returns the marks for records of transactions. A page is shown without them if the
@@ -229,10 +297,10 @@ func before(at map[int32]int64) string {
 
 // before reads the parameter from: the output of the function before, or a position as people write
 // it. An empty one stands for the end.
-func (r *request) before(topic, from string, partitions []int32) (map[int32]int64, error) {
+func (r *request) before(topic, from string) (map[int32]int64, error) {
 	out := map[int32]int64{}
 	if rest, ok := strings.CutPrefix(from, "<"); ok {
-		for part := range strings.SplitSeq(rest, ",") {
+		for part := range strings.FieldsFuncSeq(rest, func(c rune) bool { return c == ',' }) {
 			var p int32
 			var o int64
 			if _, err := fmt.Sscanf(part, "%d:%d", &p, &o); err != nil {
@@ -245,7 +313,7 @@ func (r *request) before(topic, from string, partitions []int32) (map[int32]int6
 	if from == "" || from == "end" {
 		return nil, nil
 	}
-	found, err := r.Lookup(r.ctx, topic, from, partitions)
+	found, err := r.Lookup(r.ctx, topic, from, nil)
 	if err != nil {
 		return nil, failure{http.StatusBadRequest, err}
 	}
@@ -270,6 +338,14 @@ type recordPage struct {
 }
 
 type header struct{ Name, Value string }
+
+func headersOf(rec *kgo.Record) (all []header) {
+	for _, h := range rec.Headers[:min(len(rec.Headers), maxHeaders)] {
+		v, _ := whole(h.Value[:min(len(h.Value), maxHeader)], len(h.Value) > maxHeader)
+		all = append(all, header{h.Key[:min(len(h.Key), maxHeader)], v})
+	}
+	return all
+}
 
 // record shows one record whole.
 func record(r *request) (view, error) {
@@ -297,10 +373,7 @@ func record(r *request) (view, error) {
 	if rec.Key != nil {
 		p.KeyText, _ = whole(rec.Key[:min(len(rec.Key), maxShown)], false)
 	}
-	for _, h := range rec.Headers[:min(len(rec.Headers), maxHeaders)] {
-		v, _ := whole(h.Value[:min(len(h.Value), maxHeader)], len(h.Value) > maxHeader)
-		p.Headers = append(p.Headers, header{h.Key[:min(len(h.Key), maxHeader)], v})
-	}
+	p.Headers = headersOf(rec)
 	if len(rec.Headers) > maxHeaders {
 		r.Note(fmt.Sprintf("These are the first %d of %s headers. chronik consume -o json prints all.", maxHeaders, count(len(rec.Headers))))
 	}
@@ -420,114 +493,6 @@ func writeRecord(r *request) (string, error) {
 		return "", fmt.Errorf("the record was not written: %w", err)
 	}
 	return string(path("/topic", "name", t.Name)), nil
-}
-
-// follow sends the records of a topic that are written from now on, until the browser leaves: rows
-// of the table to pages, and lines as in chronik consume -o json to programs.
-func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
-	c.with(w, hr, func(r *request) {
-		leave, err := c.followers.take(r.as())
-		if err != nil {
-			c.fail(w, r, err)
-			return
-		}
-		defer leave()
-		t, err := r.oneTopic()
-		if err != nil {
-			c.fail(w, r, err)
-			return
-		}
-		if id := r.FormValue("id"); id != "" && id != t.ID {
-			c.fail(w, r, errChanged)
-			return
-		}
-		if err := c.stream(w, r, t); err != nil {
-			c.fail(w, r, err)
-		}
-	})
-}
-
-// stream is the part of follow that begins the answer. Once it has, errors end it.
-func (c *Console) stream(w http.ResponseWriter, r *request, t ops.Topic) error {
-	from := map[int32]kgo.Offset{}
-	ends, err := r.Admin.ListEndOffsets(r.ctx, t.Name)
-	if err == nil {
-		err = ends.Error()
-	}
-	if err != nil {
-		return err
-	}
-	only := r.FormValue("partition")
-	since, err := r.before(t.Name, r.FormValue("since"), nil)
-	if err != nil {
-		return err
-	}
-	for p, end := range ends[t.Name] {
-		at := end.Offset
-		if o, ok := since[p]; ok {
-			at = min(o, at)
-		}
-		if only == "" || only == strconv.Itoa(int(p)) {
-			from[p] = kgo.NewOffset().At(at)
-		}
-	}
-	cl, err := c.people.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}), kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	out := http.NewResponseController(w)
-	lines := wantsJSON(r.Request)
-	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
-	w.Header().Set("X-Accel-Buffering", "no")
-	match, rows := ops.ParseMatch(r.FormValue("find")), c.templates.in(r.zone)["records"]
-	if _, err := w.Write([]byte("\n")); err != nil || out.Flush() != nil { // the browser learns at once that it follows the topic
-		return nil
-	}
-	for r.Context().Err() == nil && c.people.ctx.Err() == nil && c.still(r) {
-		// A poll that ends without records writes an empty line, so that the connection is known to
-		// live.
-		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
-		stop := context.AfterFunc(c.people.ctx, cancel)
-		fetches := cl.PollRecords(ctx, recordsPerPage)
-		stop()
-		cancel()
-		_ = out.SetWriteDeadline(time.Now().Add(30 * time.Second))
-		if !c.still(r) || slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return final(e.Err) }) {
-			return nil
-		}
-		d, err := r.decoder(r.Context())
-		if err == nil {
-			_, err = w.Write([]byte("\n"))
-		}
-		for it := fetches.RecordIter(); err == nil && !it.Done(); {
-			rec := new(*it.Next()) // a copy, or fetches would keep all decoded values in memory
-			size := len(rec.Key) + len(rec.Value)
-			d.record(rec)
-			if match != nil && !match(rec) {
-				continue
-			}
-			if lines {
-				err = json.NewEncoder(w).Encode(ops.NewRecord(rec))
-			} else {
-				err = rows.ExecuteTemplate(w, "row", newRow(ops.ClipRecord(rec, size, clipped), r.FormValue("schema")))
-			}
-		}
-		if err == nil {
-			err = out.Flush()
-		}
-		if err != nil {
-			return nil
-		}
-	}
-	return nil
-}
-
-// final says whether a topic can't be followed any more after an error: the person may not read it,
-// it was deleted, or its next record is too large.
-func final(err error) bool {
-	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
-		errors.Is(err, kerr.MessageTooLarge)
 }
 
 // still reports whether the person behind a request is still logged in, or has a certificate that

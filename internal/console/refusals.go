@@ -26,7 +26,7 @@ type needs struct{ topic, group, cluster, transaction string }
 var (
 	pageNeeds = map[string]needs{
 		"/topic": {topic: "read"}, "/topic/follow": {topic: "read"}, "/record": {topic: "read"}, "/record/value": {topic: "read"},
-		"/topics": {}, "/moves": {},
+		"/topic/export": {topic: "read"}, "/topics": {}, "/moves": {},
 		"/topic/partitions": {topic: "describe,describe-configs"}, "/topic/settings": {topic: "describe,describe-configs"},
 		"/setting":  {topic: "describe,describe-configs", cluster: "describe-configs"},
 		"/settings": {cluster: "describe-configs"}, "/quotas": {cluster: "describe-configs"}, "/quota": {cluster: "describe-configs"},

@@ -22,6 +22,7 @@ func (c *Console) routes() {
 	})
 	c.mux.HandleFunc("GET /record/value", c.download)
 	c.mux.HandleFunc("GET /topic/follow", c.follow)
+	c.mux.HandleFunc("GET /topic/export", c.export)
 	for _, p := range []struct {
 		path, template string
 		page           page
@@ -30,7 +31,7 @@ func (c *Console) routes() {
 		{"/access", "access", access}, {"/quotas", "quotas", quotas}, {"/transactions", "transactions", transactions}, {"/settings", "settings", settings},
 		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions}, {"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
-		{"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
+		{"/topic/traffic", "traffic", traffic}, {"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
 	} {
 		c.show(p.path, p.template, p.page)
 	}

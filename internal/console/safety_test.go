@@ -144,7 +144,7 @@ func TestOddRecordsMakeSmallPages(t *testing.T) {
 			t.Errorf("record %d makes a page of %d bytes, or is not on it", i, len(body))
 		}
 	}
-	if body := s.page("/topic?name=t&find=" + url.QueryEscape("items.0 = 1")); !strings.Contains(body, "None of 4 records matches") {
+	if body := s.page("/topic?name=t&find=" + url.QueryEscape("items.0 = 1")); !strings.Contains(body, "finds nothing in 4 records") {
 		t.Errorf("a search in broken JSON:\n%s", body)
 	}
 }
@@ -233,7 +233,7 @@ func TestRefusalsNameThePermissionThatHelps(t *testing.T) {
 	s.write(&kgo.Record{Topic: "t"})
 	s.commit("g", "t", 1)
 	s.logIn("ann")
-	command := regexp.MustCompile(`chronik acl allow ann ([a-z,-]+) --(topic|group|cluster) ?([a-z]*)<`)
+	command := regexp.MustCompile(`chronik acl allow ann ([a-z,-]+) --(topic|group|cluster) ?([a-z]*) -b \S+<`)
 	// through repeats a request until it is served, and grants each permission that a refusal
 	// names.
 	through := func(method, path string, form url.Values) string {
@@ -394,7 +394,7 @@ func TestAbortedRecordsAreMarked(t *testing.T) {
 		}
 	}
 	list := s.page("/topic?name=t")
-	for _, want := range []string{`"value">kept`, "aborted</b> undone", "pending</b> open"} {
+	for _, want := range []string{"<summary>kept", "aborted</b> undone", "pending</b> open"} {
 		if !strings.Contains(list, want) {
 			t.Errorf("the list lacks %s", want)
 		}

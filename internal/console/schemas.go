@@ -39,6 +39,14 @@ type subjectsPage struct {
 	Subjects []subjectRow
 }
 
+var subjectColumns = columns[subjectRow]{
+	"name":          by(func(x subjectRow) string { return x.Subject }),
+	"type":          by(func(x subjectRow) string { return fmt.Sprint(x.Type()) }),
+	"compatibility": by(func(x subjectRow) string { return x.Compatibility }),
+	"version":       by(func(x subjectRow) int32 { return x.Version.Version }),
+	"id":            by(func(x subjectRow) int32 { return x.ID }),
+}
+
 // subjects lists the subjects with their latest versions.
 func subjects(r *request) (view, error) {
 	all := []subjectRow{}
@@ -53,6 +61,7 @@ func subjects(r *request) (view, error) {
 	if err != nil || wantsJSON(r.Request) {
 		return view{Data: all}, err
 	}
+	subjectColumns.sort(r, all)
 	shown, pages := paged(r, all, func(s subjectRow) string { return s.Subject })
 	return view{Title: "Schemas", Nav: "Schemas", Data: subjectsPage{pages, shown}}, nil
 }

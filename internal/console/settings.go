@@ -65,7 +65,7 @@ func topicSettings(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	all, err := r.DescribeTopics(r.ctx, []string{t.Name}, true)
+	all, err := describe(r, t.Name, true)
 	if err != nil {
 		return view{}, err
 	}
@@ -173,7 +173,7 @@ type editPage struct {
 // parameter of.
 func (r *request) configsOf(of string) (now []ops.Config, table *config.Table, back string, err error) {
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
-		all, err := r.DescribeTopics(r.ctx, []string{topic}, true)
+		all, err := describe(r, topic, true)
 		if err != nil {
 			return nil, nil, "", err
 		}

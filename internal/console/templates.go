@@ -11,8 +11,9 @@ import (
 // templates has the pages' templates for each time zone that is in use, because a template is
 // prepared when it is first used, which costs more than a page.
 type templates struct {
-	mu sync.Mutex
-	by map[string]map[string]*template.Template
+	node Node
+	mu   sync.Mutex
+	by   map[string]map[string]*template.Template
 }
 
 // maxZones bounds for how many time zones templates are kept.
@@ -28,17 +29,17 @@ func (t *templates) in(zone *time.Location) map[string]*template.Template {
 	if t.by == nil || len(t.by) >= maxZones {
 		t.by = map[string]map[string]*template.Template{}
 	}
-	all := parse(zone)
+	all := parse(zone, t.node)
 	t.by[zone.String()] = all
 	return all
 }
 
-func parse(zone *time.Location) map[string]*template.Template {
+func parse(zone *time.Location, n Node) map[string]*template.Template {
 	out := map[string]*template.Template{}
 	names, _ := fs.Glob(ui, "ui/*.html") // the pattern is valid
 	for _, path := range names {
 		if name := strings.TrimSuffix(strings.TrimPrefix(path, "ui/"), ".html"); name != "layout" {
-			out[name] = template.Must(template.New("").Funcs(functions(zone)).ParseFS(ui, "ui/layout.html", path))
+			out[name] = template.Must(template.New("").Funcs(functions(zone, n)).ParseFS(ui, "ui/layout.html", path))
 		}
 	}
 	return out

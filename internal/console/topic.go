@@ -19,13 +19,33 @@ type partitionsPage struct {
 	pager
 }
 
+var partitionColumns = columns[ops.Partition]{
+	"partition": by(func(x ops.Partition) int32 { return x.Partition }),
+	"leader":    by(func(x ops.Partition) int32 { return x.Leader }),
+	"sync":      by(func(x ops.Partition) int { return len(x.ISR) }),
+	"first":     by(func(x ops.Partition) int64 { return x.Start }),
+	"end":       by(func(x ops.Partition) int64 { return x.End }),
+	"records":   by(func(x ops.Partition) int64 { return x.End - x.Start }),
+	"size":      by(func(x ops.Partition) int64 { return x.Bytes }),
+}
+
+// describe describes a topic, and notes the partitions whose offsets are unknown.
+func describe(r *request, topic string, allConfigs bool) ([]ops.TopicDetail, error) {
+	v, unread, err := ops.SurveyTopic(r.ctx, r.Cluster, topic, nil)
+	if err != nil {
+		return nil, err
+	}
+	r.Note(unread.String())
+	return v.Describe(r.ctx, r.Cluster, allConfigs)
+}
+
 // partitions shows the leaders and the replicas of a topic's partitions.
 func partitions(r *request) (view, error) {
 	t, err := r.oneTopic()
 	if err != nil {
 		return view{}, err
 	}
-	all, err := r.DescribeTopics(r.ctx, []string{t.Name}, false)
+	all, err := describe(r, t.Name, false)
 	if err != nil {
 		return view{}, err
 	}
@@ -33,6 +53,7 @@ func partitions(r *request) (view, error) {
 		return view{Data: all}, nil
 	}
 	p := partitionsPage{Topic: t, Tab: "partitions"}
+	partitionColumns.sort(r, all[0].Partitions)
 	p.Partitions, p.pager = paged(r, all[0].Partitions, func(p ops.Partition) string { return fmt.Sprint(p.Partition) })
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: p}, nil
 }
@@ -42,6 +63,13 @@ type topicGroupsPage struct {
 	Tab    string
 	Groups []ops.Reader
 	pager
+}
+
+var readerColumns = columns[ops.Reader]{
+	"name":       by(func(x ops.Reader) string { return x.Group }),
+	"state":      by(func(x ops.Reader) string { return state(x.State) }),
+	"partitions": by(func(x ops.Reader) int { return x.Partitions }),
+	"lag":        by(func(x ops.Reader) int64 { return x.Lag }),
 }
 
 // topicGroups shows which groups read a topic, the one that is furthest behind first.
@@ -59,6 +87,7 @@ func topicGroups(r *request) (view, error) {
 	}
 	slices.SortStableFunc(all, func(a, b ops.Reader) int { return cmp.Compare(b.Lag, a.Lag) })
 	p := topicGroupsPage{Topic: t, Tab: "groups"}
+	readerColumns.sort(r, all)
 	p.Groups, p.pager = paged(r, all, func(g ops.Reader) string { return g.Group })
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: p}, nil
 }
@@ -160,7 +189,7 @@ func trim(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	at, err := r.before(t.Name, r.PostFormValue("at"), nil)
+	at, err := r.before(t.Name, r.PostFormValue("at"))
 	if err != nil || len(at) == 0 {
 		return "", errDamaged
 	}

@@ -39,6 +39,12 @@ func open(state string) bool {
 	return state == "Ongoing" || state == "PrepareCommit" || state == "PrepareAbort"
 }
 
+var transactionColumns = columns[ops.Transaction]{
+	"id":       by(func(x ops.Transaction) string { return x.ID }),
+	"state":    by(func(x ops.Transaction) string { return x.State }),
+	"producer": by(func(x ops.Transaction) int64 { return x.ProducerID }),
+}
+
 // transactions lists the open transactions, or all transactional ids.
 func transactions(r *request) (view, error) {
 	all, err := r.Transactions(r.ctx, allTransactions())
@@ -61,6 +67,7 @@ func transactions(r *request) (view, error) {
 			}
 		}
 	}
+	transactionColumns.sort(r, rows)
 	shown, pages := paged(r, rows, func(t ops.Transaction) string { return t.ID })
 	p.pager = pages
 	for _, t := range shown {

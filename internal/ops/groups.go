@@ -240,6 +240,11 @@ func withLags(ctx context.Context, s *Cluster, groups []kadm.DescribedConsumerGr
 		if starts, err = list(s.Admin.ListStartOffsets); err == nil {
 			ends, err = list(s.Admin.ListEndOffsets)
 		}
+		if errors.As(err, new(*kadm.ShardErrors)) { // as in a classic group, the other partitions count
+			var v Survey
+			v, err = survey(ctx, s, topics...)
+			starts, ends = v.Starts, v.Ends
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -362,14 +367,12 @@ func (s *Cluster) Readers(ctx context.Context, t Topic) ([]Reader, error) {
 	if err != nil {
 		s.Note(groupsMissing)
 	}
-	ends, err := offsets(ctx, t.Name, s.Admin.ListEndOffsets)
+	v, unread, err := SurveyTopic(ctx, s, t.Name, nil)
 	if err != nil {
 		return nil, err
 	}
-	starts, err := offsets(ctx, t.Name, s.Admin.ListStartOffsets)
-	if err != nil {
-		return nil, err
-	}
+	s.Note(unread.String())
+	starts, ends := v.Starts[t.Name], v.Ends[t.Name]
 	id, err := t.id()
 	if err != nil {
 		return nil, err

@@ -27,8 +27,12 @@ type Newest struct {
 	Topic string
 	// Partitions to look into, all if it is empty.
 	Partitions []int32
-	// Before has the offsets below which to look, by partition. It is empty for the newest of all.
-	Before map[int32]int64
+	// Before has the offsets below which to look, by partition. Without it Position says so, and
+	// without both the search begins with the newest of all.
+	Before   map[int32]int64
+	Position Position
+	// Forward turns the search round: it finds the oldest records, from these offsets on.
+	Forward bool
 	// Decode gives a record the key and the value that are to be matched and shown. It may be nil,
 	// and is called by several goroutines.
 	Decode func(*kgo.Record)
@@ -56,6 +60,8 @@ type Found struct {
 	Back     time.Time
 	// Spent says that the search ended before it had found enough.
 	Spent bool
+	// Unread has the partitions that were left out.
+	Unread Unread
 }
 
 // Clipped is a record that may be cut. Size is that of the whole record's key and value.
@@ -69,10 +75,12 @@ type Clipped struct {
 	at int64
 }
 
-// tail is how far a partition has been read backwards.
+// tail is the part of a partition that has not been read yet.
 type tail struct {
 	partition, leader int32
-	start, next       int64 // the lowest offset there is, and the lowest that was read
+	start, next       int64 // its first offset, and the one after its last
+	kept              int   // the matches so far, if it is read forwards
+	bytes             int32 // bounds the next fetch; 0 stands for fetchBytes
 	window            int64
 	at                int64 // the lowest time so far, in milliseconds
 	committed         bool  // fetches have the isolation level read_committed
@@ -89,19 +97,23 @@ const (
 
 // Newest returns the newest records of a topic.
 func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
-	id, tails, err := s.tails(ctx, q)
+	id, tails, unread, err := s.tails(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	deadline := time.Now().Add(q.Within)
-	out := &Found{Before: map[int32]int64{}, End: map[int32]int64{}}
+	out := &Found{Before: map[int32]int64{}, End: map[int32]int64{}, Unread: unread}
+	step, direction := (*Cluster).window, 1
+	if q.Forward {
+		step, direction = forward, -1
+	}
 	for _, t := range tails {
 		out.End[t.partition] = t.next
 	}
 	var read int64
 	for {
 		slices.SortStableFunc(out.Records, func(a, b Clipped) int {
-			return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(a.Partition, b.Partition), cmp.Compare(b.Offset, a.Offset))
+			return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(a.Partition, b.Partition), direction*cmp.Compare(b.Offset, a.Offset))
 		})
 		oldest := int64(math.MinInt64)
 		if len(out.Records) >= q.Most {
@@ -109,7 +121,7 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 		}
 		var open []*tail // may have records that are newer than the oldest of those found
 		for _, t := range tails {
-			if t.next > t.start && t.at >= oldest {
+			if t.next > t.start && t.at >= oldest && t.kept < q.Most {
 				open = append(open, t)
 			}
 		}
@@ -122,7 +134,7 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 		}
 		var mu sync.Mutex
 		err := side(open, func(t *tail) error {
-			found, n, bytes, err := s.window(ctx, q, id, t)
+			found, n, bytes, err := step(s, ctx, q, id, t)
 			mu.Lock()
 			defer mu.Unlock()
 			out.Records, out.Searched, read = append(out.Records, found...), out.Searched+n, read+bytes
@@ -132,30 +144,42 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 			return nil, err
 		}
 	}
-	out.end(q.Most, tails)
+	out.end(q, tails)
 	return out, nil
 }
 
 // end leaves the newest records, and notes where the next search begins.
-func (f *Found) end(most int, tails []*tail) {
-	rest := f.Records[min(most, len(f.Records)):]
+func (f *Found) end(q Newest, tails []*tail) {
+	rest := f.Records[min(q.Most, len(f.Records)):]
 	f.Records = slices.Clone(f.Records[:len(f.Records)-len(rest)])
 	back := int64(math.MinInt64)
 	for _, t := range tails {
 		for _, r := range rest {
-			if r.Partition == t.partition {
+			if r.Partition == t.partition && q.Forward {
+				t.start = min(t.start, r.Offset)
+			} else if r.Partition == t.partition {
 				t.next = max(t.next, r.Offset+1)
 			}
 		}
 		if t.next > t.start {
-			f.Before[t.partition] = t.next
+			if f.Before[t.partition] = t.next; q.Forward {
+				f.Before[t.partition] = t.start
+			}
 			if t.at < math.MaxInt64 {
 				back = max(back, t.at)
 			}
 		}
 	}
 	if back > math.MinInt64 {
+		if q.Forward {
+			back = -back
+		}
 		f.Back = time.UnixMilli(back)
+	}
+	for p := range f.Unread { // later pages go on in a partition that comes back
+		if at, ok := q.Before[p]; ok && len(f.Before) > 0 {
+			f.Before[p] = at
+		}
 	}
 }
 
@@ -176,46 +200,42 @@ func side(tails []*tail, f func(*tail) error) error {
 }
 
 // tails finds the partitions to look into.
-func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*tail, err error) {
-	topics, err := s.Admin.ListTopicsWithInternal(ctx, q.Topic)
+func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*tail, unread Unread, err error) {
+	v, unread, err := SurveyTopic(ctx, s, q.Topic, q.Partitions)
 	if err != nil {
-		return id, nil, err
+		return id, nil, nil, err
 	}
-	t := topics[q.Topic]
-	if t.Err != nil {
-		return id, nil, fmt.Errorf("topic %s: %w", q.Topic, t.Err)
+	var later map[int32]kadm.ListedOffset
+	if q.Position.kind == atTime {
+		later = askLeaders(ctx, s, v.Topics, max(q.Position.milli, 0))[q.Topic]
 	}
-	starts, err := offsets(ctx, q.Topic, s.Admin.ListStartOffsets)
-	if err != nil {
-		return id, nil, err
-	}
-	ends, err := offsets(ctx, q.Topic, s.Admin.ListEndOffsets)
-	if err != nil {
-		return id, nil, err
-	}
-	for _, p := range t.Partitions.Sorted() {
-		if len(q.Partitions) > 0 && !slices.Contains(q.Partitions, p.Partition) {
+	for _, p := range v.Topics[q.Topic].Partitions.Sorted() {
+		at, bounded := q.Before[p.Partition]
+		if len(q.Partitions) > 0 && !slices.Contains(q.Partitions, p.Partition) || len(q.Before) > 0 && !bounded {
 			continue
 		}
-		start, end := starts[p.Partition], ends[p.Partition]
-		if err := cmp.Or(start.Err, end.Err); err != nil {
-			s.Note(fmt.Sprintf("partition %d can't be read now: %v", p.Partition, err))
+		if err := cmp.Or(unread[p.Partition], later[p.Partition].Err); err != nil {
+			unread[p.Partition] = err
 			continue
 		}
-		next := end.Offset
-		if len(q.Before) > 0 {
-			before, ok := q.Before[p.Partition]
-			if !ok {
-				continue
-			}
-			next = min(before, next)
+		t := &tail{partition: p.Partition, leader: p.Leader, start: v.Starts[q.Topic][p.Partition].Offset, next: v.Ends[q.Topic][p.Partition].Offset, at: math.MaxInt64}
+		if !bounded && q.Position.kind != 0 {
+			at, _ = q.Position.In(Extent{t.start, t.next}, later[p.Partition].Offset, s.now())
+			bounded = true
 		}
-		out = append(out, &tail{partition: p.Partition, leader: p.Leader, start: start.Offset, next: max(next, start.Offset), at: math.MaxInt64})
+		if at = max(min(at, t.next), t.start); bounded && q.Forward {
+			t.start = at
+		} else if bounded {
+			t.next = at
+		}
+		out = append(out, t)
 	}
 	for _, t := range out {
-		t.window = max(firstWindow/int64(len(out)), 4)
+		if t.window = max(firstWindow/int64(len(out)), 4); q.Forward {
+			t.bytes = int32(max(fetchBytes/len(out), 4<<10))
+		}
 	}
-	return t.ID, out, nil
+	return v.Topics[q.Topic].ID, out, unread, nil
 }
 
 // window reads the offsets before t.next, and moves t there. A window that turns out to be too
@@ -242,12 +262,7 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 			lowest = min(lowest, r.Timestamp.UnixMilli())
 			n := len(r.Key) + len(r.Value)
 			size += int64(n)
-			if q.Decode != nil {
-				decoded := *r // a copy, or records would keep all decoded values in memory
-				q.Decode(&decoded)
-				r = &decoded
-			}
-			if q.Match == nil || q.Match(r) {
+			if r = q.decoded(r); q.Match == nil || q.Match(r) {
 				found = append(found, ClipRecord(r, n, q.Clip))
 				// One more than a page is kept, because the next page begins with it.
 				found = found[max(len(found)-1-q.Most, 0):]
@@ -300,7 +315,7 @@ func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *ta
 		level, req.IsolationLevel = kgo.ReadCommitted(), 1
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = t.partition, at, fetchBytes
+	part.Partition, part.FetchOffset, part.PartitionMaxBytes = t.partition, at, cmp.Or(t.bytes, fetchBytes)
 	topic := kmsg.NewFetchRequestTopic()
 	topic.Topic, topic.TopicID, topic.Partitions = name, id, []kmsg.FetchRequestTopicPartition{part}
 	req.Topics = []kmsg.FetchRequestTopic{topic}
@@ -333,6 +348,9 @@ func (s *Cluster) Record(ctx context.Context, topic string, partition int32, off
 	p, ok := t.Partitions[partition]
 	if !ok {
 		return nil, fmt.Errorf("%s has no partition %d", topic, partition)
+	}
+	if p.Leader < 0 {
+		return nil, Unread{partition: kerr.LeaderNotAvailable}.Err()
 	}
 	at := &tail{partition: partition, leader: p.Leader}
 	for from := offset; ; {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -117,4 +118,46 @@ func (s *Cluster) Seek(ctx context.Context, group string, rows []Seek) error {
 		return fmt.Errorf("%w\n%s", err, stopMembers)
 	}
 	return err
+}
+
+// PlanSeekTo is PlanSeek for given offsets, of which those of some topics and partitions count, or
+// all. An offset beyond the end of its log is an error.
+func PlanSeekTo(ctx context.Context, s *Cluster, group string, topics []string, partitions []int32, to kadm.Offsets) ([]Seek, error) {
+	for _, topic := range topics {
+		if len(to[topic]) == 0 {
+			return nil, fmt.Errorf("there are no offsets of %s to take", topic)
+		}
+	}
+	var rows []Seek
+	for _, t := range to.TopicsSet().Sorted() {
+		wanted := slices.DeleteFunc(t.Partitions, func(p int32) bool {
+			return to[t.Topic][p].At < 0 || len(partitions) > 0 && !slices.Contains(partitions, p)
+		})
+		if len(wanted) == 0 || len(topics) > 0 && !slices.Contains(topics, t.Topic) {
+			continue
+		}
+		planned, err := s.PlanSeek(ctx, group, []string{t.Topic}, wanted, "start", 0)
+		if err != nil {
+			return nil, err
+		}
+		ends, err := s.Lookup(ctx, t.Topic, "end", wanted)
+		if err != nil {
+			return nil, err
+		}
+		for i, row := range planned {
+			at := to[t.Topic][row.Partition].At
+			if end := ends.All[i].At; at > end {
+				return nil, fmt.Errorf("%s-%d: offset %d is beyond the end, which is %d. Offsets of another cluster don't fit: use --to with a time", t.Topic, row.Partition, at, end)
+			}
+			if at < row.To {
+				s.Note(fmt.Sprintf("%s-%d: offset %d is deleted, so the group moves to the start, %d", t.Topic, row.Partition, at, row.To))
+			}
+			row.To = max(row.To, at)
+			rows = append(rows, row)
+		}
+	}
+	if len(rows) == 0 {
+		return nil, errors.New("there are no offsets to take")
+	}
+	return rows, nil
 }

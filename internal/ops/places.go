@@ -47,7 +47,7 @@ func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []
 // be looked up is an error.
 func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (Places, error) {
 	now := s.now()
-	pos, err := parsePosition(text, now)
+	pos, err := ParsePosition(text, now)
 	if err != nil {
 		return Places{}, err
 	}

@@ -75,8 +75,8 @@ const (
 	atTime
 )
 
-// parsePosition reads a position as PositionHelp describes it.
-func parsePosition(text string, now time.Time) (Position, error) {
+// ParsePosition reads a position as PositionHelp describes it.
+func ParsePosition(text string, now time.Time) (Position, error) {
 	switch text {
 	case "start", "earliest", "beginning":
 		return Position{kind: atStart}, nil
@@ -126,13 +126,15 @@ func ParseTime(text string, now time.Time) (t time.Time, local, ok bool) {
 	case "yesterday":
 		return midnight(now, -1), true, true
 	}
-	text = strings.Replace(strings.ToUpper(text), " ", "T", 1)
+	text = strings.Replace(strings.ToUpper(text), " UTC", "Z", 1) // as BigQuery writes it
+	text = strings.Replace(text, " ", "T", 1)
 	for _, layout := range []string{"2006-01-02", "2006-01-02T15:04", "2006-01-02T15:04:05"} { // the last one takes fractions too
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t, true, true
 		}
-		for _, zone := range []string{"Z07:00", "Z0700", " Z07:00", " Z0700"} {
-			if t, err := time.Parse(layout+zone, text); err == nil {
+		for _, zone := range []string{"Z07:00", "Z0700", " Z07:00", " Z0700", "Z07", " Z07"} {
+			// In 2026-01-31-12, the last number is more likely an hour than a zone.
+			if t, err := time.Parse(layout+zone, text); err == nil && layout+zone != "2006-01-02Z07" {
 				return t, false, true
 			}
 		}

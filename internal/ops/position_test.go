@@ -18,7 +18,7 @@ func TestPositions(t *testing.T) {
 		"start": 100, "earliest": 100, "end": 200, "latest": 200, "120": 120, "200": 200, "7": 100, "0": 100,
 		"+10": 110, "+100": 200, "-10": 190, "-1000": 100, "@9000": 150, "1h": 150, "-2h30m": 150, "1970-01-01T00:00:05Z": 150, "1970-01-01": 150, "today": 150, "yesterday": 150, "2 hours ago": 150,
 	} {
-		p, err := parsePosition(text, now)
+		p, err := ParsePosition(text, now)
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 			continue
@@ -29,22 +29,22 @@ func TestPositions(t *testing.T) {
 	}
 	for text, inside := range map[string]bool{"201": false, "5000": false, "+101": false, "+9223372036854775807": false,
 		"1h": true, "@1": true, "@10000000": true, "@99000000": false, "1970-01-02T00:00:00Z": false} { // no record is at or after these times
-		if p, err := parsePosition(text, now); err != nil {
+		if p, err := ParsePosition(text, now); err != nil {
 			t.Error(err)
 		} else if got, in := p.In(log, -1, now); got != 200 || in != inside {
 			t.Errorf("%s is %d, inside %v; want 200, %v", text, got, in, inside)
 		}
 	}
-	if p, _ := parsePosition("1h", now); p.milli != 10_000_000-3_600_000 {
+	if p, _ := ParsePosition("1h", now); p.milli != 10_000_000-3_600_000 {
 		t.Errorf("an hour ago is %d", p.milli)
 	}
-	if p, _ := parsePosition("@99000000", now); p.kind == atTime {
+	if p, _ := ParsePosition("@99000000", now); p.kind == atTime {
 		if at, inside := p.In(log, 170, now); at != 170 || !inside {
 			t.Errorf("the place of a record from the future is %d, inside %v", at, inside)
 		}
 	}
 	for _, text := range []string{"", "last week", "tomorrow", "@x", "@-5", "1.5", "+x", "2026-13-01", "2026-02-30", "18.12.2026", "2026-12-18T25:00", "12:00"} {
-		if _, err := parsePosition(text, now); err == nil {
+		if _, err := ParsePosition(text, now); err == nil {
 			t.Errorf("%q passed for a position", text)
 		}
 	}
@@ -60,7 +60,7 @@ func TestTimesAreInTheLocalZoneUnlessTheyNameOne(t *testing.T) {
 		"2026-12-18T15:00Z": "2026-12-18T15:00:00Z", "2026-12-18T15:00:00+02:00": "2026-12-18T13:00:00Z", "2026-12-18 15:00 +0200": "2026-12-18T13:00:00Z", "now": "2026-12-21T23:30:00Z",
 		"7d": "2026-12-14T23:30:00Z", "1w 1 day ago": "2026-12-13T23:30:00Z",
 	} {
-		p, err := parsePosition(text, now)
+		p, err := ParsePosition(text, now)
 		if err != nil {
 			t.Error(err)
 			continue
@@ -101,7 +101,7 @@ func TestPositionsOutsideTheLogSayWhatWasMeant(t *testing.T) {
 		{"2036-01-01T00:00:00Z", -1, []Extent{full}, "write end"},
 		{"3h", -1, []Extent{full}, ""},
 	} {
-		p, err := parsePosition(tc.text, now)
+		p, err := ParsePosition(tc.text, now)
 		if err != nil {
 			t.Errorf("%s: %v", tc.text, err)
 			continue

@@ -119,11 +119,10 @@ func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals 
 	if len(names) == 0 {
 		return out
 	}
-	var starts, ends kadm.ListedOffsets
+	var v Survey
 	var sizes map[record.TopicPartition]int64
 	var all sync.WaitGroup
-	all.Go(func() { starts, _ = s.Admin.ListStartOffsets(ctx, names...) })
-	all.Go(func() { ends, _ = s.Admin.ListEndOffsets(ctx, names...) })
+	all.Go(func() { v, _ = survey(ctx, s, names...) })
 	all.Go(func() {
 		if topics, err := s.Admin.ListTopicsWithInternal(ctx, names...); err == nil {
 			sizes = s.sizes(ctx, topics)
@@ -132,8 +131,8 @@ func (s *Cluster) Totals(ctx context.Context, names []string) map[string]Totals 
 	all.Wait()
 	for _, name := range names {
 		t := Totals{-1, -1}
-		for p, end := range ends[name] {
-			if start, ok := starts.Lookup(name, p); ok && start.Err == nil && end.Err == nil {
+		for p, end := range v.Ends[name] {
+			if start, ok := v.Starts.Lookup(name, p); ok && start.Err == nil && end.Err == nil {
 				t.Records = max(t.Records, 0) + end.Offset - start.Offset
 			}
 			if n, ok := sizes[record.TopicPartition{Topic: name, Partition: p}]; ok {
@@ -190,7 +189,13 @@ func (s *Cluster) DescribeTopics(ctx context.Context, names []string, allConfigs
 	if err != nil {
 		return nil, err
 	}
-	configs, err := s.Admin.DescribeTopicConfigs(ctx, names...)
+	return Survey{topics, starts, ends}.Describe(ctx, s, allConfigs)
+}
+
+// Describe adds their configs and sizes to the topics.
+func (v Survey) Describe(ctx context.Context, s *Cluster, allConfigs bool) ([]TopicDetail, error) {
+	topics, starts, ends := v.Topics, v.Starts, v.Ends
+	configs, err := s.Admin.DescribeTopicConfigs(ctx, topics.Names()...)
 	if err != nil {
 		return nil, err
 	}

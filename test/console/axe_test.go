@@ -19,7 +19,7 @@ func everyPage(name string) []string {
 	pages := strings.Fields(`/ /topics /topic?name=NAME /topic/partitions?name=NAME /topic/groups?name=NAME /topic/settings?name=NAME /record?name=NAME&partition=0&offset=0
 		/topic/delete?name=NAME /topic/grow?name=NAME&partitions=50 /groups /group?name=NAME /group/offsets?name=NAME&to=end /nodes /node/drain?node=1 /moves /access
 		/access/mode?mode=trial /quotas /quota?user=ann /transactions?all=1 /settings /setting?of=brokers&config=log.retention.ms /nothing
-		/find?q=NAME /topic/replicas?name=NAME`)
+		/find?q=NAME /topic/traffic?name=NAME /topic?name=NAME&order=oldest&find=id%3E1 /topic/replicas?name=NAME`)
 	for i := range pages {
 		pages[i] = strings.ReplaceAll(pages[i], "NAME", name)
 	}
@@ -48,7 +48,7 @@ func TestPagesAreAccessible(t *testing.T) {
 		for _, path := range everyPage("orders") {
 			p.open(t, "http://"+n.AdminAddr()+path)
 			p.eval(t, string(script)+"\n;0")
-			found := p.eval(t, `document.querySelectorAll("details.pop").forEach((d) => d.open = true),
+			found := p.eval(t, `document.querySelectorAll("details").forEach((d) => d.open = true),
 				axe.run(document, { resultTypes: ["violations"] }).then((r) => r.violations.map((v) => v.id + ": " + v.help + ": " + v.nodes.map((n) => n.target + " " + n.failureSummary).join("; ")).join("\n"))`)
 			if found != "" {
 				t.Errorf("%s at %d pixels, dark %v:\n%s", path, width, dark, fmt.Sprint(found))

@@ -332,3 +332,21 @@ func (p *tab) complaints() (out []string) {
 	}
 	return out
 }
+
+// clickUntil clicks an element with the pointer until a condition holds. The browser drops clicks
+// on a page that it has not painted yet.
+func (p *tab) clickUntil(t *testing.T, selector, condition string) {
+	t.Helper()
+	for end := time.Now().Add(bound); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
+		if done, _ := p.try(condition); done == true {
+			return
+		}
+		found, _ := p.try(fmt.Sprintf(`((r) => [r.x + 4, r.y + r.height / 2])(document.querySelector(%q).getClientRects()[0])`, selector))
+		if at, ok := found.([]any); ok {
+			for _, kind := range []string{"mousePressed", "mouseReleased"} { // it fails while the page is replaced
+				_ = p.call(p.session, "Input.dispatchMouseEvent", obj{"type": kind, "x": at[0], "y": at[1], "button": "left", "clickCount": 1}, nil)
+			}
+		}
+	}
+	p.until(t, condition)
+}

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -58,11 +57,6 @@ func TestBudget(t *testing.T) {
 	}
 	if err := cl.Flush(t.Context()); err != nil {
 		t.Fatal(err)
-	}
-	used := func() time.Duration {
-		var u syscall.Rusage
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-		return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 	}
 	web := &http.Client{Transport: &http.Transport{DisableCompression: true}}
 	defer web.CloseIdleConnections()

@@ -2,7 +2,9 @@
 package console
 
 import (
+	"crypto/rand"
 	"fmt"
+	"math"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -14,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/console"
+	"github.com/chronik-go/chronik/internal/history"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 )
@@ -103,6 +106,23 @@ func TestPagesWithoutJavaScript(t *testing.T) {
 	}
 }
 
+// Without JavaScript a record opens in its place, a table is sorted, and graphs are drawn.
+func TestRecordsOpenAndTablesSortWithoutJavaScript(t *testing.T) {
+	if !wanted() {
+		return
+	}
+	n := nodes(t, 1)[0]
+	write(t, client(t, n), &kgo.Record{Topic: "a"}, &kgo.Record{Topic: "b"}, &kgo.Record{Topic: "b", Key: []byte(strings.Repeat("k", 500)), Value: []byte(`{"id":1}`)})
+	p := startBrowser(t).tab(t, 360, false, false)
+	p.open(t, "http://"+n.AdminAddr()+"/topics")
+	p.clickUntil(t, `a[href="?sort=-records"]`, `document.querySelector("tbody tr").dataset.key === "b"`)
+	p.open(t, "http://"+n.AdminAddr()+"/topic?name=b&find=id%3E0")
+	p.until(t, `!document.querySelector(".j-name").checkVisibility()`)
+	p.clickUntil(t, "#records details:not([open]) summary", `document.querySelector(".j-name").checkVisibility()`)
+	p.until(t, `((k) => k.innerText.length === 500 && k.scrollWidth <= k.clientWidth)(document.querySelector(".key")) && document.documentElement.scrollWidth === 360`)
+	p.clickUntil(t, `.tabs a[href*=traffic]`, `document.querySelectorAll("figure svg").length === 3`)
+}
+
 // Names and records that look like HTML run nothing, and no page is wider than a small screen.
 func TestNothingInARecordRuns(t *testing.T) {
 	if !wanted() {
@@ -161,10 +181,37 @@ func TestPictures(t *testing.T) {
 	b := startBrowser(t)
 	for _, dark := range []bool{false, true} {
 		p := b.tab(t, 1280, dark, true)
-		p.open(t, "http://"+all[0].AdminAddr()+"/topic?name=orders")
+		p.open(t, "http://"+all[0].AdminAddr()+"/topic?name=orders&find="+url.QueryEscape("sum > 20 and customer.name != bob"))
 		p.until(t, `document.querySelectorAll("#records tr").length > 10`)
+		p.eval(t, `document.querySelectorAll("#records details")[2].open = true`)
 		name := map[bool]string{false: "console-light.png", true: "console-dark.png"}[dark]
-		p.picture(t, filepath.Join(dir, name), 1280, 616)
+		p.picture(t, filepath.Join(dir, name), 1280, 744)
+	}
+	anHour(t, all)
+	for name, dark := range map[string]bool{"console-graphs-light.png": false, "console-graphs-dark.png": true} {
+		p := b.tab(t, 1280, dark, true)
+		p.open(t, "http://"+all[0].AdminAddr())
+		p.picture(t, filepath.Join(dir, name), 1280, 540)
+	}
+}
+
+// anHour writes and reads records, and has the nodes take that for the traffic of the last hour.
+func anHour(t *testing.T, all []*node.Node) {
+	cl := client(t, all[0])
+	cl.AddConsumeTopics("clicks")
+	time.Sleep(time.Until(time.Now().Truncate(history.Step).Add(history.Step + time.Second))) // behind the nodes' own sample
+	for i, now := 0, time.Now(); i <= history.Points; i++ {
+		var records []*kgo.Record
+		for range 300 + i + int(120*math.Sin(float64(i)/14)) + i*i%47 {
+			records = append(records, &kgo.Record{Topic: "clicks", Key: []byte("ann"), Value: []byte(rand.Text())})
+		}
+		write(t, cl, records...)
+		for read := 0; read < len(records); {
+			read += cl.PollFetches(t.Context()).NumRecords()
+		}
+		for _, n := range all {
+			node.RecordHistory(n, now.Add(time.Duration(i-history.Points)*history.Step))
+		}
 	}
 }
 

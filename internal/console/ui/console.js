@@ -84,9 +84,9 @@ async function live() {
 function follow(button) {
   const list = $("#records"), most = 500;
   let stop = null, waiting = [];
-  const next = new Map(button.dataset.since.split(",").map((p) => p.split(":"))); // the offset to go on from, by partition
+  const next = new Map(button.dataset.since.split(",").filter(Boolean).map((p) => p.split(":"))); // the offset to go on from, by partition
   const show = () => {
-    if (!waiting.length || busy(list)) return say();
+    if (!waiting.length || busy(list) || $("details[open]", list)) return say();
     $("#empty")?.remove();
     $("table.records").hidden = false;
     for (const row of waiting) list.prepend(row);
@@ -139,6 +139,7 @@ function follow(button) {
   };
   button.addEventListener("click", () => { tell(""); toggle(!stop); });
   list.addEventListener("pointerleave", show);
+  list.addEventListener("focusout", () => setTimeout(show));
   document.addEventListener("visibilitychange", () => { if (stop) document.hidden ? stop.abort() : toggle(true); });
   button.hidden = false;
   if ("atOnce" in button.dataset) toggle(true);

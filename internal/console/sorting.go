@@ -1,0 +1,74 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// The parameter sort names the column by which a table is sorted, behind a minus for the highest
+// first. The server sorts, so it holds across the pages of a list, and without JavaScript.
+
+// columns compare the rows of a table, by the names that the parameter has for them.
+type columns[T any] map[string]func(a, b T) int
+
+func by[T any, V cmp.Ordered](value func(T) V) func(a, b T) int {
+	return func(a, b T) int { return cmp.Compare(value(a), value(b)) }
+}
+
+// sort orders rows as a request asks. They stay as they are if it names none of the columns.
+func (c columns[T]) sort(r *request, rows []T) {
+	name, down := strings.CutPrefix(r.FormValue("sort"), "-")
+	if compare := c[name]; compare != nil && down {
+		slices.SortStableFunc(rows, func(a, b T) int { return compare(b, a) })
+	} else if compare != nil {
+		slices.SortStableFunc(rows, compare)
+	}
+}
+
+// measured returns the page of a list whose rows need figures from the cluster. measure adds them:
+// to all rows that are found if the list is sorted by a costly column, and otherwise to the page's.
+func measured[T any](r *request, rows []T, name func(T) string, c columns[T], measure func([]T), costly ...string) ([]T, pager) {
+	rows = named(r, rows, name)
+	all := slices.Contains(costly, strings.TrimPrefix(r.FormValue("sort"), "-"))
+	if all && len(rows) > 0 {
+		measure(rows)
+	}
+	c.sort(r, rows)
+	shown, pages := paged(r, rows, name)
+	if !all && len(shown) > 0 {
+		measure(shown)
+	}
+	pages.costly = all && len(rows) > perPage
+	return shown, pages
+}
+
+// heading is the head of a column that sorts its table.
+type heading struct {
+	Label, To string
+	Order     string // for aria-sort; empty if the table is not sorted by it
+}
+
+// Sort returns the heading of a column. One whose label ends in # has numbers, and sorts the
+// highest first at first.
+func (f frame) Sort(name, label string) heading {
+	h, q := heading{Label: label}, maps.Clone(f.query)
+	down := strings.HasSuffix(label, "#")
+	switch q.Get("sort") {
+	case name:
+		h.Order, down = "ascending", true
+	case "-" + name:
+		h.Order, down = "descending", false
+	}
+	if down {
+		name = "-" + name
+	}
+	q.Set("sort", name)
+	q.Del("from")
+	h.To = "?" + q.Encode()
+	return h
+}
+
+// Sorted returns the parameter sort, which forms pass on.
+func (f frame) Sorted() string { return f.query.Get("sort") }
