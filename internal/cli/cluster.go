@@ -33,7 +33,7 @@ func clusterUpCommand() *cobra.Command {
 		Short: "Start a cluster of server processes on this machine; Ctrl-C stops them all",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return clusterUp(o, cmd.OutOrStdout())
+			return clusterUp(o, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	f := up.Flags()
@@ -65,7 +65,7 @@ type child struct {
 	out  io.Writer
 }
 
-func clusterUp(o upOptions, out io.Writer) error {
+func clusterUp(o upOptions, out, errs io.Writer) error {
 	if o.nodes < 1 || o.nodes > 9 {
 		return errors.New("--nodes must be from 1 to 9")
 	}
@@ -115,6 +115,9 @@ func clusterUp(o upOptions, out io.Writer) error {
 		fmt.Fprintf(out, "chronik cluster ready: bootstrap servers %s, data and logs in %s (Ctrl-C stops it)\n", strings.Join(kafka, ","), o.dir)
 		if registries != nil {
 			fmt.Fprintf(out, "schema registry: %s\n", strings.Join(registries, ","))
+		}
+		if !strings.Contains(strings.Join(o.extra, "="), "--console-access="+config.ConsoleOff) {
+			fmt.Fprintf(errs, "console: http://localhost:%d\n", o.adminPort) // scripts read the lines of out
 		}
 		<-ctx.Done()
 	} else if ctx.Err() != nil {

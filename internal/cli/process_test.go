@@ -239,7 +239,7 @@ func TestClusterUp(t *testing.T) {
 	}
 	code, rest, stderr := p.code()
 	t.Logf("Ctrl-C took %v", time.Since(stopped))
-	if code != 0 || rest != "" || stderr != "" {
+	if code != 0 || rest != "" || stderr != fmt.Sprintf("console: http://localhost:%d\n", base+6) {
 		t.Errorf("Ctrl-C: exit code %d, %q, %q", code, rest, stderr)
 	}
 	if left := servers(t, dir); len(left) > 0 {

@@ -46,12 +46,21 @@ func groupNames(ctx context.Context, admin *kadm.Client) ([]string, error) {
 func completion(names func(context.Context, *kadm.Client) ([]string, error), many bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		none := cobra.ShellCompDirectiveNoFileComp
-		brokers, err := cmd.Flags().GetString("brokers")
+		flag := func(name string) string {
+			value, _ := cmd.Flags().GetString(name)
+			return value
+		}
+		o := &options{profile: flag("profile"), user: flag("user")}
+		if o.useProfile(cmd) != nil {
+			return nil, none
+		}
+		o.user, o.secret = flag("user"), flag("password-file")
+		opts, err := o.login()
 		if err != nil || !many && len(args) > 0 {
 			return nil, none
 		}
-		opts := []kgo.Opt{kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.DialTimeout(completeWait), kgo.RetryTimeout(completeWait)}
-		if dir, _ := cmd.Flags().GetString("certs-dir"); dir != "" {
+		opts = append(opts, kgo.SeedBrokers(strings.Split(flag("brokers"), ",")...), kgo.DialTimeout(completeWait), kgo.RetryTimeout(completeWait))
+		if dir := flag("certs-dir"); dir != "" {
 			secure, err := certs.Client(dir)
 			if err != nil {
 				return nil, none

@@ -20,6 +20,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/search"
 )
 
 type consuming struct {
@@ -28,6 +29,9 @@ type consuming struct {
 	group      string
 	share      sharing
 	from       string
+	until      string
+	where      string
+	wanted     *search.Search // nil without --where
 	count      int
 	untilEnd   bool
 	verbose    bool
@@ -65,6 +69,8 @@ func consumeCommand() *cobra.Command {
 	f.StringVar(&c.share.group, "share", "", "take jobs as a member of this share group")
 	f.StringVar(&c.share.ack, "ack", "", "with --share, the answer to each record: accept (the default), release or reject")
 	f.StringVar(&c.from, "from", "", "where to begin; default: start. With --group: start or end, for partitions without a committed offset")
+	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its present end")
+	f.StringVar(&c.where, "where", "", "print only records with "+search.Help)
 	f.IntVarP(&c.count, "count", "n", 0, "stop after this many records")
 	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop at the end that the topics had when the command began")
 	f.BoolVarP(&c.verbose, "verbose", "v", false, "also print partition, offset, time, key and headers")
@@ -114,6 +120,9 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 }
 
 func (c *consuming) run(cmd *cobra.Command) error {
+	if err := c.readSelection(); err != nil {
+		return err
+	}
 	options := c.groupOptions
 	if cmd.Flags().Changed("share") || c.share.ack != "" {
 		options = c.shareOptions
@@ -157,7 +166,9 @@ func (c *consuming) run(cmd *cobra.Command) error {
 			return err
 		}
 	}
+	r.explainSearch()
 	err = r.loop(ctx)
+	r.explainSearch()
 	if c.group != "" {
 		// Commit the printed records, also after Ctrl-C, and leave the group, so that other members
 		// take over at once.
@@ -172,18 +183,19 @@ func (c *consuming) run(cmd *cobra.Command) error {
 
 // reader prints records.
 type reader struct {
-	c       *consuming
-	s       *session
-	source  *kgo.Client // fetches the records: the session's client, or with --until-end another
-	out     *bufio.Writer
-	line    []byte // is used again for each record
-	printed int
-	topics  kadm.TopicDetails               // with --until-end, as they were at the start: probes must not read a new topic of the same name
-	ends    map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
-	next    map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
-	failing time.Time                       // with --until-end, since when a partition can't be read and no records come
-	checked map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
-	probed  kgo.Fetches                     // with --until-end, the records that a probe has found, for the next poll
+	c        *consuming
+	s        *session
+	source   *kgo.Client // fetches the records: the session's client, or with --until-end another
+	out      *bufio.Writer
+	line     []byte // is used again for each record
+	printed  int
+	searched int                             // with --where
+	topics   kadm.TopicDetails               // with --until-end, as they were at the start: probes must not read a new topic of the same name
+	ends     map[record.TopicPartition]int64 // with --until-end, the ends of the partitions that are not read to their end yet
+	next     map[record.TopicPartition]int64 // with --until-end, the offset after the last record that was read of each partition
+	failing  time.Time                       // with --until-end, since when a partition can't be read and no records come
+	checked  map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
+	probed   kgo.Fetches                     // with --until-end, the records that a probe has found, for the next poll
 }
 
 // commit commits the records printed since the last time for the group.
@@ -231,11 +243,17 @@ func (r *reader) assign(ctx context.Context) error {
 				return o.Offset
 			}
 		}
+		stops, err := r.stops(limited, found)
+		if err != nil {
+			return err
+		}
 		assigned[topic] = map[int32]kgo.Offset{}
 		for _, p := range found.All {
 			assigned[topic][p.Partition] = kgo.NewOffset().At(p.At)
 			end := ends(p)
-			if c.untilEnd && end < p.Log.End {
+			if stop, ok := stops[p.Partition]; ok && stop <= end {
+				end = stop
+			} else if c.untilEnd && end < p.Log.End {
 				s.note(fmt.Sprintf("%s-%d: an open transaction hides the offsets from %d on, also committed records", topic, p.Partition, end))
 			}
 			if end > p.At {
@@ -409,10 +427,13 @@ func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
 	if r.c.untilEnd {
 		r.next[tp] = rec.Offset + 1
 	}
-	r.printed++
 	if r.c.schemas.on {
 		r.c.schemas.decode(ctx, r.s, rec)
 	}
+	if !r.wants(ctx, rec) {
+		return nil
+	}
+	r.printed++
 	if r.s.output == "json" {
 		return json.NewEncoder(r.out).Encode(ops.NewRecord(rec))
 	}

@@ -1,12 +1,17 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/intake"
 	"github.com/chronik-go/chronik/internal/ops"
 )
 
@@ -19,9 +24,11 @@ func groupCommand() *cobra.Command {
 
 func groupList(o *options) *cobra.Command {
 	var states, types []string
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List groups", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List groups", Long: "List all groups, or those that fit a pattern. " + patternHelp,
+		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
 			rows, failed := s.Groups(ctx, states, types)
+			fits := matcher(patterns...)
+			rows = slices.DeleteFunc(rows, func(g ops.Group) bool { return !fits(g.Group) })
 			err := s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
@@ -134,15 +141,21 @@ func groupOffsets(o *options) *cobra.Command {
 
 func groupSeek(o *options) *cobra.Command {
 	var topics []string
-	var to string
+	var to, other, file string
 	var by int64
 	var partitions []int32
 	var execute bool
 	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Move a group's committed offsets", Args: cobra.ExactArgs(1),
 		Long: "Move a group's committed offsets. The group must have no members. Without --execute the command only shows the planned changes. " + ops.PositionHelp +
-			". --by moves each offset forward or back from its committed value.",
+			". --by moves each offset forward or back from its committed value. --to-group and --to-file take the offsets from elsewhere.",
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			rows, err := s.PlanSeek(ctx, args[0], topics, partitions, to, by)
+			var rows []ops.Seek
+			given, err := givenOffsets(ctx, s, other, file)
+			if other == "" && file == "" {
+				rows, err = s.PlanSeek(ctx, args[0], topics, partitions, to, by)
+			} else if err == nil {
+				rows, err = ops.PlanSeekTo(ctx, s.Cluster, args[0], topics, partitions, given)
+			}
 			if err != nil {
 				return err
 			}
@@ -169,19 +182,46 @@ func groupSeek(o *options) *cobra.Command {
 	f.StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all for which the group has committed offsets")
 	f.Int32SliceVarP(&partitions, "partition", "p", nil, "only these partitions")
 	f.StringVar(&to, "to", "", "the position to move to")
+	f.StringVar(&other, "to-group", "", "move to the offsets of this group")
+	f.StringVar(&file, "to-file", "", "move to the offsets in this file: the output of chronik group offsets, or lines of topic, partition and offset; - is standard input")
 	f.Int64Var(&by, "by", 0, "move this many records forward, or back if negative")
 	f.BoolVar(&execute, "execute", false, "make the change")
-	cmd.MarkFlagsMutuallyExclusive("to", "by")
-	cmd.MarkFlagsOneRequired("to", "by")
+	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file")
+	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file")
 	return cmd
 }
 
+// givenOffsets returns the offsets of a group or in a file, and nil if neither is named.
+func givenOffsets(ctx context.Context, s *session, group, file string) (all kadm.Offsets, err error) {
+	switch {
+	case group != "":
+		committed, _, err := s.GroupOffsets(ctx, group)
+		if err = cmp.Or(err, committed.Error()); err != nil || len(committed) == 0 {
+			return nil, fmt.Errorf("group %s: %w", group, cmp.Or(err, errors.New("it has no offsets: chronik group list shows all groups")))
+		}
+		return committed.Offsets(), nil
+	case file != "":
+		raw, err := readInput(config.ExpandHome(file), s.in)
+		if err != nil {
+			return nil, err
+		}
+		if all, err = intake.Offsets(raw); err != nil {
+			return nil, fmt.Errorf("%s: %w", file, err)
+		}
+	}
+	return all, nil
+}
+
 func groupDelete(o *options) *cobra.Command {
-	var do consent
+	var do deletion
 	cmd := &cobra.Command{Use: "delete GROUP...", Short: "Delete groups and their offsets", Args: cobra.MinimumNArgs(1),
 		Long: "Delete groups and their offsets. The groups must have no members. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
-			if !s.mayAct(&do) {
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			names, err := do.names(ctx, s, args, groupNames)
+			if len(names) == 0 {
+				return err
+			}
+			if !s.mayAct(&do.consent) {
 				return s.showDeleteGroups(ctx, names)
 			}
 			all, err := s.Admin.DeleteGroups(ctx, names...)
@@ -198,7 +238,7 @@ func groupDelete(o *options) *cobra.Command {
 			}
 			return errors.Join(errs...)
 		})}
-	do.flag(cmd.Flags())
+	do.flags(cmd)
 	return cmd
 }
 

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strconv"
@@ -20,47 +21,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/intake"
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
 type producing struct {
 	*options
+	in             intake.Options
 	topic          string
-	key            string
-	separator      string
 	headers        []string
 	partition      int32
 	compression    string
-	files          []string
-	whole          bool
-	input          string
 	keepPartitions bool
-	null           bool
-	raw            bool
 	schemas        encoder
-
-	columns               []string
-	cellSeparator         string
-	keyColumn, timeColumn string
-	encoding              string
-	lineEnds, noBlank     bool
-	skip                  int
-	preview               bool
+	preview        bool
 }
-
-// The values of --input.
-const (
-	inputLines = "lines"
-	inputJSON  = "json"
-	inputCSV   = "csv"
-)
 
 func produceCommand() *cobra.Command {
 	p := &producing{options: &options{}}
 	cmd := connected(&cobra.Command{Use: "produce TOPIC", Short: "Write records from standard input or files", Args: cobra.ExactArgs(1),
 		Long: "Write records. Each line of standard input, or of the files in --file, is a record; with --whole each file is one record. The command ends when the input has ended and every record is acknowledged.\n\n" +
-			"With --input json the input is the output of chronik consume -o json, and the records get their keys, values, headers and times back.\n\n" +
+			"With --input json the input is the output of chronik consume -o json or kcat -J, and the records get their keys, values, headers and times back.\n\n" +
+			"With --input objects the input is JSON lines or a JSON array, and each object becomes a value. --key-column and --time-column imply it, except for tables.\n\n" +
 			"With --input csv the input is a table with a row that names the columns. Each further row becomes a JSON object with the text of its cells. Commas, semicolons, tabs and | are recognised between cells.",
 		Example: "  chronik produce orders --input csv -f orders.csv --key-column id --preview\n" +
 			"  seq 1 100 | chronik produce numbers -z zstd\n" +
@@ -72,30 +55,33 @@ func produceCommand() *cobra.Command {
 			return p.run(cmd)
 		}}, p.options)
 	f := cmd.Flags()
-	f.StringVarP(&p.key, "key", "k", "", "the key of every record")
-	f.StringVarP(&p.separator, "key-separator", "K", "", `the text between key and value in each line; \t is a tab, \n a newline, \xNN any byte`)
+	f.StringVarP(&p.in.Key, "key", "k", "", "the key of every record")
+	f.StringVarP(&p.in.KeySeparator, "key-separator", "K", "", `the text between key and value in each line; \t is a tab, \n a newline, \xNN any byte`)
 	f.StringArrayVarP(&p.headers, "header", "H", nil, "a header of every record, name=value; may be repeated")
 	f.Int32VarP(&p.partition, "partition", "p", -1, "the partition to write to; -1 chooses it by key, and spreads records without a key")
 	f.StringVarP(&p.compression, "compression", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
-	f.StringArrayVarP(&p.files, "file", "f", nil, "read this file instead of standard input; may be repeated")
-	f.BoolVar(&p.whole, "whole", false, "each file is one record")
-	f.StringVarP(&p.input, "input", "i", inputLines, "the format of the input: lines, csv, or json as chronik consume -o json prints it")
-	f.StringSliceVar(&p.columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
-	f.StringVar(&p.cellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
-	f.StringVar(&p.keyColumn, "key-column", "", "with --input csv, the column that has the key")
-	f.StringVar(&p.timeColumn, "time-column", "", "with --input csv, the column that has the time")
-	f.StringVar(&p.encoding, "encoding", encodingAuto, "the encoding of the text: utf-8, windows-1252, or auto, which finds out which of them a table has, and leaves lines as they are")
-	f.BoolVar(&p.lineEnds, "crlf", false, "a carriage return before a newline belongs to the end of the line, not to the record")
-	f.BoolVar(&p.noBlank, "skip-blank", false, "leave out blank lines")
-	f.IntVar(&p.skip, "skip", 0, "leave out so many records at the beginning of the input, which an earlier attempt has written")
+	f.StringArrayVarP(&p.in.Files, "file", "f", nil, "read this file instead of standard input; may be repeated")
+	f.BoolVar(&p.in.Whole, "whole", false, "each file is one record")
+	f.StringVarP(&p.in.Format, "input", "i", intake.Lines, "the format of the input: lines, csv, objects (JSON lines or an array), or json as chronik consume -o json or kcat -J prints it")
+	f.StringSliceVar(&p.in.Columns, "columns", nil, "with --input csv, the names of the columns, separated by commas, if no row of the table has them")
+	f.StringVar(&p.in.CellSeparator, "cell-separator", "", `with --input csv, the character between cells, if it is not recognised; \t is a tab`)
+	f.StringVar(&p.in.KeyColumn, "key-column", "", "the column of a table, or the field of JSON objects, that has the key")
+	f.StringVar(&p.in.TimeColumn, "time-column", "", "the column or field that has the time")
+	f.StringVar(&p.in.TimeFormat, "time-format", "", "the form of these times, if it is not recognised: "+intake.TimeFormatHelp)
+	f.IntVar(&p.in.HeaderLine, "header-line", 0, "with --input csv, the line that has the names of the columns; those above it are left out")
+	f.BoolVar(&p.in.Trim, "trim", false, "with --input csv, leave out spaces around cells")
+	f.StringVar(&p.in.Encoding, "encoding", intake.Auto, "the encoding of the text, such as utf-16le, windows-1250 or shift_jis; auto chooses utf-8 or windows-1252 for tables and objects, and leaves lines as they are")
+	f.BoolVar(&p.in.CRLF, "crlf", false, "a carriage return before a newline belongs to the end of the line, not to the record")
+	f.BoolVar(&p.in.SkipBlank, "skip-blank", false, "leave out blank lines")
+	f.IntVar(&p.in.Skip, "skip", 0, "leave out so many records at the beginning of the input, which an earlier attempt has written")
 	f.BoolVar(&p.preview, "preview", false, "print the first five records, and write nothing")
 	f.BoolVar(&p.keepPartitions, "keep-partitions", false, "with --input json, write each record to the partition that it came from")
-	f.BoolVarP(&p.null, "null", "Z", false, "an empty value is null: a tombstone, which deletes its key from a compacted topic. An empty key is null too")
-	f.BoolVar(&p.raw, "raw", false, "keep a byte-order mark, and take the bytes of UTF-16 as they are")
+	f.BoolVarP(&p.in.Null, "null", "Z", false, "an empty value is null: a tombstone, which deletes its key from a compacted topic. An empty key is null too")
+	f.BoolVar(&p.in.Raw, "raw", false, "keep a byte-order mark, and take the bytes of UTF-16 as they are")
 	p.schemas.flags(cmd, p.options)
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(slices.Sorted(maps.Keys(codecs)), cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("encoding", cobra.FixedCompletions([]string{encodingAuto, encodingUTF8, encodingWindows}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{inputLines, inputCSV, inputJSON}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("encoding", cobra.FixedCompletions(intake.Encodings, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{intake.Lines, intake.CSV, intake.Objects, intake.JSON}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -105,32 +91,11 @@ var codecs = map[string]kgo.CompressionCodec{
 
 // check reads the flags, and refuses those that contradict each other.
 func (p *producing) check() error {
-	p.compression, p.input, p.separator, p.encoding = strings.ToLower(p.compression), strings.ToLower(p.input), unescape(p.separator), strings.ToLower(p.encoding)
-	p.cellSeparator = unescape(p.cellSeparator)
-	switch {
-	case p.input != inputLines && p.input != inputJSON && p.input != inputCSV:
-		return fmt.Errorf("--input is lines, csv or json, not %q", p.input)
-	case p.encoding != encodingAuto && p.encoding != encodingUTF8 && p.encoding != encodingWindows:
-		return fmt.Errorf("--encoding is auto, utf-8 or windows-1252, not %q", p.encoding)
-	case p.encoding != encodingAuto && (p.raw || p.whole || p.input == inputJSON):
-		return errors.New("--encoding is for lines and tables: leave it out with --raw, --whole and --input json")
-	case p.input == inputCSV && (p.separator != "" || p.whole || p.raw):
-		return errors.New("--input csv finds the cells by itself: leave out --key-separator, --whole and --raw, and name the key with --key-column")
-	case p.input != inputCSV && (p.columns != nil || p.cellSeparator != "" || p.keyColumn != "" || p.timeColumn != ""):
-		return errors.New("--columns, --cell-separator, --key-column and --time-column need --input csv")
-	case len(p.cellSeparator) > 1 || p.cellSeparator >= "\x80" || strings.ContainsAny(p.cellSeparator, "\"\r\n"):
-		return errors.New("--cell-separator is one ASCII character, and no quote or line end")
-	case p.input != inputLines && (p.lineEnds || p.noBlank):
-		return errors.New("--crlf and --skip-blank are for lines")
-	case p.keyColumn != "" && p.key != "":
-		return errors.New("give either --key or --key-column")
-	case p.skip < 0:
-		return errors.New("--skip is a number of records")
-	case p.whole && len(p.files) == 0:
-		return errors.New("--whole needs files: name them with --file")
-	case p.input == inputJSON && (p.key != "" || p.separator != "" || p.whole || p.null || p.raw):
-		return errors.New("--input json defines each record: leave out --key, --key-separator, --whole, --null and --raw")
-	case p.keepPartitions && p.input != inputJSON:
+	p.compression, p.in.KeySeparator, p.in.CellSeparator = strings.ToLower(p.compression), unescape(p.in.KeySeparator), unescape(p.in.CellSeparator)
+	switch err := p.in.Check(); {
+	case err != nil:
+		return err
+	case p.keepPartitions && p.in.Format != intake.JSON:
 		return errors.New("--keep-partitions needs --input json: lines do not say where they came from")
 	case p.keepPartitions && p.partition >= 0:
 		return errors.New("give either --partition or --keep-partitions")
@@ -173,6 +138,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 		}
 		return err
 	}
+	p.in.Careful = typedByHand(cmd.InOrStdin())
 	takes, err := p.accepted(cmd)
 	if err != nil {
 		return err
@@ -184,7 +150,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	defer done()
 	waiting, ctx, cancel := newStall(ctx, max(p.timeout, time.Second), p.topic)
 	defer cancel()
-	w := &writer{p: p, s: s, headers: headers, takes: takes, waiting: waiting, progress: progress{first: p.skip}}
+	w := &writer{p: p, s: s, headers: headers, takes: takes, waiting: waiting, progress: progress{first: p.in.Skip}}
 	began := time.Now()
 	ended := make(chan error, 1)
 	go func() { ended <- w.inputs(ctx, cmd.InOrStdin()) }()
@@ -216,7 +182,8 @@ type accepted struct {
 	batchBytes int32 // the largest batch
 	keysOnly   bool  // records without a key are refused
 	// keeps is how long records are kept after the time that they carry; 0: without limit.
-	keeps time.Duration
+	keeps  time.Duration
+	absent bool // the topic does not exist yet
 }
 
 // leastClientBatch is the smallest limit on batches that the client accepts, in bytes.
@@ -234,13 +201,15 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	all, err := s.Admin.DescribeTopicConfigs(ctx, p.topic)
 	var denied *kadm.AuthError
 	if errors.As(err, &denied) {
-		err = nil // a topic's writer need not see its configs
+		_, err = s.Topic(ctx, p.topic) // a topic's writer need not see its configs
+		takes.absent, all, err = errors.Is(err, kerr.UnknownTopicOrPartition), nil, nil
 	}
 	if err != nil {
 		return takes, err
 	}
 	configs := map[string]string{}
 	for _, t := range all {
+		takes.absent = errors.Is(t.Err, kerr.UnknownTopicOrPartition)
 		for _, c := range t.Configs {
 			configs[c.Key] = c.MaybeValue()
 		}
@@ -253,7 +222,7 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms > 0 && slices.Contains(policy, "delete") && configs["message.timestamp.type"] == "CreateTime" {
 		takes.keeps = config.Milliseconds(ms)
 	}
-	takes.batchBytes = int32(min(limit, maxLine))
+	takes.batchBytes = int32(min(limit, intake.MaxRecord))
 	return takes, nil
 }
 
@@ -287,6 +256,12 @@ type writer struct {
 	failed error
 }
 
+// inputs sends the records of the files, or of standard input if there are none.
+func (w *writer) inputs(ctx context.Context, stdin io.Reader) error {
+	in := intake.Reader{Options: w.p.in, Note: w.s.note, Send: func(r *kgo.Record) error { return w.send(ctx, r) }}
+	return in.ReadAll(stdin)
+}
+
 func (w *writer) failure() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -300,7 +275,7 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		return err
 	}
 	w.sent++
-	if w.sent <= w.p.skip {
+	if w.sent <= w.p.in.Skip {
 		return nil
 	}
 	if w.takes.keeps > 0 && !r.Timestamp.IsZero() && time.Since(r.Timestamp) > w.takes.keeps {
@@ -336,7 +311,9 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		w.waiting.answered()
 		if err == nil {
 			w.written(number)
-			w.acked.Add(1)
+			if w.acked.Add(1) == 1 && w.takes.absent {
+				w.s.note(fmt.Sprintf("the topic %s did not exist, and was created with the cluster's defaults", w.p.topic))
+			}
 			w.bytes.Add(int64(len(r.Key) + len(r.Value)))
 			return
 		}
@@ -392,7 +369,7 @@ func (w *writer) show(r *kgo.Record) error {
 	if _, err := fmt.Fprintf(w.s.out, "%s\n", b); err != nil {
 		return err
 	}
-	if w.sent-w.p.skip >= previewRecords {
+	if w.sent-w.p.in.Skip >= previewRecords {
 		return errPreviewed
 	}
 	return nil

@@ -7,6 +7,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -54,17 +55,19 @@ func Commands() []*cobra.Command {
 	for _, c := range all {
 		completing(c)
 	}
-	return all
+	return append(all, profileCommand())
 }
 
 // options are the flags that every command has.
 type options struct {
-	brokers string
-	certs   string // empty: no TLS
-	user    string // logs in, if it is not empty
-	secret  string // the file with its password
-	output  string
-	timeout time.Duration
+	brokers  string
+	certs    string // empty: no TLS
+	user     string // logs in, if it is not empty
+	secret   string // the file with its password
+	profile  string
+	password string // from the profile; secret goes first
+	output   string
+	timeout  time.Duration
 }
 
 // connected adds the flags in options to cmd and its subcommands.
@@ -78,6 +81,8 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable), "connect with TLS: the directory of ca.crt, and of client.crt and client.key (chronik cert client makes it); "+certsVariable+" sets the default")
 	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "log in as this user; "+UserVariable+" sets the default")
 	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+PasswordVariable+" sets the default")
+	f.StringVar(&o.profile, "profile", "", "take the cluster and the login from this profile (see chronik profile); "+profileVariable+" sets the default")
+	_ = cmd.RegisterFlagCompletionFunc("profile", profileNames)
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
 	config.DurationVar(f, &o.timeout, "timeout", 15*time.Second, "how long to wait for the cluster to answer")
 	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json"}, cobra.ShellCompDirectiveNoFileComp))
@@ -122,7 +127,7 @@ func (o *options) checkOutput() error {
 // open checks the options and connects. The context ends with the command's context, at Ctrl-C, and
 // after the timeout unless endless is set.
 func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*session, context.Context, func(), error) {
-	if err := o.checkOutput(); err != nil {
+	if err := cmp.Or(o.checkOutput(), o.useProfile(cmd)); err != nil {
 		return nil, nil, nil, err
 	}
 	seeds := slices.DeleteFunc(config.SplitList(o.brokers), func(addr string) bool { return addr == "" })
@@ -190,6 +195,8 @@ func (o *options) readLogin() (password string, err error) {
 	switch {
 	case o.user == "" && o.secret == "":
 		return "", nil
+	case o.secret == "" && o.password != "":
+		return o.password, nil
 	case o.user == "" || o.secret == "":
 		return "", errors.New("--user and --password-file belong together")
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ops"
@@ -25,12 +26,14 @@ func topicCommand() *cobra.Command {
 
 func topicList(o *options) *cobra.Command {
 	var internal bool
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List topics", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List topics", Long: "List all topics, or those that fit a pattern. " + patternHelp,
+		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
 			rows, err := s.Topics(ctx, internal)
 			if err != nil {
 				return err
 			}
+			fits := matcher(patterns...)
+			rows = slices.DeleteFunc(rows, func(t ops.Topic) bool { return !fits(t.Name) })
 			return s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
@@ -47,7 +50,7 @@ func topicCreate(o *options) *cobra.Command {
 	var partitions int32
 	var replication int16
 	var configs []string
-	var dry bool
+	var dry, mayExist bool
 	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
 			set, err := pairs(configs)
@@ -73,6 +76,8 @@ func topicCreate(o *options) *cobra.Command {
 			var errs []error
 			for _, r := range all.Sorted() {
 				switch {
+				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
+					fmt.Fprintf(s.errs, "%s exists, and stays as it is\n", r.Topic)
 				case r.Err != nil:
 					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, ops.Refusal(r.Err, r.ErrMessage)))
 				case dry:
@@ -87,6 +92,7 @@ func topicCreate(o *options) *cobra.Command {
 	f.Int32VarP(&partitions, "partitions", "p", -1, "the number of partitions; -1 takes the cluster's default")
 	f.Int16VarP(&replication, "replication-factor", "r", -1, "the number of replicas of each partition; -1 takes the cluster's default")
 	f.StringArrayVarP(&configs, "config", "c", nil, "a config as name=value, for example retention.ms=7d; may be repeated")
+	f.BoolVar(&mayExist, "if-not-exists", false, "a topic that exists is no error, whatever its partitions and configs are")
 	f.BoolVar(&dry, "dry-run", false, "only check the request")
 	return cmd
 }

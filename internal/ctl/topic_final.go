@@ -164,11 +164,15 @@ func (s *session) trim(ctx context.Context, found ops.Places) error {
 }
 
 func topicDelete(o *options) *cobra.Command {
-	var do consent
+	var do deletion
 	cmd := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
 		Long: "Delete topics and all their records. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
-			if !s.mayAct(&do) {
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			names, err := do.names(ctx, s, args, topicNames)
+			if len(names) == 0 {
+				return err
+			}
+			if !s.mayAct(&do.consent) {
 				return s.showDelete(ctx, names)
 			}
 			all, err := s.Admin.DeleteTopics(ctx, names...)
@@ -185,7 +189,7 @@ func topicDelete(o *options) *cobra.Command {
 			}
 			return errors.Join(errs...)
 		})}
-	do.flag(cmd.Flags())
+	do.flags(cmd)
 	return cmd
 }
 

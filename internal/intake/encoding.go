@@ -1,17 +1,63 @@
-package ctl
+package intake
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/htmlindex"
+	"golang.org/x/text/encoding/ianaindex"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+
+	"github.com/chronik-go/chronik/internal/config"
 )
 
-// The values of --encoding.
+// Auto is the default of Options.Encoding. It chooses between the other two.
 const (
-	encodingAuto    = "auto"
+	Auto            = "auto"
 	encodingUTF8    = "utf-8"
 	encodingWindows = "windows-1252"
 )
+
+// Encodings are the usual values of Options.Encoding. The other names of IANA and of HTML work too.
+var Encodings = []string{Auto, encodingUTF8, "utf-16le", "utf-16be", "windows-1250", "windows-1251", encodingWindows, "iso-8859-2", "iso-8859-15",
+	"cp437", "cp850", "macintosh", "koi8-r", "shift_jis", "gbk", "big5", "euc-kr"}
+
+// aliases are names that Windows and Python use, and the registries lack.
+var aliases = map[string]string{"cp932": "shift_jis", "cp949": "euc-kr", "cp950": "big5", "latin-1": "latin1", "macroman": "macintosh", "mac-roman": "macintosh"}
+
+// codePage returns the encoding with a name, nil if there is none.
+func codePage(name string) encoding.Encoding {
+	name = cmp.Or(aliases[name], name)
+	e, err := htmlindex.Get(name)
+	if err != nil {
+		e, _ = ianaindex.IANA.Encoding(name)
+	}
+	return e
+}
+
+// decoded returns a text in UTF-8 and without a byte-order mark. Lines and whole records may be
+// binary, so they are converted only if they have a mark or the user names an encoding.
+func (w *Reader) decoded(r io.Reader) io.Reader {
+	name := w.Encoding
+	if name != Auto && name != encodingUTF8 && name != encodingWindows {
+		// A mark says more than the flag, which may be for another of the files.
+		r = transform.NewReader(r, unicode.BOMOverride(codePage(name).NewDecoder()))
+		return newDecoder(r, name, nil)
+	}
+	if r = config.Unmark(r); name == Auto && (w.Format == Lines || w.Format == JSON) {
+		return r
+	}
+	return newDecoder(r, name, func(found string) {
+		if found == encodingWindows {
+			w.Note("the text is not UTF-8, and is taken for Windows-1252: if --preview shows wrong letters, name its --encoding, such as windows-1250")
+		}
+	})
+}
 
 // windows1252 has the characters for the bytes 0x80 to 0x9f. Every other byte stands for the
 // Unicode character with the same number.
@@ -19,13 +65,13 @@ const windows1252 = "€\ufffd‚ƒ„…†‡ˆ‰Š‹Œ\ufffdŽ\ufffd\ufffd�
 
 var windowsCharacters = []rune(windows1252)
 
-// decoder converts a text to UTF-8. With encodingAuto the first character beyond ASCII decides
+// decoder converts a text to UTF-8. With Auto the first character beyond ASCII decides
 // whether the text is in UTF-8 or in Windows-1252, in which spreadsheets save tables. Bytes that
 // are not valid in the text's encoding are an error, so the output is always UTF-8.
 type decoder struct {
 	in       io.Reader
 	encoding string
-	chosen   func(encoding string) // is told the encoding that encodingAuto has found
+	chosen   func(encoding string) // is told the encoding that Auto has found
 
 	buf  []byte // read, and not decoded yet
 	out  []byte // decoded, and not returned yet
@@ -83,8 +129,9 @@ func (d *decoder) decode() error {
 			return nil
 		}
 		r, size := utf8.DecodeRune(d.buf)
-		sound := r != utf8.RuneError || size > 1
-		if d.encoding == encodingAuto {
+		// The text of another encoding arrives converted, with U+FFFD for each bad byte.
+		sound := r != utf8.RuneError || size > 1 && (d.encoding == Auto || strings.HasPrefix(d.encoding, "utf-"))
+		if d.encoding == Auto {
 			if d.encoding = encodingUTF8; !sound {
 				d.encoding = encodingWindows
 			}

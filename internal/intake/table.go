@@ -1,9 +1,8 @@
-package ctl
+package intake
 
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,11 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chronik-go/chronik/internal/ops"
 )
 
 // table turns the rows of a table into records. Each value is a JSON object with the text of the
@@ -24,32 +20,35 @@ type table struct {
 	columns []string // nil until the row with the names has come
 	cells   int      // in most rows
 	key, at int      // columns; -1: none
-	now     time.Time
+	noted   []string // see inspectRow
 }
 
 // rows sends a record for each row of a CSV table: RFC 4180, and the variants that spreadsheets
 // write.
-func (w *writer) rows(ctx context.Context, r io.Reader) error {
-	buffered := bufio.NewReaderSize(r, sampleBytes)
-	sample, err := tableSample(buffered)
+func (w *Reader) rows(r io.Reader) error {
+	above := max(w.HeaderLine-1, 0)
+	buffered, sample, err := openTable(r, above)
 	if err != nil {
 		return err
 	}
-	separator, cells := tableForm(sample, len(w.p.columns))
-	if w.p.cellSeparator != "" {
-		separator = w.p.cellSeparator[0]
+	separator, cells := tableForm(sample, len(w.Columns))
+	if w.CellSeparator != "" {
+		separator = w.CellSeparator[0]
 		cells, _, _ = countCells(sample, separator)
 	}
-	t := &table{cells: cells, now: time.Now()}
-	if w.p.columns != nil {
-		if err := t.name(w.p.columns, w.p); err != nil {
+	t := &table{cells: cells}
+	if w.Columns != nil {
+		if err := t.name(w.Columns, &w.Options); err != nil {
 			return err
 		}
 	}
-	in := &cellReader{in: buffered, separator: separator, most: maxLine}
-	titled, doubtful := false, w.p.cellSeparator == "" && mostlyTitles(sample, separator)
+	in := &cellReader{in: buffered, separator: separator, most: MaxRecord, trim: w.Trim, lines: above}
+	titled, doubtful := false, w.CellSeparator == "" && mostlyTitles(sample, separator)
 	for {
 		row, line, err := in.row()
+		if line == w.HeaderLine && (errors.Is(err, io.EOF) || err == nil && filled(row) == 0) {
+			return fmt.Errorf("line %d is empty, and --header-line names it", line)
+		}
 		if errors.Is(err, io.EOF) {
 			if titled && t.columns == nil {
 				return errors.New("all rows look like titles: name the columns with --columns, and leave out a row of names with --skip 1")
@@ -60,14 +59,19 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 		case errors.As(err, new(encodingError)): // it names its line
 			return err
 		case err != nil, filled(row) == 0:
-		case t.columns != nil && w.sent < w.p.skip: // a row that is left out need not be sound
-			if err := w.send(ctx, nil); err != nil {
+		case line == w.HeaderLine:
+			if t.columns == nil { // --columns replaces the names
+				err = t.name(row, &w.Options)
+			}
+		case t.columns != nil && w.sent < w.Skip: // a row that is left out need not be sound
+			if err := w.send(nil); err != nil {
 				return err
 			}
 		case t.columns != nil:
+			w.inspectRow(t, row, line)
 			var rec *kgo.Record
 			if rec, err = t.record(row, w); err == nil {
-				if err := w.send(ctx, rec); err != nil {
+				if err := w.send(rec); err != nil {
 					return err
 				}
 			}
@@ -75,11 +79,11 @@ func (w *writer) rows(ctx context.Context, r io.Reader) error {
 			err = fmt.Errorf("it may be a title, or name the only column: give --cell-separator, %q behind a title, or else a character that the table lacks", separator)
 		case t.cells > 1 && likeTitle(row):
 			titled = true
-			w.s.note(fmt.Sprintf("line %d is taken for a title, and left out: %s", line, strings.TrimSpace(strings.Join(row, " "))))
+			w.Note(fmt.Sprintf("line %d is taken for a title, and left out: %s", line, strings.TrimSpace(strings.Join(row, " "))))
 		case !slices.ContainsFunc(row, func(cell string) bool { return strings.Trim(cell, "0123456789+-., ") != "" }):
 			err = errors.New("it has numbers instead of the names of the columns: give the names with --columns, or the separator with --cell-separator")
 		default:
-			err = t.name(row, w.p)
+			err = w.header(t, numberedRow{row, line}, rowsBelow(sample, in, line))
 		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
@@ -106,7 +110,7 @@ func likeTitle(row []string) bool {
 // mostlyTitles reports whether at least half of a sample's rows look like titles. Then they may be
 // the rows of a table with one column.
 func mostlyTitles(sample []byte, separator byte) bool {
-	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: separator, most: maxLine}
+	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: separator, most: MaxRecord}
 	titles, others := 0, 0
 	for {
 		switch row, _, err := in.row(); {
@@ -121,7 +125,7 @@ func mostlyTitles(sample []byte, separator byte) bool {
 }
 
 // name sets the names of the columns, and finds the columns with the key and the time.
-func (t *table) name(columns []string, p *producing) error {
+func (t *table) name(columns []string, p *Options) error {
 	for len(columns) > 1 && strings.TrimSpace(columns[len(columns)-1]) == "" {
 		columns = columns[:len(columns)-1] // spreadsheets add separators for cells that were used once
 	}
@@ -136,21 +140,27 @@ func (t *table) name(columns []string, p *producing) error {
 	}
 	find := func(flag, column string) (int, error) {
 		i := slices.Index(t.columns, column)
+		if i < 0 {
+			i = slices.IndexFunc(t.columns, func(c string) bool { return strings.EqualFold(c, column) })
+		}
 		if i < 0 && column != "" {
 			return i, fmt.Errorf("there is no column %q for %s; the columns are %s", column, flag, strings.Join(t.columns, ", "))
 		}
 		return i, nil
 	}
 	var err, other error
-	t.key, err = find("--key-column", p.keyColumn)
-	t.at, other = find("--time-column", p.timeColumn)
+	t.key, err = find("--key-column", p.KeyColumn)
+	t.at, other = find("--time-column", p.TimeColumn)
 	return errors.Join(err, other)
 }
 
 // record returns the record of a row. Missing cells at the end of the row count as empty.
-func (t *table) record(row []string, w *writer) (*kgo.Record, error) {
+func (t *table) record(row []string, w *Reader) (*kgo.Record, error) {
 	for len(row) > len(t.columns) && row[len(row)-1] == "" {
 		row = row[:len(row)-1]
+	}
+	if len(row) > len(t.columns) && slices.ContainsFunc(row, spaceBeforeQuote) {
+		return nil, errors.New("a space before a quote splits a cell: give --trim")
 	}
 	if len(row) > len(t.columns) {
 		return nil, fmt.Errorf("it has %d cells, and there are %d columns: a cell that contains the separator needs quotes around it", len(row), len(t.columns))
@@ -181,30 +191,11 @@ func (t *table) record(row []string, w *writer) (*kgo.Record, error) {
 		rec.Key = w.orNull([]byte(row[t.key]))
 	}
 	if t.at >= 0 {
-		at, err := cellTime(row[t.at], t.now)
+		at, err := w.timeOf(row[t.at])
 		if err != nil {
 			return nil, fmt.Errorf("column %q: %w", t.columns[t.at], err)
 		}
 		rec.Timestamp = at
 	}
 	return rec, nil
-}
-
-// cellTime reads a time: a date, a date and a time of day, or seconds or milliseconds since 1970. A
-// time without a zone is in the zone of now.
-func cellTime(text string, now time.Time) (time.Time, error) {
-	text = strings.TrimSpace(text)
-	// Other numbers are in other units: 20260131, a spreadsheet's days, or microseconds.
-	n, err := strconv.ParseInt(text, 10, 64)
-	switch {
-	case err == nil && n >= 1e8 && n < 1e10: // the years from 1973 to 2286
-		return time.Unix(n, 0), nil
-	case err == nil && n >= 1e11 && n < 1e13:
-		return time.UnixMilli(n), nil
-	case err != nil && text != "" && text[0] >= '0' && text[0] <= '9':
-		if at, _, ok := ops.ParseTime(text, now); ok {
-			return at, nil
-		}
-	}
-	return time.Time{}, fmt.Errorf("%q is not a time: write 2026-01-31, 2026-01-31 12:00, 2026-01-31T12:00:00Z or milliseconds since 1970", text)
 }

@@ -1,9 +1,8 @@
-package ctl
+package intake
 
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"encoding/csv"
 	"encoding/json"
 	"io"
@@ -11,26 +10,31 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ops"
 )
 
-// preview returns what a preview of an input prints, and its notes.
-func preview(t *testing.T, input string, edit func(*producing)) (records []string, notes string, err error) {
+// preview returns the records of an input as JSON, and the notes.
+func preview(t *testing.T, input string, edit func(*Options)) (records []string, notes string, err error) {
 	t.Helper()
-	var out, errs bytes.Buffer
-	p := &producing{options: &options{}, topic: "t", partition: -1, input: inputCSV, encoding: encodingAuto, preview: true}
+	w := &Reader{Options: Options{Format: CSV, Encoding: Auto}, Note: func(text string) { notes += text + "\n" }}
 	if edit != nil {
-		edit(p)
+		edit(&w.Options)
 	}
-	if err := p.check(); err != nil {
-		t.Fatal(err)
+	w.Send = func(r *kgo.Record) error {
+		if w.sent <= w.Skip {
+			return nil
+		}
+		line, err := json.Marshal(ops.NewRecord(r))
+		records = append(records, string(line))
+		return err
 	}
-	w := &writer{p: p, s: &session{options: p.options, out: &out, errs: &errs}}
-	err = w.inputs(context.Background(), pipe(input))
-	for line := range strings.Lines(out.String()) {
-		records = append(records, strings.TrimSuffix(line, "\n"))
+	if err = w.Check(); err == nil {
+		err = w.ReadAll(pipe(input))
 	}
-	return records, errs.String(), err
+	return records, notes, err
 }
 
 // pipe returns a text as a pipe may: its first line arrives alone.
@@ -64,7 +68,7 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 
 func TestColumnsBecomeKeyAndTime(t *testing.T) {
 	const input = "id,at,text\n1,2026-01-31T12:00:00Z,\"two\nlines\"\n2,1769860800000,\n,1769860800,x\n"
-	got, _, err := preview(t, input, func(p *producing) { p.keyColumn, p.timeColumn, p.null = "id", "at", true })
+	got, _, err := preview(t, input, func(p *Options) { p.KeyColumn, p.TimeColumn, p.Null = "id", "at", true })
 	if err != nil || len(got) != 3 || !strings.Contains(got[0], `"key":"1"`) || !strings.Contains(got[0], `two\\nlines`) || !strings.Contains(got[2], `"key":null`) {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -73,12 +77,12 @@ func TestColumnsBecomeKeyAndTime(t *testing.T) {
 			t.Error(line)
 		}
 	}
-	got, _, err = preview(t, "a;b\nc;d\n", func(p *producing) { p.columns, p.keyColumn = []string{"x", "y"}, "x" })
+	got, _, err = preview(t, "a;b\nc;d\n", func(p *Options) { p.Columns, p.KeyColumn = []string{"x", "y"}, "x" })
 	if err != nil || len(got) != 2 || !strings.Contains(got[0], `{\"x\":\"a\",\"y\":\"b\"}`) {
 		t.Errorf("without a header: %q, %v", got, err)
 	}
-	got, _, err = preview(t, "n\n1\n2\n3\n4\n5\n6\n7\n8\n", func(p *producing) { p.skip = 1 })
-	if err != errPreviewed || len(got) != 5 || !strings.Contains(got[0], `{\"n\":\"2\"}`) {
+	got, _, err = preview(t, "n\n1\n2\n3\n4\n5\n6\n7\n8\n", func(p *Options) { p.Skip = 1 })
+	if err != nil || len(got) != 7 || !strings.Contains(got[0], `{\"n\":\"2\"}`) {
 		t.Errorf("behind the first: %q, %v", got, err)
 	}
 }
@@ -98,14 +102,14 @@ func TestTheSeparatorIsTheOneThatAllRowsHave(t *testing.T) {
 			t.Errorf("%q: %q, %v", input, got, err)
 		}
 	}
-	got, _, err := preview(t, "52,5;13,4\n", func(p *producing) { p.columns = []string{"lat", "lon"} })
+	got, _, err := preview(t, "52,5;13,4\n", func(p *Options) { p.Columns = []string{"lat", "lon"} })
 	if err != nil || len(got) != 1 || valueOf(t, got[0]) != `{"lat":"52,5","lon":"13,4"}` {
 		t.Errorf("without a header: %q, %v", got, err)
 	}
 }
 
 func TestTheSeparatorCanBeGiven(t *testing.T) {
-	got, _, err := preview(t, "price\n12,50\n", func(p *producing) { p.cellSeparator = ";" })
+	got, _, err := preview(t, "price\n12,50\n", func(p *Options) { p.CellSeparator = ";" })
 	if err != nil || len(got) != 1 || valueOf(t, got[0]) != `{"price":"12,50"}` {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -129,7 +133,7 @@ func FuzzCellsAreReadAsWritten(f *testing.F) {
 		if err := csv.NewWriter(&text).WriteAll(want); err != nil {
 			t.Fatal(err)
 		}
-		in := &cellReader{in: bufio.NewReader(&text), separator: ',', most: maxLine}
+		in := &cellReader{in: bufio.NewReader(&text), separator: ',', most: MaxRecord}
 		for _, cells := range want {
 			if got, _, err := in.row(); err != nil || !slices.Equal(got, cells) {
 				t.Errorf("%q, %v, want %q", got, err, cells)
@@ -139,7 +143,7 @@ func FuzzCellsAreReadAsWritten(f *testing.F) {
 }
 
 func TestALineWithABadByteIsNotWrittenInPart(t *testing.T) {
-	got, _, err := preview(t, "a\nb\xe4c\n", func(p *producing) { p.input, p.encoding = inputLines, encodingUTF8 })
+	got, _, err := preview(t, "a\nb\xe4c\n", func(p *Options) { p.Format, p.Encoding = Lines, encodingUTF8 })
 	if err == nil || !strings.Contains(err.Error(), "line 2 is not utf-8") || len(got) != 1 {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -172,10 +176,10 @@ func TestTablesThatAreRefused(t *testing.T) {
 		{"a,b\n1,2\n3,\"x\n4,y\n", "", "line 3: a quote begins a cell", 1},
 		{"a,b\n1,\"x\n2,\"y\"\n3,z\n", "", "line 2: a quote begins a cell", 0},
 		{"price\n12,50\n13,20\n", "", "line 2: it has numbers instead of the names", 0},
-		{"a,b\r1,2\r", "", "carriage return", 0},
+		{"PK\x03\x04\x14\x00", "", "workbook", 0},
 		{"a\x00,\x00b\x00\n\x001\x00,\x002\x00", "", "not a table in UTF-8", 0},
 	} {
-		got, _, err := preview(t, c.input, func(p *producing) { p.timeColumn = c.timeColumn })
+		got, _, err := preview(t, c.input, func(p *Options) { p.TimeColumn = c.timeColumn })
 		if err == nil || !strings.Contains(err.Error(), c.says) || len(got) != c.before || c.before > 0 && !strings.HasPrefix(valueOf(t, got[0]), `{"a":"1",`) {
 			t.Errorf("%.40q: %.80q, %v, want %s", c.input, got, err, c.says)
 		}
@@ -184,7 +188,7 @@ func TestTablesThatAreRefused(t *testing.T) {
 
 // --skip passes over a row that is refused, such as one with the names of the columns.
 func TestSkippedRowsMayBeBad(t *testing.T) {
-	got, _, err := preview(t, "a,a\n1,2026-01-31\n", func(p *producing) { p.columns, p.timeColumn, p.skip = []string{"a", "at"}, "at", 1 })
+	got, _, err := preview(t, "a,a\n1,2026-01-31\n", func(p *Options) { p.Columns, p.TimeColumn, p.Skip = []string{"a", "at"}, "at", 1 })
 	if err != nil || len(got) != 1 {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -192,31 +196,10 @@ func TestSkippedRowsMayBeBad(t *testing.T) {
 
 func TestAnyTextBecomesUTF8(t *testing.T) {
 	for in, want := range map[string]string{"": "", "a": "a", "é€": "é€", "\xe9\x80": "é€", "x\x85\n": "x…\n", "\xc3": "Ã"} {
-		got, err := io.ReadAll(newDecoder(iotest.OneByteReader(strings.NewReader(in)), encodingAuto, func(string) {}))
+		got, err := io.ReadAll(newDecoder(iotest.OneByteReader(strings.NewReader(in)), Auto, func(string) {}))
 		if string(got) != want || err != nil {
 			t.Errorf("%q: %q, %v", in, got, err)
 		}
-	}
-}
-
-func TestProgressCountsWhatIsWrittenWithoutAGap(t *testing.T) {
-	var p progress
-	for _, n := range []int{0, 2, 1, 4, 5} {
-		p.written(n)
-	}
-	if got := p.howFar(); !strings.Contains(got, "the first 3 records") || !strings.Contains(got, "--skip 3") || !strings.Contains(got, "2 are written too") {
-		t.Error(got)
-	}
-	var gap progress // the number of acknowledged records is no value for --skip
-	gap.written(1)
-	if got := gap.howFar(); !strings.Contains(got, "without --skip") || !strings.Contains(got, "1 are written") {
-		t.Errorf("without the first record: %q", got)
-	}
-	if got := (&progress{}).howFar(); got != "" {
-		t.Error(got)
-	}
-	if _, err := cellTime("", time.Now()); err == nil {
-		t.Error("an empty cell is a time")
 	}
 }
 
@@ -227,7 +210,7 @@ func TestRowsAreNotTakenForTitles(t *testing.T) {
 			t.Errorf("%q: %q, %v", input, got, err)
 		}
 	}
-	semicolon := func(p *producing) { p.cellSeparator = ";" }
+	semicolon := func(p *Options) { p.CellSeparator = ";" }
 	if got, _, err := preview(t, "name;\nann;\nbob;\n", semicolon); err == nil || !strings.Contains(err.Error(), "--columns") {
 		t.Errorf("only titles: %q, %v", got, err)
 	}
@@ -240,20 +223,5 @@ func TestRowsAreNotTakenForTitles(t *testing.T) {
 	}
 	if got, _, err := preview(t, ",,sum\nann,may,1\nbob,june,2\n", nil); err != nil || len(got) != 2 {
 		t.Errorf("two columns without names: %q, %v", got, err)
-	}
-}
-
-// A record without an answer may be written, so the next attempt may double it.
-func TestProgressNamesRecordsThatMayBeWritten(t *testing.T) {
-	for acknowledged := range 4 {
-		var p progress
-		for n := range 3 {
-			if p.sending(); n < acknowledged {
-				p.written(n)
-			}
-		}
-		if got := p.howFar(); strings.Contains(got, "may be there twice") != (acknowledged < 3) {
-			t.Errorf("%d of 3 are acknowledged: %q", acknowledged, got)
-		}
 	}
 }

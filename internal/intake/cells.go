@@ -1,4 +1,4 @@
-package ctl
+package intake
 
 import (
 	"bufio"
@@ -28,7 +28,8 @@ var errQuote = errors.New(`a quote begins a cell, and none ends it: write "" for
 type cellReader struct {
 	in        *bufio.Reader
 	separator byte
-	most      int // the bytes of the longest row
+	most      int  // the bytes of the longest row
+	trim      bool // spaces around a cell are no part of it
 
 	lines int // that have ended
 	size  int // the bytes of the present row so far
@@ -69,6 +70,9 @@ func (r *cellReader) cell() (text string, more bool, err error) {
 			text, err := r.unquote(raw, closed)
 			return text, more, err
 		}
+		if r.trim && len(raw) == 0 && (b == ' ' || b == '\t') {
+			continue
+		}
 		if b == '"' && open {
 			open, closed = false, len(raw)+1
 		} else if b == '"' && len(raw) == closed { // the first quote, or the second one of a pair
@@ -86,6 +90,8 @@ func (r *cellReader) unquote(raw []byte, quoted int) (string, error) {
 		return strings.ReplaceAll(string(raw[1:quoted-1]), `""`, `"`), nil
 	case bytes.ContainsAny(raw[:quoted], "\n"+string(r.separator)):
 		return "", errQuote
+	case r.trim:
+		raw = bytes.TrimSpace(raw)
 	}
 	return string(raw), nil
 }
@@ -101,6 +107,40 @@ func (r *cellReader) next() (byte, error) {
 	return b, err
 }
 
+var errReturns = errors.New("the lines end in a carriage return alone")
+
+// returnsAsNewlines reads a text whose lines end as Excel's "CSV (Macintosh)" ends them.
+type returnsAsNewlines struct{ io.Reader }
+
+func (r returnsAsNewlines) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	for i, b := range p[:n] {
+		if b == '\r' {
+			p[i] = '\n'
+		}
+	}
+	return n, err
+}
+
+// openTable returns a table without its first lines, and a sample of it.
+func openTable(r io.Reader, above int) (*bufio.Reader, []byte, error) {
+	in := bufio.NewReaderSize(r, sampleBytes)
+	if _, err := tableSample(in); errors.Is(err, errReturns) {
+		in = bufio.NewReaderSize(returnsAsNewlines{in}, sampleBytes)
+	}
+	for above > 0 {
+		b, err := in.ReadByte()
+		if err != nil {
+			return nil, nil, fmt.Errorf("the input ends before --header-line: %w", err)
+		}
+		if b == '\n' {
+			above--
+		}
+	}
+	sample, err := tableSample(in)
+	return in, sample, err
+}
+
 // tableSample returns the first lines of a table, and leaves them in the reader. It refuses a text
 // that can't be a table.
 func tableSample(in *bufio.Reader) ([]byte, error) {
@@ -113,10 +153,12 @@ func tableSample(in *bufio.Reader) ([]byte, error) {
 	first, _, _ := bytes.Cut(sample, []byte("\n"))
 	end := bytes.LastIndexByte(sample, '\n')
 	switch {
+	case bytes.HasPrefix(first, []byte("PK\x03\x04")), bytes.HasPrefix(first, []byte("ÐÏ\x11à")):
+		return nil, errors.New("the input is a workbook or an archive: save the sheet as CSV in UTF-8")
 	case bytes.IndexByte(first, 0) >= 0:
-		return nil, errors.New("the input is not a table in UTF-8 or Windows-1252: save it as CSV in UTF-8")
+		return nil, errors.New("the input is not a table in UTF-8 or Windows-1252: save it as CSV in UTF-8, or name its --encoding, such as utf-16le")
 	case end < 0 && bytes.IndexByte(bytes.TrimSpace(first), '\r') >= 0:
-		return nil, errors.New("the lines end in a carriage return alone: save the table as CSV in UTF-8")
+		return nil, errReturns
 	case end >= 0 && !errors.Is(err, io.EOF):
 		return sample[:end+1], nil
 	}
@@ -150,7 +192,7 @@ func tableForm(sample []byte, columns int) (separator byte, cells int) {
 // countCells returns the most frequent number of cells in the rows that have a separator, and how
 // many rows have that number. lacking counts the rows without the separator.
 func countCells(sample []byte, separator byte) (cells, count, lacking int) {
-	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: separator, most: maxLine}
+	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: separator, most: MaxRecord}
 	rows := map[int]int{} // by number of cells
 	for {
 		row, _, err := in.row()
