@@ -208,7 +208,8 @@ func partitionsIn(b *metadata.Builder, n *metadata.Node) (out []*metadata.Partit
 // holds only for the directory and the partitions that were examined.
 func mayReplace(r *round, d *decision, old, n *metadata.Node) *Error {
 	if n.Version < transport.NewDirectoryVersion {
-		return sameIdentity(old, n).(*Error)
+		refusal, _ := sameIdentity(old, n).(*Error)
+		return refusal
 	}
 	ds, cl := &r.c.Directories, d.cleared
 	changed := func(p *metadata.Partition) bool { return p != cl.img.Groups.At(p.Group).Partition }
