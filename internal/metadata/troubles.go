@@ -24,6 +24,7 @@ const (
 	Fenced    Cause = "fenced"    // the replica can't be trusted
 	Refilled  Cause = "refilled"  // it has started empty, in place of a lost one
 
-	NeedsAllVotes Cause = "caching" // after a crash with write.caching, a majority elects nobody
-	LettersWait   Cause = "letters" // a share group's topic for dead letters takes none
+	NeedsAllVotes Cause = "caching"    // after a crash with write.caching, a majority elects nobody
+	Recovering    Cause = "recovering" // the leader of the metadata says what a recovery waits for
+	LettersWait   Cause = "letters"    // a share group's topic for dead letters takes none
 )

@@ -116,6 +116,13 @@ func (n *Node) logPartitions(state string, h *cluster.Health) {
 
 // troubleOf implements broker.Config.Trouble.
 func troubleOf(c *Core, p *metadata.Partition) (metadata.Cause, string) {
+	if cause, detail := replicaTrouble(c, p); cause != "" || !p.Recovery.Pending() || !c.controller.Leads() {
+		return cause, detail
+	}
+	return metadata.Recovering, c.Recovery.Waits()
+}
+
+func replicaTrouble(c *Core, p *metadata.Partition) (metadata.Cause, string) {
 	switch r, open := c.raft.Group(p.Group); {
 	case !open:
 		return c.reconciler.WhyClosed(p)

@@ -77,7 +77,7 @@ func (o *Overview) upgraded() bool {
 
 // judgeTroubles adds a fault for each cause that is to be removed on a node.
 func (o *Overview) judgeTroubles(j *judge, n *Node) {
-	for _, cause := range []metadata.Cause{metadata.NoMemory, metadata.Forbidden, metadata.Unopened, metadata.Fenced, metadata.LettersWait} {
+	for _, cause := range []metadata.Cause{metadata.NoMemory, metadata.Forbidden, metadata.Unopened, metadata.Fenced, metadata.Recovering, metadata.LettersWait} {
 		var names Named
 		var one metadata.Trouble
 		for _, t := range o.troubles.byNode[n.ID] {
@@ -110,6 +110,8 @@ func (o *Overview) judgeTroubles(j *judge, n *Node) {
 		case cause == metadata.Fenced:
 			say("Check its disk. A damaged replica is replaced by itself while the others are a majority. If this stays, look for \"replica fenced\" in the node's log, and restart it.",
 				"can't trust its replicas of")
+		case cause == metadata.Recovering:
+			say("They take no writes until then. It needs leaders for the internal topics, and ends within seconds once it has them.", "has not finished the recovery of")
 		default:
 			say("They are written as soon as that is corrected.", "can't write the dead letters of")
 		}

@@ -90,6 +90,13 @@ func (s *Service) needed() bool {
 	return s.ctx.Err() == nil && s.cfg.Metadata.Image().PendingRecoveries > 0
 }
 
+// Waits says what the recoveries wait for, if this node leads the metadata.
+func (s *Service) Waits() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.waits
+}
+
 // Close ends the steps, and waits for that.
 func (s *Service) Close() {
 	s.mu.Lock()
