@@ -63,7 +63,7 @@ func (p *peers) accept(from transport.PeerInfo) {
 	incarnation, n := binary.Uvarint(from.Payload)
 	other := bootstrap.Identity{Node: from.NodeID, ClusterID: from.ClusterID, Incarnation: incarnation}
 	c := p.node.core.Load()
-	if n <= 0 || json.Unmarshal(from.Payload[n:], &other.Recovery) != nil || c == nil || !c.Recovery.MayFollow() {
+	if n <= 0 || json.Unmarshal(from.Payload[n:], &other.Recovery) != nil || c == nil || !c.Recovery.MayFollow(from.NodeID) {
 		return
 	}
 	if err := p.node.formation.Accept(other); err != nil {

@@ -137,8 +137,21 @@ func (s *Service) leader(raftGroup uint64) int32 {
 }
 
 // MayFollow reports whether this node may follow the recovery of another one. It must not while its
-// metadata have a leader: the nodes that seemed lost have returned then.
-func (s *Service) MayFollow() bool { return s.leader(metadata.MetadataGroup) < 0 }
+// metadata have a leader and a majority without that node: the nodes that seemed lost have returned
+// then. The leader alone does not tell, because the last one may still be named.
+func (s *Service) MayFollow(founder int32) bool {
+	voters, present := 0, 0
+	for id, n := range s.cfg.Metadata.Image().Nodes {
+		if !n.Voter {
+			continue
+		}
+		if voters++; id != founder && s.cfg.View.Live(id) {
+			present++
+		}
+	}
+	leader := s.leader(metadata.MetadataGroup)
+	return 2*present <= voters || leader < 0 || leader == founder
+}
 
 // partitionsOf lists an image's partitions by topic and index.
 func partitionsOf(img *metadata.Image) (all []metadata.PartitionRef) {

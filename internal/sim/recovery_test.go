@@ -3,11 +3,13 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/sim/clients"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -145,4 +147,23 @@ func TestAnUncleanElectionWaitsUntilNoNodeIsOlder(t *testing.T) {
 		}
 	}
 	m.holds(2, "t", "0:kept")
+}
+
+func TestASurvivorFollowsItsLastLeaderOnlyIfTheMajorityIsGone(t *testing.T) {
+	for _, gone := range []bool{true, false} {
+		t.Run(fmt.Sprint(gone), func(t *testing.T) {
+			m := newWreck(t, 1, 2, 3, 4, 5)
+			i := slices.IndexFunc(m.w.Nodes, func(n *engine.Node) bool { return n.Process.Core.Controller().Leads() })
+			first, kept := m.w.Nodes[i], m.w.Nodes[(i+1)%5]
+			for _, n := range m.w.Nodes {
+				if n == first || gone && n != kept {
+					n.Kill()
+				}
+			}
+			m.must(cmp.Or(m.Run(2*time.Second), first.Recover([]int32{kept.ID}), m.Start(first.ID), m.Run(5*time.Second)))
+			if follows := kept.Image().Incarnation != 0; follows != gone {
+				t.Fatalf("the survivor follows: %v", follows)
+			}
+		})
+	}
 }

@@ -26,7 +26,7 @@ func (n *Node) Recover(keep []int32) error {
 // invite implements node.CoreConfig.Invite, with the steps of internal/node/recovery.go.
 func (p *Process) invite(ctx context.Context, n *metadata.Node) error {
 	_, err := p.call(ctx, n.ID, 0, func(dest *Process, reply func([]byte, error)) {
-		if dest.Core != nil && dest.Core.Recovery.MayFollow() {
+		if dest.Core != nil && dest.Core.Recovery.MayFollow(p.Node.ID) {
 			if next, ok := dest.identity.Following(*p.identity); ok && next.Save(dest.fs, dataDir) == nil {
 				dest.identity = &next
 			}
