@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -57,24 +56,12 @@ func (n negation) String() string           { return "not (" + n.of.String() + "
 // text is found in any part of a record, in upper or lower case.
 type text struct {
 	typed, lower []byte
-	// escaped is the text as JSON writers spell it that keep to ASCII. It is nil for ASCII.
-	escaped []byte
-	found   atomic.Bool
+	ascii        bool
+	found        atomic.Bool
 }
 
 func newText(s string) *text {
-	t := &text{typed: []byte(s), lower: []byte(strings.ToLower(s))}
-	for _, unit := range utf16.Encode([]rune(s)) {
-		if unit < utf8.RuneSelf {
-			t.escaped = append(t.escaped, lowered[unit])
-		} else {
-			t.escaped = fmt.Appendf(t.escaped, `\u%04x`, unit)
-		}
-	}
-	if len(t.escaped) == len(s) {
-		t.escaped = nil
-	}
-	return t
+	return &text{typed: []byte(s), lower: []byte(strings.ToLower(s)), ascii: !strings.ContainsFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })}
 }
 
 // lowered has the lower case of ASCII's letters, and all other bytes as they are.
@@ -89,10 +76,27 @@ var lowered = func() (table [256]byte) {
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
+// in looks for the text in b, and in each string of JSON there that has escapes.
 func (t *text) in(b []byte) bool {
-	if t.escaped != nil {
-		lower := bytes.ToLower(b)
-		return bytes.Contains(b, t.typed) || bytes.Contains(lower, t.lower) || bytes.Contains(lower, t.escaped)
+	if t.inPlain(b) {
+		return true
+	}
+	if bytes.IndexByte(b, '\\') < 0 {
+		return false
+	}
+	for i := bytes.IndexByte(b, '"'); i >= 0; i = bytes.IndexByte(b, '"') {
+		end := i + length(b[i:])
+		if bytes.IndexByte(b[i:end], '\\') >= 0 && t.inPlain(decode(b[i:end]).text) {
+			return true
+		}
+		b = b[end:]
+	}
+	return false
+}
+
+func (t *text) inPlain(b []byte) bool {
+	if !t.ascii {
+		return bytes.Contains(b, t.typed) || bytes.Contains(bytes.ToLower(b), t.lower)
 	}
 	buffer := buffers.Get().(*[]byte)
 	defer buffers.Put(buffer)
