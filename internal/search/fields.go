@@ -13,6 +13,8 @@ type value struct {
 	kind kind
 }
 
+func (v value) null() bool { return v.kind == literal && string(v.text) == "null" }
+
 type kind uint8
 
 const (

@@ -135,6 +135,9 @@ const (
 	scalar
 	compared
 	otherCase
+	figure // a number
+	word   // neither a number, null nor empty
+	unread // it has digits, and could not be ordered as a number
 	matched
 )
 
@@ -193,12 +196,22 @@ func (c *comparison) holds(v value) bool {
 		return c.op == "!="
 	}
 	c.saw(scalar)
+	if !c.numeric && !c.has(word) && len(v.text) > 0 && !v.null() {
+		if _, ok := number(string(v.text)); ok {
+			c.saw(figure)
+		} else {
+			c.saw(word)
+		}
+	}
 	if c.op == "=" || c.op == "!=" {
 		c.saw(compared)
 		return c.equals(v) == (c.op == "=")
 	}
 	order, ok := c.order(v)
 	if !ok {
+		if c.numeric && bytes.ContainsAny(v.text, digits) {
+			c.saw(unread)
+		}
 		return false
 	}
 	c.saw(compared)
@@ -240,30 +253,36 @@ func (c *comparison) order(v value) (order int, ok bool) {
 	return a.Cmp(b), true
 }
 
+const digits = "0123456789"
+
 // maxDigits bounds the length of a number.
 const maxDigits = 100
 
 // number reads a decimal number.
 func number(s string) (float64, bool) {
-	if len(s) > maxDigits || strings.Trim(s, "0123456789+-.eE") != "" {
+	if len(s) > maxDigits || strings.Trim(s, digits+"+-.eE") != "" {
 		return 0, false
 	}
 	n, err := strconv.ParseFloat(s, 64)
 	return n, err == nil
 }
 
-// doubt says why the comparison may never have held.
+// doubt says why the comparison may not do what was meant.
 func (c *comparison) doubt() string {
+	_, readable := number(c.want)
+	misspelt := !readable && strings.ContainsAny(c.want, digits) && c.has(figure) && !c.has(word)
 	switch {
+	case misspelt, !c.numeric && c.has(scalar) && !c.has(compared):
+		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
+	case c.has(unread) && c.has(compared):
+		return fmt.Sprintf("Some values of %s are left out, because they are no numbers like 1250.5.", c.field)
 	case !c.has(tried) || c.has(matched):
 	case !c.has(present):
 		return fmt.Sprintf("No record that was searched has %s. Mind upper and lower case, and give the whole path, as in items[0].sku.", c.field)
 	case !c.has(scalar):
 		return fmt.Sprintf("The field %s is an object or a list: name a part of it, or use contains.", c.field)
-	case !c.has(compared) && c.numeric:
-		return fmt.Sprintf("The field %s holds no numbers. To compare text, write %q.", c.field, c.want)
 	case !c.has(compared):
-		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
+		return fmt.Sprintf("The field %s holds no numbers. To compare text, write %q.", c.field, c.want)
 	case c.has(otherCase):
 		return fmt.Sprintf("Some records differ only in case or spaces: %s contains %q finds them.", c.field, c.want)
 	case strings.ContainsAny(c.want, "*%"):
