@@ -190,7 +190,7 @@ func (c *comparison) holds(v value) bool {
 	c.saw(present)
 	if c.op == "contains" {
 		c.saw(scalar | compared)
-		return c.part.in(v.text)
+		return !v.null() && c.part.in(v.text)
 	}
 	if v.kind == nested {
 		return c.op == "!="
