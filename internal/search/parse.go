@@ -32,6 +32,7 @@ var (
 	quotedToken   = regexp.MustCompile(`^(?:"(?:[^"\\]|\\.)*"|'[^']*'|“[^”]*”)`)
 	fieldToken    = regexp.MustCompile(`^(?:[\pL\pM\pN_$@#:/.-]|\[\d+\]|\["[^"]*"\])+`)
 	operatorToken = regexp.MustCompile(`^(?i:[=!<>~]+|contains\b)`)
+	anyOperator   = regexp.MustCompile(`(?i)[=<>≠≤≥]|\scontains\b`) // marks an attempt at a comparison
 	step          = regexp.MustCompile(`\["([^"]*)"\]|([^.\[\]]+)`)
 	wordsEnd      = regexp.MustCompile(`(?i)\s(?:and|or)(?:[\s(]|$)|&&|\|\||\)|$`)
 
@@ -132,7 +133,7 @@ func (p *parser) comparison() (term, error) {
 			return nil, p.missing("a value")
 		case c.want[0] == '"' || c.want[0] == '\'':
 			return nil, errors.New("a quote does not end")
-		case strings.ContainsAny(c.want, "=<>"):
+		case anyOperator.MatchString(c.want):
 			return nil, fmt.Errorf(`%.40q is no single value: put "and" between comparisons, or quotes around the value`, c.want)
 		}
 		c.number, c.numeric = number(c.want)

@@ -40,7 +40,7 @@ func Parse(typed string) *Search {
 		if c, ok := e.(*comparison); ok && s.equation != nil && c.op == "=" && c.want == s.equation.want && slices.Equal(c.path, s.equation.path) {
 			s.equation = nil
 		}
-	case err != nil && strings.ContainsAny(typed, "=<>"):
+	case err != nil && anyOperator.MatchString(typed):
 		s.mistake = "It is no expression, because " + err.Error() + "."
 	default:
 		s.mistake = foreignSyntax(typed)
