@@ -22,6 +22,7 @@ var directives = map[string]string{"%Y": "2006", "%y": "06", "%m": "1", "%b": "J
 var (
 	directive = regexp.MustCompile(`%.?|\d`) // Go's layouts would take a digit for a directive
 	decimal   = regexp.MustCompile(`^[-+]?\d{1,20}(\.\d{1,20})?$`)
+	mixedUp   = regexp.MustCompile(`(?:^|%[^HI])[^%]*%M|%[HI]:%m`)
 	eitherWay = regexp.MustCompile(`^\d\d?([/-])\d\d?[/-]\d\d(\d\d)?\b`)
 	// milliseconds has the length of each unit.
 	milliseconds = map[string]*big.Rat{"unix": big.NewRat(1000, 1), "unix-ms": big.NewRat(1, 1), "unix-us": big.NewRat(1, 1e3),
@@ -42,6 +43,9 @@ func timeReader(format string, zone *time.Location) (func(string) (time.Time, er
 		})
 		if !sound {
 			return nil, fmt.Errorf("--time-format %q lacks the year, or has an unknown part: give %s", format, TimeFormatHelp)
+		}
+		if mixedUp.MatchString(format) {
+			return nil, fmt.Errorf("--time-format %q mixes up %%m, the month, and %%M, the minute after an hour", format)
 		}
 		layout = strings.ReplaceAll(layout, "_", " ") // _2 is a directive of Go's too
 		layouts := []string{layout, strings.Replace(layout, "Z07:00", "Z0700", 1), strings.Replace(layout, "Z07:00", "Z07", 1), strings.Replace(layout, "PM", "pm", 1)}
