@@ -2,6 +2,7 @@ package intake
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -151,6 +152,8 @@ type kcatRecord struct {
 	Partition    int32
 	Key, Payload json.RawMessage
 	Headers      []json.RawMessage // names and values in turn
+	KeyError     string            `json:"key_error"`
+	PayloadError string            `json:"payload_error"`
 }
 
 func asKcat(raw []byte) (k kcatRecord, ok bool) {
@@ -159,6 +162,9 @@ func asKcat(raw []byte) (k kcatRecord, ok bool) {
 }
 
 func (k kcatRecord) record() (*kgo.Record, error) {
+	if cause := cmp.Or(k.KeyError, k.PayloadError); cause != "" {
+		return nil, fmt.Errorf("kcat could not decode it (%.200q): run kcat without -s", cause)
+	}
 	rec := &kgo.Record{Partition: k.Partition, Key: content(k.Key), Value: content(k.Payload)}
 	if k.TS != nil {
 		rec.Timestamp = time.UnixMilli(*k.TS)
