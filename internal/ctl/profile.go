@@ -33,6 +33,14 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 		return err
 	}
 	if o.profile == "" {
+		if registry, _ := f.GetString("registry"); registry != "" && registry != p.Registry {
+			if cmd.HasParent() && cmd.Parent().Name() == "schema" { // the registry is all that they talk to
+				return nil
+			}
+			if f.Changed("registry") {
+				return fmt.Errorf("--registry is not that of the profile %s: give --profile %[1]s to use its login there, or name the cluster with --brokers", name)
+			}
+		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the profile %s (%s)\n", name, p.Brokers)
 	}
 	if f.Changed("user") && o.user != p.User {
