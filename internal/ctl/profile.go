@@ -41,6 +41,9 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 				return fmt.Errorf("--registry is not that of the profile %s: give --profile %[1]s to use its login there, or name the cluster with --brokers", name)
 			}
 		}
+		if brokers := os.Getenv(BrokersVariable); brokers != "" && brokers != p.Brokers {
+			return fmt.Errorf("%s and %s name different clusters: unset one, or give --profile %s or --brokers", profileVariable, BrokersVariable, name)
+		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the profile %s (%s)\n", name, p.Brokers)
 	}
 	if f.Changed("user") && o.user != p.User {
