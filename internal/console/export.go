@@ -87,8 +87,12 @@ func (a *attachment) fill(ctx context.Context) error {
 	} else if format != "jsonl" {
 		return badRequest("the format is jsonl or csv, not %q", visible(format))
 	}
-	if err := ops.Scan(ctx, a.r.Cluster, s.query, write); err != nil {
+	found := false
+	if err := ops.Scan(ctx, a.r.Cluster, s.query, func(rec *kgo.Record) error { found = true; return write(rec) }); err != nil {
 		return err
+	}
+	if !found && s.wanted != nil && len(s.wanted.Doubts()) > 0 {
+		return badRequest("the search finds nothing. %s", visible(strings.Join(s.wanted.Doubts(), " ")))
 	}
 	if _, err := a.Write(nil); err != nil { // no match is a file too
 		return err
