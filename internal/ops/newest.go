@@ -103,18 +103,16 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 	}
 	deadline := time.Now().Add(q.Within)
 	out := &Found{Before: map[int32]int64{}, End: map[int32]int64{}, Unread: unread}
-	step, direction := (*Cluster).window, 1
+	step := (*Cluster).window
 	if q.Forward {
-		step, direction = forward, -1
+		step = forward
 	}
 	for _, t := range tails {
 		out.End[t.partition] = t.next
 	}
 	var read int64
+	rest := map[int32]int64{}
 	for {
-		slices.SortStableFunc(out.Records, func(a, b Clipped) int {
-			return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(a.Partition, b.Partition), direction*cmp.Compare(b.Offset, a.Offset))
-		})
 		oldest := int64(math.MinInt64)
 		if len(out.Records) >= q.Most {
 			oldest = out.Records[q.Most-1].at
@@ -137,29 +135,46 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 			found, n, bytes, err := step(s, ctx, q, id, t)
 			mu.Lock()
 			defer mu.Unlock()
-			out.Records, out.Searched, read = append(out.Records, found...), out.Searched+n, read+bytes
+			out.add(q, found, rest)
+			out.Searched, read = out.Searched+n, read+bytes
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	out.end(q, tails)
+	out.end(q, tails, rest)
 	return out, nil
 }
 
-// end leaves the newest records, and notes where the next search begins.
-func (f *Found) end(q Newest, tails []*tail) {
-	rest := f.Records[min(q.Most, len(f.Records)):]
-	f.Records = slices.Clone(f.Records[:len(f.Records)-len(rest)])
+// add adds records, and keeps a page of the newest. rest has, by partition, the offset of the
+// record that comes first among those that had no room.
+func (f *Found) add(q Newest, found []Clipped, rest map[int32]int64) {
+	direction := 1
+	if q.Forward {
+		direction = -1
+	}
+	f.Records = append(f.Records, found...)
+	slices.SortFunc(f.Records, func(a, b Clipped) int {
+		return cmp.Or(cmp.Compare(b.at, a.at), cmp.Compare(a.Partition, b.Partition), direction*cmp.Compare(b.Offset, a.Offset))
+	})
+	n := min(q.Most, len(f.Records))
+	for _, r := range f.Records[n:] {
+		if at, ok := rest[r.Partition]; !ok || cmp.Compare(r.Offset, at) == direction {
+			rest[r.Partition] = r.Offset
+		}
+	}
+	f.Records = slices.Delete(f.Records, n, len(f.Records))
+}
+
+// end notes where the next search begins.
+func (f *Found) end(q Newest, tails []*tail, rest map[int32]int64) {
 	back := int64(math.MinInt64)
 	for _, t := range tails {
-		for _, r := range rest {
-			if r.Partition == t.partition && q.Forward {
-				t.start = min(t.start, r.Offset)
-			} else if r.Partition == t.partition {
-				t.next = max(t.next, r.Offset+1)
-			}
+		if at, ok := rest[t.partition]; ok && q.Forward {
+			t.start = at
+		} else if ok {
+			t.next = at + 1
 		}
 		if t.next > t.start {
 			if f.Before[t.partition] = t.next; q.Forward {
