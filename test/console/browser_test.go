@@ -337,7 +337,9 @@ func (p *tab) complaints() (out []string) {
 // on a page that it has not painted yet.
 func (p *tab) clickUntil(t *testing.T, selector, condition string) {
 	t.Helper()
-	for end := time.Now().Add(bound); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
+	pause := 250 * time.Millisecond
+	for end := time.Now().Add(bound); time.Now().Before(end); <-time.After(pause) {
+		pause += pause / 2 // a click on a link cancels the loading that the last one began
 		if done, _ := p.try(condition); done == true {
 			return
 		}
