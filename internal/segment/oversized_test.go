@@ -35,3 +35,16 @@ func TestAnOversizedSegmentShrinksToTheRetention(t *testing.T) {
 		r.afterPowerCut().write("i").wantOffsets(t, offsets[start:]...)
 	}
 }
+
+// A disk may be full of partitions that are each less than twice as large as the new retention.
+func TestDeletingTheSmallerPartOfASegmentFreesIt(t *testing.T) {
+	r := newReplica(tiny, 0)
+	r.SetConfig(Config{SegmentBytes: 1000})
+	r.write("a b c d e f g h").checkpoint()
+	start := StartInOversized(r.Log, 0, Config{SegmentBytes: 70, RetentionBytes: 280})
+	r.SetStart(start)
+	check(Shorten(r.Log, new(atomic.Bool)))
+	if start == 0 || r.Size() != 70*(8-start) {
+		t.Errorf("%d of 8 batches are deleted, and the log has %d of 560 bytes", start, r.Size())
+	}
+}

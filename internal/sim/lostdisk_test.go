@@ -137,3 +137,15 @@ func TestTwoFoundersShrinkToOne(t *testing.T) {
 		})
 	}
 }
+
+// Whoever may describe the cluster gets the claims, and no disk shows this topic any more.
+func TestAClaimNamesNoTopic(t *testing.T) {
+	m := newLostDisks(t, 3, 3)
+	m.lead(1, metadata.MetadataTopic)
+	m.empty(3)
+	m.waits(3, "no majority")
+	claims := m.w.Nodes[0].Process.Core.Controller().Directories.Claims()
+	if len(claims) != 1 || strings.Contains(fmt.Sprint(claims), "t-0") {
+		t.Errorf("the claims are %v", claims)
+	}
+}

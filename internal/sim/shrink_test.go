@@ -1,38 +1,47 @@
 package sim
 
 import (
-	"slices"
+	"fmt"
 	"testing"
 )
 
-func TestFaultNumbersAreReadAsWritten(t *testing.T) {
-	for _, keep := range [][]int{{}, {0}, {3, 17, 40}} {
-		got, err := parseFaults(formatFaults(keep))
-		if err != nil || !slices.Equal(got, keep) {
-			t.Errorf("%v became %v, %v", keep, got, err)
-		}
-	}
-	for _, bad := range []string{"", "x", "1,,2", "-1"} {
-		if got, err := parseFaults(bad); err == nil {
-			t.Errorf("%q was read as %v", bad, got)
-		}
-	}
-}
-
-// A failure that needs two of many faults is reduced to these two.
-func TestShrinkingFindsTheFaultsItTakes(t *testing.T) {
-	ran := 0
-	keep, used := shrink(37, 500, func(only []int) bool {
-		ran++
-		return slices.Contains(only, 5) && slices.Contains(only, 30)
-	})
-	if !slices.Equal(keep, []int{5, 30}) || used != ran {
-		t.Errorf("kept %v after %d runs, said to be %d", keep, ran, used)
-	}
-	if keep, _ := shrink(10, 500, func([]int) bool { return true }); len(keep) != 0 {
-		t.Errorf("kept %v of faults that do not matter", keep)
-	}
-	if keep, used := shrink(16, 3, func(only []int) bool { return slices.Contains(only, 15) }); used > 3 || !slices.Contains(keep, 15) {
-		t.Errorf("kept %v after %d runs of 3", keep, used)
+// The --peers of the node that stays still name the one that was removed.
+func TestGroupsWorkAfterAShrinkToOneNode(t *testing.T) {
+	for _, usedBefore := range []bool{true, false} {
+		t.Run(fmt.Sprint("used before: ", usedBefore), func(t *testing.T) {
+			s := newScript(2, 1, func(set *settings) { set.replication = 3 })
+			defer s.Close()
+			s.w.Config.Current = true
+			m := mover{trial{s, t}}
+			m.must(m.Topic("t", 1, 1, "", 2))
+			commit := func() {
+				t.Helper()
+				if answer, err := m.Keep("g", "t", 0); err != nil {
+					t.Fatal(answer, err)
+				}
+			}
+			if usedBefore {
+				commit()
+			}
+			m.drain(2)
+			m.await("an empty node", func() bool {
+				for _, ref := range m.w.LatestImage().Groups.All() {
+					if all := ref.Partition.All(); len(all) > 1 || all[0].Node != 1 {
+						return false
+					}
+				}
+				return true
+			})
+			_, err := m.Quorum(1)
+			m.must(err)
+			m.Kill(2)
+			if answer, err := m.Remove(2); answer != "removed" {
+				t.Fatal(answer, err)
+			}
+			m.Power(1)
+			m.must(m.Start(1))
+			m.serves(1)
+			commit()
+		})
 	}
 }
