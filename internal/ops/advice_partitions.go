@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -98,7 +99,10 @@ func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) 
 type census struct {
 	partitions int
 	leaderless [outages]affected
-	lacking    affected
+	// byDown divides leaderless[nodesDown] by the list of the nodes that are down. One node may be
+	// lost while another only restarts, so no command may give up both.
+	byDown  map[string]*affected
+	lacking affected
 	// Of the partitions that lack a replica and have a leader: the node is down or has the replica
 	// closed, or its disk is full, or neither.
 	absent, full, catchUp affected
@@ -106,7 +110,7 @@ type census struct {
 }
 
 func (o *Overview) census() *census {
-	c := &census{}
+	c := &census{byDown: map[string]*affected{}}
 	for i := range o.topics {
 		t := &o.topics[i]
 		for k := range t.Partitions {
@@ -119,6 +123,11 @@ func (o *Overview) census() *census {
 			if p.Leader < 0 {
 				why, nodes := o.outage(*t.Topic, p)
 				c.leaderless[why].add(*t.Topic, p.Partition, nodes)
+				if why == nodesDown {
+					key := List(slices.Sorted(slices.Values(nodes)))
+					c.byDown[key] = cmp.Or(c.byDown[key], &affected{})
+					c.byDown[key].add(*t.Topic, p.Partition, nodes)
+				}
 				continue
 			}
 			for _, id := range missing {
@@ -140,43 +149,49 @@ func (o *Overview) census() *census {
 
 func (o *Overview) judgeLeaderless(j *judge, c *census) {
 	for why := range outages {
-		a := &c.leaderless[why]
-		if len(a.names) == 0 {
-			continue
-		}
-		a.names.usersFirst()
-		nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
-		switch why {
-		case replicasClosed:
-			do.advice = fmt.Sprintf("They need their replicas on %s, which are closed: see above.", nodes)
-		case nodesDown:
-			do.advice = fmt.Sprintf("They have no majority without %s: start what is down, with its data.", nodes)
-			o.offerUnclean(&do, c, why, " Only if that is lost for good,")
-		case replicasLost:
-			do.advice = fmt.Sprintf("They have no majority, because their replicas on %s are lost or can't be trusted.", nodes)
-			o.offerUnclean(&do, c, why, " If that stays,")
-		case cachedRecords:
-			do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last records may only be on %s: start what is down.", nodes)
-			if !o.headless {
-				do.advice += " Or give those records up, and unset this config once there are leaders:"
-				for _, topic := range a.topics {
-					do.action = do.action.then("topic", "alter", topic, "--set", "unclean.leader.election.enable=true")
-				}
+		if why == nodesDown && !o.headless {
+			for _, key := range slices.Sorted(maps.Keys(c.byDown)) {
+				o.judgeOutage(j, c, why, c.byDown[key])
 			}
-		default:
-			do.advice = "Enough of their nodes run, so they should elect one within seconds. If this stays, check the network between the nodes, and look at their logs."
+		} else if a := &c.leaderless[why]; len(a.names) > 0 {
+			o.judgeOutage(j, c, why, a)
 		}
-		j.bad(do, "%s no leader, and can't be used: %s", a.names.counted("partition has", "partitions have"), a.names)
 	}
+}
+
+// judgeOutage adds the fault of partitions that lack a leader for the same reason.
+func (o *Overview) judgeOutage(j *judge, c *census, why outage, a *affected) {
+	a.names.usersFirst()
+	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
+	switch why {
+	case replicasClosed:
+		do.advice = fmt.Sprintf("They need their replicas on %s, which are closed: see above.", nodes)
+	case nodesDown:
+		do.advice = fmt.Sprintf("They have no majority without %s: start what is down, with its data.", nodes)
+		o.offerUnclean(&do, c, a, " Only if that is lost for good,")
+	case replicasLost:
+		do.advice = fmt.Sprintf("They have no majority, because their replicas on %s are lost or can't be trusted.", nodes)
+		o.offerUnclean(&do, c, a, " If that stays,")
+	case cachedRecords:
+		do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last records may only be on %s: start what is down.", nodes)
+		if !o.headless {
+			do.advice += " Or give those records up, and unset this config once there are leaders:"
+			for _, topic := range a.topics {
+				do.action = do.action.then("topic", "alter", topic, "--set", "unclean.leader.election.enable=true")
+			}
+		}
+	default:
+		do.advice = "Enough of their nodes run, so they should elect one within seconds. If this stays, check the network between the nodes, and look at their logs."
+	}
+	j.bad(do, "%s no leader, and can't be used: %s", a.names.counted("partition has", "partitions have"), a.names)
 }
 
 // offerUnclean adds the command that continues partitions without their majority, if the cluster
 // would take it. It must not touch partitions that have a better remedy.
-func (o *Overview) offerUnclean(do *remedy, c *census, why outage, condition string) {
+func (o *Overview) offerUnclean(do *remedy, c *census, a *affected, condition string) {
 	if o.headless || !o.upgraded() {
 		return
 	}
-	a := &c.leaderless[why]
 	which := a.topics
 	if len(a.names) < c.withoutLeader() {
 		which = []string{a.topics[0], "-p", List(a.first)}
