@@ -162,7 +162,9 @@ func (ds *Directories) examine(ctx context.Context, a *controllerpb.Ask) (*clear
 	case slices.Contains(needed, metadata.MetadataGroup):
 		return nil, ds.wait(img, n, "the cluster's metadata has confirmed no majority without it", 0)
 	case len(needed) > 0:
-		return nil, ds.wait(img, n, "no majority without it is confirmed for "+namePartitions(img, needed), len(needed))
+		refusal := ds.wait(img, n, fmt.Sprintf("no majority without it is confirmed for %d of its partitions", len(needed)), len(needed))
+		refusal.Msg += ": " + namePartitions(img, needed) // only for the node: ACLs may hide them from those who read claims
+		return nil, refusal
 	}
 	return &clearance{n, img}, nil
 }

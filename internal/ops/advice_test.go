@@ -43,3 +43,11 @@ func TestAnEmptyDirectoryIsAdvisedOnlyWithPeers(t *testing.T) {
 		t.Error(do)
 	}
 }
+
+func TestAClaimIsShownWithThePartitionsThatTheUserSees(t *testing.T) {
+	o := twoDown()
+	o.claims = claims{{Node: 4, Why: "two are needed", Needed: 2}}
+	if c, _ := o.Claim(4); c.Why != "two are needed; without a leader: a-0" {
+		t.Error(c.Why)
+	}
+}

@@ -24,13 +24,27 @@ func claimsIn(resp *kmsg.DescribeQuorumResponse) (all claims) {
 	return all
 }
 
-// Claim returns why a node waits with a new data directory, if it does.
+// Claim returns why a node waits with a new data directory, if it does. It adds the node's
+// partitions without a leader, as far as the user may describe them.
 func (o *Overview) Claim(node int32) (_ metadata.Claim, waits bool) {
 	i := slices.IndexFunc(o.claims, func(c metadata.Claim) bool { return c.Node == node })
 	if i < 0 {
 		return metadata.Claim{}, false
 	}
-	return o.claims[i], true
+	var names Named
+	for k := range o.topics {
+		t := &o.topics[k]
+		for _, p := range t.Partitions {
+			if p.Leader < 0 && slices.Contains(p.Replicas, node) {
+				names = append(names, PartitionName(*t.Topic, p.Partition))
+			}
+		}
+	}
+	claim := o.claims[i]
+	if names.usersFirst(); claim.Needed > 0 && len(names) > 0 {
+		claim.Why += "; without a leader: " + names.String()
+	}
+	return claim, true
 }
 
 // judgeClaim adds the finding about a node that waits.

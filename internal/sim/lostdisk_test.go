@@ -76,7 +76,7 @@ func TestADiskThatIsNeededIsNotRetired(t *testing.T) {
 		t.Run(fmt.Sprint(on), func(t *testing.T) {
 			m := newLostDisks(t, 3, on...)
 			old := m.empty(3)
-			m.waits(3, "t-0")
+			m.waits(3, "1 of its partitions")
 			m.w.Nodes[2].Remount(old)
 			m.must(m.Start(3))
 			m.healed(3)
