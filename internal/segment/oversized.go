@@ -49,9 +49,9 @@ func soundSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
 	return newReader(l, rest[0]), bytes, true
 }
 
-// Shorten writes the first segment again from the log start on, if that frees most of it. It is for
-// a full disk, and may take half of the space that is left. So it does nothing while another call
-// has set busy. Errors are those of Repair, and leave the log's batches as they are.
+// Shorten writes the first segment again from the log start on, if that frees over a ninth of it.
+// It is for a full disk, and may take half of the space that is left. So it does nothing while
+// another call has set busy. Errors are those of Repair, and leave the log's batches as they are.
 func Shorten(l *Log, busy *atomic.Bool) error {
 	start := l.State().Start
 	own, _, ok := soundSegment(l, start)
@@ -60,7 +60,7 @@ func Shorten(l *Log, busy *atomic.Bool) error {
 	}
 	from, _, err := own.block(start)
 	rest := own.index.End.Pos - from.Pos
-	if err != nil || from.Pos <= rest || rest > maxShortened || busy.Swap(true) {
+	if err != nil || from.Pos <= rest/8 || rest > maxShortened || busy.Swap(true) {
 		return err
 	}
 	defer busy.Store(false)

@@ -24,9 +24,6 @@ func TestAnOversizedSegmentShrinksToTheRetention(t *testing.T) {
 		}
 		r.SetStart(start)
 		check(Shorten(r.Log, new(atomic.Bool)))
-		if left >= 280 {
-			left = 560 // a copy would not pay
-		}
 		if r.Size() != left {
 			t.Errorf("retention %d: the log has %d bytes, want %d", keep, r.Size(), left)
 		}
