@@ -112,6 +112,8 @@ func TestNoPlanFromTheReplicasThatOneAddressShows(t *testing.T) {
 
 // stillCluster is a cluster with the partition m-0 whose answers never change.
 type stillCluster struct {
+	hangsUp func(kmsg.Key) bool // instead of an answer; may be nil
+
 	nodes, replicas []int32
 	moves           []kmsg.ListPartitionReassignmentsResponseTopic
 	quorum          kmsg.DescribeQuorumResponseTopicPartition
@@ -174,7 +176,9 @@ func (c stillCluster) serve(conn net.Conn) {
 	}
 	quorum := &kmsg.DescribeQuorumResponse{ErrorCode: c.denial, Topics: []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{c.quorum}}}}
 	versions := &kmsg.ApiVersionsResponse{}
-	answers := []kmsg.Response{versions, metadata, cluster, quorum, &kmsg.IncrementalAlterConfigsResponse{},
+	elections := &kmsg.ElectLeadersResponse{}
+	elections.UnknownTags.Set(uncleanTag, []byte("{}"))
+	answers := []kmsg.Response{versions, elections, metadata, cluster, quorum, &kmsg.IncrementalAlterConfigsResponse{},
 		&kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}}
 	for _, a := range answers {
 		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
@@ -189,7 +193,7 @@ func (c stillCluster) serve(conn net.Conn) {
 			return
 		}
 		i := slices.IndexFunc(answers, func(a kmsg.Response) bool { return a.Key() == head.Key })
-		if _, err := io.CopyN(io.Discard, conn, int64(head.Size)-8); err != nil || i < 0 {
+		if _, err := io.CopyN(io.Discard, conn, int64(head.Size)-8); err != nil || i < 0 || c.hangsUp != nil && c.hangsUp(kmsg.Key(head.Key)) {
 			return
 		}
 		answers[i].SetVersion(head.Version)

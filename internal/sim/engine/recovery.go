@@ -23,6 +23,15 @@ func (n *Node) Recover(keep []int32) error {
 	return plan.Order()
 }
 
+// CancelRecovery runs `chronik recover --cancel` on the disk of a stopped node.
+func (n *Node) CancelRecovery() error {
+	plan, err := recovery.Read(n.FS, dataDir, nil)
+	if err != nil {
+		return err
+	}
+	return plan.Cancel()
+}
+
 // invite implements node.CoreConfig.Invite, with the steps of internal/node/recovery.go.
 func (p *Process) invite(ctx context.Context, n *metadata.Node) error {
 	_, err := p.call(ctx, n.ID, 0, func(dest *Process, reply func([]byte, error)) {
