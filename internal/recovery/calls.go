@@ -36,6 +36,7 @@ const (
 	taskEnd     task = "end"     // end open transactions
 	taskLower   task = "lower"   // group.Lower
 	taskHighest task = "highest" // registry.Registry.Highest
+	taskLive    task = "live"    // report the nodes that can be reached
 	taskWaits   task = "waits"   // as the metadata's leader, report what recoveries wait for
 )
 
@@ -58,6 +59,7 @@ type reply struct {
 	End      int64              `json:",omitempty"`
 	Open     []txn.Open         `json:",omitempty"`
 	Verdicts []txn.Verdict      `json:",omitempty"`
+	Live     []int32            `json:",omitempty"`
 	Highest  int32              `json:",omitempty"`
 
 	unanswered bool // Error is that of the call
@@ -169,7 +171,11 @@ func (s *Service) serve(ctx context.Context, req request) ([]reply, error) {
 }
 
 func (s *Service) do(ctx context.Context, req *request, raftGroup uint64, out *reply) (err error) {
-	if req.Task == taskWaits {
+	switch req.Task {
+	case taskLive:
+		out.Live = s.cfg.View.LiveNodes()
+		return nil
+	case taskWaits:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		out.Error = s.waits

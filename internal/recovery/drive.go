@@ -62,6 +62,7 @@ type logs struct {
 	leads, copying bool     // any of them
 	lost           []int32  // nodes of the other replicas
 	why            error    // the first of these is lost
+	unreached      []int32  // those of lost that this node can't reach
 	slow           error    // a node that can be reached has not answered
 }
 
@@ -85,6 +86,8 @@ func (r *round) survey(ctx context.Context, refs []metadata.PartitionRef) []logs
 				err := fmt.Errorf("%s on node %d: %s", nameOf(ref), x.Node, cmp.Or(a.Error, "the replica is gone"))
 				if l.lost, l.why = append(l.lost, x.Node), cmp.Or(l.why, err); a.unanswered && r.cfg.View.Live(x.Node) {
 					l.slow = err
+				} else if a.unanswered {
+					l.unreached = append(l.unreached, x.Node)
 				}
 				continue
 			}

@@ -29,13 +29,21 @@ func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute b
 	var plan []metadata.UncleanElection
 	var steps []controller.RecoveryStep
 	var awaited []attempt
-	for i, l := range r.survey(ctx, refs) {
+	surveyed := r.survey(ctx, refs)
+	witnesses := r.witnesses(ctx, surveyed)
+	for i, l := range surveyed {
 		p := refs[i].Partition
 		if l.leads && !p.Recovery.Pending() {
 			continue
 		}
 		if l.slow != nil {
 			return nil, fmt.Errorf("%w: try again, or upgrade or stop that node", l.slow)
+		}
+		for _, node := range l.unreached {
+			if by, ok := witnesses[node]; ok {
+				return nil, fmt.Errorf("node %d has a replica of %s, and node %d reaches it, but node %d did not: mend that link and try again, or stop node %[1]d",
+					node, nameOf(refs[i]), by, s.cfg.Node)
+			}
 		}
 		e := metadata.UncleanElection{Topic: refs[i].Topic.Name, Partition: p.Index, Node: l.node, Lost: l.lost, End: l.best.End, Empty: l.best.Position.LastIndex == 0}
 		e.Skipped = e.Empty && named == nil
@@ -58,6 +66,25 @@ func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute b
 		}
 	}
 	return plan, s.awaitEnds(ctx, plan, awaited)
+}
+
+// witnesses returns, for each node that some node reaches, one that does. It asks only if a survey
+// has not reached a replica: one broken link must not make a survivor count as lost.
+func (r *round) witnesses(ctx context.Context, surveyed []logs) map[int32]int32 {
+	if !slices.ContainsFunc(surveyed, func(l logs) bool { return len(l.unreached) > 0 }) {
+		return nil
+	}
+	var places []place
+	for _, node := range r.cfg.View.LiveNodes() {
+		places = append(places, place{metadata.MetadataGroup, node})
+	}
+	replies, by := r.ask(ctx, request{Task: taskLive}, places), map[int32]int32{}
+	for _, at := range places {
+		for _, node := range replies[at].Live {
+			by[node] = at.node
+		}
+	}
+	return by
 }
 
 // attempt is a recovery of a partition.
