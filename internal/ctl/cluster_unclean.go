@@ -75,14 +75,26 @@ func electUnclean(ctx context.Context, s *session, topics []string, partitions [
 	// partitions first.
 	probe := *req
 	probe.Topics = []kmsg.ElectLeadersRequestTopic{}
-	if answer, err = askUnclean(ctx, s, &probe); err != nil || answer.Error != "" {
+	if answer, err = askUnclean(ctx, s.Client, &probe); err != nil || answer.Error != "" {
 		return answer, err
 	}
-	return askUnclean(ctx, s, req)
+	if !execute {
+		return askUnclean(ctx, s.Client, req)
+	}
+	// The client would repeat the order at another node if this one died, and so give this one up.
+	// A request to a named node is sent once.
+	cluster, err := s.Admin.BrokerMetadata(ctx)
+	if err != nil {
+		return answer, err
+	}
+	if answer, err = askUnclean(ctx, s.Client.Broker(int(cluster.Controller)), req); err != nil {
+		err = fmt.Errorf("%w. If the recovery has begun, it goes on by itself. Start all survivors, and read the plan again before you repeat --execute", err)
+	}
+	return answer, err
 }
 
-func askUnclean(ctx context.Context, s *session, req *kmsg.ElectLeadersRequest) (answer metadata.UncleanAnswer, err error) {
-	resp, err := req.RequestWith(ctx, s.Client)
+func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRequest) (answer metadata.UncleanAnswer, err error) {
+	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
 		return answer, err
 	}
