@@ -65,7 +65,8 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 		return err
 	case o.cancel:
 		if err = plan.Cancel(); err == nil {
-			fmt.Fprintf(out, "The recovery is cancelled: node %d belongs to its old cluster again.\n", plan.Node)
+			fmt.Fprintf(out, "The recovery is cancelled: node %d belongs to its old cluster again.\n"+
+				"Nodes of --keep may follow it already, as their logs say: stop those, and run --cancel on their directories too.\n", plan.Node)
 		}
 		return err
 	case len(plan.Lost) == 0 && !plan.Ordered:

@@ -140,7 +140,8 @@ func (f *Founding) fetch(ctx context.Context, n *metadata.Node) (survivingMetada
 		if f.Clock.Now().Sub(warned) >= warnAfter {
 			warned = f.Clock.Now()
 			f.Logger.Warn("the recovery waits for a node of --keep: start it with this release. If it is lost too, run chronik recover again without it. "+
-				"If it was recovered itself, or its cluster works, stop this node and run chronik recover --cancel", "node", n.ID, "error", err)
+				"If it was recovered itself, or its cluster works, stop this node and run chronik recover --cancel. "+
+				"If it follows a cancelled recovery, run --cancel on its directory", "node", n.ID, "error", err)
 		}
 		if err := clock.Sleep(ctx, f.Clock, 4*roundPause); err != nil {
 			return survivingMetadata{}, err

@@ -35,6 +35,7 @@ type Plan struct {
 	dir  string
 	id   bootstrap.Identity
 	kept []bootstrap.Founder
+	held uint64 // the incarnation of the directory's metadata
 }
 
 // Holding says what the survivors have of a partition.
@@ -69,7 +70,7 @@ func Read(fsys vfs.FS, dir string, keep []int32) (*Plan, error) {
 	if n := img.Nodes[id.Node]; n == nil || n.Dir != id.Dir {
 		return nil, fmt.Errorf("%s was removed from its cluster, or has not finished joining it: recover another survivor", dir)
 	}
-	p := &Plan{Cluster: id.ClusterID, Node: id.Node, Ordered: id.Recovery != nil && img.Incarnation != id.Incarnation, fs: fsys, dir: dir, id: *id}
+	p := &Plan{Cluster: id.ClusterID, Node: id.Node, Ordered: id.Recovery != nil && img.Incarnation != id.Incarnation, fs: fsys, dir: dir, id: *id, held: img.Incarnation}
 	if err := p.divide(img, keep); err != nil {
 		return nil, err
 	}
@@ -164,12 +165,13 @@ func (p *Plan) Order() error {
 	return id.Save(p.fs, p.dir)
 }
 
-// Cancel takes back an Order that the node has not carried out.
+// Cancel takes back an Order that the node has not carried out, or that it follows without having
+// got the new metadata.
 func (p *Plan) Cancel() error {
-	if !p.Ordered {
+	if p.id.Incarnation == p.held {
 		return fmt.Errorf("no recovery of %s waits for the node's start, and one that is done can't be undone", p.dir)
 	}
 	id := p.id
-	id.Incarnation, id.Recovery = id.Recovery.From, nil
+	id.Incarnation, id.Recovery = p.held, nil
 	return id.Save(p.fs, p.dir)
 }
