@@ -180,7 +180,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 			if err := json.Unmarshal(b, &f); err != nil {
 				t.Fatal(err)
 			}
-			inner := strings.Replace(string(f.Identity), `"format":1`, `"format":2`, 1)
+			inner := strings.Replace(string(f.Identity), `"format":1`, `"format":3`, 1)
 			if inner == string(f.Identity) {
 				t.Fatalf("%s has no format 1: %s", name, b)
 			}
@@ -191,7 +191,7 @@ func TestNewerFormatIsRefused(t *testing.T) {
 			}
 			return out
 		})
-		untouched(t, dir, func() { refuses(t, alone(t, dir), "node.json", "newer format", "format 2") })
+		untouched(t, dir, func() { refuses(t, alone(t, dir), "node.json", "newer format", "format 3") })
 	})
 	t.Run("log", func(t *testing.T) {
 		t.Parallel()

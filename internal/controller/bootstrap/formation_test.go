@@ -624,7 +624,7 @@ func TestOpenForeignDirectories(t *testing.T) {
 		{"no member, and a foreign file", map[string]string{FileName: fresh(1, nil), "node.json.bak": "x"}, nil, ""},
 		{"Kafka's files", map[string]string{".lock": "", "meta.properties": "x"}, ErrForeignDir, "(meta.properties)"},
 		{"another node", map[string]string{FileName: fresh(2, nil)}, ErrForeignDir, "--node-id 2"},
-		{"newer", map[string]string{FileName: fresh(1, func(id *Identity) { id.Format = 2 })}, ErrNewerFormat, "format 2"},
+		{"newer", map[string]string{FileName: fresh(1, func(id *Identity) { id.Format = 3 })}, ErrNewerFormat, "format 3"},
 		{"flipped", map[string]string{FileName: strings.Replace(fresh(1, nil), `"node":1`, `"node":3`, 1)}, ErrDamaged, "checksum"},
 		{"empty file", map[string]string{FileName: ""}, ErrDamaged, "restore"},
 		{"garbage", map[string]string{FileName: "\x00\x01"}, ErrDamaged, "restore"},

@@ -33,8 +33,12 @@ const (
 // memberNames are the names under which a member of a cluster keeps its data.
 var memberNames = []string{WALName, TopicsName, marksName}
 
-// FormatVersion is the newest format of the data directory that this release reads.
+// FormatVersion is the format of an Identity.
 const FormatVersion = 1
+
+// recoveredFormat takes its place in the file of an identity with an incarnation. It keeps out the
+// releases that would ignore the incarnation.
+const recoveredFormat = 2
 
 // maxIdentityBytes bounds how much of the file is read. It is enough for 1,000 founders.
 const maxIdentityBytes = 1 << 20
@@ -226,7 +230,11 @@ func write(fsys vfs.FS, name string, id *Identity) error {
 }
 
 func encodeIdentity(id *Identity) ([]byte, error) {
-	inner, err := json.Marshal(id)
+	stored := *id
+	if id.Incarnation != 0 {
+		stored.Format = recoveredFormat
+	}
+	inner, err := json.Marshal(stored)
 	if err != nil {
 		return nil, fmt.Errorf("encoding the node's identity: %w", err)
 	}
@@ -247,11 +255,14 @@ func decodeIdentity(b []byte) (*Identity, error) {
 	var format struct {
 		Format int `json:"format"`
 	}
-	if err := json.Unmarshal(f.Identity, &format); err == nil && format.Format > FormatVersion {
-		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote it, or a later one", ErrNewerFormat, format.Format, FormatVersion)
+	if err := json.Unmarshal(f.Identity, &format); err == nil && format.Format > recoveredFormat {
+		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote it, or a later one", ErrNewerFormat, format.Format, recoveredFormat)
 	}
 	var id Identity
 	err := json.Unmarshal(f.Identity, &id)
+	if id.Format == recoveredFormat {
+		id.Format = FormatVersion
+	}
 	switch {
 	case crc32.Checksum(f.Identity, crc32.MakeTable(crc32.Castagnoli)) != f.CRC:
 		err = cmp.Or(err, errors.New("checksum mismatch"))
