@@ -66,6 +66,22 @@ func (s Survivor) FirstUncommitted(match func(raftpb.Entry) bool) (uint64, error
 	return math.MaxUint64, nil
 }
 
+// LastUnapplied returns the last entry that matches, or the zero entry if that is applied or there
+// is none. It may read the disk.
+func (s Survivor) LastUnapplied(match func(raftpb.Entry) bool) (raftpb.Entry, error) {
+	r := s.Replica
+	for i := r.log.LastIndex(); i > r.AppliedIndex(); i-- {
+		entries, err := r.log.Entries(i, i+1, math.MaxUint64)
+		if err == nil && match(entries[0]) {
+			return entries[0], nil
+		}
+		if err != nil && i > r.AppliedIndex() {
+			return raftpb.Entry{}, err
+		}
+	}
+	return raftpb.Entry{}, nil
+}
+
 // TakeOver commits the entries below an index, and drops the others. Entries of term follow them:
 // one with data, and the change that makes this replica the only member. term must be above all
 // earlier terms. The caller repeats the call until the replica leads a later one.

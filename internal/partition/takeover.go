@@ -31,6 +31,41 @@ func MembersFor(part *metadata.Partition, self uint64) []multiraft.Member {
 	})
 }
 
+// Reach says how far a replica's records go, those of an unfinished catch-up included. Among
+// replicas without one, it agrees with the order of multiraft.Position.
+type Reach struct {
+	Term uint64 // of the last entry or fetched batch
+	End  int64  // the offset after the last record
+}
+
+// Compare orders replicas so that the highest has all committed records of the others.
+func (r Reach) Compare(o Reach) int {
+	return cmp.Or(cmp.Compare(r.Term, o.Term), cmp.Compare(r.End, o.End))
+}
+
+// ReachOf returns the Reach of a replica whose log is at a position.
+func ReachOf(p *Partition, s multiraft.Survivor, at multiraft.Position) (Reach, error) {
+	last, err := s.LastUnapplied(func(e raftpb.Entry) bool { return len(Batches(e)) > 0 })
+	if err != nil {
+		return Reach{}, err
+	}
+	applied := p.hw.Load()
+	reach := Reach{at.LastTerm, applied}
+	logged := record.Each(Batches(last), func(h record.Header, _ []byte) error {
+		reach.End = h.LastOffset() + 1
+		return nil
+	})
+	err = p.store.With(func(l *segment.Log) error {
+		st := l.State()
+		fetched := Reach{uint64(max(l.EpochAt(st.End-1), 0)), st.End}
+		if st.End > max(applied, st.Start) && fetched.Compare(reach) > 0 {
+			reach = fetched
+		}
+		return nil
+	})
+	return reach, cmp.Or(logged, err)
+}
+
 // TakeOver has a replica continue alone with all records that it has (multiraft.Survivor). The
 // caller repeats the call until the replica leads in a term above term.
 //

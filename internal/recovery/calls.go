@@ -55,6 +55,7 @@ type reply struct {
 	Error    string             `json:",omitempty"`
 	Replica  uint64             `json:",omitempty"`
 	Position multiraft.Position `json:",omitzero"`
+	Reach    partition.Reach    `json:",omitzero"`
 	Leads    bool               `json:",omitempty"`
 	End      int64              `json:",omitempty"`
 	Open     []txn.Open         `json:",omitempty"`
@@ -191,7 +192,12 @@ func (s *Service) do(ctx context.Context, req *request, raftGroup uint64, out *r
 	switch survivor := (multiraft.Survivor{Replica: r}); req.Task {
 	case taskSurvey:
 		out.Replica, out.Leads, out.End = r.ID(), p.Leading() != 0, p.HighWatermark()
-		out.Position, err = await(ctx, clk, survivor.Position)
+		if out.Position, err = await(ctx, clk, survivor.Position); err == nil {
+			var unknown error // while the replica gets messages, its log may change under the read
+			if out.Reach, unknown = partition.ReachOf(p, survivor, out.Position); ref.Partition.Recovery.Stage == metadata.Choosing {
+				err = unknown
+			}
+		}
 	case taskLead:
 		err = lead(ctx, ref, p, survivor, out)
 	case taskJudge:

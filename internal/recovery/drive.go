@@ -93,7 +93,7 @@ func (r *round) survey(ctx context.Context, refs []metadata.PartitionRef) []logs
 			}
 			l.usable, l.term = append(l.usable, x.ID), max(l.term, a.Position.Term)
 			l.leads, l.copying = l.leads || a.Leads, l.copying || a.Position.Copying
-			if a.Position.Compare(l.best.Position) > 0 {
+			if cmp.Or(a.Reach.Compare(l.best.Reach), a.Position.Compare(l.best.Position)) > 0 {
 				l.best, l.node = a, x.Node
 			}
 		}
