@@ -123,7 +123,14 @@ func (s *storage) fetched(lo uint64, uncached []raftpb.Entry) {
 	s.uncached = nil
 }
 
-func (s *storage) Term(i uint64) (uint64, error) { return s.log.Term(i) }
+// Term hides the beginning of a log with entries, so that an empty replica always gets a snapshot.
+// Only a Survivor's log may begin at index 1, and its state does not follow from the entries alone.
+func (s *storage) Term(i uint64) (uint64, error) {
+	if i == 0 && s.log.LastIndex() > 0 {
+		return 0, raft.ErrCompacted
+	}
+	return s.log.Term(i)
+}
 
 func (s *storage) LastIndex() (uint64, error) { return s.log.LastIndex(), nil }
 

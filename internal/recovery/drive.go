@@ -56,7 +56,7 @@ func stepOf(p *metadata.Partition) controller.RecoveryStep {
 // logs is what the replicas of a partition have reported.
 type logs struct {
 	usable         []uint64 // ids of replicas
-	best           reply    // its LastIndex is 0 if no usable replica has a log
+	best           reply    // its Replica is 0 if no usable replica has entries or records
 	node           int32    // of best
 	term           uint64   // the highest that is known
 	leads, copying bool     // any of them
@@ -91,7 +91,7 @@ func (r *round) survey(ctx context.Context, refs []metadata.PartitionRef) []logs
 				}
 				continue
 			}
-			l.usable, l.term = append(l.usable, x.ID), max(l.term, a.Position.Term)
+			l.usable, l.term = append(l.usable, x.ID), max(l.term, a.Position.Term, a.Reach.Term)
 			l.leads, l.copying = l.leads || a.Leads, l.copying || a.Position.Copying
 			if cmp.Or(a.Reach.Compare(l.best.Reach), a.Position.Compare(l.best.Position)) > 0 {
 				l.best, l.node = a, x.Node
@@ -115,7 +115,7 @@ func (r *round) choose(ctx context.Context) (waits error) {
 		case l.copying:
 			waits = cmp.Or(waits, fmt.Errorf("a replica of %s has yet to give up catching up", nameOf(refs[i])))
 			continue
-		case l.best.Position.LastIndex == 0: // the survivors are new, and have received nothing
+		case l.best.Replica == 0: // the survivors are new, and have received nothing
 			step.To.Number, step.Replicas, step.Node = step.To.Number+1, nil, l.node
 		default:
 			step.To.Stage, step.To.Term, step.Replicas = metadata.Settling, l.term+metadata.RecoveryGap, []uint64{l.best.Replica}

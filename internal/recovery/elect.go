@@ -45,7 +45,7 @@ func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute b
 					node, nameOf(refs[i]), by, s.cfg.Node)
 			}
 		}
-		e := metadata.UncleanElection{Topic: refs[i].Topic.Name, Partition: p.Index, Node: l.node, Lost: l.lost, End: l.best.End, Empty: l.best.Position.LastIndex == 0}
+		e := metadata.UncleanElection{Topic: refs[i].Topic.Name, Partition: p.Index, Node: l.node, Lost: l.lost, End: l.best.End, Empty: l.best.Replica == 0}
 		e.Skipped = e.Empty && named == nil
 		number := p.Recovery.Number
 		if !e.Skipped && (!p.Recovery.Pending() || len(l.lost) > 0) {

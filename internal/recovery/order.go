@@ -132,9 +132,9 @@ func readLogs(fsys vfs.FS, dir string) (img *metadata.Image, logs map[uint64]Hol
 			m, err := replay(g.Checkpoint, entries, g.Hard.Term)
 			img = m.img
 			return err
-		case g.Last > 0:
+		default:
 			start, end, err := partition.Bounds(g.Checkpoint, entries)
-			logs[g.Group] = Holding{Here: err == nil, Damaged: err != nil, Start: start, End: end}
+			logs[g.Group] = Holding{Here: err == nil && (g.Last > 0 || end > 0), Damaged: err != nil, Start: start, End: end}
 		}
 		return nil
 	})
