@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -97,4 +98,25 @@ func (p *peers) notRemoved(peer transport.PeerInfo) error {
 		return fmt.Errorf("the process that answers as node %d was removed from the cluster: stop it", peer.NodeID)
 	}
 	return nil
+}
+
+// listenFirst is longer than the pause between a peer's attempts to connect.
+const listenFirst = 3 * time.Second
+
+// mayFoundAlone keeps an empty node that names no other from founding a second cluster. It may be
+// the first node of a cluster that has grown since, and then the others keep trying to connect.
+func (p *peers) mayFoundAlone() error {
+	n := p.node
+	other := func(m config.Peer) bool { return m.ID != n.cfg.ID() }
+	if n.server == nil || n.formation.Identity().ClusterID != "" || slices.ContainsFunc(n.cfg.Members(), other) {
+		return nil
+	}
+	for range 30 { // a process that stands still does not listen
+		pause(n.ctx, listenFirst/30)
+		if peer := n.server.Seeker(); peer != nil {
+			return fmt.Errorf("the data directory is empty, but node %d expects this node in the cluster %s: mount its disk, "+
+				"or add the other nodes to --peers so that it gets its records back", peer.NodeID, peer.ClusterID)
+		}
+	}
+	return n.ctx.Err()
 }

@@ -347,6 +347,9 @@ func (n *Node) run() error {
 		return m.Err()
 	}
 	n.waitingFor("peers, to form the cluster")
+	if err := n.peers.mayFoundAlone(); err != nil {
+		return err
+	}
 	if _, err := n.formation.Run(n.ctx); err != nil {
 		return first(err)
 	}

@@ -46,7 +46,7 @@ func (o *Overview) judgeDown(j *judge, c *census, n *Node) {
 	do := remedy{advice: "Start it again.", step: ShowNodes}
 	needed := o.headless || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
 	if !needed && o.upgraded() {
-		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the other nodes, or it founds a second cluster."
+		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the other nodes, or it may found a second cluster."
 	}
 	retire := Action{"cluster", "drain", id, "--wait"}.then("cluster", "remove", id, "--execute")
 	switch {

@@ -145,15 +145,23 @@ func mismatch(self, peer PeerInfo) string {
 	return ""
 }
 
+// Seeker returns the node id and the cluster of the last peer that has asked for this node before
+// it had a cluster, nil if there was none.
+func (s *Server) Seeker() *PeerInfo { return s.seeker.Load() }
+
 // admit checks the identity of the node that opens a stream or sends a call. A refusal is logged,
 // and returned as a gRPC status.
 func (s *Server) admit(ctx context.Context, what, remote string) (PeerInfo, error) {
 	self := s.cfg.self()
-	if self.ClusterID == "" || s.cfg.joining() {
-		return PeerInfo{}, status.Errorf(codeNotFormed, "node %d belongs to no cluster yet", self.NodeID)
-	}
 	md, _ := metadata.FromIncomingContext(ctx)
 	peer, err := parseHeaders(md)
+	if self.ClusterID == "" || s.cfg.joining() {
+		conn, _ := grpcpeer.FromContext(ctx)
+		if target, bad := mdInt32(md, mdTarget); err == nil && bad == nil && target == self.NodeID && impostor(conn, peer.NodeID) == "" {
+			s.seeker.Store(&PeerInfo{NodeID: peer.NodeID, ClusterID: peer.ClusterID})
+		}
+		return PeerInfo{}, status.Errorf(codeNotFormed, "node %d belongs to no cluster yet", self.NodeID)
+	}
 	var reason string
 	if err != nil {
 		reason = err.Error()

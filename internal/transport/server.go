@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -43,6 +44,7 @@ type Server struct {
 	listener *netlimit.Listener
 	grpc     *grpc.Server
 	refusals throttledLog
+	seeker   atomic.Pointer[PeerInfo]
 
 	mu      sync.Mutex
 	started bool

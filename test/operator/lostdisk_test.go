@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -43,4 +44,29 @@ func TestADiskIsLost(t *testing.T) {
 	retry(wait)
 	c.Nodes[0].Kill()
 	retry("[ $(chronik consume safe -e | wc -l) = 100 ]")
+}
+
+// The first node of a cluster that has grown may name only itself.
+func TestAnEmptyNodeThatIsExpectedFoundsNoCluster(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	c := start(t)
+	n := c.Node(1)
+	n.Use("", "--peers", "1@"+n.Raft)
+	for attempt := 1; !strings.Contains(n.Tail(), "expects this node in the cluster"); attempt++ {
+		if attempt > 3 { // on a busy machine the others may come too late
+			t.Fatal("it has founded a cluster")
+		}
+		n.Kill()
+		c.wipe(n)
+		within(t, func(ctx context.Context) error {
+			err := n.Start()
+			_ = n.AwaitReady(ctx) // it fails once the process has ended
+			return err
+		})
+	}
+	n.Kill()
+	n.Use("")
+	c.bringUp(n)
+	c.repeat("chronik cluster status", func(_ string, err error) bool { return err == nil })
 }
