@@ -141,7 +141,7 @@ func notRetired(b *metadata.Builder, n *metadata.Node) error {
 		return nil
 	}
 	return refuse(ErrNodeIdentity, "data directory %s is that of a node that was removed from the cluster, or has run with another directory since: "+
-		"to come back, start the node with an empty --data-dir", n.Dir)
+		"to come back, start the node with an empty --data-dir. If records were given up with this one, keep it: chronik log dump --committed reads them", n.Dir)
 }
 
 func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refusal, damage error) {

@@ -43,7 +43,7 @@ func clusterDrain(o *options) *cobra.Command {
 	var cancel, wait bool
 	cmd := &cobra.Command{Use: "drain NODE", Short: "Hand over and empty a node, so that it can be removed", Args: cobra.ExactArgs(1),
 		Long: "Hand over everything that a node leads, and move everything that it holds to other nodes. It gets nothing new until --cancel. " +
-			"The command is refused if the other nodes can't take everything. When the node is empty, stop it, and run: chronik cluster remove NODE",
+			"The command is refused if the other nodes can't take everything. When the node is empty, stop it, and run: chronik cluster remove NODE --execute",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
@@ -58,7 +58,7 @@ func clusterDrain(o *options) *cobra.Command {
 				if err := s.Configure(ctx, fmt.Sprint(id), config.Drain, nil); err != nil {
 					return err
 				}
-				fmt.Fprintf(s.errs, "node %d takes part again; partitions come back to it by themselves\n", id)
+				fmt.Fprintf(s.errs, "node %d takes part again; partitions come back to it by themselves, unless balancing is paused\n", id)
 				return nil
 			}
 			yes := "true"
@@ -159,7 +159,7 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 		needed := o.NeedsVote(id)
 		switch {
 		case !needed && good:
-			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d\n", id, id)
+			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d --execute\n", id, id)
 			return nil
 		case needed && look >= voteLooks:
 			return fmt.Errorf("node %d is empty, but the cluster's metadata has no majority without its vote: "+

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 )
 
 // raftLogger is raft's logger on top of slog. Raft's info and debug lines are logged at debug level
@@ -20,7 +21,7 @@ func (l *raftLogger) Debugf(format string, v ...any)   { l.printf(slog.LevelDebu
 func (l *raftLogger) Info(v ...any)                    { l.print(slog.LevelDebug, v) }
 func (l *raftLogger) Infof(format string, v ...any)    { l.printf(slog.LevelDebug, format, v) }
 func (l *raftLogger) Warning(v ...any)                 { l.print(slog.LevelWarn, v) }
-func (l *raftLogger) Warningf(format string, v ...any) { l.printf(slog.LevelWarn, format, v) }
+func (l *raftLogger) Warningf(format string, v ...any) { l.printf(warningLevel(format), format, v) }
 func (l *raftLogger) Error(v ...any)                   { l.print(slog.LevelError, v) }
 func (l *raftLogger) Errorf(format string, v ...any)   { l.printf(slog.LevelError, format, v) }
 
@@ -41,4 +42,12 @@ func (l *raftLogger) printf(level slog.Level, format string, v []any) {
 	if l.on(level) {
 		l.l.Log(context.Background(), level, "raft: "+fmt.Sprintf(format, v...))
 	}
+}
+
+// warningLevel lowers the library's warning that a learner can't campaign, which is as intended.
+func warningLevel(format string) slog.Level {
+	if strings.Contains(format, "is unpromotable") {
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
 }

@@ -132,6 +132,8 @@ func replicaTrouble(c *Core, p *metadata.Partition) (metadata.Cause, string) {
 		return metadata.Refilled, ""
 	case multiraft.NeedsAllVotes(r):
 		return metadata.NeedsAllVotes, ""
+	case int(p.Wanted) > len(p.Replicas) && !p.Recovery.Pending():
+		return metadata.Regrowing, ""
 	}
 	return "", ""
 }

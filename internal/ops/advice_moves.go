@@ -76,8 +76,10 @@ func (o *Overview) Obstacles(node int32) (found []Finding, stuck bool) {
 	for _, n := range o.nodes {
 		o.judgeTroubles(j, n)
 	}
-	o.judgeLeaderless(j, o.census())
-	o.judgeMoves(j)
+	o.judgeLeaderless(j, o.census(node))
+	own := *o
+	own.Moving = slices.DeleteFunc(slices.Clone(o.Moving), func(m Move) bool { return !slices.Contains(m.Replicas, node) })
+	own.judgeMoves(j)
 	for i := range o.topics {
 		t := &o.topics[i]
 		for k := range t.Partitions {

@@ -77,8 +77,8 @@ func (o *Overview) judgeHeadless(j *judge) {
 		if len(up) > 1 {
 			command = append(command, "--keep", List(up[1:]))
 		}
-		advice = fmt.Sprintf("It has no majority without %s: start what is down, with its data. Only if that is lost for good, stop all nodes, run this "+
-			"on the machine of node %d, and start the survivors again. Without --execute it shows what is lost: %s --execute", nodesNamed(down), up[0], command)
+		advice = fmt.Sprintf("It has no majority without %s: start what is down, with its data. Only if that is lost for good, stop all nodes, and "+
+			"see on the machine of node %d what would be lost. Then repeat this with --execute, and start the survivors: %s", nodesNamed(down), up[0], command)
 	}
 	j.bad(remedy{advice: advice, step: ShowNodes}, "the cluster's metadata has no leader, and nothing can be created or changed")
 }

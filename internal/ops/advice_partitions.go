@@ -98,6 +98,7 @@ func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) 
 // census sorts the partitions by their problems.
 type census struct {
 	partitions int
+	partial    bool // those of other nodes are left out
 	leaderless [outages]affected
 	// byDown divides leaderless[nodesDown] by the list of the nodes that are down. One node may be
 	// lost while another only restarts, so no command may give up both.
@@ -107,15 +108,34 @@ type census struct {
 	// closed, or its disk is full, or neither.
 	absent, full, catchUp affected
 	few                   Named // topics with fewer than three replicas
+	growing               Named // see Overview.grows
 }
 
-func (o *Overview) census() *census {
-	c := &census{byDown: map[string]*affected{}}
+// grows says whether a partition has fewer than three replicas, and will have three if one waits.
+func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) bool {
+	m := o.move(topic, p.Partition)
+	if len(p.Replicas)-len(m.Adding) >= 3 {
+		return false
+	}
+	return len(p.Replicas)-len(m.Removing) >= 3 || o.troubles.causes[replicaOn{p.Leader, topic, p.Partition}] == metadata.Regrowing && len(o.takers()) >= 3
+}
+
+// takers returns the nodes that can get replicas.
+func (o *Overview) takers() []int32 {
+	return slices.DeleteFunc(o.ids(true), func(id int32) bool { return o.node(id).Draining })
+}
+
+// census counts the partitions of a node, or all if it is -1.
+func (o *Overview) census(node int32) *census {
+	c := &census{byDown: map[string]*affected{}, partial: node >= 0}
 	for i := range o.topics {
 		t := &o.topics[i]
 		for k := range t.Partitions {
-			c.partitions++
 			p := &t.Partitions[k]
+			if c.partial && !slices.Contains(p.Replicas, node) {
+				continue
+			}
+			c.partitions++
 			missing := o.missing(t, p)
 			if len(missing) > 0 {
 				c.lacking.add(*t.Topic, p.Partition, nil)
@@ -139,7 +159,9 @@ func (o *Overview) census() *census {
 				}
 				to.add(*t.Topic, p.Partition, []int32{id})
 			}
-			if len(p.Replicas) < 3 && !t.IsInternal && !slices.Contains(c.few[max(len(c.few)-1, 0):], *t.Topic) {
+			if o.grows(*t.Topic, p) {
+				c.growing = append(c.growing, PartitionName(*t.Topic, p.Partition))
+			} else if len(p.Replicas) < 3 && !t.IsInternal && !slices.Contains(c.few[max(len(c.few)-1, 0):], *t.Topic) {
 				c.few = append(c.few, *t.Topic)
 			}
 		}
@@ -193,11 +215,11 @@ func (o *Overview) offerUnclean(do *remedy, c *census, a *affected, condition st
 		return
 	}
 	which := a.topics
-	if len(a.names) < c.withoutLeader() {
+	if c.partial || len(a.names) < c.withoutLeader() {
 		which = []string{a.topics[0], "-p", List(a.first)}
 	}
-	do.advice += condition + " continue with the records that are left. Without --execute this shows what is lost:"
-	do.action = slices.Concat(Action{"cluster", "elect", "--unclean"}, which, Action{"--execute"})
+	do.advice += condition + " see what would be lost, and then repeat this with --execute:"
+	do.action = slices.Concat(Action{"cluster", "elect", "--unclean"}, which)
 }
 
 func (c *census) withoutLeader() (n int) {
@@ -207,7 +229,15 @@ func (c *census) withoutLeader() (n int) {
 	return n
 }
 
+func (c *census) growth() string {
+	return fmt.Sprintf("%s still getting more replicas: %s", c.growing.counted("partition is", "partitions are"), c.growing)
+}
+
 func (c *census) judgeLacking(j *judge) {
+	if len(c.growing) > 0 {
+		c.growing.usersFirst()
+		j.note(remedy{"Wait before you stop a node:", Action{"cluster", "restart-ready", "--wait"}, ShowMoves, ""}, "%s", c.growth())
+	}
 	names := c.lacking.names
 	if len(names) == 0 {
 		return
@@ -228,12 +258,7 @@ func (c *census) judgeLacking(j *judge) {
 // judgeFew advises three replicas if there are nodes for them. It never advises two, because such
 // a partition stops when either node does.
 func (o *Overview) judgeFew(j *judge, topics Named) {
-	var takers []int32
-	for _, n := range o.nodes {
-		if n.Up && !n.Draining {
-			takers = append(takers, n.ID)
-		}
-	}
+	takers := o.takers()
 	if len(topics) == 0 || len(takers) < 3 {
 		return
 	}

@@ -197,6 +197,9 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 	if o.headless && (node < 0 || o.node(node).Up) {
 		return "the cluster's metadata has no leader", nil, nil
 	}
+	if c := o.census(node); len(c.growing) > 0 {
+		return c.growth(), nil, nil
+	}
 	if last := o.lastSound(node); len(last) > 0 {
 		return fmt.Sprintf("%s being repaired from the only sound replica: %s", last.counted("partition is", "partitions are"), last), nil, nil
 	}

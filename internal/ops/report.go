@@ -158,7 +158,7 @@ const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --se
 func (o *Overview) Report() *Report {
 	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
 	j := &judge{found: r.Findings}
-	c, up := o.census(), len(o.ids(true))
+	c, up := o.census(-1), len(o.ids(true))
 	r.Partitions, r.Leaderless, r.UnderReplicated = c.partitions, c.withoutLeader(), len(c.lacking.names)
 	for _, n := range o.nodes {
 		if n.Up {
@@ -180,7 +180,11 @@ func (o *Overview) Report() *Report {
 	o.agreement.judgeListeners(j)
 	o.agreement.judgeConfigs(j, o.nodes)
 	if n := len(o.quorum); n == 2 || n > 0 && n < min(3, up) {
-		j.note(remedy{advice: "Add nodes: the third one makes it three by itself."}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
+		advice := "Add nodes: the third one makes it three by itself."
+		if len(o.takers()) >= 3 {
+			advice = "More nodes get a vote within seconds."
+		}
+		j.note(remedy{advice: advice}, "%d nodes vote on the cluster's metadata, and nothing can be created or changed while one of them is down", n)
 	}
 	if o.headless {
 		o.judgeHeadless(j)
@@ -193,7 +197,7 @@ func (o *Overview) Report() *Report {
 	if slices.Contains(o.quorum, removedNode) {
 		j.note(remedy{advice: "Wait before you stop another node:", action: Action{"cluster", "restart-ready", "--wait"}}, removedVoter)
 	}
-	if lagging := slices.DeleteFunc(slices.Clone(o.lagging), func(id int32) bool { return id == removedNode }); len(lagging) > 0 {
+	if lagging := without(o.lagging, append(o.ids(false), removedNode)); len(lagging) > 0 {
 		j.bad(remedy{advice: "Look at the logs of these nodes."}, "nodes %s lag behind with the cluster's metadata", List(lagging))
 	}
 	o.judgeFew(j, c.few)

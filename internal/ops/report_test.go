@@ -129,3 +129,20 @@ func TestAdvisedCommandsReachTheSameCluster(t *testing.T) {
 		t.Error(f.Do)
 	}
 }
+
+func TestTheOnlyCopyDoesNotStopWhileItGetsReplicas(t *testing.T) {
+	o := troubled()
+	o.nodes, o.topics = o.nodes[:3], o.topics[2:]
+	o.troubles.causes = map[replicaOn]metadata.Cause{{1, "single", 0}: metadata.Regrowing}
+	for node, waits := range map[int32]bool{-1: true, 1: true, 2: false} {
+		if reason, _, _ := o.Stoppable(node); (reason != "") != waits {
+			t.Errorf("node %d: %q", node, reason)
+		}
+	}
+}
+
+func TestADrainNamesOnlyItsOwnPartitions(t *testing.T) {
+	if found, _ := troubled().Obstacles(3); len(found) > 0 {
+		t.Errorf("%+v", found)
+	}
+}

@@ -93,12 +93,14 @@ const (
 	registerInterval = 200 * time.Millisecond
 	// claimInterval takes its place while the node's old data directory can't be retired.
 	claimInterval = time.Second
+	// registerPatience is the time after which the log names the remedies.
+	registerPatience = 25 * time.Second
 )
 
 // Register repeats attempt, which registers this node with the cluster, until it succeeds, the
 // cluster refuses the node's identity, or ctx ends.
 func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt func(context.Context) error) error {
-	for {
+	for warnAt := clk.Now().Add(registerPatience); ; {
 		limited, cancel := clock.WithTimeout(ctx, clk, registerTimeout)
 		err := attempt(limited)
 		cancel()
@@ -109,6 +111,11 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 		if !errors.Is(err, controller.ErrNodeInUse) {
 			pause = registerInterval
 			logger.Info("registering with the cluster has failed; it is tried again", "error", err)
+			if clk.Now().After(warnAt) {
+				warnAt = clk.Now().Add(10 * registerPatience)
+				logger.Warn("this node serves no clients until it reaches a majority of its cluster: start the other nodes, and check the network. " +
+					"If most disks are lost for good, see chronik recover --help")
+			}
 		}
 		if err := clock.Sleep(ctx, clk, pause); err != nil {
 			return err

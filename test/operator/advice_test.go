@@ -120,7 +120,7 @@ func TestAdviceForAPartitionWithoutAMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.follow(c.advice("waits with an empty disk", "--execute"))
-	c.follow(c.advice("no leader.*orders-0", "are lost.*--unclean"))
+	c.follow(c.advice("no leader.*orders-0", "are lost.*repeat this with --execute") + " --execute")
 	c.cured("no leader")
 }
 
@@ -135,9 +135,16 @@ func TestAdviceForALostMajority(t *testing.T) {
 		t.Errorf("these remedies need the metadata:\n%s", out)
 	}
 	within(t, c.Node(1).Terminate)
-	c.follow(advice)
+	c.follow(advice + " --execute")
 	c.bringUp(c.Node(1))
 	c.cured("no leader")
+
+	c.wipe(c.Node(2))
+	c.wipe(c.Node(3))
+	c.bringUp(c.Node(2), c.Node(3))
+	c.must("chronik cluster restart-ready 1 --wait")
+	c.Node(1).Kill()
+	c.repeat("chronik consume orders -e | diff - <(seq 100)", func(_ string, err error) bool { return err == nil })
 }
 
 func TestAdviceAfterACrashWithWriteCaching(t *testing.T) {
