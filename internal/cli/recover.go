@@ -105,7 +105,7 @@ func printRecovery(out io.Writer, plan *recovery.Plan) error {
 		rest = rest[n:]
 	}
 	fmt.Fprintf(w, "\nThe latest changes of topics, configs, users and ACLs may be missing too. Open transactions without a decision are aborted.\n"+
-		"The nodes %v must be stopped for good: their data directories will be refused. If one of them has survived, name it with --keep.\n", plan.Lost)
+		"The nodes %v must be stopped for good: the survivors refuse their data directories, and together they could go on as a second cluster. If one of them has survived, name it with --keep.\n", plan.Lost)
 	if plan.Majority {
 		fmt.Fprintln(w, "The survivors seem to be a majority, and then need no recovery: start them, and see chronik cluster status.")
 	}
