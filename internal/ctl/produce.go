@@ -43,7 +43,7 @@ func produceCommand() *cobra.Command {
 	cmd := connected(&cobra.Command{Use: "produce TOPIC", Short: "Write records from standard input or files", Args: cobra.ExactArgs(1),
 		Long: "Write records. Each line of standard input, or of the files in --file, is a record; with --whole each file is one record. The command ends when the input has ended and every record is acknowledged.\n\n" +
 			"With --input json the input is the output of chronik consume -o json or kcat -J, and the records get their keys, values, headers and times back.\n\n" +
-			"With --input objects the input is JSON lines or a JSON array, and each object becomes a value. --key-column and --time-column imply it, except for tables.\n\n" +
+			"With --input objects the input is JSON lines or a JSON array, and each object becomes a value. --key-column and --time-column imply it unless --input csv is given.\n\n" +
 			"With --input csv the input is a table with a row that names the columns. Each further row becomes a JSON object with the text of its cells. Commas, semicolons, tabs and | are recognised between cells.",
 		Example: "  chronik produce orders --input csv -f orders.csv --key-column id --preview\n" +
 			"  seq 1 100 | chronik produce numbers -z zstd\n" +

@@ -142,6 +142,9 @@ func printed(raw json.RawMessage) (*kgo.Record, error) {
 	if k, ok := asKcat(raw); ok {
 		return k.record()
 	}
+	if err.Error() == `json: unknown field "key"` { // as rpk prints headers
+		return nil, fmt.Errorf(`%w: a header has "name" and "value"`, err)
+	}
 	return nil, fmt.Errorf("%w (to write each object as a value, give --input objects)", err)
 }
 

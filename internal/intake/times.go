@@ -148,6 +148,11 @@ func (w *Reader) timeOf(text string) (time.Time, error) {
 		return time.Time{}, errors.New("the time is empty: fill it in, or remove the row if it has no data, such as one of totals or units")
 	}
 	at, err := w.readTime(text)
+	if w.TimeFormat == "" && w.sent == w.Skip && err == nil {
+		if _, err := time.Parse("200601021504", tidy(text)); err == nil {
+			w.Note(fmt.Sprintf("%s is read as milliseconds since 1970: for a date, give --time-format %%Y%%m%%d%%H%%M", text))
+		}
+	}
 	if zone, offset := at.Zone(); offset != 0 && w.sent == w.Skip { // once
 		inUTC, _ := timeReader(w.TimeFormat, time.UTC)
 		if other, _ := inUTC(text); err == nil && !other.Equal(at) {

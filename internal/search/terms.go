@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/big"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -218,9 +219,22 @@ func (c *comparison) holds(v value) bool {
 	return order < 0 && c.op[0] == '<' || order > 0 && c.op[0] == '>' || order == 0 && strings.HasSuffix(c.op, "=")
 }
 
+var (
+	day      = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d{4}\b`)
+)
+
+// toDay cuts the clock off a time on the day that is wanted, so that a date stands for its day.
+func (c *comparison) toDay(text []byte) []byte {
+	if n := len(c.want); len(text) > n && (text[n] == 'T' || text[n] == ' ') && string(text[:n]) == c.want && day.MatchString(c.want) {
+		return text[:n]
+	}
+	return text
+}
+
 // equals compares JSON's numbers by their values, and all else as written: "007" is not 7.
 func (c *comparison) equals(v value) bool {
-	if string(v.text) == c.want {
+	if string(c.toDay(v.text)) == c.want {
 		return true
 	}
 	if v.kind == literal {
@@ -237,7 +251,7 @@ func (c *comparison) equals(v value) bool {
 // order compares numbers with numbers, also with those in strings, and text with text.
 func (c *comparison) order(v value) (order int, ok bool) {
 	if !c.numeric {
-		return bytes.Compare(v.text, []byte(c.want)), v.kind == words
+		return bytes.Compare(c.toDay(v.text), []byte(c.want)), v.kind == words
 	}
 	have := string(bytes.TrimSpace(v.text))
 	n, ok := number(have)
@@ -272,6 +286,8 @@ func (c *comparison) doubt() string {
 	_, readable := number(c.want)
 	misspelt := !readable && strings.ContainsAny(c.want, digits) && c.has(figure) && !c.has(word)
 	switch {
+	case strings.ContainsAny(c.op, "<>") && yearLast.MatchString(c.want):
+		return fmt.Sprintf("%q is compared as text, which orders only dates like 2026-01-31 by time.", c.want)
 	case misspelt, !c.numeric && c.has(scalar) && !c.has(compared):
 		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
 	case c.has(unread) && c.has(compared):
@@ -281,6 +297,8 @@ func (c *comparison) doubt() string {
 		return fmt.Sprintf("No record that was searched has %s. Mind upper and lower case, and give the whole path, as in items[0].sku.", c.field)
 	case !c.has(scalar):
 		return fmt.Sprintf("The field %s is an object or a list: name a part of it, or use contains.", c.field)
+	case !c.has(compared) && c.has(unread):
+		return fmt.Sprintf("The field %s holds no numbers like 1250.5. Those with commas or units can't be ordered.", c.field)
 	case !c.has(compared):
 		return fmt.Sprintf("The field %s holds no numbers. To compare text, write %q.", c.field, c.want)
 	case c.has(otherCase):

@@ -22,6 +22,7 @@ func TestNumbersThatAreNotReadAsSuchAreNamed(t *testing.T) {
 		{"total = 1,000", `1000 5`, "Write numbers"}, {"total != 12,5", `12.5 null`, "Write numbers"},
 		{"total > 1,000", `"5" "" "2000"`, "Write numbers"}, {"total < $250", `"5"`, "Write numbers"},
 		{"total > 1000", `"999.00" "1,200.00"`, "left out"}, {"total > 10", `"11" "12,50"`, "left out"},
+		{"total > 250", `"300,50"`, "with commas"}, {"total < 01.02.2026", `"31.01.2026"`, "as text"},
 		{"total > 10", `11 null "" "n/a"`, ""}, {"total = A1", `"7" "B2"`, ""}, {"total != null", `7`, ""}, {`total = "8"`, `"7"`, ""},
 	} {
 		s := Parse(c[0])
@@ -38,6 +39,14 @@ func TestNullContainsNothing(t *testing.T) {
 	for _, typed := range []string{"key contains u", "name contains ul"} {
 		if Parse(typed).Match(&kgo.Record{Value: []byte(`{"name":null}`)}) {
 			t.Errorf("%s finds null", typed)
+		}
+	}
+}
+
+func TestADateStandsForItsDay(t *testing.T) {
+	for op, want := range map[string]bool{"<": false, "<=": true, "=": true, "!=": false, ">=": true, ">": false} {
+		if Parse("day "+op+" 2026-01-31").Match(&kgo.Record{Value: []byte(`{"day":"2026-01-31T10:00:00Z"}`)}) != want {
+			t.Errorf("%s is not %v", op, want)
 		}
 	}
 }
