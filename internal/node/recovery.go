@@ -25,6 +25,7 @@ func newRecovery(c *Core) *recovery.Service {
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, ElectionTimeout: c.cfg.Limits.ElectionTimeout,
 		Peers: c.env.Peers, View: c.view, WAL: c.env.WAL, RaftGroups: c.raft, Partitions: c.partitions, Metadata: c.metadata,
 		Controller: c.controller, Groups: c.coordinator, Transactions: c.transactions, Registry: c.Registry, Reconciled: c.reconciler.Await,
+		WhyClosed: c.reconciler.WhyClosed,
 	})
 }
 

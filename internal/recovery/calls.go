@@ -53,6 +53,7 @@ type request struct {
 // reply is the outcome of a task for one Raft group on one node.
 type reply struct {
 	Error    string             `json:",omitempty"`
+	Closed   bool               `json:",omitempty"` // the replica is not open, but may be sound
 	Replica  uint64             `json:",omitempty"`
 	Position multiraft.Position `json:",omitzero"`
 	Reach    partition.Reach    `json:",omitzero"`
@@ -187,6 +188,10 @@ func (s *Service) do(ctx context.Context, req *request, raftGroup uint64, out *r
 	p, open := s.cfg.Partitions.Group(raftGroup)
 	r, registered := s.cfg.RaftGroups.Group(raftGroup)
 	if !exists || !open || !registered {
+		if exists {
+			cause, _ := s.cfg.WhyClosed(ref.Partition)
+			out.Closed = cause != "" && cause != metadata.Fenced
+		}
 		return errors.New("the replica is not open")
 	}
 	switch survivor := (multiraft.Survivor{Replica: r}); req.Task {

@@ -64,6 +64,7 @@ type logs struct {
 	why            error    // the first of these is lost
 	unreached      []int32  // those of lost that this node can't reach
 	slow           error    // a node that can be reached has not answered
+	closed         error    // one of lost may be sound, and only is not open
 }
 
 // survey asks all replicas of partitions for their logs.
@@ -88,6 +89,8 @@ func (r *round) survey(ctx context.Context, refs []metadata.PartitionRef) []logs
 					l.slow = err
 				} else if a.unanswered {
 					l.unreached = append(l.unreached, x.Node)
+				} else if a.Closed && !p.Lost(x.ID) {
+					l.closed = err
 				}
 				continue
 			}

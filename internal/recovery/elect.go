@@ -47,6 +47,9 @@ func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute b
 		}
 		e := metadata.UncleanElection{Topic: refs[i].Topic.Name, Partition: p.Index, Node: l.node, Lost: l.lost, End: l.best.End, Empty: l.best.Replica == 0}
 		e.Skipped = e.Empty && named == nil
+		if l.closed != nil && !e.Skipped {
+			return nil, fmt.Errorf("%w, but may be sound: chronik cluster status says how to open it. To give it up, stop that node", l.closed)
+		}
 		number := p.Recovery.Number
 		if !e.Skipped && (!p.Recovery.Pending() || len(l.lost) > 0) {
 			number++

@@ -45,6 +45,8 @@ type Config struct {
 	Registry     *registry.Registry
 	// Reconciled returns once the node's replicas are as the image at an index says.
 	Reconciled func(ctx context.Context, index uint64) error
+	// WhyClosed says why the node could not open its replica of a partition.
+	WhyClosed func(*metadata.Partition) (cause metadata.Cause, detail string)
 }
 
 // Service is a node's part in recoveries. It is safe for concurrent use.

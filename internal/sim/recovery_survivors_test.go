@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"io/fs"
 	"strings"
 	"testing"
 	"time"
@@ -108,4 +109,25 @@ func TestARecoveryComparesFetchedRecordsToo(t *testing.T) {
 	m.must(m.Run(time.Second))
 	m.Kill(2)
 	m.recoverInCatchUp(func() { m.Isolate(1, false) }, 2)
+}
+
+// Node 3 runs and has the only replica, whose files it may not open.
+func TestAnUncleanElectionGivesUpNoReplicaThatIsOnlyClosed(t *testing.T) {
+	m := wreck{newLostDisks(t, 3, 3)}
+	m.Kill(3)
+	forbidden := m.w.Nodes[2].FS.Inject(vfs.Fault{Match: "/*/topics/t/*", Count: -1, Err: fs.ErrPermission})
+	m.must(m.Start(3))
+	m.must(m.Run(5 * time.Second))
+	if m.replica(m.w.Nodes[2], "t") != nil {
+		t.Fatal("the replica is open")
+	}
+	m.w.lostMajority = true
+	m.asClient(func(c *clients.Client) { c.ElectUnclean(m.w.LatestImage()) })
+	if p := m.image(2); p.Recovery.Number > 0 {
+		t.Fatalf("the sound replica on node 3 is given up: nodes %v, recovery %+v", p.Nodes(), p.Recovery)
+	}
+	forbidden.Remove()
+	m.Kill(3)
+	m.must(m.Start(3))
+	m.holds(3, "t", "0:kept")
 }
