@@ -105,18 +105,25 @@ const listenFirst = 3 * time.Second
 
 // mayFoundAlone keeps an empty node that names no other from founding a second cluster. It may be
 // the first node of a cluster that has grown since, and then the others keep trying to connect.
+// The directory remembers that, because a service manager repeats the start until one succeeds.
 func (p *peers) mayFoundAlone() error {
-	n := p.node
+	n, id := p.node, p.node.formation.Identity()
 	other := func(m config.Peer) bool { return m.ID != n.cfg.ID() }
-	if n.server == nil || n.formation.Identity().ClusterID != "" || slices.ContainsFunc(n.cfg.Members(), other) {
+	if n.server == nil || id.Member() || slices.ContainsFunc(n.cfg.Members(), other) {
 		return nil
 	}
-	for range 30 { // a process that stands still does not listen
+	for i := 0; i < 30 && id.ExpectedIn == ""; i++ { // a process that stands still does not listen
 		pause(n.ctx, listenFirst/30)
 		if peer := n.server.Seeker(); peer != nil {
-			return fmt.Errorf("the data directory is empty, but node %d expects this node in the cluster %s: mount its disk, "+
-				"or add the other nodes to --peers so that it gets its records back", peer.NodeID, peer.ClusterID)
+			id.ExpectedIn = fmt.Sprintf("%.64s", peer.ClusterID)
+			if err := id.Save(n.fs, n.cfg.DataDir); err != nil {
+				return err
+			}
 		}
+	}
+	if id.ExpectedIn != "" {
+		return fmt.Errorf("the data directory is new, but another node expects this node in the cluster %s: mount its disk, or add the other nodes "+
+			"to --peers so that it gets its records back. To found a new cluster, stop them and empty the directory", id.ExpectedIn)
 	}
 	return n.ctx.Err()
 }

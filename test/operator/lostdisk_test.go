@@ -65,8 +65,20 @@ func TestAnEmptyNodeThatIsExpectedFoundsNoCluster(t *testing.T) {
 			return err
 		})
 	}
+
+	// A service manager starts it again and again, also while no other node reaches it.
+	for _, each := range c.Nodes {
+		each.Kill()
+	}
+	within(t, func(ctx context.Context) error {
+		err := n.Start()
+		if n.AwaitReady(ctx) == nil {
+			t.Fatal("it has founded a cluster at a later start")
+		}
+		return err
+	})
 	n.Kill()
 	n.Use("")
-	c.bringUp(n)
+	c.bringUp(c.Nodes...)
 	c.repeat("chronik cluster status", func(_ string, err error) bool { return err == nil })
 }

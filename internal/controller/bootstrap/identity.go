@@ -72,6 +72,8 @@ type Identity struct {
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Recovery is set on the node that founds this incarnation, or has founded it.
 	Recovery *Recovery `json:"recovery,omitempty"`
+	// ExpectedIn is the id of a cluster that has asked for this node while the directory was empty.
+	ExpectedIn string `json:"expected_in,omitempty"`
 }
 
 // identityFile is the content of the file: the identity, and a CRC-32C of its JSON (one line, with
