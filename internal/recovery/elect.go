@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -61,7 +62,9 @@ func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute b
 		return plan, nil
 	}
 	if len(steps) > 0 {
-		if err := s.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion); err != nil {
+		if err := s.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion); errors.Is(err, controller.ErrOlderNode) {
+			return nil, fmt.Errorf("%w. If their disks are lost, start them all with this release and empty data directories, and see chronik cluster status", err)
+		} else if err != nil {
 			return nil, err
 		}
 		if err := r.commit(ctx, steps); err != nil {
