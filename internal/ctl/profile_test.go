@@ -80,3 +80,15 @@ func TestVariablesThatNameTwoClustersAreRefused(t *testing.T) {
 		t.Errorf("with variables that agree: %v", err)
 	}
 }
+
+func TestVariablesThatNameTwoRegistriesAreRefused(t *testing.T) {
+	_, other := twoRegistries(t)
+	t.Setenv(profileVariable, "prod")
+	t.Setenv(registryVariable, other.addr)
+	if err := runQuietly(schemaCommand(), "list --timeout 1m"); err == nil || other.requests.Load() > 0 {
+		t.Errorf("a command for prod made %d requests to the other registry: %v", other.requests.Load(), err)
+	}
+	if err := runQuietly(schemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil {
+		t.Errorf("with the flag: %v", err)
+	}
+}
