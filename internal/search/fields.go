@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // value is the content of a field. Its text may be a part of the record.
@@ -116,6 +118,35 @@ func decode(raw []byte) value {
 		return value{}
 	}
 	return value{[]byte(s), words}
+}
+
+// unescape returns a copy of b, which need not be JSON, with JSON's escapes undone.
+func unescape(b []byte) []byte {
+	out := make([]byte, 0, len(b))
+	for len(b) > 0 {
+		if b[0] != '\\' || len(b) == 1 {
+			out, b = append(out, b[0]), b[1:]
+		} else if i := strings.IndexByte(`"\/bfnrt`, b[1]); i >= 0 {
+			out, b = append(out, "\"\\/\b\f\n\r\t"[i]), b[2:]
+		} else if r := codeUnit(b); r < 0 {
+			out, b = append(out, b[0]), b[1:]
+		} else if both := utf16.DecodeRune(r, codeUnit(b[6:])); both != utf8.RuneError {
+			out, b = utf8.AppendRune(out, both), b[12:]
+		} else {
+			out, b = utf8.AppendRune(out, r), b[6:]
+		}
+	}
+	return out
+}
+
+// codeUnit returns the value of the \uXXXX with which b begins, or -1.
+func codeUnit(b []byte) rune {
+	if len(b) >= 6 && string(b[:2]) == `\u` {
+		if n, err := strconv.ParseUint(string(b[2:6]), 16, 16); err == nil {
+			return rune(n)
+		}
+	}
+	return -1
 }
 
 // pair finds NAME=VALUE among the words of a line, as logs have them.

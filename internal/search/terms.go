@@ -77,22 +77,15 @@ var lowered = func() (table [256]byte) {
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// in looks for the text in b, and in each string of JSON there that has escapes.
+// in looks for the text in b, also with JSON's escapes undone: twice, for JSON within a string.
 func (t *text) in(b []byte) bool {
-	if t.inPlain(b) {
-		return true
-	}
-	if bytes.IndexByte(b, '\\') < 0 {
-		return false
-	}
-	for i := bytes.IndexByte(b, '"'); i >= 0; i = bytes.IndexByte(b, '"') {
-		end := i + length(b[i:])
-		if bytes.IndexByte(b[i:end], '\\') >= 0 && t.inPlain(decode(b[i:end]).text) {
-			return true
+	for undone := 0; !t.inPlain(b); undone++ {
+		if undone == 2 || bytes.IndexByte(b, '\\') < 0 {
+			return false
 		}
-		b = b[end:]
+		b = unescape(b)
 	}
-	return false
+	return true
 }
 
 func (t *text) inPlain(b []byte) bool {
