@@ -138,7 +138,7 @@ func (p *parser) comparison() (term, error) {
 		}
 		c.number, c.numeric = number(c.want)
 	}
-	c.part = newText(c.want)
+	c.part, c.dated = newText(c.want), isoTime.MatchString(c.want)
 	p.comparisons = append(p.comparisons, c)
 	return c, nil
 }

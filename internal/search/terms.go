@@ -117,6 +117,7 @@ type comparison struct {
 	field, op, want string
 	path            []string
 	numeric         bool // want is a number without quotes
+	dated           bool // want is an isoTime
 	number          float64
 	part            *text // want, for contains
 	seen            atomic.Uint32
@@ -213,21 +214,26 @@ func (c *comparison) holds(v value) bool {
 }
 
 var (
-	day      = regexp.MustCompile(`^\d{4}-\d\d-\d\d$`)
+	isoTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d[\d:.Z+-]*)?$`)
 	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d{4}\b`)
 )
 
-// toDay cuts the clock off a time on the day that is wanted, so that a date stands for its day.
-func (c *comparison) toDay(text []byte) []byte {
-	if n := len(c.want); len(text) > n && (text[n] == 'T' || text[n] == ' ') && string(text[:n]) == c.want && day.MatchString(c.want) {
-		return text[:n]
+// asTyped writes a time on the wanted day in the wanted form: with its T or space, and no longer.
+// So a date stands for its whole day, and 12:00 for its minute.
+func (c *comparison) asTyped(text []byte) []byte {
+	const n = len("2026-01-31")
+	if !c.dated || len(text) <= n || text[n] != 'T' && text[n] != ' ' || string(text[:n]) != c.want[:n] {
+		return text
+	}
+	if text = bytes.Clone(text[:min(len(text), len(c.want))]); len(text) > n {
+		text[n] = c.want[n]
 	}
 	return text
 }
 
 // equals compares JSON's numbers by their values, and all else as written: "007" is not 7.
 func (c *comparison) equals(v value) bool {
-	if string(c.toDay(v.text)) == c.want {
+	if string(c.asTyped(v.text)) == c.want {
 		return true
 	}
 	if v.kind == literal {
@@ -244,7 +250,7 @@ func (c *comparison) equals(v value) bool {
 // order compares numbers with numbers, also with those in strings, and text with text.
 func (c *comparison) order(v value) (order int, ok bool) {
 	if !c.numeric {
-		return bytes.Compare(c.toDay(v.text), []byte(c.want)), v.kind == words
+		return bytes.Compare(c.asTyped(v.text), []byte(c.want)), v.kind == words
 	}
 	have := string(bytes.TrimSpace(v.text))
 	n, ok := number(have)
