@@ -133,6 +133,7 @@ const (
 	figure // a number
 	word   // neither a number, null nor empty
 	unread // it has digits, and could not be ordered as a number
+	otherDate
 	matched
 )
 
@@ -202,6 +203,9 @@ func (c *comparison) holds(v value) bool {
 		c.saw(compared)
 		return c.equals(v) == (c.op == "=")
 	}
+	if c.dated && !c.has(otherDate) && yearLast.Match(v.text) {
+		c.saw(otherDate)
+	}
 	order, ok := c.order(v)
 	if !ok {
 		if c.numeric && bytes.ContainsAny(v.text, digits) {
@@ -215,7 +219,7 @@ func (c *comparison) holds(v value) bool {
 
 var (
 	isoTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d[\d:.Z+-]*)?$`)
-	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d{4}\b`)
+	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d(?:\d\d)?\b`)
 )
 
 // asTyped writes a time on the wanted day in the wanted form: with its T or space, and no longer.
@@ -287,6 +291,8 @@ func (c *comparison) doubt() string {
 	switch {
 	case strings.ContainsAny(c.op, "<>") && yearLast.MatchString(c.want):
 		return fmt.Sprintf("%q is compared as text, which orders only dates like 2026-01-31 by time.", c.want)
+	case c.has(otherDate):
+		return fmt.Sprintf("The field %s holds dates that end with the year. They are compared as text, not by time.", c.field)
 	case misspelt, !c.numeric && c.has(scalar) && !c.has(compared):
 		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
 	case c.has(unread) && c.has(compared):
