@@ -219,6 +219,7 @@ func (c *comparison) holds(v value) bool {
 
 var (
 	isoTime  = regexp.MustCompile(`^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d[\d:.Z+-]*)?$`)
+	amount   = regexp.MustCompile(`^-?\d[\d.]*,[\d.,]+$|\p{Sc}`)
 	yearLast = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d(?:\d\d)?\b`)
 )
 
@@ -295,6 +296,8 @@ func (c *comparison) doubt() string {
 		return fmt.Sprintf("The field %s holds dates that end with the year. They are compared as text, not by time.", c.field)
 	case misspelt, !c.numeric && c.has(scalar) && !c.has(compared):
 		return fmt.Sprintf("The field %s holds no text, and %q is text. Write numbers as in 1250.5.", c.field, c.want)
+	case strings.ContainsAny(c.op, "<>") && amount.MatchString(c.want):
+		return fmt.Sprintf("%q is compared as text. Write numbers as in 1250.5.", c.want)
 	case c.has(unread) && c.has(compared):
 		return fmt.Sprintf("Some values of %s are left out, because they are no numbers like 1250.5.", c.field)
 	case !c.has(tried) || c.has(matched):
