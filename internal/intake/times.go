@@ -22,7 +22,7 @@ var directives = map[string]string{"%Y": "2006", "%y": "06", "%m": "1", "%b": "J
 var (
 	directive = regexp.MustCompile(`%.?|\d`) // Go's layouts would take a digit for a directive
 	decimal   = regexp.MustCompile(`^[-+]?\d{1,20}(\.\d{1,20})?$`)
-	mixedUp   = regexp.MustCompile(`(?:^|%[^HI])[^%]*%M|%[HI]:%m`)
+	mixedUp   = regexp.MustCompile(`(?:^|%[^HI])[^%]*%M|%[HI]:%m|%[mbBF].*%[HI][^%]*%m`)
 	eitherWay = regexp.MustCompile(`^\d\d?([/-])\d\d?[/-]\d\d(\d\d)?\b`)
 	// milliseconds has the length of each unit.
 	milliseconds = map[string]*big.Rat{"unix": big.NewRat(1000, 1), "unix-ms": big.NewRat(1, 1), "unix-us": big.NewRat(1, 1e3),
