@@ -1,7 +1,9 @@
 import java.util.Base64;
 import java.util.List;
 import java.util.Random;
+import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringSerializer;
 
 /** Measures how long an application's output stands still, on any cluster. LINES is the state of each task in the case "move", in kB. */
 final class Pauses extends Application {
@@ -53,11 +55,15 @@ final class Pauses extends Application {
         create(changelog);
         Random random = new Random(1);
         byte[] value = new byte[750];
-        for (int i = 0; i < 2 * lines; i++) {
-            random.nextBytes(value);
-            producer.send(new ProducerRecord<>(changelog, i % 2, "x" + (1_000_000_000 + i), Base64.getEncoder().encodeToString(value)));
+        var settings = properties();
+        settings.put("batch.size", 500_000);
+        settings.put("linger.ms", 50);
+        try (var loader = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            for (int i = 0; i < 2 * lines; i++) {
+                random.nextBytes(value);
+                loader.send(new ProducerRecord<>(changelog, i % 2, "x" + (1_000_000_000 + i), Base64.getEncoder().encodeToString(value)));
+            }
         }
-        producer.flush();
         flowing = true;
         start("a");
         awaitBalance(1);
