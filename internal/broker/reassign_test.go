@@ -128,7 +128,7 @@ func TestListPartitionReassignments(t *testing.T) {
 }
 
 // During a reassignment the added replicas are listed and not in sync, and the removed ones are
-// still listed.
+// still listed. The successor of a lost replica is not in sync either.
 func TestMetadataOfAMovingPartition(t *testing.T) {
 	c, b := newMoving(t)
 	moveTopic(c)
@@ -137,7 +137,7 @@ func TestMetadataOfAMovingPartition(t *testing.T) {
 	for i, p := range img.Topics.At("a").Partitions {
 		b.metadataPartition(img, &RequestContext{Version: 12}, p, &resp.Topics[0].Partitions[i])
 	}
-	for i, want := range [][2][]int32{{{1, 2}, {1, 2}}, {{2, 3, 1}, {2, 1}}, {{1, 2}, {1, 2}}} {
+	for i, want := range [][2][]int32{{{1, 2}, {1, 2}}, {{2, 3, 1}, {2, 1}}, {{1, 2}, {1}}} {
 		if p := resp.Topics[0].Partitions[i]; !slices.Equal(p.Replicas, want[0]) || !slices.Equal(p.ISR, want[1]) {
 			t.Errorf("partition %d: replicas %v, in sync %v, want %v", i, p.Replicas, p.ISR, want)
 		}
