@@ -98,7 +98,6 @@ func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) 
 // census sorts the partitions by their problems.
 type census struct {
 	partitions int
-	partial    bool // those of other nodes are left out
 	leaderless [outages]affected
 	// byDown divides leaderless[nodesDown] by the list of the nodes that are down. One node may be
 	// lost while another only restarts, so no command may give up both.
@@ -127,12 +126,12 @@ func (o *Overview) takers() []int32 {
 
 // census counts the partitions of a node, or all if it is -1.
 func (o *Overview) census(node int32) *census {
-	c := &census{byDown: map[string]*affected{}, partial: node >= 0}
+	c := &census{byDown: map[string]*affected{}}
 	for i := range o.topics {
 		t := &o.topics[i]
 		for k := range t.Partitions {
 			p := &t.Partitions[k]
-			if c.partial && !slices.Contains(p.Replicas, node) {
+			if node >= 0 && !slices.Contains(p.Replicas, node) {
 				continue
 			}
 			c.partitions++
@@ -173,16 +172,16 @@ func (o *Overview) judgeLeaderless(j *judge, c *census) {
 	for why := range outages {
 		if why == nodesDown && !o.headless {
 			for _, key := range slices.Sorted(maps.Keys(c.byDown)) {
-				o.judgeOutage(j, c, why, c.byDown[key])
+				o.judgeOutage(j, why, c.byDown[key])
 			}
 		} else if a := &c.leaderless[why]; len(a.names) > 0 {
-			o.judgeOutage(j, c, why, a)
+			o.judgeOutage(j, why, a)
 		}
 	}
 }
 
 // judgeOutage adds the fault of partitions that lack a leader for the same reason.
-func (o *Overview) judgeOutage(j *judge, c *census, why outage, a *affected) {
+func (o *Overview) judgeOutage(j *judge, why outage, a *affected) {
 	a.names.usersFirst()
 	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
 	switch why {
@@ -190,10 +189,10 @@ func (o *Overview) judgeOutage(j *judge, c *census, why outage, a *affected) {
 		do.advice = fmt.Sprintf("They need their replicas on %s, which are closed: see above.", nodes)
 	case nodesDown:
 		do.advice = fmt.Sprintf("They have no majority without %s: start what is down, with its data.", nodes)
-		o.offerUnclean(&do, c, a, " Only if that is lost for good,")
+		o.offerUnclean(&do, a, " Only if that is lost for good,")
 	case replicasLost:
 		do.advice = fmt.Sprintf("They have no majority, because their replicas on %s are lost or can't be trusted.", nodes)
-		o.offerUnclean(&do, c, a, " If that stays,")
+		o.offerUnclean(&do, a, " If that stays,")
 	case cachedRecords:
 		do.advice = fmt.Sprintf("After a crash, write.caching needs all replicas for an election, because the last records may only be on %s: start what is down.", nodes)
 		if !o.headless {
@@ -210,12 +209,20 @@ func (o *Overview) judgeOutage(j *judge, c *census, why outage, a *affected) {
 
 // offerUnclean adds the command that continues partitions without their majority, if the cluster
 // would take it. It must not touch partitions that have a better remedy.
-func (o *Overview) offerUnclean(do *remedy, c *census, a *affected, condition string) {
+func (o *Overview) offerUnclean(do *remedy, a *affected, condition string) {
 	if o.headless || !o.upgraded() {
 		return
 	}
-	which := a.topics
-	if c.partial || len(a.names) < c.withoutLeader() {
+	meant := map[string]bool{}
+	for _, name := range a.names {
+		meant[name] = true
+	}
+	which := slices.DeleteFunc(slices.Clone(a.topics), func(topic string) bool {
+		return slices.ContainsFunc(o.topic(topic).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
+			return p.Leader < 0 && !meant[PartitionName(topic, p.Partition)]
+		})
+	})
+	if len(which) == 0 {
 		which = []string{a.topics[0], "-p", List(a.first)}
 	}
 	do.advice += condition + " see what would be lost, and then repeat this with --execute:"

@@ -118,11 +118,12 @@ func TestDrainNamesWhatIsLost(t *testing.T) {
 	}
 	c.run(fresh)
 	out, err := c.shell("chronik cluster drain 3 --wait")
-	way := "chronik topic delete double single"
+	way := "chronik cluster elect --unclean double single"
 	if err == nil || strings.Contains(out, "safe-0 and") || !strings.Contains(out, way) {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	c.must(way + " && chronik cluster drain 3 --wait && chronik cluster remove 3")
+	c.insist(way + " --execute")
+	c.must("chronik cluster drain 3 --wait && chronik cluster remove 3")
 }
 
 // The node that leads the cluster's metadata hangs. Others take over, and decide what was asked for
