@@ -174,7 +174,8 @@ func (p *ledgerProducer) transact(c *Client) bool {
 		p.become(resp.ProducerID, resp.ProducerEpoch)
 	}
 	out := &checks.Outcome{Losses: p.l.Losses}
-	ok := p.write(c, out) && p.write(c, out) && p.end(c, out)
+	ok := p.write(c, out)
+	ok = ok && p.write(c, out) && p.end(c, out)
 	if !ok {
 		p.id = -1
 	}
