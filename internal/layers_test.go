@@ -43,6 +43,7 @@ var layers = rules{
 		"partition": 2, "cluster": 2, // cluster: the observed side of the cluster, over metadata, multiraft and transport
 		"multiraft": 1, "metadata": 1, "auth": 1, "balance": 1,
 		"wal": 0, "transport": 0, "segment": 0, "record": 0, "config": 0, "vfs": 0, "clock": 0, "netlimit": 0, "throttle": 0, "quota": 0,
+		"backup": 4, "tier": 3, "remote": 1, "bucket": 0, // tiered storage and backups
 		"probe":    0, // names rare situations for the simulator
 		"extent":   0, // files that the log and the segments share
 		"version":  0,
@@ -64,6 +65,7 @@ var layers = rules{
 		"wal":       {"vfs", "clock", "extent", "probe", "defaults"},
 		"segment":   {"vfs", "clock", "record", "extent", "probe", "defaults"},
 		"record":    {"crc"},
+		"bucket":    {"clock", "throttle"},
 		"quota":     {"cow"},
 		"intake":    {"ops"},
 		"payload":   {"vfs"},
