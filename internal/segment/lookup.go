@@ -144,20 +144,13 @@ func (r *reader) scan(ts, from, limit int64, largest bool) (found Found, err err
 		if h.Count == 0 || h.MaxTimestamp < max(ts, found.Timestamp) && !r.index.WrongTimes {
 			return true
 		}
-		next := h.BaseOffset
-		consider := func(offset, t int64) {
-			if offset >= from && offset < limit && t >= ts && (found == notFound || largest && t > found.Timestamp) {
+		err := seal.EachTime(h, b, from, func(offset, t int64) {
+			if offset < limit && t >= ts && (found == notFound || largest && t > found.Timestamp) {
 				found = Found{offset, t, h.LeaderEpoch}
 			}
-			next = offset + 1
-		}
-		err := record.Records(b, record.MaxInflated, func(x record.Record) error {
-			consider(h.BaseOffset+int64(x.OffsetDelta), x.Timestamp)
-			return nil
 		})
 		if err != nil {
 			r.log.noteOpaque(h, err)
-			consider(max(min(next, h.LastOffset()), from), seal.HeaderTime(h))
 		}
 		return largest || found == notFound
 	})

@@ -69,3 +69,19 @@ func Newest(h record.Header, batch []byte, doubtful bool) (int64, error) {
 	}
 	return RecordsTime(h, batch)
 }
+
+// EachTime calls visit with the offset and the timestamp of a batch's records from an offset on. An
+// error means that not all records can be read; HeaderTime then counts for the first of the others.
+func EachTime(h record.Header, b []byte, from int64, visit func(offset, ts int64)) error {
+	next := h.BaseOffset
+	err := record.Records(b, record.MaxInflated, func(r record.Record) error {
+		if next = h.BaseOffset + int64(r.OffsetDelta) + 1; next > from {
+			visit(next-1, r.Timestamp)
+		}
+		return nil
+	})
+	if err != nil && h.LastOffset() >= from {
+		visit(max(min(next, h.LastOffset()), from), HeaderTime(h))
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package remote
+
+import "slices"
+
+// Tag is the tagged field in which Chronik's own tools talk about the bucket, in JSON. In
+// DescribeCluster it asks for a Status. In IncrementalAlterConfigs it carries an Order, and the
+// answer has a Result.
+const Tag = 0x63_6862
+
+// Usage counts the records of partitions, each at its leader. Sizes are in bytes.
+type Usage struct {
+	InBucket int64 `json:"in_bucket"`
+	// OnlyLocal is not in the bucket. Waiting is the part of it that belongs to tiered topics.
+	OnlyLocal int64 `json:"only_local"`
+	Waiting   int64 `json:"waiting"`
+	// Overdue is for how many seconds a partition has been behind with its uploads, at most.
+	Overdue int64 `json:"overdue_seconds"`
+	// Restoring counts the partitions that serve no clients yet, because they are being restored.
+	Restoring int `json:"restoring"`
+	// Problems has the first few reasons for which work fails.
+	Problems []string `json:"problems,omitempty"`
+}
+
+const maxProblems = 5
+
+// Add adds the figures of other partitions.
+func (u *Usage) Add(o Usage) {
+	u.InBucket, u.OnlyLocal, u.Waiting = u.InBucket+o.InBucket, u.OnlyLocal+o.OnlyLocal, u.Waiting+o.Waiting
+	u.Overdue, u.Restoring = max(u.Overdue, o.Overdue), u.Restoring+o.Restoring
+	u.Problems = append(u.Problems, o.Problems[:min(len(o.Problems), maxProblems-len(u.Problems))]...)
+}
+
+// Status is the state of a cluster's bucket, as far as its nodes answer.
+type Status struct {
+	Usage
+	Backups []Backup `json:"backups"` // the oldest first
+	// Interval is backup.interval.ms.
+	Interval int64 `json:"backup_interval_ms"`
+}
+
+// LastDone returns the latest complete backup of those in a listing.
+func LastDone(all []Backup) (b Backup, ok bool) {
+	for _, b := range slices.Backward(all) {
+		if b.State == Done {
+			return b, true
+		}
+	}
+	return b, false
+}
+
+// Order asks a cluster for one thing.
+type Order struct {
+	// Create and Delete are names of backups.
+	Create, Delete string `json:",omitempty"`
+	// Restore names a topic of the backup From, or a deleted one. As is its new name.
+	Restore, From, As string `json:",omitempty"`
+	// Configs replace some of its configs.
+	Configs map[string]string `json:",omitempty"`
+}
+
+// Result is the answer to an Order.
+type Result struct {
+	Error string `json:",omitempty"`
+}
