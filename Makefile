@@ -117,6 +117,12 @@ idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 
+.PHONY: tiered
+VERSITYGW_VERSION = v1.8.0
+tiered: ## tiered storage and backups with a real S3 server; CHRONIK_AZURITE=path/to/azurite-blob adds Azure's emulator
+	$(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
+
 proto: ## regenerate protobuf code (needs protoc)
 	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
 	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/transport/... ./internal/controller/...

@@ -240,6 +240,38 @@ groups:
             Readers of committed records wait for it. chronik txn list shows the open ones, and chronik txn
             abort ends one.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniktransactionhangs
+      - alert: ChronikBucketFails
+        expr: chronik_remote_failing > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The work of {{ $labels.instance }} in the bucket fails'
+          description: >-
+            Old records may be unreadable, and new ones stay on the disks. chronik cluster status gives the cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikbucketfails
+      - alert: ChronikUploadsBehind
+        expr: chronik_remote_overdue_seconds > 1800
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The uploads of {{ $labels.instance }} have been behind for {{ $value | humanizeDuration }}'
+          description: >-
+            The records that wait are only on the nodes, whose disks fill.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikuploadsbehind
+      - alert: ChronikBackupOld
+        expr: >-
+          max by (job) ((chronik_backup_age_seconds > 2 * chronik_backup_interval_seconds or chronik_backup_age_seconds < 0)
+          and chronik_backup_interval_seconds > 0)
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The cluster has no recent backup'
+          description: >-
+            chronik backup list says what the last one waits for, or why it has failed.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikbackupold
       - alert: ChronikCertificateExpires
         expr: chronik_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 0s

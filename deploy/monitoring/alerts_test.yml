@@ -89,3 +89,20 @@ tests:
       - expr: ALERTS
         eval_time: 15m
         exp_samples: []
+  - name: the store is away
+    interval: 1m
+    input_series:
+      - {series: 'chronik_remote_failing{job="chronik", instance="h1"}', values: '1x200'}
+      - {series: 'chronik_remote_overdue_seconds{job="chronik", instance="h1"}', values: '0+60x200'}
+      - {series: 'chronik_backup_age_seconds{job="chronik", instance="h1"}', values: '0+60x200'}
+      - {series: 'chronik_backup_interval_seconds{job="chronik", instance="h1"}', values: '3600x200'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="ChronikBucketFails"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 190m
+        exp_samples:
+          - {labels: '{alertname="ChronikBucketFails"}', value: 1}
+          - {labels: '{alertname="ChronikUploadsBehind"}', value: 1}
+          - {labels: '{alertname="ChronikBackupOld"}', value: 1}

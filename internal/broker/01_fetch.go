@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/quota"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/remote"
 )
 
 // Fetch (key 1), 4–18.
@@ -84,6 +86,9 @@ type fetchOp struct {
 	more    bool // there are records that were left out
 	urgent  bool // the client must be told something at once
 	repeats bool // there are errors that the client has been told of before
+
+	// downloaded receives when records have come from the bucket. It is nil until some are missed.
+	downloaded chan struct{}
 }
 
 const (
@@ -289,6 +294,13 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 		req.Buf = (*r.buf)[:0]
 	}
 	res, err := r.local.Fetch(req)
+	if coming, ok := errors.AsType[*remote.Coming](err); ok {
+		if op.downloaded == nil {
+			op.downloaded = make(chan struct{}, 1)
+		}
+		coming.Notify(op.downloaded)
+		err = nil
+	}
 	if res.Span.File != nil {
 		op.drop(r)
 		r.res = res

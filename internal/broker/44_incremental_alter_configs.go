@@ -16,7 +16,8 @@ import (
 //
 // Either all changes to a resource are made or none. SET with a null value is error 42. APPEND and
 // SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node
-// knows the change, or after configsVisible.
+// knows the change, or after configsVisible. Chronik's own tools also send their orders about
+// backups with it (remote.Tag).
 
 func init() {
 	serve(api{
@@ -29,6 +30,9 @@ func init() {
 func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.IncrementalAlterConfigsRequest)
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+	if !req.ValidateOnly {
+		carryOrder(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+	}
 	changes := make([]alteration, len(req.Resources))
 	for i := range req.Resources {
 		in := &req.Resources[i]

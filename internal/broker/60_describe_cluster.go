@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/broker/wire"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/remote"
 )
 
 // DescribeCluster (key 60), 0–2. KIP-700.
@@ -18,7 +19,8 @@ import (
 // v2  fenced brokers if the client asks for them (KIP-1073)
 //
 // In one-address mode there is one broker, as in Metadata. Chronik's own tools also ask for the
-// listeners that some nodes lack (metadata.ListenerGapsTag).
+// listeners that some nodes lack (metadata.ListenerGapsTag), and for the state of the bucket
+// (remote.Tag).
 
 func init() {
 	serve(api{
@@ -28,7 +30,7 @@ func init() {
 	})
 }
 
-func handleDescribeCluster(b *Broker, _ context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
+func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	resp.EndpointType = req.EndpointType
@@ -47,6 +49,9 @@ func handleDescribeCluster(b *Broker, _ context.Context, rc *RequestContext, r k
 		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
 	}
 	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+		if tag == remote.Tag {
+			describeBucket(b, ctx, rc, &resp.UnknownTags)
+		}
 		if tag == metadata.ListenerGapsTag && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
 			gaps, _ := json.Marshal(metadata.ListenerGaps(img.Nodes)) // texts and numbers can't fail
 			resp.UnknownTags.Set(tag, gaps)

@@ -34,6 +34,18 @@ type ListenerConfig struct {
 	Port       int32 // 0 means the port that the listener is bound to
 }
 
+// Storage is what a Broker knows of the places that hold its node's records.
+type Storage struct {
+	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
+	DataDir DataDir
+	// Trouble, which may be nil, says why this node's replica of a partition does not work.
+	Trouble func(*metadata.Partition) (cause metadata.Cause, detail string)
+	// Backups is nil for a node without a bucket. Otherwise DownloadWait returns
+	// remote.fetch.max.wait.ms.
+	Backups      Backups
+	DownloadWait func() time.Duration
+}
+
 // Config configures a Broker. Partitions, Controller, Cluster and Forwarder are required.
 type Config struct {
 	Partitions Partitions
@@ -49,10 +61,7 @@ type Config struct {
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Registerer registers the metrics; nil disables that.
 	Registerer prometheus.Registerer
-	// DataDir is described by DescribeLogDirs, which answers with an error if it is nil.
-	DataDir DataDir
-	// Trouble, which may be nil, says why this node's replica of a partition does not work.
-	Trouble func(*metadata.Partition) (cause metadata.Cause, detail string)
+	Storage
 	// Groups coordinates the consumer groups whose partitions of __consumer_offsets this node
 	// leads; nil disables consumer groups.
 	Groups *group.Coordinator

@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // A fetch is answered at once in these cases:
@@ -41,6 +43,10 @@ func (op *fetchOp) run(ctx context.Context) {
 		op.remote.askAll(ctx)
 	}
 	op.read(ctx)
+	if op.awaitsBucket() {
+		wait = min(max(wait, b.cfg.DownloadWait()), b.cfg.MaxFetchWait)
+		defer op.refuseLate()
+	}
 	if op.enough() || wait <= 0 {
 		return
 	}
@@ -77,8 +83,8 @@ func (op *fetchOp) run(ctx context.Context) {
 		}
 		last := false
 		expired, stop := clock.After(clk, until.Sub(clk.Now()))
-		switch clock.Select(clk, poll.C(), remote, expired, b.draining.ch, ctx.Done()) {
-		case 0: // a partition has changed
+		switch clock.Select(clk, poll.C(), remote, expired, b.draining.ch, ctx.Done(), op.downloaded) {
+		case 0, 5: // a partition has changed, or its records have come from the bucket
 		case 1: // another node has answered
 			op.remote.takeArrived()
 			endSoon() // the other nodes are not asked again in this fetch
@@ -97,7 +103,39 @@ func (op *fetchOp) run(ctx context.Context) {
 }
 
 func (op *fetchOp) enough() bool {
-	return op.starved || op.urgent || op.bytes >= op.minBytes || op.more && op.bytes > 0
+	return op.starved || op.urgent || op.bytes >= op.minBytes && !op.awaitsBucket() || op.more && op.bytes > 0
+}
+
+// awaitsBucket reports whether a client's fetch has no records, and some are on their way.
+func (op *fetchOp) awaitsBucket() bool {
+	if op.b.cfg.Backups == nil || op.bytes > 0 || op.starved || op.urgent || op.rc.FromPeer {
+		return false
+	}
+	for i := range op.reads {
+		if op.reads[i].downloading() {
+			return true
+		}
+	}
+	return false
+}
+
+// downloading reports whether a read without records is one of a tiered topic that has some. It may
+// be another node's.
+func (r *fetchRead) downloading() bool {
+	return r.err == nil && r.part.offset < r.res.LastStable && r.topic != nil && metadata.Tiered(r.topic.Configs)
+}
+
+// refuseLate answers with an error that clients retry if the wait for the bucket was in vain. Only
+// a client that asks for no minimum needs that: it may take an empty answer for the end of the log.
+func (op *fetchOp) refuseLate() {
+	if op.req.MinBytes > 0 || !op.awaitsBucket() {
+		return
+	}
+	for i := range op.reads {
+		if r := &op.reads[i]; r.downloading() {
+			op.failed(r, partition.ErrStorage)
+		}
+	}
 }
 
 // awaited returns the offset beyond which the partition must be readable to have something new for

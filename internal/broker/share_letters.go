@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/remote"
 )
 
 // deadLetters writes the dead letters (KIP-1191) of the partitions that this node leads. A record
@@ -229,6 +230,9 @@ func (b *letterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error)
 		at := b.left[0].First
 		if copies {
 			res, err := b.from.Fetch(FetchRequest{Offset: at, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+			if _, coming := errors.AsType[*remote.Coming](err); coming && len(b.added) > 0 {
+				break // The next batch goes on here.
+			}
 			if err != nil && !errors.Is(err, partition.ErrOffsetOutOfRange) {
 				return nil, err
 			}

@@ -86,6 +86,9 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 	fit("request-memory", &l.RequestMemory, total/12)
 	fit("max-request-bytes", &l.MaxFrameBytes, max(total/12, LeastFrameBytes))
 	fit("wal-cache-bytes", &l.WALCacheBytes, total/16)
+	if n.Remote.URL != "" {
+		fit("remote-memory", &l.RemoteMemory, max((total-MinMemory)/10, 8<<20))
+	}
 	fit("", &l.FetchMemory, total/12)
 	fit("", &l.DecodedMemory, total/20)
 	fit("", &l.ResponseMemory, total/20)
@@ -147,6 +150,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 	}{
 		{"the node itself", baseMemory}, {"--request-memory", l.RequestMemory}, {"one request beyond it of --max-request-bytes", l.MaxFrameBytes},
 		{"--wal-cache-bytes", l.WALCacheBytes}, {"responses", l.FetchMemory + l.ResponseMemory}, {"large requests decoded", l.DecodedMemory},
+		{"--remote-memory", remoteMemory(n)},
 		{"batches decompressed", l.InflateMemory}, {"compaction", l.CleanerMemory}, {"consumer groups", l.GroupMemory}, {"idempotent producers", l.ProducerMemory},
 		{"peers", l.PeerMemory * int64(len(n.Members())-1)}, {fmt.Sprintf("%d connections", l.MaxConnections), int64(l.MaxConnections) * connectionMemory},
 	} {
@@ -165,7 +169,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 // counts until it is returned to the system. The program's own code is subtracted from that bound,
 // because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
-	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+held, everydayMemory+live*5/2) // half of live for memory outside the heap
+	goal := max(everydayMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, everydayMemory+live*5/2) // half of live for memory outside the heap
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
 	}

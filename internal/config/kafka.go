@@ -127,7 +127,7 @@ var inertReasons = map[string]string{
 	"group.share.":           inPartitions, "share.": inPartitions, "group.share.dlq.": noClasses, "share.assign": oneAssignor,
 	"group.share.assign": oneAssignor, "group.share.min.assign": oneAssignor, "group.share.max.assign": oneAssignor,
 	"group.streams.": stickyOnly, "streams.": stickyOnly, "group.streams.topology.": noClasses,
-	"follower.fetch.last.tiered.": noTiers, "log.local.": noTiers, "log.remote.": noTiers, "remote.": noTiers,
+	"follower.fetch.last.tiered.": "a new replica never copies what the bucket has", "remote.": noTiers,
 	"alter.log.dirs.": fixedQuotas, "client.quota.": fixedQuotas, "controller.quota.": fixedQuotas, "quota.": fixedQuotas,
 	"replication.quota.": "the replication throttle has a fixed window",
 
@@ -159,7 +159,7 @@ const (
 	inPartitions = "each partition keeps the state of its share groups itself"
 	oneAssignor  = "share groups have one assignor, which runs at once"
 	stickyOnly   = "streams groups have one assignor, which runs at once"
-	noTiers      = "there is no tiered storage"
+	noTiers      = "tiered storage is built in, and sizes itself; --remote-url names the bucket"
 	fixedQuotas  = "how quotas are counted is fixed"
 	noRoles      = "all nodes are brokers, and the cluster chooses those that vote on the metadata when it forms (--peers)"
 	byRaft       = "replication uses Raft (--election-timeout, --heartbeat-interval)"

@@ -19,6 +19,7 @@ func Flags(fs *pflag.FlagSet, n *Node) {
 			f.NoOptDefVal = "true"
 		}
 	}
+	fs.Lookup("restore").NoOptDefVal = restoreNewest
 	fs.Var(&configPaths{}, configFlag, configUsage+" ("+envPrefix+"CONFIG)")
 }
 

@@ -104,6 +104,9 @@ type Limits struct {
 	// RequestMemory bounds the requests in progress. While they use it up, the node does not read
 	// from its clients.
 	RequestMemory int64
+	// RemoteMemory bounds the objects that are being uploaded and the cache of downloads, half
+	// each.
+	RemoteMemory int64
 	// FetchMemory bounds the records in responses that clients have not read yet, ResponseMemory
 	// all other responses, and DecodedMemory large requests after they are decoded.
 	FetchMemory, ResponseMemory, DecodedMemory int64
@@ -177,6 +180,8 @@ type Node struct {
 	AdminAddr string
 	// Registry has the settings of the schema registry.
 	Registry Registry
+	// Remote has the settings of the bucket.
+	Remote Remote
 	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
 	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.
@@ -227,7 +232,8 @@ func Default() *Node {
 		Limits: Limits{
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,
 			IdleTimeout: defaultIdleTimeout, RequestMemory: defaultRequestMemory,
-			FetchMemory: defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory, InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory, ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory,
+			RemoteMemory: 256 << 20,
+			FetchMemory:  defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory, InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory, ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory,
 			CleanerMemory: DefaultCleanerMemory,
 			WALFileBytes:  defaultWALFileBytes, WALMaxBytes: defaultWALMaxBytes, WALCacheBytes: defaultWALCacheBytes,
 			MaxOpenFiles: defaultMaxOpenFiles, MaxExtents: mostExtents,
@@ -322,6 +328,9 @@ func (n *Node) Static() map[string]string {
 	put("connections.max.idle.ms", strconv.FormatInt(n.Limits.IdleTimeout.Milliseconds(), 10), strconv.FormatInt(def.Limits.IdleTimeout.Milliseconds(), 10))
 	for k, v := range n.Kafka {
 		m[k] = v
+	}
+	if delete(m, RemoteSystem); n.Remote.URL != "" {
+		m[RemoteSystem] = "true"
 	}
 	return m
 }

@@ -34,7 +34,7 @@ const envPrefix = "CHRONIK_"
 const kafkaSetting = "kafka-config"
 
 func settings() []setting {
-	return append(clusterSettings(), limitSettings()...)
+	return slices.Concat(clusterSettings(), remoteSettings(), limitSettings())
 }
 
 // settingNamed returns a setting that exists.
@@ -111,6 +111,7 @@ func limitSettings() []setting {
 		size("wal-max-bytes", "the size that the write-ahead log is kept within, unless partitions still need more of it", 0, 0, func(n *Node) *int64 { return &n.Limits.WALMaxBytes }).
 			checked("at least twice --wal-file-bytes", func(n *Node) string { return checkRange(n.Limits.WALMaxBytes, 2*n.Limits.WALFileBytes, 0) }),
 		size("wal-cache-bytes", "the memory for recent entries of the write-ahead log", 1<<20, 0, func(n *Node) *int64 { return &n.Limits.WALCacheBytes }),
+		size("remote-memory", "with --remote-url: the memory for records on their way to and from the bucket", 8<<20, 0, func(n *Node) *int64 { return &n.Limits.RemoteMemory }),
 		integer("max-open-files", "the most segment files open at a time", 16, 0, func(n *Node) *int { return &n.Limits.MaxOpenFiles }),
 		duration("election-timeout", "how long followers wait to hear from their leader before they elect another", 0, func(n *Node) *time.Duration { return &n.Limits.ElectionTimeout }).
 			checked("at least three times --heartbeat-interval", checkElectionTimeout),

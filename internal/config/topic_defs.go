@@ -140,31 +140,26 @@ func topicCodecDefs() []*Def {
 
 func topicTierDefs() []*Def {
 	return []*Def{
-		{Name: "remote.storage.enable", Type: Boolean, Default: "false", check: noTieredStorage,
-			Doc: "Whether old segments move to tiered storage, which is not supported: true is refused."},
-		{Name: "local.retention.ms", Type: Long, Default: "-2", Min: -2, Max: maxLong, Inert: true, Synonyms: syn("log.local.retention.ms"),
-			Doc: "Without effect: there is no tiered storage. -2 stands for retention.ms."},
-		{Name: "local.retention.bytes", Type: Long, Default: "-2", Min: -2, Max: maxLong, Inert: true, Synonyms: syn("log.local.retention.bytes"),
-			Doc: "Without effect: there is no tiered storage. -2 stands for retention.bytes."},
-		{Name: "remote.log.copy.disable", Type: Boolean, Default: "false", Inert: true,
-			Doc: "Without effect: there is no tiered storage."},
-		{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false", Inert: true,
-			Doc: "Without effect: there is no tiered storage."},
-		{Name: "remote.copy.lag.ms", Type: Long, Default: "0", Min: -1, Max: maxLong, Inert: true, Synonyms: syn("log.remote.copy.lag.ms"),
-			Doc: "Without effect: there is no tiered storage."},
-		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", Min: -1, Max: maxLong, Inert: true, Synonyms: syn("log.remote.copy.lag.bytes"),
-			Doc: "Without effect: there is no tiered storage."},
+		{Name: RemoteEnable, Type: Boolean, Default: "false",
+			Doc: "Whether the topic's records go to the bucket (--remote-url), so that the nodes need not keep the old ones. Compacted topics stay whole on the nodes."},
+		{Name: "local.retention.ms", Type: Long, Default: "-2", Min: -2, Max: maxLong, Synonyms: syn("log.local.retention.ms"),
+			Doc: "The age in milliseconds at which the nodes remove segments that the bucket has. -2 stands for retention.ms."},
+		{Name: "local.retention.bytes", Type: Long, Default: "-2", Min: -2, Max: maxLong, Synonyms: syn("log.local.retention.bytes"),
+			Doc: "The size in bytes from which a replica removes segments that the bucket has. -2 stands for retention.bytes."},
+		{Name: "remote.log.copy.disable", Type: Boolean, Default: "false",
+			Doc: "Ends the uploads of a tiered topic. What the bucket has stays readable, and local.retention.ms and .bytes have no effect."},
+		{Name: "remote.log.delete.on.disable", Type: Boolean, Default: "false",
+			Doc: "Allows turning remote.storage.enable off, which deletes the records that any replica has in the bucket only."},
+		{Name: "remote.copy.lag.ms", Type: Long, Default: "0", Min: -1, Max: maxLong, Synonyms: syn("log.remote.copy.lag.ms"),
+			Doc: "The age in milliseconds that a segment needs for its upload, unless remote.copy.lag.bytes is reached. -1 stands for local.retention.ms."},
+		{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", Min: -1, Max: maxLong, Synonyms: syn("log.remote.copy.lag.bytes"),
+			Doc: "How many bytes must follow a segment for its upload, unless remote.copy.lag.ms is reached. -1 stands for local.retention.bytes."},
 		{Name: DeadLetterEnable, Type: Boolean, Default: "false",
 			Doc: "Whether share groups may write their dead letters to the topic."},
 		{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Min: 1, Max: 2147483639, Inert: true, Synonyms: syn("max.decompressed.message.bytes"),
 			Doc: "Without effect: a batch may decompress to 1 GiB, a record to 64 MiB."},
 	}
 }
-
-var noTieredStorage = &rule{accepts: "false", why: "tiered storage is not supported by this version", holds: func(value string) bool {
-	v, _ := parseBool(value)
-	return !v
-}}
 
 // notZero refuses gzip's level 0, which stores without compressing: Kafka does not accept it.
 var notZero = &rule{accepts: "-1, or 1 to 9", holds: func(value string) bool {

@@ -103,7 +103,7 @@ func TestTopicConfigValues(t *testing.T) {
 		{"unclean.leader.election.enable", "TRUE", nil},
 		{"preallocate", "yes", ErrInvalidValue},
 		{"remote.storage.enable", "false", nil},
-		{"remote.storage.enable", "true", ErrInvalidValue},
+		{"remote.storage.enable", "true", nil},
 		{"leader.replication.throttled.replicas", "*", nil},
 		{"leader.replication.throttled.replicas", "0:1,1:2", nil},
 		{"leader.replication.throttled.replicas", "0-1", ErrInvalidValue},

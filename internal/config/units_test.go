@@ -108,7 +108,7 @@ func TestNumbersWithoutAUnitAreCounts(t *testing.T) {
 				continue
 			}
 			known := []string{"node.id", "broker.id", "replicas", "level", "num.partitions", "replication.factor", "max.size", "max.connections", "per.ip", "log.flush.interval.messages", "flush.messages",
-				"count.limit", "record.locks", "share.sessions", "recovery.lag"}
+				"count.limit", "record.locks", "share.sessions", "recovery.lag", "backup.keep"}
 			if !slices.ContainsFunc(known, func(end string) bool { return strings.HasSuffix(d.Name, end) }) {
 				t.Errorf("what does %s count?", d.Name)
 			}

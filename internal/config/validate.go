@@ -51,6 +51,7 @@ func (n *Node) Validate() error {
 	v.certificates()
 	v.admin()
 	v.registry()
+	v.remote()
 	v.clashes()
 	v.kafkaConfigs()
 	v.oauth()

@@ -23,6 +23,9 @@ type NewTopic struct {
 	Assignments [][]int32
 	// Configs by Kafka's names, in Kafka's string forms.
 	Configs map[string]string
+	// Origin is set for a topic that is restored. With KeepID it gets the origin's id.
+	Origin *metadata.Origin
+	KeepID bool
 }
 
 // TopicKey names a topic by id, or by name where ID is the zero UUID.
@@ -125,7 +128,7 @@ func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, valida
 	for i, t := range topics {
 		p := &controllerpb.AskCreateTopics_Topic{
 			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int32(t.ReplicationFactor),
-			Assignments: placementsProto(t.Assignments), Configs: configsProto(t.Configs),
+			Assignments: placementsProto(t.Assignments), Configs: configsProto(t.Configs), Origin: originProto(t.Origin), KeepId: t.KeepID,
 		}
 		ask.Topics[i] = p
 	}

@@ -64,6 +64,7 @@ func unseal(magic, what string, b []byte, m proto.Message) error {
 func EncodeImage(img *metadata.Image) ([]byte, error) {
 	out := &controllerpb.Image{
 		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, SchemaFloor: img.SchemaFloor,
+		BucketClaimed: img.Bucket.Claimed, Restored: img.Bucket.Restored, EarlierGroups: img.Bucket.EarlierGroups,
 		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
 	}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
@@ -112,7 +113,7 @@ func (d *dirTable) index(dir uuid.UUID) uint32 {
 
 func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
 	pt := &controllerpb.Image_Topic{
-		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs),
+		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs), Origin: originProto(t.Origin),
 		Partitions: make([]*controllerpb.Image_Partition, len(t.Partitions)),
 	}
 	for i, p := range t.Partitions {
@@ -156,6 +157,7 @@ func DecodeImage(b []byte) (*metadata.Image, error) {
 func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	img := metadata.Empty()
 	img.ClusterID, img.Index = in.ClusterId, in.Index
+	img.Bucket = metadata.Bucket{Claimed: in.BucketClaimed, Restored: in.Restored, EarlierGroups: in.EarlierGroups}
 	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
 	img.MinVersion = in.MinVersion
 	img.Incarnation, img.SchemaFloor = in.Incarnation, in.SchemaFloor
@@ -228,7 +230,7 @@ func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.
 		return fmt.Errorf("no name or partitions, or its name or id %s is there twice", id)
 	}
 	t := &metadata.Topic{
-		Name: pt.Name, ID: id, Internal: pt.Internal, Configs: configsFromProto(pt.Configs),
+		Name: pt.Name, ID: id, Internal: pt.Internal, Configs: configsFromProto(pt.Configs), Origin: originFromProto(pt.Origin),
 		Partitions: make([]*metadata.Partition, len(pt.Partitions)),
 	}
 	for i, pp := range pt.Partitions {

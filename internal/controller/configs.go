@@ -113,6 +113,9 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	}
 	if res.Type == ResourceTopic {
 		metadata.KeepCompacted(res.Name, want)
+		if err := checkTiering(r, res.Name, have, want); err != nil {
+			return nil, err
+		}
 		if err := keepRegistry(r.b.Topic(res.Name), want, ch.Replace); err != nil {
 			return nil, err
 		}

@@ -72,6 +72,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 		d.n = 1
 	case *controllerpb.Ask_CreateAcls:
 		d.n = len(w.CreateAcls.Acls)
+	case *controllerpb.Ask_UseBucket:
+		d.n = 1
 	case *controllerpb.Ask_DeleteAcls:
 		d.n = len(w.DeleteAcls.Filters)
 	case *controllerpb.Ask_ChangeQuotas:
@@ -94,6 +96,8 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 // remember such requests.
 func (d *decision) repeatable() bool {
 	switch d.ask.What.(type) {
+	case *controllerpb.Ask_UseBucket:
+		return true
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_SetVoters,
 		*controllerpb.Ask_RequireVersion, *controllerpb.Ask_Recover, *controllerpb.Ask_Barrier:
 		return true
@@ -228,6 +232,8 @@ func (r *round) take(d *decision) {
 		cmd = r.changeUsers(d, w.ChangeUsers, mark, done)
 	case *controllerpb.Ask_CreateAcls:
 		cmd = r.createACLs(d, w.CreateAcls.Acls, mark, done)
+	case *controllerpb.Ask_UseBucket:
+		cmd = useBucket(d, w.UseBucket)
 	case *controllerpb.Ask_DeleteAcls:
 		cmd = r.deleteACLs(d, w.DeleteAcls.Filters, mark, done)
 	case *controllerpb.Ask_ChangeQuotas:

@@ -74,6 +74,11 @@ func applyRecover(b *metadata.Builder, op *controllerpb.Recover) {
 		case len(stay) != len(s.Replicas), len(stay) == 0 && b.Node(s.Node) == nil:
 		case to.Stage == metadata.Choosing && to.Number == was.Number+1:
 			partitions[t] = append(partitions[t], choosing(b, p, stay, s.Node))
+		case to.Stage == metadata.Recovered && to.Number == was.Number && was.Stage == metadata.Restoring:
+			next := *p
+			next.Recovery = to
+			partitions[t] = append(partitions[t], &next)
+			b.RaiseSchemaFloor(s.SchemaFloor)
 		case to.Stage > metadata.Choosing && to.Number == was.Number && was.Pending() && len(stay) == 1:
 			next := *p
 			if was.Stage == metadata.Settling {

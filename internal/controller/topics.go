@@ -59,6 +59,9 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		t := asked[i]
 		id := derivedID(d.id, t.Name)
+		if t.KeepId {
+			copy(id[:], t.Origin.GetTopic())
+		}
 		if already {
 			if have := r.b.TopicByID(id); have != nil {
 				return describe(have), 0, nil
@@ -110,10 +113,13 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if err := config.ValidateTopic(configsFromProto(t.Configs), r.configLayers()); err != nil {
 		return nil, configError(ResourceTopic, err)
 	}
+	if err := checkTiering(r, t.Name, nil, configsFromProto(t.Configs)); err != nil && t.Origin == nil {
+		return nil, err
+	}
 	if err := r.noRoom(); err != nil && !metadata.IsInternal(t.Name) {
 		return nil, err
 	}
-	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs}
+	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs, Origin: t.Origin}
 	if r.narrowBounds() {
 		made.Configs = configsProto(config.Topics.InForce(configsFromProto(t.Configs)))
 	}

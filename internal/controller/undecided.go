@@ -87,6 +87,8 @@ func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 		add("change users")
 	case *controllerpb.Command_ChangeAcls:
 		add("change ACLs")
+	case *controllerpb.Command_UseBucket:
+		add("use a bucket")
 	case *controllerpb.Command_ChangeQuotas:
 		add("change quotas")
 	case *controllerpb.Command_RequireVersion:

@@ -58,6 +58,9 @@ func (s *session) printStatus(r *ops.Report) {
 	}
 	s.table("NODE STATE VERSION RACK VOTES LEADS REPLICAS DISK ADDRESS", lines)
 	fmt.Fprintf(s.out, "\n%d partitions: %d without a leader, %d lack a replica, %d moving\n", r.Partitions, r.Leaderless, r.UnderReplicated, r.Moving)
+	if r.Bucket != nil {
+		fmt.Fprintln(s.out, r.Bucket.Summary())
+	}
 	s.printFindings(r.Findings)
 }
 

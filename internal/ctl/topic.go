@@ -20,7 +20,7 @@ import (
 func topicCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "topic", Short: "Create, describe, change and delete topics"}, o)
-	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o))
+	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o), topicRestore(o))
 	return cmd
 }
 

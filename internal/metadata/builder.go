@@ -28,6 +28,7 @@ type Builder struct {
 	users                  *auth.Users
 	acls                   *auth.ACLs
 	quotas                 *quota.Set
+	bucket                 Bucket
 	hasFirstUsers          bool
 	minVersion             uint32
 	schemaFloor            int32
@@ -47,7 +48,7 @@ type Builder struct {
 // NewBuilder returns a builder that starts from base.
 func NewBuilder(base *Image) *Builder {
 	return &Builder{
-		base: base, clusterID: base.ClusterID, index: base.Index,
+		base: base, clusterID: base.ClusterID, index: base.Index, bucket: base.Bucket,
 		nextGroup: base.NextGroup, nextReplica: base.NextReplica, nextProducerID: base.NextProducerID, minVersion: base.MinVersion,
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
@@ -179,7 +180,7 @@ func (b *Builder) addLoad(t *Topic, n int) {
 		b.loads = cloned(b.base.loads)
 	}
 	for _, p := range t.Partitions {
-		if p.Recovery.Pending() {
+		if p.Recovery.Unsettled() {
 			b.pendingRecoveries += n
 		}
 		for i, r := range p.Target() {
@@ -291,7 +292,7 @@ func (b *Builder) Build() *Image {
 		return b.base
 	}
 	img := &Image{
-		ClusterID: b.clusterID, Index: b.index,
+		ClusterID: b.clusterID, Index: b.index, Bucket: b.bucket,
 		Nodes: b.base.Nodes, Topics: b.topics.Map(), TopicsByID: b.topicsByID.Map(), Groups: b.groups.Map(),
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,

@@ -142,6 +142,8 @@ type Topic struct {
 	// Configs holds the configs that are set on the topic, by Kafka's names. Package config has the
 	// defaults of the others.
 	Configs map[string]string
+	// Origin is nil unless the topic was restored.
+	Origin *Origin
 }
 
 // PartitionRef is a partition and its topic.
@@ -188,6 +190,8 @@ type Image struct {
 	// Users and ACLs are nil if there never were any.
 	Users *auth.Users
 	ACLs  *auth.ACLs
+	// Bucket is zero for a cluster without one.
+	Bucket Bucket
 	// Quotas is nil if there never were any.
 	Quotas *quota.Set
 	// HasFirstUsers says that the cluster's first administrators were created. They are not created

@@ -4,7 +4,7 @@ package metadata
 // the survivors know. The lost nodes may have used some of the numbers in between.
 const RecoveryGap = 1_000_000
 
-// Stage says how far the recovery of a partition has come. Within one recovery it only rises.
+// Stage says how far the recovery of a partition has come. Within one recovery it never goes back.
 type Stage int32
 
 const (
@@ -15,6 +15,10 @@ const (
 	Settling
 	// Recovered means that the partition works again.
 	Recovered
+	// Restoring takes the place of the first two stages in a restored cluster. The partition has
+	// all its replicas. It takes no records until it has those of its origin, and no group's offset
+	// is beyond them.
+	Restoring
 )
 
 // Recovery is the last time that a partition has continued without its majority (package recovery).
@@ -34,13 +38,16 @@ type Recovery struct {
 // Pending reports whether the recovery has begun and not ended.
 func (r Recovery) Pending() bool { return r.Stage == Choosing || r.Stage == Settling }
 
-// Recovering reports whether a partition exists and its recovery is pending.
+// Unsettled reports whether the recovery is pending, or the partition is Restoring.
+func (r Recovery) Unsettled() bool { return r.Pending() || r.Stage == Restoring }
+
+// Recovering reports whether a partition exists and its recovery is unsettled.
 func (img *Image) Recovering(topic string, index int32) bool {
 	if img.PendingRecoveries == 0 {
 		return false
 	}
 	t := img.Topics.At(topic)
-	return t != nil && index >= 0 && int(index) < len(t.Partitions) && t.Partitions[index].Recovery.Pending()
+	return t != nil && index >= 0 && int(index) < len(t.Partitions) && t.Partitions[index].Recovery.Unsettled()
 }
 
 // RaiseSchemaFloor raises Image.SchemaFloor.

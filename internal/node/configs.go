@@ -64,12 +64,12 @@ func (c *configs) topic(name string) partition.TopicConfig {
 	v := c.inImage(name)
 	if !current {
 		v.UncleanElections = false
-		v.Segment.RetentionBytes = -1
+		v.Segment.RetentionBytes, v.Tiering.Local.Bytes = -1, -1
 		v.SyncWithin = 0
 		v.ProducerExpiry = math.MaxInt64 // With 0, partitions would forget the ages of producers.
 	}
 	if !current || !c.trustsClock() {
-		v.Segment.RetentionAge = -1
+		v.Segment.RetentionAge, v.Tiering.Local.Age = -1, -1
 	}
 	return v
 }

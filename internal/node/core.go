@@ -28,6 +28,7 @@ import (
 	"github.com/chronik-go/chronik/internal/registry"
 	"github.com/chronik-go/chronik/internal/scrub"
 	"github.com/chronik-go/chronik/internal/throttle"
+	"github.com/chronik-go/chronik/internal/tier"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/txn"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -66,6 +67,8 @@ type CoreConfig struct {
 	Registerer prometheus.Registerer // nil disables metrics
 	// Restored is that of partition.ManagerConfig.
 	Restored bool
+	// Stores are those that Config.Remote names.
+	Stores Stores
 	// Tokens is that of broker.Config.
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Fail stops the node. It must not block, and must not be nil.
@@ -107,6 +110,9 @@ type Tuning struct {
 	Coordinator func(*group.Config)
 	// Transactions changes the coordinator of transactions.
 	Transactions func(*txn.Config)
+	// Tier changes tiered storage and backups, and StoreTimeout is bucket.Client.Timeout.
+	Tier         func(*tier.Config)
+	StoreTimeout time.Duration
 	// Reserve and Ballast are those of diskspace.Config.
 	Reserve, Ballast int64
 }
@@ -150,6 +156,7 @@ type Core struct {
 	cleaner      *cleaner.Cleaner
 
 	memory  longLivedMemory
+	tiers   *tiers
 	ctx     context.Context // ends when the core closes
 	cancel  context.CancelFunc
 	tasks   clock.Group
@@ -244,6 +251,7 @@ func (c *Core) Start() {
 	c.tasks.Go(c.endHanging)
 	c.tasks.Go(c.scrub)
 	c.tasks.Go(c.compact)
+	c.tiers.start(c)
 	c.balancer.ImageChanged()
 	c.unwatch = c.metadata.Watch(func(*metadata.Image) {
 		c.balancer.ImageChanged()
@@ -283,6 +291,7 @@ func (c *Core) Close() error {
 	c.Registry.Close()
 	c.reconciler.Wait()
 	c.tasks.Wait()
+	c.tiers.close()
 	if c.unwatch != nil {
 		c.unwatch()
 	}

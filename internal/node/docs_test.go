@@ -35,6 +35,7 @@ var sections = map[string][]string{
 	"Moves":        {"replication_throttled_"},
 	"Integrity":    {"scrub_", "damage", "diverge"},
 	"Compaction":   {"log_cleaner_"},
+	"Bucket":       {"remote_", "backup_"},
 }
 
 // metric is what the code says of a metric.

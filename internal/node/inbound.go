@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 
+	"github.com/chronik-go/chronik/internal/backup"
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/recovery"
 	"github.com/chronik-go/chronik/internal/registry"
+	"github.com/chronik-go/chronik/internal/tier"
 	"github.com/chronik-go/chronik/internal/transport"
 )
 
@@ -59,6 +61,8 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 	switch method {
 	case controller.Method:
 		return c.controller.HandleCall(ctx, from, method, body)
+	case tier.Method, backup.Method:
+		return c.tiers.handleCall(ctx, c.cfg.ID(), method, body)
 	case cluster.ReportMethod:
 		return c.report().Encode(), nil
 	case reconcile.WithoutMethod:

@@ -110,6 +110,9 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	if err != nil {
 		return err
 	}
+	if err := c.tiers.registered(ctx, c); err != nil {
+		return err
+	}
 	for _, line := range layers(c.cfg, c.cfg.Kafka, c.metadata.Image()).OverriddenAtRunTime() {
 		c.log.Warn(line)
 	}

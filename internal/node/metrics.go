@@ -69,6 +69,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.
 	c.registerTopics(reg)
 	c.registerGroups(reg)
 	registerShares(c, reg)
+	registerBucket(c, reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

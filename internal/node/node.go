@@ -75,9 +75,10 @@ type Node struct {
 	// flushLog writes the lines that log holds back.
 	flushLog func()
 
-	clock clock.Clock
-	tune  *Tuning
-	audit *auth.Audit
+	clock  clock.Clock
+	tune   *Tuning
+	audit  *auth.Audit
+	stores Stores
 
 	lock          io.Closer // of the data directory
 	cleanerMemory func(int64)
@@ -121,9 +122,13 @@ func Open(o Options) (*Node, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System{}
 	}
+	stores, err := openStores(o.Config.Remote)
+	if err != nil {
+		return nil, err
+	}
 	log, flushLog := loglines.Sum(o.Logger)
 	n := &Node{cfg: o.Config, log: log, flushLog: flushLog, fs: o.FS, clock: o.Clock, tune: o.Tune, cleanerMemory: o.CleanerMemory, reg: prometheus.NewRegistry(),
-		audit:  auth.NewAudit(o.Logger, o.Clock),
+		audit: auth.NewAudit(o.Logger, o.Clock), stores: stores,
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.pageFacts.of = n
@@ -363,6 +368,7 @@ func (n *Node) run() error {
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder, Current: n.notCurrent, Opened: func(c *Core) { n.core.Store(c) },
 		Restored:   n.marks.Load().Fresh(),
 		Follow:     n.formation.Follow,
+		Stores:     n.stores,
 		Callers:    n.peers.callers.all,
 		Invite:     n.peers.invite,
 		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first

@@ -325,6 +325,7 @@ func ClipRecord(r *kgo.Record, size, most int) Clipped {
 func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *tail, at int64) ([]*kgo.Record, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, fetchBytes
+	req.MaxWaitMillis = 5000 // Without MinBytes it waits only for records of a bucket.
 	level := kgo.ReadUncommitted()
 	if t.committed {
 		level, req.IsolationLevel = kgo.ReadCommitted(), 1

@@ -62,6 +62,7 @@ type Overview struct {
 	noConfigs []int32
 	agreement agreement
 	claims    claims
+	bucket    *Bucket // nil if there is none, or it is unknown
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -171,6 +172,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	o.countAbandoned()
 	s.listNodeConfigs(ctx, o)
 	o.agreement.findGaps(ctx, s.Client)
+	o.bucket, _ = DescribeBucket(ctx, s)
 	if err := o.findHidden(ctx, s.Client); err != nil {
 		return nil, err
 	}

@@ -120,6 +120,7 @@ type Report struct {
 	UnderReplicated int       `json:"under_replicated"`
 	Moving          int       `json:"moving"`
 	Findings        []Finding `json:"findings"`
+	Bucket          *Bucket   `json:"bucket,omitempty"`
 }
 
 // Named collects the names of partitions, of which a line shows a few.
@@ -175,6 +176,8 @@ func (o *Overview) Report() *Report {
 		j.bad(remedy{advice: damageAdvice, step: ShowNodes}, "%s", what)
 	}
 	o.judgeDisks(j)
+	r.Bucket = o.bucket
+	r.Bucket.judge(j)
 	o.judgeVersions(j)
 	o.judgeRacks(j)
 	o.agreement.judgeListeners(j)

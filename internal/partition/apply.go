@@ -69,7 +69,12 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		if c.kind == commandAdopt {
+		switch c.kind {
+		case commandList:
+			return 0, p.tier.applyList(e)
+		case commandImport:
+			return p.tier.applyImport(e)
+		case commandAdopt:
 			return 0, adoptFetched(p, e, c.arg)
 		}
 		p.commitState(e, nil, &c)
@@ -159,7 +164,7 @@ func (p *Partition) append(g *store.Generation, data []byte, add func([]byte) er
 	if p.freeReserve() { // otherwise another partition may just have freed it
 		p.logger.Error("the disk is full: a committed batch goes into the reserve")
 	}
-	skip, err := store.SkipTo(data, g.State().End, 0)
+	skip, err := store.SkipTo(data, g.State().End, g.State().Holes)
 	if err != nil || skip == len(data) {
 		return err
 	}
@@ -214,6 +219,9 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		case commandExpireProducers:
 			st.producers.expire(uint64(c.arg))
 			p.m.enqueue(p, taskSweep)
+		}
+		if c.change != nil {
+			c.change(st)
 		}
 	}
 	p.aging.count()

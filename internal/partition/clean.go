@@ -57,6 +57,9 @@ func (p *Partition) CleanState(now time.Time) (st CleanState, ok bool) {
 	if !cfg.Enabled || p.closed.Load() || p.health.Unfit() || p.fault.Load() != nil {
 		return st, false
 	}
+	if p.tier.List().Serves() || p.tier.Restoring() { // A pass must see the whole log.
+		return st, false
+	}
 	if p.upkeep.compactionPauses.Load() > 0 {
 		return st, false
 	}

@@ -15,7 +15,7 @@ import (
 //	16  uint8   0x80
 //	17  uint8   kind
 //	18  uint16  0
-//	20          the body, which only commandShare has
+//	20          the body, if its kind has one
 //	    uint32  CRC-32C of the bytes before
 const (
 	commandSize  = 24
@@ -37,11 +37,19 @@ const (
 	// commandAdopt adds the records in the segments below the argument, an offset, to the state
 	// (TakeOver). No other replica applies it, because all later members begin with a snapshot.
 	commandAdopt commandKind = 4
+	// commandList replaces the list of objects. The body has the version that it replaces, as a
+	// varint, and the new remote.List. The argument is the leader's term.
+	commandList commandKind = 8
+	// commandImport is a step of a restore. The body has an Import as a line of JSON, and its
+	// batches. The argument is the leader's term.
+	commandImport commandKind = 9
 )
 
 type command struct {
 	kind commandKind
 	arg  int64
+	// change, if set, is the command's effect on the applied state. Partition.mu is held for it.
+	change func(*state)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -69,6 +77,8 @@ func decodeCommand(b []byte) (command, error) {
 	}
 	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b))}
 	switch c.kind {
+	case commandList, commandImport:
+		return c, nil
 	case commandLogStart, commandExpireProducers, commandShare, commandAdopt:
 		if c.arg < 0 || (c.kind == commandShare) != (len(b) > commandSize) {
 			return command{}, fmt.Errorf("%w: negative argument, or wrong length", errCommand)

@@ -28,6 +28,8 @@
 //     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
 //     (flush.go).
 //
+// Old records may be in the bucket only: see Tier.
+//
 // # Packages below this one
 //
 //   - store: the partition's files, and which generation of them is in use

@@ -61,7 +61,8 @@ type EpochEnd struct {
 
 // Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked
 // first), multiraft.ErrNotLeader, *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only),
-// ErrStorage, *integrity.DamageError (which matches ErrStorage).
+// ErrStorage, *integrity.DamageError (which matches ErrStorage). While records are on their way
+// from the bucket, the error has a *remote.Coming, and the result's offsets are valid.
 //
 // A replica that was cut off may still believe that it leads, and refuse an offset that exists on
 // the new leader. So the caller must call Confirm before it reports such an *OffsetOutOfRangeError
@@ -153,6 +154,9 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	if errors.Is(err, errCopied) {
 		return res, err
 	}
+	if err != nil && p.tier.lacks(err) {
+		return p.tier.fetch(req, res, end)
+	}
 	if err != nil {
 		return res, p.readError(req.Offset, hw, err)
 	}
@@ -183,7 +187,7 @@ func (p *Partition) mayRead(epoch int32, follower bool) error {
 	if err := p.health.Refusal(); err != nil {
 		return err
 	}
-	follower = follower && !p.health.Unfit()
+	follower = follower && !p.health.Unfit() && !p.tier.Restoring()
 	err := p.refusal()
 	if err != nil && follower && errors.Is(err, multiraft.ErrNotLeader) && p.Status().Leader != 0 {
 		return nil
@@ -242,7 +246,7 @@ func (p *Partition) epochEnd(asked int32, term uint64, hw int64) (epoch int32, e
 		return asked, end, p.stillLeads(term)
 	}
 	err = p.store.With(func(l *segment.Log) error {
-		epoch, end = l.EpochEnd(asked)
+		epoch, end = p.tier.epochs(l).End(asked, l.State().End)
 		return nil
 	})
 	switch {

@@ -231,6 +231,9 @@ func (u *upkeep) maintain() {
 func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 	p := u.p
 	_ = p.store.With(func(l *segment.Log) error {
+		if l.State().Start > p.logStart.Load() {
+			return nil // The oldest records are in the bucket, where package tier looks after them.
+		}
 		start = min(segment.StartInOversized(l, l.RetentionStart(now, cfg.Segment), cfg.Segment), p.hw.Load())
 		over := int64(0)
 		if cfg.Segment.RetentionBytes >= 0 {

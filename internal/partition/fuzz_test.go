@@ -25,7 +25,7 @@ func resealed(b []byte, sumAt int, covers func(b []byte) uint32) []byte {
 }
 
 func FuzzCommand(f *testing.F) {
-	for _, c := range []command{{commandLogStart, 0}, {commandLogStart, 1 << 40}, {commandExpireProducers, 7}, {99, 1}, {commandLogStart, -1}} {
+	for _, c := range []command{{kind: commandLogStart, arg: 0}, {kind: commandLogStart, arg: 1 << 40}, {kind: commandExpireProducers, arg: 7}, {kind: 99, arg: 1}, {kind: commandLogStart, arg: -1}} {
 		f.Add(c.encode(3))
 	}
 	f.Add(bytes.Repeat([]byte{commandMark}, commandSize))
@@ -151,7 +151,7 @@ func FuzzApply(f *testing.F) {
 	one := at(15, batchSpec{records: 3, producer: 11, seq: 15})
 	two := append(bytes.Clone(one), at(18, batchSpec{records: 1})...)
 	for _, b := range [][]byte{one, two, append(bytes.Clone(two), two...), one[:40], two[:len(two)-1],
-		command{commandLogStart, 6}.encode(2), command{commandExpireProducers, 3}.encode(2), append(bytes.Clone(one), 0)} {
+		command{kind: commandLogStart, arg: 6}.encode(2), command{kind: commandExpireProducers, arg: 3}.encode(2), append(bytes.Clone(one), 0)} {
 		f.Add(b, false)
 		f.Add(b, true)
 	}

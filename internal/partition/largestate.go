@@ -53,7 +53,7 @@ func decodeLargeState(b []byte) (t catchup.Target, ok bool) {
 func (s *state) most() int {
 	t := s.producers
 	return stateHeader + len(t.byID)*(stateProducerSize+keptBatches*stateBatchSize+transactionSize) +
-		t.quiet.size + 4*len(t.quiet.pages) + 16*maxSamples + 64 + s.shares.Bytes()
+		t.quiet.size + 4*len(t.quiet.pages) + 16*maxSamples + 64 + s.shares.Bytes() + len(s.tier.list.Append(nil))
 }
 
 // Snapshot implements multiraft.StateMachine.
@@ -101,14 +101,16 @@ func (p *Partition) SnapshotFor(version uint32, data []byte) ([]byte, error) {
 // snapshot has only a description of the state, it fetches the state first.
 func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done func(error)) {
 	target, large := decodeLargeState(snap.Data)
+	var listed int64
 	if large {
 		target.TakeState = func(b []byte) error {
 			whole := *snap
 			whole.Data = b
-			if _, err := decodeSnapshot(whole); err != nil {
+			st, err := decodeSnapshot(whole)
+			if err != nil {
 				return err
 			}
-			snap.Data = b
+			snap.Data, listed = b, st.listed()
 			return nil
 		}
 	} else {
@@ -118,6 +120,10 @@ func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done fun
 			return
 		}
 		target = catchup.Target{Index: st.index, Start: st.start, End: st.end}
+		listed = st.listed()
+	}
+	if b := p.m.cfg.Bucket; b != nil && b.Usable() {
+		target.Listed = func() int64 { return listed }
 	}
 	p.mu.Lock()
 	target.HasLed = p.lostTerm > 0

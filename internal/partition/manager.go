@@ -101,6 +101,8 @@ type ManagerConfig struct {
 	// DeadRecords is told when a partition that is led here has records that wait for the dead
 	// letters of a share group. It may be nil, and must not block.
 	DeadRecords func(p *Partition, group string)
+	// Bucket is nil for a node without one.
+	Bucket *Bucket
 	// Throttle bounds the traffic to replicas that catch up, and the traffic that this node's own
 	// replicas receive. If it is nil, only Limits do.
 	Throttle *throttle.Replication
@@ -194,7 +196,8 @@ func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self met
 		return err
 	}
 	p.internal = topic.Internal
-	if err := m.start(p, part); err != nil {
+	p.tier.hasOrigin = topic.Origin.Has(part.Index)
+	if err := m.start(p, part, topic.Origin.FirstTerm()); err != nil {
 		m.drop(p)
 		return fmt.Errorf("opening %s-%d: %w", topic.Name, part.Index, err)
 	}
@@ -234,7 +237,7 @@ func (m *Manager) add(id identity) (*Partition, error) {
 	return p, nil
 }
 
-func (m *Manager) start(p *Partition, part *metadata.Partition) error {
+func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64) error {
 	cp, known, err := m.cfg.Host.Checkpoint(p.logID)
 	if err != nil {
 		return err
@@ -242,9 +245,10 @@ func (m *Manager) start(p *Partition, part *metadata.Partition) error {
 	// A replica that founds the Raft group starts from a first state in which the founders vote.
 	// Any other new replica starts empty, and gets its state from the leader.
 	if founders := part.Founding(); !known && slices.Contains(founders, p.self) {
-		cp = wal.Checkpoint{Index: 1, Term: 1}
+		cp = wal.Checkpoint{Index: 1, Term: firstTerm}
 		if part.Recovery.Pending() && len(founders) == 1 { // it follows lost replicas, and their terms
-			cp.Term = part.Recovery.Term + metadata.RecoveryGap
+			cp.Term = max(part.Recovery.Term, firstTerm-1) + metadata.RecoveryGap
+			cp.State = p.tier.emptyState(cp)
 		}
 		cp.ConfState.Voters = founders
 	}

@@ -37,11 +37,9 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 		// The leadership that the quorum confirmed may be over by now. Even so, everything
 		// committed before the call is applied.
 		return p.Readable(committed), -1, p.LeaderEpoch(), nil
-	case timestamp == TimestampEarliest, timestamp == TimestampEarliestLocal:
-		offset, epoch = p.earliest()
+	case timestamp == TimestampEarliest, timestamp <= TimestampEarliestLocal && timestamp >= TimestampEarliestPendingUpload:
+		offset, epoch = p.tier.border(timestamp)
 		return offset, -1, epoch, nil
-	case timestamp == TimestampLatestTiered, timestamp == TimestampEarliestPendingUpload:
-		return -1, -1, -1, nil // nothing is tiered
 	case timestamp < TimestampMax:
 		return -1, -1, -1, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
@@ -49,7 +47,7 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 		return -1, -1, -1, err
 	}
 	if timestamp != TimestampMax {
-		if offset, ts, epoch, err = p.findTime(timestamp, committed); err != nil || offset >= 0 {
+		if offset, ts, epoch, err = p.tier.findTime(ctx, timestamp, committed); err != nil || offset >= 0 {
 			return offset, ts, epoch, err
 		}
 		// Such a record may be committed, and not applied here yet.
@@ -57,10 +55,10 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 	if err := p.Confirm(ctx); err != nil {
 		return -1, -1, -1, err
 	}
-	return p.findTime(timestamp, committed)
+	return p.tier.findTime(ctx, timestamp, committed)
 }
 
-// findTime searches the applied records for the first one at or after a timestamp, or with
+// findTime searches the local records for the first one at or after a timestamp, or with
 // TimestampMax for the one with the largest timestamp. All results are -1 if there is none.
 func (p *Partition) findTime(timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
 	hw := p.Readable(committed)
@@ -77,21 +75,6 @@ func (p *Partition) findTime(timestamp int64, committed bool) (offset, ts int64,
 		return -1, -1, -1, p.readError(-1, hw, err)
 	}
 	return found.Offset, found.Timestamp, found.Epoch, nil
-}
-
-// earliest returns the log start and the epoch of the record there, -1 if there is none.
-func (p *Partition) earliest() (offset int64, epoch int32) {
-	offset, epoch = p.logStart.Load(), -1 // if the store is closed
-	_ = p.store.With(func(l *segment.Log) error {
-		offset = p.logStart.Load()
-		if hw := p.hw.Load(); offset < hw {
-			epoch = l.EpochAt(offset)
-		} else if e := p.LeaderEpoch(); offset == hw && e > 0 {
-			epoch = e // there is no record yet: the next one has this epoch
-		}
-		return nil
-	})
-	return offset, epoch
 }
 
 // Barrier calls done with nil once a quorum has confirmed that this replica leads and everything
@@ -225,6 +208,10 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 		}
 	case commandShare:
 		if uint64(arg) != p.ov.term { // The locks that it ends are gone, and others may hold the records.
+			return command{}, multiraft.ErrNotLeader
+		}
+	case commandList, commandImport:
+		if uint64(arg) != p.ov.term {
 			return command{}, multiraft.ErrNotLeader
 		}
 	case commandExpireProducers:

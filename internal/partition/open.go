@@ -127,7 +127,7 @@ func (p *Partition) adopt(g *store.Generation, st state) {
 	p.setState(st)
 	p.ov.reset(0, 0)
 	p.mu.Unlock()
-	p.logStart.Store(min(g.State().Start, st.end))
+	p.logStart.Store(p.tier.logStartOf(&st, g.State().Start))
 }
 
 // setState replaces the applied state by one that was decoded. mu is held.
@@ -136,6 +136,7 @@ func (p *Partition) setState(st state) {
 	st.producers.most = p.m.cfg.Limits.ActiveProducers
 	p.st = st
 	p.publish()
+	p.tier.publish()
 	p.aging.restore(st.ages, p.m.cfg.Clock.Now())
 	p.aging.count()
 	if st.producers.expired > 0 {

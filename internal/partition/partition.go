@@ -265,6 +265,11 @@ func (p *Partition) LeaderReady(term uint64) {
 		p.mu.Unlock()
 		return
 	}
+	if p.tier.Restoring() {
+		p.tier.importer.Store(term)
+		p.mu.Unlock()
+		return
+	}
 	p.ov.reset(term, p.st.end)
 	p.early = nil // batches with lower sequences may have gone to other leaders
 	p.leading.Store(term)
@@ -280,6 +285,9 @@ func (p *Partition) LeaderLost(term uint64) {
 	p.lostTerm = max(p.lostTerm, term)
 	if p.leading.Load() <= term {
 		p.leading.Store(0)
+	}
+	if p.tier.importer.Load() <= term {
+		p.tier.importer.Store(0)
 	}
 	if p.ov.term <= term {
 		p.ov.reset(0, 0)

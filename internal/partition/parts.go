@@ -26,6 +26,7 @@ type parts struct {
 	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
 	opened  atomic.Bool
 	shares  Shares
+	tier    Tier
 }
 
 // Opened reports whether the replica's files were opened, and its state was restored. Until then
@@ -56,7 +57,7 @@ func (p *Partition) addParts(dir string) {
 	p.server = catchup.NewServer(catchupConfig)
 	p.stager = catchup.NewStager(catchupConfig)
 	p.upkeep.p, p.aging.p = p, p
-	p.joining.p, p.shares.p = p, p
+	p.joining.p, p.shares.p, p.tier.p = p, p, p
 	p.waiters.init()
 }
 
@@ -107,6 +108,8 @@ type integrityEnv struct{ *Partition }
 
 var _ integrity.Partition = integrityEnv{}
 
+func (e integrityEnv) LogStart() int64 { return e.tier.LocalStart() }
+
 func (e integrityEnv) Copying() bool { return e.stager.Busy() }
 
 func (e integrityEnv) CompactionPaused() bool { return e.upkeep.compactionPauses.Load() > 0 }
@@ -145,6 +148,8 @@ func (e integrityEnv) Schedule(s integrity.Step, d time.Duration) {
 type catchupEnv struct{ *Partition }
 
 var _ catchup.Partition = catchupEnv{}
+
+func (e catchupEnv) LogStart() int64 { return e.tier.LocalStart() }
 
 func (e catchupEnv) ReadSound(offset, limit int64, maxBytes int) ([]byte, error) {
 	if err := e.health.Refusal(); err != nil {

@@ -28,6 +28,7 @@ const (
 	taskExpire                     // look for idempotent producers that have expired
 	taskSweep                      // remove those from the archive
 	taskRemoveOld                  // remove the files that a durable checkpoint omits
+	taskOffload                    // give up local records that the bucket has
 )
 
 // trash holds the files that a deleted partition leaves.
@@ -165,6 +166,9 @@ func (p *Partition) run(t task) (again task) {
 	}
 	if t&taskMaintain != 0 {
 		p.upkeep.maintain()
+	}
+	if t&(taskMaintain|taskOffload) != 0 {
+		p.tier.offload()
 	}
 	if t&taskRemoveOld != 0 {
 		p.upkeep.removeOld()

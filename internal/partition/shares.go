@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/remote"
 )
 
 // Shares serves the share groups of a partition (package share). Its methods are safe for
@@ -48,7 +49,8 @@ type shareQueue struct {
 	group   string
 	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
-	due     time.Duration // of timer; 0: not set
+	due     time.Duration  // of timer; 0: not set
+	coming  *remote.Coming // the last download for which its records have waited, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/record"
+	"github.com/chronik-go/chronik/internal/remote"
 )
 
 // ShareTicket is a moment in the term of a leader. If an entry that was proposed after it is
@@ -83,6 +84,10 @@ func (s *Shares) Lock(m *ShareMember, t *share.Take, maxBytes int, w *Waiter) (D
 		if q.Unreserve(at); errors.Is(err, ErrOffsetOutOfRange) { // The log start has moved.
 			err = nil
 			continue
+		}
+		if coming, ok := errors.AsType[*remote.Coming](err); ok {
+			q.coming, err = coming, nil
+			break
 		}
 		if err != nil || len(res.Records) == 0 {
 			if err == nil && !res.More && !req.Exact {
@@ -219,6 +224,10 @@ func (s *Shares) setWaiters(q *shareQueue, waiters []*Waiter) {
 }
 
 func (s *Shares) wake(q *shareQueue) {
+	if len(q.waiters) > 0 && q.coming != nil && !q.coming.Ended() {
+		q.coming.Notify(q.waiters[0].c)
+		return
+	}
 	if len(q.waiters) > 0 && q.Ready(s.p.Readable(q.Settings.Committed), 1) > 0 {
 		q.waiters[0].fire()
 	}

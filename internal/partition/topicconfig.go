@@ -59,6 +59,55 @@ type TopicConfig struct {
 	UncleanElections bool
 	// Segment holds segment.* and retention.*.
 	Segment segment.Config
+	// Tiering holds remote.* and local.retention.*.
+	Tiering Tiering
+}
+
+// Tiering says which records go to the bucket, and which stay on the nodes.
+type Tiering struct {
+	// Enabled is remote.storage.enable, and Paused remote.log.copy.disable.
+	Enabled, Paused bool
+	// Offloads says that replicas remove what the bucket has. Compacted topics stay whole.
+	Offloads bool
+	// Local is local.retention.*.
+	Local Retention
+	// Lag is remote.copy.lag.*: records are uploaded once they are outside of it (KIP-1241).
+	Lag Retention
+}
+
+// Retention bounds the newest part of a log. A negative number is no bound.
+type Retention struct {
+	Bytes int64
+	Age   time.Duration
+}
+
+// Start returns the offset at which that part of a log begins.
+func (r Retention) Start(l *segment.Log, now time.Time) int64 {
+	return l.RetentionStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
+}
+
+// tieredSegment is the largest segment of a tiered topic. A file goes only as a whole.
+const tieredSegment = 64 << 20
+
+func (c *TopicConfig) setTiering(v config.Values) {
+	if !v.Bool(config.RemoteEnable) {
+		return
+	}
+	// The number inherit stands for the value in outer.
+	retention := func(name string, inherit int64, outer Retention) Retention {
+		if v.Int(name+".bytes") != inherit {
+			outer.Bytes = v.Int(name + ".bytes")
+		}
+		if v.Int(name+".ms") != inherit {
+			outer.Age = v.Duration(name + ".ms")
+		}
+		return outer
+	}
+	local := retention("local.retention", -2, Retention{c.Segment.RetentionBytes, c.Segment.RetentionAge})
+	c.Tiering = Tiering{Enabled: true, Paused: v.Bool("remote.log.copy.disable"), Offloads: !c.Compaction.Enabled, Local: local, Lag: retention("remote.copy.lag", -1, local)}
+	if c.Tiering.Offloads {
+		c.Segment.SegmentBytes = min(c.Segment.SegmentBytes, tieredSegment)
+	}
 }
 
 // Compaction says whether and when a log is compacted. Each replica compacts its own.
@@ -97,6 +146,7 @@ func NewTopicConfig(set map[string]string, layers config.Layers) TopicConfig {
 		UncleanElections:     v.Bool("unclean.leader.election.enable"),
 		Segment:              newSegmentConfig(v),
 	}
+	c.setTiering(v)
 	if v.String("message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = LogAppendTime
 	}

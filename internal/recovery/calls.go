@@ -239,6 +239,12 @@ func lead(ctx context.Context, ref metadata.PartitionRef, p *partition.Partition
 	if err := p.Confirm(ctx); err != nil {
 		return err
 	}
+	if ref.Partition.Recovery.Stage == metadata.Restoring {
+		if p.Tier().Restoring() {
+			return errors.New("its records are being restored")
+		}
+		out.End = p.HighWatermark()
+	}
 	for _, x := range p.OpenTransactions() {
 		out.Open = append(out.Open, txn.Open{
 			Partition: txn.Partition{Topic: p.Topic(), Index: p.Index()},

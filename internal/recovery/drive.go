@@ -155,7 +155,7 @@ func (r *round) askLeaders(ctx context.Context, req request, refs []metadata.Par
 
 // settle ends the recoveries of the partitions whose chosen replicas lead.
 func (r *round) settle(ctx context.Context) error {
-	refs := r.where(at(metadata.Settling))
+	refs := append(r.where(at(metadata.Settling)), r.where(at(metadata.Restoring))...)
 	coordinators := slices.ContainsFunc(refs, of(txn.Topic))
 	if coordinators {
 		// They may have forgotten transactions in any partition. If one has no majority now, it is
@@ -171,7 +171,7 @@ func (r *round) settle(ctx context.Context) error {
 	for i, ref := range refs {
 		open = append(open, replies[i].Open...)
 		// Verdicts depend on whether a coordinator is outdated, so its recovery ends last.
-		if replies[i].Error == "" && ref.Partition.Recovery.Pending() && (waits == nil || ref.Topic.Name != txn.Topic) {
+		if replies[i].Error == "" && ref.Partition.Recovery.Unsettled() && (waits == nil || ref.Topic.Name != txn.Topic) {
 			step := stepOf(ref.Partition)
 			step.To.Stage, step.To.End = metadata.Recovered, replies[i].End
 			steps, ends = append(steps, step), append(ends, group.End{Topic: ref.Topic.Name, Partition: ref.Partition.Index, Offset: step.To.End})

@@ -113,13 +113,6 @@ func (l *Log) Size() (bytes int64) {
 	return bytes
 }
 
-// EpochEnd is manifest.Epochs.End for this log.
-func (l *Log) EpochEnd(epoch int32) (int32, int64) {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.head.Epochs.End(epoch, l.endLocked())
-}
-
 // EpochAt is manifest.Epochs.At for this log.
 func (l *Log) EpochAt(offset int64) int32 {
 	l.mu.RLock()

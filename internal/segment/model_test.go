@@ -110,7 +110,7 @@ func (m *model) compare(l *Log, lost ...run) (wrong error) {
 		}
 	}
 	for asked := range int32(20) {
-		epoch, end := l.EpochEnd(asked)
+		epoch, end := Uploads{l}.Epochs().End(asked, l.State().End)
 		wantEpoch, wantEnd := m.epochs.End(asked, m.end)
 		expect(epoch == wantEpoch && end == wantEnd, nil, false, "the end of the epoch", int64(asked))
 	}

@@ -64,6 +64,8 @@ const (
 	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
 	// it.
 	ShareVersion = 4
+	// BucketVersion is the first version whose nodes know tiered storage and backups.
+	BucketVersion = 4
 	// StreamsVersion is the same for streams groups.
 	StreamsVersion = 4
 	// RecoveryVersion is the first whose nodes know recoveries (package recovery).

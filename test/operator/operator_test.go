@@ -51,9 +51,14 @@ type cluster struct {
 
 func start(t *testing.T) *cluster {
 	t.Helper()
-	c, err := harness.New(serverBinary, t.TempDir(), 3, "--wal-file-bytes", "32MiB", "--kafka-config", "offsets.topic.num.partitions=2",
+	return startNodes(t, 3)
+}
+
+func startNodes(t *testing.T, nodes int, flags ...string) *cluster {
+	t.Helper()
+	c, err := harness.New(serverBinary, t.TempDir(), nodes, append(flags, "--wal-file-bytes", "32MiB", "--kafka-config", "offsets.topic.num.partitions=2",
 		"--kafka-config", "transaction.state.log.num.partitions=2", "--kafka-config", "group.initial.rebalance.delay.ms=0",
-		"--kafka-config", "log.cleaner.backoff.ms=50")
+		"--kafka-config", "log.cleaner.backoff.ms=50")...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -125,6 +125,7 @@ func script(t *testing.T) []step {
 // alone are the commands that the script leaves out, because they need no cluster or start their
 // own, or because their output depends on the moment or the build.
 var alone = []string{"cluster up", "completion bash", "completion fish", "completion powershell", "completion zsh", "cluster status", "help", "log dump", "log verify",
+	"backup create", "backup delete", "backup list", "backup verify", "topic restore", // test/operator has a bucket for these
 	"profile delete", "profile list", "profile set", "profile use", "recover", "server", "sim", "version"}
 
 // play runs the script with the chronik command of a release, and returns the output of each step

@@ -108,6 +108,7 @@ type Command struct {
 	//	*Command_RemoveNode
 	//	*Command_ReplaceDirectory
 	//	*Command_ChangeUsers
+	//	*Command_UseBucket
 	//	*Command_ChangeAcls
 	//	*Command_ChangeQuotas
 	//	*Command_SetVoters
@@ -268,6 +269,15 @@ func (x *Command) GetChangeUsers() *ChangeUsers {
 	return nil
 }
 
+func (x *Command) GetUseBucket() *UseBucket {
+	if x != nil {
+		if x, ok := x.Op.(*Command_UseBucket); ok {
+			return x.UseBucket
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetChangeAcls() *ChangeACLs {
 	if x != nil {
 		if x, ok := x.Op.(*Command_ChangeAcls); ok {
@@ -361,6 +371,10 @@ type Command_ChangeUsers struct {
 	ChangeUsers *ChangeUsers `protobuf:"bytes,12,opt,name=change_users,json=changeUsers,proto3,oneof"`
 }
 
+type Command_UseBucket struct {
+	UseBucket *UseBucket `protobuf:"bytes,55,opt,name=use_bucket,json=useBucket,proto3,oneof"`
+}
+
 type Command_ChangeAcls struct {
 	ChangeAcls *ChangeACLs `protobuf:"bytes,13,opt,name=change_acls,json=changeAcls,proto3,oneof"`
 }
@@ -402,6 +416,8 @@ func (*Command_RemoveNode) isCommand_Op() {}
 func (*Command_ReplaceDirectory) isCommand_Op() {}
 
 func (*Command_ChangeUsers) isCommand_Op() {}
+
+func (*Command_UseBucket) isCommand_Op() {}
 
 func (*Command_ChangeAcls) isCommand_Op() {}
 
@@ -525,6 +541,7 @@ type NewTopic struct {
 	Internal      bool                   `protobuf:"varint,3,opt,name=internal,proto3" json:"internal,omitempty"`
 	Partitions    []*Placement           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Configs       []*Config              `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty"`
+	Origin        *Origin                `protobuf:"bytes,55,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -594,6 +611,13 @@ func (x *NewTopic) GetConfigs() []*Config {
 	return nil
 }
 
+func (x *NewTopic) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 // Placement names the nodes of one partition, the preferred leader first.
 type Placement struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -639,6 +663,120 @@ func (x *Placement) GetNodes() []int32 {
 	return nil
 }
 
+// Origin is metadata.Origin.
+type Origin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Foreign       bool                   `protobuf:"varint,2,opt,name=foreign,proto3" json:"foreign,omitempty"`
+	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Lists         []string               `protobuf:"bytes,4,rep,name=lists,proto3" json:"lists,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Origin) Reset() {
+	*x = Origin{}
+	mi := &file_controller_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Origin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Origin) ProtoMessage() {}
+
+func (x *Origin) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Origin.ProtoReflect.Descriptor instead.
+func (*Origin) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Origin) GetTopic() []byte {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *Origin) GetForeign() bool {
+	if x != nil {
+		return x.Foreign
+	}
+	return false
+}
+
+func (x *Origin) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Origin) GetLists() []string {
+	if x != nil {
+		return x.Lists
+	}
+	return nil
+}
+
+// UseBucket notes the cluster's claim to a bucket. With an image it also ends a restore.
+type UseBucket struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Image         []byte                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseBucket) Reset() {
+	*x = UseBucket{}
+	mi := &file_controller_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseBucket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseBucket) ProtoMessage() {}
+
+func (x *UseBucket) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseBucket.ProtoReflect.Descriptor instead.
+func (*UseBucket) Descriptor() ([]byte, []int) {
+	return file_controller_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UseBucket) GetImage() []byte {
+	if x != nil {
+		return x.Image
+	}
+	return nil
+}
+
 type DeleteTopics struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           [][]byte               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -648,7 +786,7 @@ type DeleteTopics struct {
 
 func (x *DeleteTopics) Reset() {
 	*x = DeleteTopics{}
-	mi := &file_controller_proto_msgTypes[6]
+	mi := &file_controller_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +798,7 @@ func (x *DeleteTopics) String() string {
 func (*DeleteTopics) ProtoMessage() {}
 
 func (x *DeleteTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[6]
+	mi := &file_controller_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +811,7 @@ func (x *DeleteTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTopics.ProtoReflect.Descriptor instead.
 func (*DeleteTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{6}
+	return file_controller_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeleteTopics) GetIds() [][]byte {
@@ -694,7 +832,7 @@ type CreatePartitions struct {
 
 func (x *CreatePartitions) Reset() {
 	*x = CreatePartitions{}
-	mi := &file_controller_proto_msgTypes[7]
+	mi := &file_controller_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -706,7 +844,7 @@ func (x *CreatePartitions) String() string {
 func (*CreatePartitions) ProtoMessage() {}
 
 func (x *CreatePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[7]
+	mi := &file_controller_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -719,7 +857,7 @@ func (x *CreatePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePartitions.ProtoReflect.Descriptor instead.
 func (*CreatePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{7}
+	return file_controller_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CreatePartitions) GetFirstGroup() uint64 {
@@ -755,7 +893,7 @@ type MorePartitions struct {
 
 func (x *MorePartitions) Reset() {
 	*x = MorePartitions{}
-	mi := &file_controller_proto_msgTypes[8]
+	mi := &file_controller_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -767,7 +905,7 @@ func (x *MorePartitions) String() string {
 func (*MorePartitions) ProtoMessage() {}
 
 func (x *MorePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[8]
+	mi := &file_controller_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -780,7 +918,7 @@ func (x *MorePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MorePartitions.ProtoReflect.Descriptor instead.
 func (*MorePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{8}
+	return file_controller_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MorePartitions) GetId() []byte {
@@ -813,7 +951,7 @@ type SetConfigs struct {
 
 func (x *SetConfigs) Reset() {
 	*x = SetConfigs{}
-	mi := &file_controller_proto_msgTypes[9]
+	mi := &file_controller_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +963,7 @@ func (x *SetConfigs) String() string {
 func (*SetConfigs) ProtoMessage() {}
 
 func (x *SetConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[9]
+	mi := &file_controller_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +976,7 @@ func (x *SetConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetConfigs.ProtoReflect.Descriptor instead.
 func (*SetConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{9}
+	return file_controller_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SetConfigs) GetUpdates() []*ConfigUpdate {
@@ -864,7 +1002,7 @@ type ConfigUpdate struct {
 
 func (x *ConfigUpdate) Reset() {
 	*x = ConfigUpdate{}
-	mi := &file_controller_proto_msgTypes[10]
+	mi := &file_controller_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +1014,7 @@ func (x *ConfigUpdate) String() string {
 func (*ConfigUpdate) ProtoMessage() {}
 
 func (x *ConfigUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[10]
+	mi := &file_controller_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +1027,7 @@ func (x *ConfigUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigUpdate.ProtoReflect.Descriptor instead.
 func (*ConfigUpdate) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{10}
+	return file_controller_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConfigUpdate) GetTopic() []byte {
@@ -937,7 +1075,7 @@ type Config struct {
 
 func (x *Config) Reset() {
 	*x = Config{}
-	mi := &file_controller_proto_msgTypes[11]
+	mi := &file_controller_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1087,7 @@ func (x *Config) String() string {
 func (*Config) ProtoMessage() {}
 
 func (x *Config) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[11]
+	mi := &file_controller_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1100,7 @@ func (x *Config) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Config.ProtoReflect.Descriptor instead.
 func (*Config) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{11}
+	return file_controller_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Config) GetName() string {
@@ -992,7 +1130,7 @@ type ChangeReplicas struct {
 
 func (x *ChangeReplicas) Reset() {
 	*x = ChangeReplicas{}
-	mi := &file_controller_proto_msgTypes[12]
+	mi := &file_controller_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1142,7 @@ func (x *ChangeReplicas) String() string {
 func (*ChangeReplicas) ProtoMessage() {}
 
 func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[12]
+	mi := &file_controller_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1155,7 @@ func (x *ChangeReplicas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeReplicas.ProtoReflect.Descriptor instead.
 func (*ChangeReplicas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{12}
+	return file_controller_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ChangeReplicas) GetFirstGroup() uint64 {
@@ -1054,7 +1192,7 @@ type EndChange struct {
 
 func (x *EndChange) Reset() {
 	*x = EndChange{}
-	mi := &file_controller_proto_msgTypes[13]
+	mi := &file_controller_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1204,7 @@ func (x *EndChange) String() string {
 func (*EndChange) ProtoMessage() {}
 
 func (x *EndChange) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[13]
+	mi := &file_controller_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1217,7 @@ func (x *EndChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndChange.ProtoReflect.Descriptor instead.
 func (*EndChange) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{13}
+	return file_controller_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndChange) GetGroup() uint64 {
@@ -1116,7 +1254,7 @@ type RemoveNode struct {
 
 func (x *RemoveNode) Reset() {
 	*x = RemoveNode{}
-	mi := &file_controller_proto_msgTypes[14]
+	mi := &file_controller_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1128,7 +1266,7 @@ func (x *RemoveNode) String() string {
 func (*RemoveNode) ProtoMessage() {}
 
 func (x *RemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[14]
+	mi := &file_controller_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1141,7 +1279,7 @@ func (x *RemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNode.ProtoReflect.Descriptor instead.
 func (*RemoveNode) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{14}
+	return file_controller_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveNode) GetNode() int32 {
@@ -1177,7 +1315,7 @@ type ReplaceDirectory struct {
 
 func (x *ReplaceDirectory) Reset() {
 	*x = ReplaceDirectory{}
-	mi := &file_controller_proto_msgTypes[15]
+	mi := &file_controller_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1327,7 @@ func (x *ReplaceDirectory) String() string {
 func (*ReplaceDirectory) ProtoMessage() {}
 
 func (x *ReplaceDirectory) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[15]
+	mi := &file_controller_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1340,7 @@ func (x *ReplaceDirectory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceDirectory.ProtoReflect.Descriptor instead.
 func (*ReplaceDirectory) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{15}
+	return file_controller_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplaceDirectory) GetNode() *Node {
@@ -1229,7 +1367,7 @@ type SetVoters struct {
 
 func (x *SetVoters) Reset() {
 	*x = SetVoters{}
-	mi := &file_controller_proto_msgTypes[16]
+	mi := &file_controller_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1379,7 @@ func (x *SetVoters) String() string {
 func (*SetVoters) ProtoMessage() {}
 
 func (x *SetVoters) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[16]
+	mi := &file_controller_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1392,7 @@ func (x *SetVoters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVoters.ProtoReflect.Descriptor instead.
 func (*SetVoters) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{16}
+	return file_controller_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SetVoters) GetNodes() []int32 {
@@ -1274,7 +1412,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1424,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[17]
+	mi := &file_controller_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1437,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{17}
+	return file_controller_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Recover) GetSteps() []*Recover_Step {
@@ -1323,7 +1461,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1335,7 +1473,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[18]
+	mi := &file_controller_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1348,7 +1486,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{18}
+	return file_controller_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Recovery) GetNumber() uint64 {
@@ -1396,7 +1534,7 @@ type AllocateProducerIDs struct {
 
 func (x *AllocateProducerIDs) Reset() {
 	*x = AllocateProducerIDs{}
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1546,7 @@ func (x *AllocateProducerIDs) String() string {
 func (*AllocateProducerIDs) ProtoMessage() {}
 
 func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[19]
+	mi := &file_controller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1559,7 @@ func (x *AllocateProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateProducerIDs.ProtoReflect.Descriptor instead.
 func (*AllocateProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{19}
+	return file_controller_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AllocateProducerIDs) GetFirst() int64 {
@@ -1457,7 +1595,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1469,7 +1607,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[20]
+	mi := &file_controller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1482,7 +1620,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{20}
+	return file_controller_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeUsers) GetSet() []*Credential {
@@ -1538,7 +1676,7 @@ type EndedLogin struct {
 
 func (x *EndedLogin) Reset() {
 	*x = EndedLogin{}
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1550,7 +1688,7 @@ func (x *EndedLogin) String() string {
 func (*EndedLogin) ProtoMessage() {}
 
 func (x *EndedLogin) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[21]
+	mi := &file_controller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1563,7 +1701,7 @@ func (x *EndedLogin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedLogin.ProtoReflect.Descriptor instead.
 func (*EndedLogin) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EndedLogin) GetId() []byte {
@@ -1596,7 +1734,7 @@ type Credential struct {
 
 func (x *Credential) Reset() {
 	*x = Credential{}
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1746,7 @@ func (x *Credential) String() string {
 func (*Credential) ProtoMessage() {}
 
 func (x *Credential) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[22]
+	mi := &file_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1759,7 @@ func (x *Credential) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Credential.ProtoReflect.Descriptor instead.
 func (*Credential) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{22}
+	return file_controller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Credential) GetUser() string {
@@ -1676,7 +1814,7 @@ type ChangeACLs struct {
 
 func (x *ChangeACLs) Reset() {
 	*x = ChangeACLs{}
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1688,7 +1826,7 @@ func (x *ChangeACLs) String() string {
 func (*ChangeACLs) ProtoMessage() {}
 
 func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[23]
+	mi := &file_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1701,7 +1839,7 @@ func (x *ChangeACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeACLs.ProtoReflect.Descriptor instead.
 func (*ChangeACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{23}
+	return file_controller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ChangeACLs) GetAdd() []*ACL {
@@ -1734,7 +1872,7 @@ type ACL struct {
 
 func (x *ACL) Reset() {
 	*x = ACL{}
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1884,7 @@ func (x *ACL) String() string {
 func (*ACL) ProtoMessage() {}
 
 func (x *ACL) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[24]
+	mi := &file_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1897,7 @@ func (x *ACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACL.ProtoReflect.Descriptor instead.
 func (*ACL) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{24}
+	return file_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ACL) GetResourceType() int32 {
@@ -1820,7 +1958,7 @@ type ChangeQuotas struct {
 
 func (x *ChangeQuotas) Reset() {
 	*x = ChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1832,7 +1970,7 @@ func (x *ChangeQuotas) String() string {
 func (*ChangeQuotas) ProtoMessage() {}
 
 func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[25]
+	mi := &file_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1845,7 +1983,7 @@ func (x *ChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeQuotas.ProtoReflect.Descriptor instead.
 func (*ChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeQuotas) GetQuotas() []*Quota {
@@ -1871,7 +2009,7 @@ type Quota struct {
 
 func (x *Quota) Reset() {
 	*x = Quota{}
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2021,7 @@ func (x *Quota) String() string {
 func (*Quota) ProtoMessage() {}
 
 func (x *Quota) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[26]
+	mi := &file_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2034,7 @@ func (x *Quota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quota.ProtoReflect.Descriptor instead.
 func (*Quota) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Quota) GetUser() string {
@@ -1957,6 +2095,9 @@ type Image struct {
 	// ChangeUsers.secret, and whether the first administrators were created.
 	Secret        []byte        `protobuf:"bytes,15,opt,name=secret,proto3" json:"secret,omitempty"`
 	HasFirstUsers bool          `protobuf:"varint,16,opt,name=has_first_users,json=hasFirstUsers,proto3" json:"has_first_users,omitempty"`
+	BucketClaimed bool          `protobuf:"varint,55,opt,name=bucket_claimed,json=bucketClaimed,proto3" json:"bucket_claimed,omitempty"`
+	Restored      bool          `protobuf:"varint,56,opt,name=restored,proto3" json:"restored,omitempty"`
+	EarlierGroups bool          `protobuf:"varint,57,opt,name=earlier_groups,json=earlierGroups,proto3" json:"earlier_groups,omitempty"`
 	Quotas        []*Quota      `protobuf:"bytes,17,rep,name=quotas,proto3" json:"quotas,omitempty"`
 	EndedLogins   []*EndedLogin `protobuf:"bytes,18,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
 	MinVersion    uint32        `protobuf:"varint,19,opt,name=min_version,json=minVersion,proto3" json:"min_version,omitempty"`
@@ -1968,7 +2109,7 @@ type Image struct {
 
 func (x *Image) Reset() {
 	*x = Image{}
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2121,7 @@ func (x *Image) String() string {
 func (*Image) ProtoMessage() {}
 
 func (x *Image) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[27]
+	mi := &file_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2134,7 @@ func (x *Image) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image.ProtoReflect.Descriptor instead.
 func (*Image) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27}
+	return file_controller_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Image) GetClusterId() string {
@@ -2108,6 +2249,27 @@ func (x *Image) GetHasFirstUsers() bool {
 	return false
 }
 
+func (x *Image) GetBucketClaimed() bool {
+	if x != nil {
+		return x.BucketClaimed
+	}
+	return false
+}
+
+func (x *Image) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
+}
+
+func (x *Image) GetEarlierGroups() bool {
+	if x != nil {
+		return x.EarlierGroups
+	}
+	return false
+}
+
 func (x *Image) GetQuotas() []*Quota {
 	if x != nil {
 		return x.Quotas
@@ -2163,7 +2325,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2175,7 +2337,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[28]
+	mi := &file_controller_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2188,7 +2350,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{28}
+	return file_controller_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Node) GetId() int32 {
@@ -2272,7 +2434,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2446,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[29]
+	mi := &file_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2459,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Endpoint) GetListener() string {
@@ -2346,6 +2508,7 @@ type Ask struct {
 	//	*Ask_RemoveNode
 	//	*Ask_AbandonDirectory
 	//	*Ask_ChangeUsers
+	//	*Ask_UseBucket
 	//	*Ask_CreateAcls
 	//	*Ask_DeleteAcls
 	//	*Ask_ChangeQuotas
@@ -2359,7 +2522,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2371,7 +2534,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[30]
+	mi := &file_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2384,7 +2547,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Ask) GetId() []byte {
@@ -2539,6 +2702,15 @@ func (x *Ask) GetChangeUsers() *AskChangeUsers {
 	return nil
 }
 
+func (x *Ask) GetUseBucket() *UseBucket {
+	if x != nil {
+		if x, ok := x.What.(*Ask_UseBucket); ok {
+			return x.UseBucket
+		}
+	}
+	return nil
+}
+
 func (x *Ask) GetCreateAcls() *AskCreateACLs {
 	if x != nil {
 		if x, ok := x.What.(*Ask_CreateAcls); ok {
@@ -2650,6 +2822,10 @@ type Ask_ChangeUsers struct {
 	ChangeUsers *AskChangeUsers `protobuf:"bytes,14,opt,name=change_users,json=changeUsers,proto3,oneof"`
 }
 
+type Ask_UseBucket struct {
+	UseBucket *UseBucket `protobuf:"bytes,55,opt,name=use_bucket,json=useBucket,proto3,oneof"`
+}
+
 type Ask_CreateAcls struct {
 	CreateAcls *AskCreateACLs `protobuf:"bytes,15,opt,name=create_acls,json=createAcls,proto3,oneof"`
 }
@@ -2700,6 +2876,8 @@ func (*Ask_AbandonDirectory) isAsk_What() {}
 
 func (*Ask_ChangeUsers) isAsk_What() {}
 
+func (*Ask_UseBucket) isAsk_What() {}
+
 func (*Ask_CreateAcls) isAsk_What() {}
 
 func (*Ask_DeleteAcls) isAsk_What() {}
@@ -2720,7 +2898,7 @@ type Barrier struct {
 
 func (x *Barrier) Reset() {
 	*x = Barrier{}
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2732,7 +2910,7 @@ func (x *Barrier) String() string {
 func (*Barrier) ProtoMessage() {}
 
 func (x *Barrier) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[31]
+	mi := &file_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2745,7 +2923,7 @@ func (x *Barrier) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Barrier.ProtoReflect.Descriptor instead.
 func (*Barrier) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_proto_rawDescGZIP(), []int{33}
 }
 
 type AskCreateTopics struct {
@@ -2757,7 +2935,7 @@ type AskCreateTopics struct {
 
 func (x *AskCreateTopics) Reset() {
 	*x = AskCreateTopics{}
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2769,7 +2947,7 @@ func (x *AskCreateTopics) String() string {
 func (*AskCreateTopics) ProtoMessage() {}
 
 func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[32]
+	mi := &file_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2782,7 +2960,7 @@ func (x *AskCreateTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AskCreateTopics) GetTopics() []*AskCreateTopics_Topic {
@@ -2801,7 +2979,7 @@ type AskDeleteTopics struct {
 
 func (x *AskDeleteTopics) Reset() {
 	*x = AskDeleteTopics{}
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2991,7 @@ func (x *AskDeleteTopics) String() string {
 func (*AskDeleteTopics) ProtoMessage() {}
 
 func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[33]
+	mi := &file_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +3004,7 @@ func (x *AskDeleteTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AskDeleteTopics) GetTopics() []*AskDeleteTopics_Key {
@@ -2845,7 +3023,7 @@ type AskCreatePartitions struct {
 
 func (x *AskCreatePartitions) Reset() {
 	*x = AskCreatePartitions{}
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +3035,7 @@ func (x *AskCreatePartitions) String() string {
 func (*AskCreatePartitions) ProtoMessage() {}
 
 func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[34]
+	mi := &file_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3048,7 @@ func (x *AskCreatePartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AskCreatePartitions) GetTopics() []*AskCreatePartitions_Topic {
@@ -2889,7 +3067,7 @@ type AskAlterConfigs struct {
 
 func (x *AskAlterConfigs) Reset() {
 	*x = AskAlterConfigs{}
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +3079,7 @@ func (x *AskAlterConfigs) String() string {
 func (*AskAlterConfigs) ProtoMessage() {}
 
 func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[35]
+	mi := &file_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +3092,7 @@ func (x *AskAlterConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AskAlterConfigs) GetChanges() []*AskAlterConfigs_Change {
@@ -2935,7 +3113,7 @@ type AskReassign struct {
 
 func (x *AskReassign) Reset() {
 	*x = AskReassign{}
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3125,7 @@ func (x *AskReassign) String() string {
 func (*AskReassign) ProtoMessage() {}
 
 func (x *AskReassign) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[36]
+	mi := &file_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3138,7 @@ func (x *AskReassign) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign.ProtoReflect.Descriptor instead.
 func (*AskReassign) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AskReassign) GetKeepReplicationFactor() bool {
@@ -2990,7 +3168,7 @@ type AskReplace struct {
 
 func (x *AskReplace) Reset() {
 	*x = AskReplace{}
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3180,7 @@ func (x *AskReplace) String() string {
 func (*AskReplace) ProtoMessage() {}
 
 func (x *AskReplace) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[37]
+	mi := &file_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3193,7 @@ func (x *AskReplace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReplace.ProtoReflect.Descriptor instead.
 func (*AskReplace) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskReplace) GetGroup() uint64 {
@@ -3048,7 +3226,7 @@ type AskRemoveNode struct {
 
 func (x *AskRemoveNode) Reset() {
 	*x = AskRemoveNode{}
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3060,7 +3238,7 @@ func (x *AskRemoveNode) String() string {
 func (*AskRemoveNode) ProtoMessage() {}
 
 func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[38]
+	mi := &file_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3073,7 +3251,7 @@ func (x *AskRemoveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRemoveNode.ProtoReflect.Descriptor instead.
 func (*AskRemoveNode) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskRemoveNode) GetNode() int32 {
@@ -3093,7 +3271,7 @@ type AskAbandonDirectory struct {
 
 func (x *AskAbandonDirectory) Reset() {
 	*x = AskAbandonDirectory{}
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3283,7 @@ func (x *AskAbandonDirectory) String() string {
 func (*AskAbandonDirectory) ProtoMessage() {}
 
 func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[39]
+	mi := &file_controller_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3296,7 @@ func (x *AskAbandonDirectory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAbandonDirectory.ProtoReflect.Descriptor instead.
 func (*AskAbandonDirectory) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{39}
+	return file_controller_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AskAbandonDirectory) GetNode() int32 {
@@ -3140,7 +3318,7 @@ type AskChangeUsers struct {
 
 func (x *AskChangeUsers) Reset() {
 	*x = AskChangeUsers{}
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +3330,7 @@ func (x *AskChangeUsers) String() string {
 func (*AskChangeUsers) ProtoMessage() {}
 
 func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[40]
+	mi := &file_controller_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +3343,7 @@ func (x *AskChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40}
+	return file_controller_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AskChangeUsers) GetChanges() []*AskChangeUsers_Change {
@@ -3191,7 +3369,7 @@ type AskCreateACLs struct {
 
 func (x *AskCreateACLs) Reset() {
 	*x = AskCreateACLs{}
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3381,7 @@ func (x *AskCreateACLs) String() string {
 func (*AskCreateACLs) ProtoMessage() {}
 
 func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[41]
+	mi := &file_controller_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3394,7 @@ func (x *AskCreateACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateACLs.ProtoReflect.Descriptor instead.
 func (*AskCreateACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{41}
+	return file_controller_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AskCreateACLs) GetAcls() []*ACL {
@@ -3235,7 +3413,7 @@ type AskDeleteACLs struct {
 
 func (x *AskDeleteACLs) Reset() {
 	*x = AskDeleteACLs{}
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3247,7 +3425,7 @@ func (x *AskDeleteACLs) String() string {
 func (*AskDeleteACLs) ProtoMessage() {}
 
 func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[42]
+	mi := &file_controller_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3260,7 +3438,7 @@ func (x *AskDeleteACLs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42}
+	return file_controller_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *AskDeleteACLs) GetFilters() []*AskDeleteACLs_Filter {
@@ -3280,7 +3458,7 @@ type AskChangeQuotas struct {
 
 func (x *AskChangeQuotas) Reset() {
 	*x = AskChangeQuotas{}
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3292,7 +3470,7 @@ func (x *AskChangeQuotas) String() string {
 func (*AskChangeQuotas) ProtoMessage() {}
 
 func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[43]
+	mi := &file_controller_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3305,7 +3483,7 @@ func (x *AskChangeQuotas) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeQuotas.ProtoReflect.Descriptor instead.
 func (*AskChangeQuotas) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{43}
+	return file_controller_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AskChangeQuotas) GetEntities() []*ChangeQuotas {
@@ -3324,7 +3502,7 @@ type AskProducerIDs struct {
 
 func (x *AskProducerIDs) Reset() {
 	*x = AskProducerIDs{}
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3514,7 @@ func (x *AskProducerIDs) String() string {
 func (*AskProducerIDs) ProtoMessage() {}
 
 func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[44]
+	mi := &file_controller_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3527,7 @@ func (x *AskProducerIDs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskProducerIDs.ProtoReflect.Descriptor instead.
 func (*AskProducerIDs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{44}
+	return file_controller_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AskProducerIDs) GetCount() int64 {
@@ -3384,7 +3562,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3396,7 +3574,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[45]
+	mi := &file_controller_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3409,7 +3587,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{45}
+	return file_controller_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Answer) GetStatus() int32 {
@@ -3492,7 +3670,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3682,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[46]
+	mi := &file_controller_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3695,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{46}
+	return file_controller_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Error) GetKind() int32 {
@@ -3549,7 +3727,7 @@ type Item struct {
 
 func (x *Item) Reset() {
 	*x = Item{}
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3739,7 @@ func (x *Item) String() string {
 func (*Item) ProtoMessage() {}
 
 func (x *Item) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[47]
+	mi := &file_controller_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3752,7 @@ func (x *Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Item.ProtoReflect.Descriptor instead.
 func (*Item) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{47}
+	return file_controller_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Item) GetError() *Error {
@@ -3629,7 +3807,7 @@ type RequireVersion struct {
 
 func (x *RequireVersion) Reset() {
 	*x = RequireVersion{}
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3819,7 @@ func (x *RequireVersion) String() string {
 func (*RequireVersion) ProtoMessage() {}
 
 func (x *RequireVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[48]
+	mi := &file_controller_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3832,7 @@ func (x *RequireVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequireVersion.ProtoReflect.Descriptor instead.
 func (*RequireVersion) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{48}
+	return file_controller_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RequireVersion) GetVersion() uint32 {
@@ -3677,7 +3855,7 @@ type ChangeReplicas_Partition struct {
 
 func (x *ChangeReplicas_Partition) Reset() {
 	*x = ChangeReplicas_Partition{}
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3867,7 @@ func (x *ChangeReplicas_Partition) String() string {
 func (*ChangeReplicas_Partition) ProtoMessage() {}
 
 func (x *ChangeReplicas_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[49]
+	mi := &file_controller_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3880,7 @@ func (x *ChangeReplicas_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeReplicas_Partition.ProtoReflect.Descriptor instead.
 func (*ChangeReplicas_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{12, 0}
+	return file_controller_proto_rawDescGZIP(), []int{14, 0}
 }
 
 func (x *ChangeReplicas_Partition) GetGroup() uint64 {
@@ -3737,7 +3915,7 @@ type ChangeReplicas_Slot struct {
 
 func (x *ChangeReplicas_Slot) Reset() {
 	*x = ChangeReplicas_Slot{}
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3749,7 +3927,7 @@ func (x *ChangeReplicas_Slot) String() string {
 func (*ChangeReplicas_Slot) ProtoMessage() {}
 
 func (x *ChangeReplicas_Slot) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[50]
+	mi := &file_controller_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3762,7 +3940,7 @@ func (x *ChangeReplicas_Slot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeReplicas_Slot.ProtoReflect.Descriptor instead.
 func (*ChangeReplicas_Slot) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{12, 1}
+	return file_controller_proto_rawDescGZIP(), []int{14, 1}
 }
 
 func (x *ChangeReplicas_Slot) GetReplica() uint64 {
@@ -3792,7 +3970,7 @@ type Recover_Step struct {
 
 func (x *Recover_Step) Reset() {
 	*x = Recover_Step{}
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3804,7 +3982,7 @@ func (x *Recover_Step) String() string {
 func (*Recover_Step) ProtoMessage() {}
 
 func (x *Recover_Step) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[51]
+	mi := &file_controller_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3817,7 +3995,7 @@ func (x *Recover_Step) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover_Step.ProtoReflect.Descriptor instead.
 func (*Recover_Step) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{17, 0}
+	return file_controller_proto_rawDescGZIP(), []int{19, 0}
 }
 
 func (x *Recover_Step) GetGroup() uint64 {
@@ -3862,13 +4040,14 @@ type Image_Topic struct {
 	Internal      bool                   `protobuf:"varint,3,opt,name=internal,proto3" json:"internal,omitempty"`
 	Partitions    []*Image_Partition     `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Configs       []*Config              `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty"`
+	Origin        *Origin                `protobuf:"bytes,55,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Image_Topic) Reset() {
 	*x = Image_Topic{}
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +4059,7 @@ func (x *Image_Topic) String() string {
 func (*Image_Topic) ProtoMessage() {}
 
 func (x *Image_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[52]
+	mi := &file_controller_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +4072,7 @@ func (x *Image_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Topic.ProtoReflect.Descriptor instead.
 func (*Image_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27, 0}
+	return file_controller_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *Image_Topic) GetName() string {
@@ -3931,6 +4110,13 @@ func (x *Image_Topic) GetConfigs() []*Config {
 	return nil
 }
 
+func (x *Image_Topic) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 type Image_Partition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3956,7 +4142,7 @@ type Image_Partition struct {
 
 func (x *Image_Partition) Reset() {
 	*x = Image_Partition{}
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3968,7 +4154,7 @@ func (x *Image_Partition) String() string {
 func (*Image_Partition) ProtoMessage() {}
 
 func (x *Image_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[53]
+	mi := &file_controller_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4167,7 @@ func (x *Image_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Partition.ProtoReflect.Descriptor instead.
 func (*Image_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27, 1}
+	return file_controller_proto_rawDescGZIP(), []int{29, 1}
 }
 
 func (x *Image_Partition) GetGroup() uint64 {
@@ -4078,7 +4264,7 @@ type Image_BrokerConfigs struct {
 
 func (x *Image_BrokerConfigs) Reset() {
 	*x = Image_BrokerConfigs{}
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4090,7 +4276,7 @@ func (x *Image_BrokerConfigs) String() string {
 func (*Image_BrokerConfigs) ProtoMessage() {}
 
 func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[54]
+	mi := &file_controller_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4103,7 +4289,7 @@ func (x *Image_BrokerConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_BrokerConfigs.ProtoReflect.Descriptor instead.
 func (*Image_BrokerConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27, 2}
+	return file_controller_proto_rawDescGZIP(), []int{29, 2}
 }
 
 func (x *Image_BrokerConfigs) GetNode() int32 {
@@ -4130,7 +4316,7 @@ type Image_GroupConfigs struct {
 
 func (x *Image_GroupConfigs) Reset() {
 	*x = Image_GroupConfigs{}
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4142,7 +4328,7 @@ func (x *Image_GroupConfigs) String() string {
 func (*Image_GroupConfigs) ProtoMessage() {}
 
 func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[55]
+	mi := &file_controller_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4155,7 +4341,7 @@ func (x *Image_GroupConfigs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_GroupConfigs.ProtoReflect.Descriptor instead.
 func (*Image_GroupConfigs) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27, 3}
+	return file_controller_proto_rawDescGZIP(), []int{29, 3}
 }
 
 func (x *Image_GroupConfigs) GetGroup() string {
@@ -4182,7 +4368,7 @@ type Image_Request struct {
 
 func (x *Image_Request) Reset() {
 	*x = Image_Request{}
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4194,7 +4380,7 @@ func (x *Image_Request) String() string {
 func (*Image_Request) ProtoMessage() {}
 
 func (x *Image_Request) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[56]
+	mi := &file_controller_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4207,7 +4393,7 @@ func (x *Image_Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Image_Request.ProtoReflect.Descriptor instead.
 func (*Image_Request) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{27, 4}
+	return file_controller_proto_rawDescGZIP(), []int{29, 4}
 }
 
 func (x *Image_Request) GetId() []byte {
@@ -4232,13 +4418,15 @@ type AskCreateTopics_Topic struct {
 	// In order of partition.
 	Assignments   []*Placement `protobuf:"bytes,4,rep,name=assignments,proto3" json:"assignments,omitempty"`
 	Configs       []*Config    `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty"`
+	Origin        *Origin      `protobuf:"bytes,55,opt,name=origin,proto3" json:"origin,omitempty"`
+	KeepId        bool         `protobuf:"varint,56,opt,name=keep_id,json=keepId,proto3" json:"keep_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AskCreateTopics_Topic) Reset() {
 	*x = AskCreateTopics_Topic{}
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4438,7 @@ func (x *AskCreateTopics_Topic) String() string {
 func (*AskCreateTopics_Topic) ProtoMessage() {}
 
 func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[57]
+	mi := &file_controller_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4451,7 @@ func (x *AskCreateTopics_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreateTopics_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreateTopics_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{32, 0}
+	return file_controller_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *AskCreateTopics_Topic) GetName() string {
@@ -4301,6 +4489,20 @@ func (x *AskCreateTopics_Topic) GetConfigs() []*Config {
 	return nil
 }
 
+func (x *AskCreateTopics_Topic) GetOrigin() *Origin {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *AskCreateTopics_Topic) GetKeepId() bool {
+	if x != nil {
+		return x.KeepId
+	}
+	return false
+}
+
 type AskDeleteTopics_Key struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -4311,7 +4513,7 @@ type AskDeleteTopics_Key struct {
 
 func (x *AskDeleteTopics_Key) Reset() {
 	*x = AskDeleteTopics_Key{}
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4323,7 +4525,7 @@ func (x *AskDeleteTopics_Key) String() string {
 func (*AskDeleteTopics_Key) ProtoMessage() {}
 
 func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[58]
+	mi := &file_controller_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4336,7 +4538,7 @@ func (x *AskDeleteTopics_Key) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteTopics_Key.ProtoReflect.Descriptor instead.
 func (*AskDeleteTopics_Key) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{33, 0}
+	return file_controller_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *AskDeleteTopics_Key) GetName() string {
@@ -4365,7 +4567,7 @@ type AskCreatePartitions_Topic struct {
 
 func (x *AskCreatePartitions_Topic) Reset() {
 	*x = AskCreatePartitions_Topic{}
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4377,7 +4579,7 @@ func (x *AskCreatePartitions_Topic) String() string {
 func (*AskCreatePartitions_Topic) ProtoMessage() {}
 
 func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[59]
+	mi := &file_controller_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4390,7 +4592,7 @@ func (x *AskCreatePartitions_Topic) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskCreatePartitions_Topic.ProtoReflect.Descriptor instead.
 func (*AskCreatePartitions_Topic) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{34, 0}
+	return file_controller_proto_rawDescGZIP(), []int{36, 0}
 }
 
 func (x *AskCreatePartitions_Topic) GetName() string {
@@ -4431,7 +4633,7 @@ type AskAlterConfigs_Change struct {
 
 func (x *AskAlterConfigs_Change) Reset() {
 	*x = AskAlterConfigs_Change{}
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4443,7 +4645,7 @@ func (x *AskAlterConfigs_Change) String() string {
 func (*AskAlterConfigs_Change) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[60]
+	mi := &file_controller_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4456,7 +4658,7 @@ func (x *AskAlterConfigs_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Change.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35, 0}
+	return file_controller_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *AskAlterConfigs_Change) GetType() int32 {
@@ -4506,7 +4708,7 @@ type AskAlterConfigs_Op struct {
 
 func (x *AskAlterConfigs_Op) Reset() {
 	*x = AskAlterConfigs_Op{}
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4518,7 +4720,7 @@ func (x *AskAlterConfigs_Op) String() string {
 func (*AskAlterConfigs_Op) ProtoMessage() {}
 
 func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[61]
+	mi := &file_controller_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4531,7 +4733,7 @@ func (x *AskAlterConfigs_Op) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskAlterConfigs_Op.ProtoReflect.Descriptor instead.
 func (*AskAlterConfigs_Op) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{35, 1}
+	return file_controller_proto_rawDescGZIP(), []int{37, 1}
 }
 
 func (x *AskAlterConfigs_Op) GetKind() int32 {
@@ -4569,7 +4771,7 @@ type AskReassign_Partition struct {
 
 func (x *AskReassign_Partition) Reset() {
 	*x = AskReassign_Partition{}
-	mi := &file_controller_proto_msgTypes[62]
+	mi := &file_controller_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4581,7 +4783,7 @@ func (x *AskReassign_Partition) String() string {
 func (*AskReassign_Partition) ProtoMessage() {}
 
 func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[62]
+	mi := &file_controller_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4594,7 +4796,7 @@ func (x *AskReassign_Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReassign_Partition.ProtoReflect.Descriptor instead.
 func (*AskReassign_Partition) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{36, 0}
+	return file_controller_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *AskReassign_Partition) GetTopic() string {
@@ -4638,7 +4840,7 @@ type AskChangeUsers_Change struct {
 
 func (x *AskChangeUsers_Change) Reset() {
 	*x = AskChangeUsers_Change{}
-	mi := &file_controller_proto_msgTypes[63]
+	mi := &file_controller_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4852,7 @@ func (x *AskChangeUsers_Change) String() string {
 func (*AskChangeUsers_Change) ProtoMessage() {}
 
 func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[63]
+	mi := &file_controller_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4865,7 @@ func (x *AskChangeUsers_Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskChangeUsers_Change.ProtoReflect.Descriptor instead.
 func (*AskChangeUsers_Change) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{40, 0}
+	return file_controller_proto_rawDescGZIP(), []int{42, 0}
 }
 
 func (x *AskChangeUsers_Change) GetCredential() *Credential {
@@ -4703,7 +4905,7 @@ type AskDeleteACLs_Filter struct {
 
 func (x *AskDeleteACLs_Filter) Reset() {
 	*x = AskDeleteACLs_Filter{}
-	mi := &file_controller_proto_msgTypes[64]
+	mi := &file_controller_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4715,7 +4917,7 @@ func (x *AskDeleteACLs_Filter) String() string {
 func (*AskDeleteACLs_Filter) ProtoMessage() {}
 
 func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_proto_msgTypes[64]
+	mi := &file_controller_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4728,7 +4930,7 @@ func (x *AskDeleteACLs_Filter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskDeleteACLs_Filter.ProtoReflect.Descriptor instead.
 func (*AskDeleteACLs_Filter) Descriptor() ([]byte, []int) {
-	return file_controller_proto_rawDescGZIP(), []int{42, 0}
+	return file_controller_proto_rawDescGZIP(), []int{44, 0}
 }
 
 func (x *AskDeleteACLs_Filter) GetResourceType() int32 {
@@ -4789,7 +4991,7 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"base_index\x18\x01 \x01(\x04R\tbaseIndex\x12\x1a\n" +
 	"\bproposal\x18\x02 \x01(\x06R\bproposal\x12:\n" +
-	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\x80\n" +
+	"\bcommands\x18\x03 \x03(\v2\x1e.chronik.controller.v1.CommandR\bcommands\"\xc3\n" +
 	"\n" +
 	"\aCommand\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\fR\arequest\x12\x12\n" +
@@ -4808,7 +5010,9 @@ const file_controller_proto_rawDesc = "" +
 	"\vremove_node\x18\v \x01(\v2!.chronik.controller.v1.RemoveNodeH\x00R\n" +
 	"removeNode\x12V\n" +
 	"\x11replace_directory\x18( \x01(\v2'.chronik.controller.v1.ReplaceDirectoryH\x00R\x10replaceDirectory\x12G\n" +
-	"\fchange_users\x18\f \x01(\v2\".chronik.controller.v1.ChangeUsersH\x00R\vchangeUsers\x12D\n" +
+	"\fchange_users\x18\f \x01(\v2\".chronik.controller.v1.ChangeUsersH\x00R\vchangeUsers\x12A\n" +
+	"\n" +
+	"use_bucket\x187 \x01(\v2 .chronik.controller.v1.UseBucketH\x00R\tuseBucket\x12D\n" +
 	"\vchange_acls\x18\r \x01(\v2!.chronik.controller.v1.ChangeACLsH\x00R\n" +
 	"changeAcls\x12J\n" +
 	"\rchange_quotas\x18\x0e \x01(\v2#.chronik.controller.v1.ChangeQuotasH\x00R\fchangeQuotas\x12A\n" +
@@ -4823,7 +5027,7 @@ const file_controller_proto_rawDesc = "" +
 	"\vfirst_group\x18\x01 \x01(\x04R\n" +
 	"firstGroup\x12#\n" +
 	"\rfirst_replica\x18\x02 \x01(\x04R\ffirstReplica\x127\n" +
-	"\x06topics\x18\x03 \x03(\v2\x1f.chronik.controller.v1.NewTopicR\x06topics\"\xc5\x01\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1f.chronik.controller.v1.NewTopicR\x06topics\"\xfc\x01\n" +
 	"\bNewTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1a\n" +
@@ -4831,9 +5035,17 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x03(\v2 .chronik.controller.v1.PlacementR\n" +
 	"partitions\x127\n" +
-	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\"!\n" +
+	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
+	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\"!\n" +
 	"\tPlacement\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\" \n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"b\n" +
+	"\x06Origin\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x18\n" +
+	"\aforeign\x18\x02 \x01(\bR\aforeign\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05lists\x18\x04 \x03(\tR\x05lists\"!\n" +
+	"\tUseBucket\x12\x14\n" +
+	"\x05image\x18\x01 \x01(\fR\x05image\" \n" +
 	"\fDeleteTopics\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\fR\x03ids\"\x97\x01\n" +
 	"\x10CreatePartitions\x12\x1f\n" +
@@ -4951,7 +5163,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05valueB\a\n" +
 	"\x05_userB\t\n" +
 	"\a_clientB\x05\n" +
-	"\x03_ip\"\xa9\r\n" +
+	"\x03_ip\"\xca\x0e\n" +
 	"\x05Image\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -4971,13 +5183,16 @@ const file_controller_proto_rawDesc = "" +
 	"\vcredentials\x18\r \x03(\v2!.chronik.controller.v1.CredentialR\vcredentials\x12.\n" +
 	"\x04acls\x18\x0e \x03(\v2\x1a.chronik.controller.v1.ACLR\x04acls\x12\x16\n" +
 	"\x06secret\x18\x0f \x01(\fR\x06secret\x12&\n" +
-	"\x0fhas_first_users\x18\x10 \x01(\bR\rhasFirstUsers\x124\n" +
+	"\x0fhas_first_users\x18\x10 \x01(\bR\rhasFirstUsers\x12%\n" +
+	"\x0ebucket_claimed\x187 \x01(\bR\rbucketClaimed\x12\x1a\n" +
+	"\brestored\x188 \x01(\bR\brestored\x12%\n" +
+	"\x0eearlier_groups\x189 \x01(\bR\rearlierGroups\x124\n" +
 	"\x06quotas\x18\x11 \x03(\v2\x1c.chronik.controller.v1.QuotaR\x06quotas\x12D\n" +
 	"\fended_logins\x18\x12 \x03(\v2!.chronik.controller.v1.EndedLoginR\vendedLogins\x12\x1f\n" +
 	"\vmin_version\x18\x13 \x01(\rR\n" +
 	"minVersion\x12 \n" +
 	"\vincarnation\x18- \x01(\x04R\vincarnation\x12!\n" +
-	"\fschema_floor\x18. \x01(\x05R\vschemaFloor\x1a\xc8\x01\n" +
+	"\fschema_floor\x18. \x01(\x05R\vschemaFloor\x1a\xff\x01\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1a\n" +
@@ -4985,7 +5200,8 @@ const file_controller_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x03(\v2&.chronik.controller.v1.Image.PartitionR\n" +
 	"partitions\x127\n" +
-	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x1a\xc8\x02\n" +
+	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
+	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x1a\xc8\x02\n" +
 	"\tPartition\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\x04R\breplicas\x12\x14\n" +
@@ -5026,7 +5242,7 @@ const file_controller_proto_rawDesc = "" +
 	"\bEndpoint\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
-	"\x04port\x18\x03 \x01(\x05R\x04port\"\xe6\v\n" +
+	"\x04port\x18\x03 \x01(\x05R\x04port\"\xa9\f\n" +
 	"\x03Ask\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12#\n" +
 	"\rvalidate_only\x18\x02 \x01(\bR\fvalidateOnly\x12\x14\n" +
@@ -5047,7 +5263,9 @@ const file_controller_proto_rawDesc = "" +
 	"\vremove_node\x18\r \x01(\v2$.chronik.controller.v1.AskRemoveNodeH\x00R\n" +
 	"removeNode\x12Y\n" +
 	"\x11abandon_directory\x18( \x01(\v2*.chronik.controller.v1.AskAbandonDirectoryH\x00R\x10abandonDirectory\x12J\n" +
-	"\fchange_users\x18\x0e \x01(\v2%.chronik.controller.v1.AskChangeUsersH\x00R\vchangeUsers\x12G\n" +
+	"\fchange_users\x18\x0e \x01(\v2%.chronik.controller.v1.AskChangeUsersH\x00R\vchangeUsers\x12A\n" +
+	"\n" +
+	"use_bucket\x187 \x01(\v2 .chronik.controller.v1.UseBucketH\x00R\tuseBucket\x12G\n" +
 	"\vcreate_acls\x18\x0f \x01(\v2$.chronik.controller.v1.AskCreateACLsH\x00R\n" +
 	"createAcls\x12G\n" +
 	"\vdelete_acls\x18\x10 \x01(\v2$.chronik.controller.v1.AskDeleteACLsH\x00R\n" +
@@ -5058,9 +5276,9 @@ const file_controller_proto_rawDesc = "" +
 	"\x0frequire_version\x18\x15 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersion\x12:\n" +
 	"\arecover\x18- \x01(\v2\x1e.chronik.controller.v1.RecoverH\x00R\arecoverB\x06\n" +
 	"\x04what\"\t\n" +
-	"\aBarrier\"\xc1\x02\n" +
+	"\aBarrier\"\x91\x03\n" +
 	"\x0fAskCreateTopics\x12D\n" +
-	"\x06topics\x18\x01 \x03(\v2,.chronik.controller.v1.AskCreateTopics.TopicR\x06topics\x1a\xe7\x01\n" +
+	"\x06topics\x18\x01 \x03(\v2,.chronik.controller.v1.AskCreateTopics.TopicR\x06topics\x1a\xb7\x02\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -5068,7 +5286,9 @@ const file_controller_proto_rawDesc = "" +
 	"partitions\x12-\n" +
 	"\x12replication_factor\x18\x03 \x01(\x05R\x11replicationFactor\x12B\n" +
 	"\vassignments\x18\x04 \x03(\v2 .chronik.controller.v1.PlacementR\vassignments\x127\n" +
-	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\"\x80\x01\n" +
+	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
+	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x17\n" +
+	"\akeep_id\x188 \x01(\bR\x06keepId\"\x80\x01\n" +
 	"\x0fAskDeleteTopics\x12B\n" +
 	"\x06topics\x18\x01 \x03(\v2*.chronik.controller.v1.AskDeleteTopics.KeyR\x06topics\x1a)\n" +
 	"\x03Key\x12\x12\n" +
@@ -5183,7 +5403,7 @@ func file_controller_proto_rawDescGZIP() []byte {
 	return file_controller_proto_rawDescData
 }
 
-var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
+var file_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_controller_proto_goTypes = []any{
 	(*Batch)(nil),                     // 0: chronik.controller.v1.Batch
 	(*Command)(nil),                   // 1: chronik.controller.v1.Command
@@ -5191,163 +5411,170 @@ var file_controller_proto_goTypes = []any{
 	(*CreateTopics)(nil),              // 3: chronik.controller.v1.CreateTopics
 	(*NewTopic)(nil),                  // 4: chronik.controller.v1.NewTopic
 	(*Placement)(nil),                 // 5: chronik.controller.v1.Placement
-	(*DeleteTopics)(nil),              // 6: chronik.controller.v1.DeleteTopics
-	(*CreatePartitions)(nil),          // 7: chronik.controller.v1.CreatePartitions
-	(*MorePartitions)(nil),            // 8: chronik.controller.v1.MorePartitions
-	(*SetConfigs)(nil),                // 9: chronik.controller.v1.SetConfigs
-	(*ConfigUpdate)(nil),              // 10: chronik.controller.v1.ConfigUpdate
-	(*Config)(nil),                    // 11: chronik.controller.v1.Config
-	(*ChangeReplicas)(nil),            // 12: chronik.controller.v1.ChangeReplicas
-	(*EndChange)(nil),                 // 13: chronik.controller.v1.EndChange
-	(*RemoveNode)(nil),                // 14: chronik.controller.v1.RemoveNode
-	(*ReplaceDirectory)(nil),          // 15: chronik.controller.v1.ReplaceDirectory
-	(*SetVoters)(nil),                 // 16: chronik.controller.v1.SetVoters
-	(*Recover)(nil),                   // 17: chronik.controller.v1.Recover
-	(*Recovery)(nil),                  // 18: chronik.controller.v1.Recovery
-	(*AllocateProducerIDs)(nil),       // 19: chronik.controller.v1.AllocateProducerIDs
-	(*ChangeUsers)(nil),               // 20: chronik.controller.v1.ChangeUsers
-	(*EndedLogin)(nil),                // 21: chronik.controller.v1.EndedLogin
-	(*Credential)(nil),                // 22: chronik.controller.v1.Credential
-	(*ChangeACLs)(nil),                // 23: chronik.controller.v1.ChangeACLs
-	(*ACL)(nil),                       // 24: chronik.controller.v1.ACL
-	(*ChangeQuotas)(nil),              // 25: chronik.controller.v1.ChangeQuotas
-	(*Quota)(nil),                     // 26: chronik.controller.v1.Quota
-	(*Image)(nil),                     // 27: chronik.controller.v1.Image
-	(*Node)(nil),                      // 28: chronik.controller.v1.Node
-	(*Endpoint)(nil),                  // 29: chronik.controller.v1.Endpoint
-	(*Ask)(nil),                       // 30: chronik.controller.v1.Ask
-	(*Barrier)(nil),                   // 31: chronik.controller.v1.Barrier
-	(*AskCreateTopics)(nil),           // 32: chronik.controller.v1.AskCreateTopics
-	(*AskDeleteTopics)(nil),           // 33: chronik.controller.v1.AskDeleteTopics
-	(*AskCreatePartitions)(nil),       // 34: chronik.controller.v1.AskCreatePartitions
-	(*AskAlterConfigs)(nil),           // 35: chronik.controller.v1.AskAlterConfigs
-	(*AskReassign)(nil),               // 36: chronik.controller.v1.AskReassign
-	(*AskReplace)(nil),                // 37: chronik.controller.v1.AskReplace
-	(*AskRemoveNode)(nil),             // 38: chronik.controller.v1.AskRemoveNode
-	(*AskAbandonDirectory)(nil),       // 39: chronik.controller.v1.AskAbandonDirectory
-	(*AskChangeUsers)(nil),            // 40: chronik.controller.v1.AskChangeUsers
-	(*AskCreateACLs)(nil),             // 41: chronik.controller.v1.AskCreateACLs
-	(*AskDeleteACLs)(nil),             // 42: chronik.controller.v1.AskDeleteACLs
-	(*AskChangeQuotas)(nil),           // 43: chronik.controller.v1.AskChangeQuotas
-	(*AskProducerIDs)(nil),            // 44: chronik.controller.v1.AskProducerIDs
-	(*Answer)(nil),                    // 45: chronik.controller.v1.Answer
-	(*Error)(nil),                     // 46: chronik.controller.v1.Error
-	(*Item)(nil),                      // 47: chronik.controller.v1.Item
-	(*RequireVersion)(nil),            // 48: chronik.controller.v1.RequireVersion
-	(*ChangeReplicas_Partition)(nil),  // 49: chronik.controller.v1.ChangeReplicas.Partition
-	(*ChangeReplicas_Slot)(nil),       // 50: chronik.controller.v1.ChangeReplicas.Slot
-	(*Recover_Step)(nil),              // 51: chronik.controller.v1.Recover.Step
-	(*Image_Topic)(nil),               // 52: chronik.controller.v1.Image.Topic
-	(*Image_Partition)(nil),           // 53: chronik.controller.v1.Image.Partition
-	(*Image_BrokerConfigs)(nil),       // 54: chronik.controller.v1.Image.BrokerConfigs
-	(*Image_GroupConfigs)(nil),        // 55: chronik.controller.v1.Image.GroupConfigs
-	(*Image_Request)(nil),             // 56: chronik.controller.v1.Image.Request
-	(*AskCreateTopics_Topic)(nil),     // 57: chronik.controller.v1.AskCreateTopics.Topic
-	(*AskDeleteTopics_Key)(nil),       // 58: chronik.controller.v1.AskDeleteTopics.Key
-	(*AskCreatePartitions_Topic)(nil), // 59: chronik.controller.v1.AskCreatePartitions.Topic
-	(*AskAlterConfigs_Change)(nil),    // 60: chronik.controller.v1.AskAlterConfigs.Change
-	(*AskAlterConfigs_Op)(nil),        // 61: chronik.controller.v1.AskAlterConfigs.Op
-	(*AskReassign_Partition)(nil),     // 62: chronik.controller.v1.AskReassign.Partition
-	(*AskChangeUsers_Change)(nil),     // 63: chronik.controller.v1.AskChangeUsers.Change
-	(*AskDeleteACLs_Filter)(nil),      // 64: chronik.controller.v1.AskDeleteACLs.Filter
+	(*Origin)(nil),                    // 6: chronik.controller.v1.Origin
+	(*UseBucket)(nil),                 // 7: chronik.controller.v1.UseBucket
+	(*DeleteTopics)(nil),              // 8: chronik.controller.v1.DeleteTopics
+	(*CreatePartitions)(nil),          // 9: chronik.controller.v1.CreatePartitions
+	(*MorePartitions)(nil),            // 10: chronik.controller.v1.MorePartitions
+	(*SetConfigs)(nil),                // 11: chronik.controller.v1.SetConfigs
+	(*ConfigUpdate)(nil),              // 12: chronik.controller.v1.ConfigUpdate
+	(*Config)(nil),                    // 13: chronik.controller.v1.Config
+	(*ChangeReplicas)(nil),            // 14: chronik.controller.v1.ChangeReplicas
+	(*EndChange)(nil),                 // 15: chronik.controller.v1.EndChange
+	(*RemoveNode)(nil),                // 16: chronik.controller.v1.RemoveNode
+	(*ReplaceDirectory)(nil),          // 17: chronik.controller.v1.ReplaceDirectory
+	(*SetVoters)(nil),                 // 18: chronik.controller.v1.SetVoters
+	(*Recover)(nil),                   // 19: chronik.controller.v1.Recover
+	(*Recovery)(nil),                  // 20: chronik.controller.v1.Recovery
+	(*AllocateProducerIDs)(nil),       // 21: chronik.controller.v1.AllocateProducerIDs
+	(*ChangeUsers)(nil),               // 22: chronik.controller.v1.ChangeUsers
+	(*EndedLogin)(nil),                // 23: chronik.controller.v1.EndedLogin
+	(*Credential)(nil),                // 24: chronik.controller.v1.Credential
+	(*ChangeACLs)(nil),                // 25: chronik.controller.v1.ChangeACLs
+	(*ACL)(nil),                       // 26: chronik.controller.v1.ACL
+	(*ChangeQuotas)(nil),              // 27: chronik.controller.v1.ChangeQuotas
+	(*Quota)(nil),                     // 28: chronik.controller.v1.Quota
+	(*Image)(nil),                     // 29: chronik.controller.v1.Image
+	(*Node)(nil),                      // 30: chronik.controller.v1.Node
+	(*Endpoint)(nil),                  // 31: chronik.controller.v1.Endpoint
+	(*Ask)(nil),                       // 32: chronik.controller.v1.Ask
+	(*Barrier)(nil),                   // 33: chronik.controller.v1.Barrier
+	(*AskCreateTopics)(nil),           // 34: chronik.controller.v1.AskCreateTopics
+	(*AskDeleteTopics)(nil),           // 35: chronik.controller.v1.AskDeleteTopics
+	(*AskCreatePartitions)(nil),       // 36: chronik.controller.v1.AskCreatePartitions
+	(*AskAlterConfigs)(nil),           // 37: chronik.controller.v1.AskAlterConfigs
+	(*AskReassign)(nil),               // 38: chronik.controller.v1.AskReassign
+	(*AskReplace)(nil),                // 39: chronik.controller.v1.AskReplace
+	(*AskRemoveNode)(nil),             // 40: chronik.controller.v1.AskRemoveNode
+	(*AskAbandonDirectory)(nil),       // 41: chronik.controller.v1.AskAbandonDirectory
+	(*AskChangeUsers)(nil),            // 42: chronik.controller.v1.AskChangeUsers
+	(*AskCreateACLs)(nil),             // 43: chronik.controller.v1.AskCreateACLs
+	(*AskDeleteACLs)(nil),             // 44: chronik.controller.v1.AskDeleteACLs
+	(*AskChangeQuotas)(nil),           // 45: chronik.controller.v1.AskChangeQuotas
+	(*AskProducerIDs)(nil),            // 46: chronik.controller.v1.AskProducerIDs
+	(*Answer)(nil),                    // 47: chronik.controller.v1.Answer
+	(*Error)(nil),                     // 48: chronik.controller.v1.Error
+	(*Item)(nil),                      // 49: chronik.controller.v1.Item
+	(*RequireVersion)(nil),            // 50: chronik.controller.v1.RequireVersion
+	(*ChangeReplicas_Partition)(nil),  // 51: chronik.controller.v1.ChangeReplicas.Partition
+	(*ChangeReplicas_Slot)(nil),       // 52: chronik.controller.v1.ChangeReplicas.Slot
+	(*Recover_Step)(nil),              // 53: chronik.controller.v1.Recover.Step
+	(*Image_Topic)(nil),               // 54: chronik.controller.v1.Image.Topic
+	(*Image_Partition)(nil),           // 55: chronik.controller.v1.Image.Partition
+	(*Image_BrokerConfigs)(nil),       // 56: chronik.controller.v1.Image.BrokerConfigs
+	(*Image_GroupConfigs)(nil),        // 57: chronik.controller.v1.Image.GroupConfigs
+	(*Image_Request)(nil),             // 58: chronik.controller.v1.Image.Request
+	(*AskCreateTopics_Topic)(nil),     // 59: chronik.controller.v1.AskCreateTopics.Topic
+	(*AskDeleteTopics_Key)(nil),       // 60: chronik.controller.v1.AskDeleteTopics.Key
+	(*AskCreatePartitions_Topic)(nil), // 61: chronik.controller.v1.AskCreatePartitions.Topic
+	(*AskAlterConfigs_Change)(nil),    // 62: chronik.controller.v1.AskAlterConfigs.Change
+	(*AskAlterConfigs_Op)(nil),        // 63: chronik.controller.v1.AskAlterConfigs.Op
+	(*AskReassign_Partition)(nil),     // 64: chronik.controller.v1.AskReassign.Partition
+	(*AskChangeUsers_Change)(nil),     // 65: chronik.controller.v1.AskChangeUsers.Change
+	(*AskDeleteACLs_Filter)(nil),      // 66: chronik.controller.v1.AskDeleteACLs.Filter
 }
 var file_controller_proto_depIdxs = []int32{
 	1,  // 0: chronik.controller.v1.Batch.commands:type_name -> chronik.controller.v1.Command
 	2,  // 1: chronik.controller.v1.Command.register_node:type_name -> chronik.controller.v1.RegisterNode
 	3,  // 2: chronik.controller.v1.Command.create_topics:type_name -> chronik.controller.v1.CreateTopics
-	6,  // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
-	7,  // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
-	9,  // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
-	19, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
-	12, // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
-	13, // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
-	14, // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
-	15, // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
-	20, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
-	23, // 12: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
-	25, // 13: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
-	16, // 14: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
-	48, // 15: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
-	17, // 16: chronik.controller.v1.Command.recover:type_name -> chronik.controller.v1.Recover
-	28, // 17: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
-	4,  // 18: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
-	5,  // 19: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
-	11, // 20: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
-	8,  // 21: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
-	5,  // 22: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
-	10, // 23: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
-	11, // 24: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
-	49, // 25: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
-	28, // 26: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
-	51, // 27: chronik.controller.v1.Recover.steps:type_name -> chronik.controller.v1.Recover.Step
-	22, // 28: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
-	22, // 29: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
-	21, // 30: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	24, // 31: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
-	24, // 32: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
-	26, // 33: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
-	28, // 34: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
-	52, // 35: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
-	54, // 36: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
-	56, // 37: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
-	55, // 38: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
-	22, // 39: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
-	24, // 40: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
-	26, // 41: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
-	21, // 42: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
-	29, // 43: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
-	32, // 44: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
-	33, // 45: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
-	34, // 46: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
-	35, // 47: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
-	44, // 48: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
-	28, // 49: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
-	31, // 50: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
-	36, // 51: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
-	37, // 52: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
-	13, // 53: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
-	38, // 54: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
-	39, // 55: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
-	40, // 56: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
-	41, // 57: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
-	42, // 58: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
-	43, // 59: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
-	16, // 60: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
-	48, // 61: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
-	17, // 62: chronik.controller.v1.Ask.recover:type_name -> chronik.controller.v1.Recover
-	57, // 63: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
-	58, // 64: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
-	59, // 65: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
-	60, // 66: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
-	62, // 67: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
-	63, // 68: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
-	24, // 69: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
-	64, // 70: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
-	25, // 71: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
-	46, // 72: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
-	47, // 73: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
-	28, // 74: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
-	28, // 75: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
-	46, // 76: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
-	24, // 77: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
-	50, // 78: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
-	18, // 79: chronik.controller.v1.Recover.Step.to:type_name -> chronik.controller.v1.Recovery
-	53, // 80: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
-	11, // 81: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
-	18, // 82: chronik.controller.v1.Image.Partition.recovery:type_name -> chronik.controller.v1.Recovery
-	11, // 83: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
-	11, // 84: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
-	5,  // 85: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	11, // 86: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
-	5,  // 87: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
-	61, // 88: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
-	22, // 89: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
-	21, // 90: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	8,  // 3: chronik.controller.v1.Command.delete_topics:type_name -> chronik.controller.v1.DeleteTopics
+	9,  // 4: chronik.controller.v1.Command.create_partitions:type_name -> chronik.controller.v1.CreatePartitions
+	11, // 5: chronik.controller.v1.Command.set_configs:type_name -> chronik.controller.v1.SetConfigs
+	21, // 6: chronik.controller.v1.Command.allocate_producer_ids:type_name -> chronik.controller.v1.AllocateProducerIDs
+	14, // 7: chronik.controller.v1.Command.change_replicas:type_name -> chronik.controller.v1.ChangeReplicas
+	15, // 8: chronik.controller.v1.Command.end_change:type_name -> chronik.controller.v1.EndChange
+	16, // 9: chronik.controller.v1.Command.remove_node:type_name -> chronik.controller.v1.RemoveNode
+	17, // 10: chronik.controller.v1.Command.replace_directory:type_name -> chronik.controller.v1.ReplaceDirectory
+	22, // 11: chronik.controller.v1.Command.change_users:type_name -> chronik.controller.v1.ChangeUsers
+	7,  // 12: chronik.controller.v1.Command.use_bucket:type_name -> chronik.controller.v1.UseBucket
+	25, // 13: chronik.controller.v1.Command.change_acls:type_name -> chronik.controller.v1.ChangeACLs
+	27, // 14: chronik.controller.v1.Command.change_quotas:type_name -> chronik.controller.v1.ChangeQuotas
+	18, // 15: chronik.controller.v1.Command.set_voters:type_name -> chronik.controller.v1.SetVoters
+	50, // 16: chronik.controller.v1.Command.require_version:type_name -> chronik.controller.v1.RequireVersion
+	19, // 17: chronik.controller.v1.Command.recover:type_name -> chronik.controller.v1.Recover
+	30, // 18: chronik.controller.v1.RegisterNode.node:type_name -> chronik.controller.v1.Node
+	4,  // 19: chronik.controller.v1.CreateTopics.topics:type_name -> chronik.controller.v1.NewTopic
+	5,  // 20: chronik.controller.v1.NewTopic.partitions:type_name -> chronik.controller.v1.Placement
+	13, // 21: chronik.controller.v1.NewTopic.configs:type_name -> chronik.controller.v1.Config
+	6,  // 22: chronik.controller.v1.NewTopic.origin:type_name -> chronik.controller.v1.Origin
+	10, // 23: chronik.controller.v1.CreatePartitions.topics:type_name -> chronik.controller.v1.MorePartitions
+	5,  // 24: chronik.controller.v1.MorePartitions.partitions:type_name -> chronik.controller.v1.Placement
+	12, // 25: chronik.controller.v1.SetConfigs.updates:type_name -> chronik.controller.v1.ConfigUpdate
+	13, // 26: chronik.controller.v1.ConfigUpdate.set:type_name -> chronik.controller.v1.Config
+	51, // 27: chronik.controller.v1.ChangeReplicas.partitions:type_name -> chronik.controller.v1.ChangeReplicas.Partition
+	30, // 28: chronik.controller.v1.ReplaceDirectory.node:type_name -> chronik.controller.v1.Node
+	53, // 29: chronik.controller.v1.Recover.steps:type_name -> chronik.controller.v1.Recover.Step
+	24, // 30: chronik.controller.v1.ChangeUsers.set:type_name -> chronik.controller.v1.Credential
+	24, // 31: chronik.controller.v1.ChangeUsers.remove:type_name -> chronik.controller.v1.Credential
+	23, // 32: chronik.controller.v1.ChangeUsers.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	26, // 33: chronik.controller.v1.ChangeACLs.add:type_name -> chronik.controller.v1.ACL
+	26, // 34: chronik.controller.v1.ChangeACLs.remove:type_name -> chronik.controller.v1.ACL
+	28, // 35: chronik.controller.v1.ChangeQuotas.quotas:type_name -> chronik.controller.v1.Quota
+	30, // 36: chronik.controller.v1.Image.nodes:type_name -> chronik.controller.v1.Node
+	54, // 37: chronik.controller.v1.Image.topics:type_name -> chronik.controller.v1.Image.Topic
+	56, // 38: chronik.controller.v1.Image.brokers:type_name -> chronik.controller.v1.Image.BrokerConfigs
+	58, // 39: chronik.controller.v1.Image.requests:type_name -> chronik.controller.v1.Image.Request
+	57, // 40: chronik.controller.v1.Image.groups:type_name -> chronik.controller.v1.Image.GroupConfigs
+	24, // 41: chronik.controller.v1.Image.credentials:type_name -> chronik.controller.v1.Credential
+	26, // 42: chronik.controller.v1.Image.acls:type_name -> chronik.controller.v1.ACL
+	28, // 43: chronik.controller.v1.Image.quotas:type_name -> chronik.controller.v1.Quota
+	23, // 44: chronik.controller.v1.Image.ended_logins:type_name -> chronik.controller.v1.EndedLogin
+	31, // 45: chronik.controller.v1.Node.endpoints:type_name -> chronik.controller.v1.Endpoint
+	34, // 46: chronik.controller.v1.Ask.create_topics:type_name -> chronik.controller.v1.AskCreateTopics
+	35, // 47: chronik.controller.v1.Ask.delete_topics:type_name -> chronik.controller.v1.AskDeleteTopics
+	36, // 48: chronik.controller.v1.Ask.create_partitions:type_name -> chronik.controller.v1.AskCreatePartitions
+	37, // 49: chronik.controller.v1.Ask.alter_configs:type_name -> chronik.controller.v1.AskAlterConfigs
+	46, // 50: chronik.controller.v1.Ask.producer_ids:type_name -> chronik.controller.v1.AskProducerIDs
+	30, // 51: chronik.controller.v1.Ask.register_node:type_name -> chronik.controller.v1.Node
+	33, // 52: chronik.controller.v1.Ask.barrier:type_name -> chronik.controller.v1.Barrier
+	38, // 53: chronik.controller.v1.Ask.reassign:type_name -> chronik.controller.v1.AskReassign
+	39, // 54: chronik.controller.v1.Ask.replace:type_name -> chronik.controller.v1.AskReplace
+	15, // 55: chronik.controller.v1.Ask.end_change:type_name -> chronik.controller.v1.EndChange
+	40, // 56: chronik.controller.v1.Ask.remove_node:type_name -> chronik.controller.v1.AskRemoveNode
+	41, // 57: chronik.controller.v1.Ask.abandon_directory:type_name -> chronik.controller.v1.AskAbandonDirectory
+	42, // 58: chronik.controller.v1.Ask.change_users:type_name -> chronik.controller.v1.AskChangeUsers
+	7,  // 59: chronik.controller.v1.Ask.use_bucket:type_name -> chronik.controller.v1.UseBucket
+	43, // 60: chronik.controller.v1.Ask.create_acls:type_name -> chronik.controller.v1.AskCreateACLs
+	44, // 61: chronik.controller.v1.Ask.delete_acls:type_name -> chronik.controller.v1.AskDeleteACLs
+	45, // 62: chronik.controller.v1.Ask.change_quotas:type_name -> chronik.controller.v1.AskChangeQuotas
+	18, // 63: chronik.controller.v1.Ask.set_voters:type_name -> chronik.controller.v1.SetVoters
+	50, // 64: chronik.controller.v1.Ask.require_version:type_name -> chronik.controller.v1.RequireVersion
+	19, // 65: chronik.controller.v1.Ask.recover:type_name -> chronik.controller.v1.Recover
+	59, // 66: chronik.controller.v1.AskCreateTopics.topics:type_name -> chronik.controller.v1.AskCreateTopics.Topic
+	60, // 67: chronik.controller.v1.AskDeleteTopics.topics:type_name -> chronik.controller.v1.AskDeleteTopics.Key
+	61, // 68: chronik.controller.v1.AskCreatePartitions.topics:type_name -> chronik.controller.v1.AskCreatePartitions.Topic
+	62, // 69: chronik.controller.v1.AskAlterConfigs.changes:type_name -> chronik.controller.v1.AskAlterConfigs.Change
+	64, // 70: chronik.controller.v1.AskReassign.partitions:type_name -> chronik.controller.v1.AskReassign.Partition
+	65, // 71: chronik.controller.v1.AskChangeUsers.changes:type_name -> chronik.controller.v1.AskChangeUsers.Change
+	26, // 72: chronik.controller.v1.AskCreateACLs.acls:type_name -> chronik.controller.v1.ACL
+	66, // 73: chronik.controller.v1.AskDeleteACLs.filters:type_name -> chronik.controller.v1.AskDeleteACLs.Filter
+	27, // 74: chronik.controller.v1.AskChangeQuotas.entities:type_name -> chronik.controller.v1.ChangeQuotas
+	48, // 75: chronik.controller.v1.Answer.error:type_name -> chronik.controller.v1.Error
+	49, // 76: chronik.controller.v1.Answer.items:type_name -> chronik.controller.v1.Item
+	30, // 77: chronik.controller.v1.Answer.node:type_name -> chronik.controller.v1.Node
+	30, // 78: chronik.controller.v1.Answer.members:type_name -> chronik.controller.v1.Node
+	48, // 79: chronik.controller.v1.Item.error:type_name -> chronik.controller.v1.Error
+	26, // 80: chronik.controller.v1.Item.acls:type_name -> chronik.controller.v1.ACL
+	52, // 81: chronik.controller.v1.ChangeReplicas.Partition.target:type_name -> chronik.controller.v1.ChangeReplicas.Slot
+	20, // 82: chronik.controller.v1.Recover.Step.to:type_name -> chronik.controller.v1.Recovery
+	55, // 83: chronik.controller.v1.Image.Topic.partitions:type_name -> chronik.controller.v1.Image.Partition
+	13, // 84: chronik.controller.v1.Image.Topic.configs:type_name -> chronik.controller.v1.Config
+	6,  // 85: chronik.controller.v1.Image.Topic.origin:type_name -> chronik.controller.v1.Origin
+	20, // 86: chronik.controller.v1.Image.Partition.recovery:type_name -> chronik.controller.v1.Recovery
+	13, // 87: chronik.controller.v1.Image.BrokerConfigs.configs:type_name -> chronik.controller.v1.Config
+	13, // 88: chronik.controller.v1.Image.GroupConfigs.configs:type_name -> chronik.controller.v1.Config
+	5,  // 89: chronik.controller.v1.AskCreateTopics.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	13, // 90: chronik.controller.v1.AskCreateTopics.Topic.configs:type_name -> chronik.controller.v1.Config
+	6,  // 91: chronik.controller.v1.AskCreateTopics.Topic.origin:type_name -> chronik.controller.v1.Origin
+	5,  // 92: chronik.controller.v1.AskCreatePartitions.Topic.assignments:type_name -> chronik.controller.v1.Placement
+	63, // 93: chronik.controller.v1.AskAlterConfigs.Change.ops:type_name -> chronik.controller.v1.AskAlterConfigs.Op
+	24, // 94: chronik.controller.v1.AskChangeUsers.Change.credential:type_name -> chronik.controller.v1.Credential
+	23, // 95: chronik.controller.v1.AskChangeUsers.Change.end_login:type_name -> chronik.controller.v1.EndedLogin
+	96, // [96:96] is the sub-list for method output_type
+	96, // [96:96] is the sub-list for method input_type
+	96, // [96:96] is the sub-list for extension type_name
+	96, // [96:96] is the sub-list for extension extendee
+	0,  // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_controller_proto_init() }
@@ -5367,14 +5594,15 @@ func file_controller_proto_init() {
 		(*Command_RemoveNode)(nil),
 		(*Command_ReplaceDirectory)(nil),
 		(*Command_ChangeUsers)(nil),
+		(*Command_UseBucket)(nil),
 		(*Command_ChangeAcls)(nil),
 		(*Command_ChangeQuotas)(nil),
 		(*Command_SetVoters)(nil),
 		(*Command_RequireVersion)(nil),
 		(*Command_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[26].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[30].OneofWrappers = []any{
+	file_controller_proto_msgTypes[28].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[32].OneofWrappers = []any{
 		(*Ask_CreateTopics)(nil),
 		(*Ask_DeleteTopics)(nil),
 		(*Ask_CreatePartitions)(nil),
@@ -5388,6 +5616,7 @@ func file_controller_proto_init() {
 		(*Ask_RemoveNode)(nil),
 		(*Ask_AbandonDirectory)(nil),
 		(*Ask_ChangeUsers)(nil),
+		(*Ask_UseBucket)(nil),
 		(*Ask_CreateAcls)(nil),
 		(*Ask_DeleteAcls)(nil),
 		(*Ask_ChangeQuotas)(nil),
@@ -5395,15 +5624,15 @@ func file_controller_proto_init() {
 		(*Ask_RequireVersion)(nil),
 		(*Ask_Recover)(nil),
 	}
-	file_controller_proto_msgTypes[61].OneofWrappers = []any{}
-	file_controller_proto_msgTypes[64].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[63].OneofWrappers = []any{}
+	file_controller_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_proto_rawDesc), len(file_controller_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   65,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -33,7 +33,10 @@ type Target struct {
 	// can't be used.
 	StateBytes int64
 	TakeState  func(state []byte) error
-	HasLed     bool // the replica has led in this process; only a probe uses it
+	// Listed, if set, returns the offset below which the bucket has the records (KIP-1023). It is
+	// called once the state is known.
+	Listed func() int64
+	HasLed bool // the replica has led in this process; only a probe uses it
 }
 
 // Stager fetches the records that a snapshot describes before raft installs it. There is one
@@ -328,7 +331,10 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 		return nil
 	}
 	end := g.State().End
-	a.start = max(a.start, a.target.Start) // the source may have said since that its log starts later
+	a.start = max(a.start, a.target.Start)                               // the source may have said since that its log starts later
+	if a.target.Listed != nil && (a.full || end < a.start || end == 0) { // no file is worth keeping
+		a.start = max(a.start, a.target.Listed())
+	}
 	if !a.full && end >= a.start {
 		// The delta begins with this replica's last batch. If the leader has the same batch there,
 		// all earlier records are the same, too. The batch is compared even if nothing is missing:

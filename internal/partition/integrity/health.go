@@ -58,6 +58,16 @@ func (h *Health) Follow(l *segment.Log) {
 	h.Update()
 }
 
+// Start returns the start of the log in use, 0 if there is none. A Raft shard may call it.
+func (h *Health) Start() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.log == nil {
+		return 0
+	}
+	return h.log.State().Start
+}
+
 // Registered tells Raft the health of a replica whose registration has just ended.
 func (h *Health) Registered() {
 	h.mu.Lock()

@@ -28,7 +28,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type Partition interface {
 	// Leading returns the term in which this replica leads and serves, 0 if it does not.
 	Leading() uint64
-	// LogStart and HighWatermark bound the offsets that clients may read.
+	// LogStart and HighWatermark bound the offsets that clients may read from this replica's files.
 	LogStart() int64
 	HighWatermark() int64
 	// SavedIndex returns the raft index with which a restart begins at the least.

@@ -231,6 +231,17 @@ func (s *State) Trim(logStart int64) {
 	}
 }
 
+// Cut forgets the offsets from a new end of the log on, which other records will get.
+func (s *State) Cut(end int64) {
+	for _, g := range s.groups {
+		s.update(g, end, math.MaxInt64, func(Fate) Fate { return Fate{} })
+		g.start = min(g.start, end)
+	}
+	for id := range s.owed {
+		s.owe(id, []Mark{{end, math.MaxInt64, Fate{Status: Done}}})
+	}
+}
+
 // Progress says how far a group has come in a partition.
 type Progress struct {
 	Start int64 // the first offset in the log that is not done

@@ -1,0 +1,56 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/remote"
+)
+
+// Backups answers the requests of Chronik's own tools about the bucket (remote.Tag).
+type Backups interface {
+	Status(ctx context.Context) remote.Status
+	Carry(ctx context.Context, o remote.Order) error
+}
+
+// describeBucket adds the bucket's status to the tags of an answer, if there is a bucket.
+func describeBucket(b *Broker, ctx context.Context, rc *RequestContext, to *kmsg.Tags) {
+	if b.cfg.Backups != nil && b.sees(rc, auth.Describe, auth.Cluster, auth.ClusterName) {
+		status, _ := json.Marshal(b.cfg.Backups.Status(ctx)) // texts and numbers can't fail
+		to.Set(remote.Tag, status)
+	}
+}
+
+// carryOrder carries out the order in the tags of a request, if there is one. It needs ALTER on the
+// cluster.
+func carryOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
+	from.Each(func(tag uint32, text []byte) {
+		if tag != remote.Tag {
+			return
+		}
+		var o remote.Order
+		err := cmp.Or(b.mayCluster(rc, auth.Alter), json.Unmarshal(text, &o))
+		if err == nil && b.cfg.Backups == nil {
+			err = errors.New("the cluster has no bucket: start all nodes with --remote-url")
+		}
+		if err == nil {
+			ctx, cancel := b.adminContext(ctx, 0)
+			defer cancel()
+			err = b.cfg.Backups.Carry(ctx, o)
+		}
+		var result remote.Result
+		if log := (changeLog{b: b, rc: rc}); err != nil {
+			result.Error = err.Error()
+		} else {
+			log.Info("an order about backups was carried out", "order", fmt.Sprintf("%+.250v", o))
+		}
+		text, _ = json.Marshal(result) // a text can't fail
+		to.Set(tag, text)
+	})
+}

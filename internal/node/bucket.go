@@ -1,0 +1,211 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/backup"
+	"github.com/chronik-go/chronik/internal/broker"
+	"github.com/chronik-go/chronik/internal/bucket"
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/diskspace"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/throttle"
+	"github.com/chronik-go/chronik/internal/tier"
+)
+
+// Stores are the object stores of a node. Each is nil without its setting.
+type Stores struct{ Own, Foreign bucket.Store }
+
+// openStores checks the URLs and finds the keys. It sends no request, because a node starts while
+// its store is away.
+func openStores(r config.Remote) (s Stores, err error) {
+	if r.URL != "" {
+		if s.Own, err = bucket.Open(r.URL); err != nil {
+			return s, fmt.Errorf("--remote-url: %w", err)
+		}
+	}
+	if r.RestoreFrom != "" {
+		if s.Foreign, err = bucket.Open(r.RestoreFrom); err != nil {
+			return s, fmt.Errorf("--restore-from: %w", err)
+		}
+	}
+	return s, nil
+}
+
+// tiers are the parts of a core that work with the bucket. A core without one has nil, whose
+// methods do nothing.
+type tiers struct {
+	clients []*bucket.Client // the node's own first
+	caches  []*remote.Cache
+	tier    *tier.Service
+	backups *backup.Service
+	ready   chan struct{} // closed once the node is registered, and its cluster restored
+}
+
+// newTiers makes the caches, which the partitions need. open adds the rest.
+func newTiers(c *Core) *tiers {
+	if c.env.Stores.Own == nil {
+		return nil
+	}
+	t := &tiers{ready: make(chan struct{})}
+	rate := func(name string) *throttle.Limit {
+		return throttle.NewLimit(func() int64 { return c.configs.number(name) })
+	}
+	up, down := rate(config.RemoteCopyRate), rate(config.RemoteFetchRate)
+	stores := slices.DeleteFunc([]bucket.Store{c.env.Stores.Own, c.env.Stores.Foreign}, func(s bucket.Store) bool { return s == nil })
+	for _, s := range stores {
+		client := &bucket.Client{Store: s, Clock: c.env.Clock, Timeout: c.tune.StoreTimeout, Up: up, Down: down}
+		t.clients = append(t.clients, client)
+		t.caches = append(t.caches, remote.NewCache(client, c.env.Clock, c.cfg.Limits.RemoteMemory/2/int64(len(stores))))
+	}
+	return t
+}
+
+// tightDisk is how many times its reserve a disk must have free beyond it, or tiered topics give up
+// the files that the bucket has.
+const tightDisk = 4
+
+func (t *tiers) forPartitions(c *Core) *partition.Bucket {
+	if t == nil {
+		return nil
+	}
+	return &partition.Bucket{
+		Cache:  t.caches[0],
+		Usable: func() bool { return t.tier.Sight().Err == nil },
+		Tight:  func() bool { return c.space.Room(tightDisk*cmp.Or(c.tune.Reserve, diskspace.Reserve), false) != nil },
+		Restored: func() {
+			c.coordinator.Wake()
+			c.Registry.Wake()
+		},
+	}
+}
+
+func (t *tiers) open(c *Core) {
+	if t == nil {
+		return
+	}
+	cfg := tier.Config{
+		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Partitions: c.partitions, Cache: t.caches[0],
+		Image: c.metadata.Image, Read: c.controller.Read, Call: c.env.Peers.Call,
+		UploadInterval: func() time.Duration { return config.Milliseconds(c.configs.number(config.UploadInterval)) },
+		Busy:           func() bool { return c.env.WAL.Stalled() > busyLog },
+		Limits: tier.Limits{
+			Memory: c.cfg.Limits.RemoteMemory / 2, Check: min(max(config.Milliseconds(c.configs.number(config.RemoteTaskInterval)), time.Second), time.Hour),
+		},
+	}
+	if len(t.caches) > 1 {
+		cfg.Foreign = t.caches[1]
+	}
+	t.tier = tier.New(tuned(c.tune.Tier, cfg))
+	t.backups = backup.New(backup.Config{
+		Tier: t.tier, Controller: c.controller, Settings: c.cfg.Remote, Live: c.view.Live, Number: c.configs.number, TrustsClock: c.configs.trustsClock,
+		EarlierGroups: func() bool { return earlierGroups(c) },
+		Leader: func(raftGroup uint64) int32 {
+			node, _ := c.view.Leader(raftGroup)
+			return node
+		},
+	})
+}
+
+func (t *tiers) forBroker() broker.Backups {
+	if t == nil {
+		return nil
+	}
+	return t.backups
+}
+
+func (t *tiers) start(c *Core) {
+	if t == nil {
+		return
+	}
+	for _, run := range []func(context.Context){t.tier.Run, t.backups.Run} {
+		c.tasks.Go(func() {
+			if _, err := clock.Recv(c.env.Clock, c.ctx, t.ready); err == nil {
+				run(c.ctx)
+			}
+		})
+	}
+}
+
+// registered carries out --restore, and lets the work begin.
+func (t *tiers) registered(ctx context.Context, c *Core) error {
+	if t == nil {
+		if c.metadata.Image().Bucket.Claimed {
+			c.log.Error("the cluster has a bucket, and this node has none: it uploads nothing, and can't read old records; start it with --remote-url")
+		}
+		return nil
+	}
+	err := t.backups.Restore(ctx, c.stage)
+	if err == nil {
+		close(t.ready)
+	}
+	return err
+}
+
+func (t *tiers) handleCall(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
+	switch {
+	case t == nil && method == backup.Method:
+		return tier.Serve(ctx, body, backup.WithoutBucket(node))
+	case t == nil:
+		return nil, errors.New("the node was started without --remote-url")
+	case method == backup.Method:
+		return tier.Serve(ctx, body, t.backups.Answer)
+	}
+	return tier.Serve(ctx, body, t.tier.Answer)
+}
+
+func (t *tiers) close() {
+	for i := 0; t != nil && i < len(t.caches); i++ {
+		t.caches[i].Close()
+		t.clients[i].Close()
+	}
+}
+
+// registerBucket registers the metrics of the bucket. They are 0 on a node without one.
+func registerBucket(c *Core, reg prometheus.Registerer) {
+	t, client := c.tiers, &bucket.Client{}
+	if t != nil {
+		client = t.clients[0]
+	}
+	var last remembered[remote.Status]
+	gauge := func(name, help string, of func(remote.Status) int64) {
+		metrics{reg: reg}.gauge(name, help, func() float64 {
+			return float64(of(last.get(c.env.Clock, time.Second, func() (st remote.Status) {
+				if t != nil {
+					st = remote.Status{Usage: t.backups.Report().Usage, Backups: t.tier.Sight().Backups, Interval: c.configs.number(config.BackupInterval)}
+				}
+				return st
+			})))
+		})
+	}
+	gauge("remote_bytes", "Bytes of records that the partitions led here have in the bucket.", func(s remote.Status) int64 { return s.InBucket })
+	gauge("remote_only_local_bytes", "Bytes of records of the partitions led here that the bucket lacks.", func(s remote.Status) int64 { return s.OnlyLocal })
+	gauge("remote_waiting_bytes", "Bytes of records of the tiered partitions led here that wait for their upload.", func(s remote.Status) int64 { return s.Waiting })
+	gauge("remote_overdue_seconds", "For how long a partition led here has been behind with its uploads, at most.", func(s remote.Status) int64 { return s.Overdue })
+	gauge("remote_restoring_partitions", "Partitions led here that are being restored, and serve no clients yet.", func(s remote.Status) int64 { return int64(s.Restoring) })
+	gauge("remote_failing", "1 while work of this node in the bucket fails; otherwise 0.", func(s remote.Status) int64 { return int64(min(len(s.Problems), 1)) })
+	gauge("backup_interval_seconds", "The value of backup.interval.ms, in seconds.", func(s remote.Status) int64 { return s.Interval / 1000 })
+	gauge("backup_age_seconds", "Time since the last complete backup began, or -1 if none is known.", func(s remote.Status) int64 {
+		if b, ok := remote.LastDone(s.Backups); ok {
+			return int64(max(c.env.Clock.Now().Sub(b.Began), 0) / time.Second)
+		}
+		return -1
+	})
+	counter := func(name, help string, n *atomic.Int64) {
+		metrics{reg: reg}.counter(name, help, func() float64 { return float64(n.Load()) })
+	}
+	counter("remote_requests_total", "Requests to the bucket.", &client.Requests)
+	counter("remote_failed_requests_total", "Requests to the bucket that have failed. Most are repeated.", &client.Failures)
+	counter("remote_sent_bytes_total", "Bytes written to the bucket.", &client.Sent)
+	counter("remote_received_bytes_total", "Bytes read from the bucket.", &client.Received)
+}

@@ -1,0 +1,102 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/remote"
+)
+
+// Bucket is the state of a cluster's tiered storage and backups.
+type Bucket struct{ remote.Status }
+
+// ErrNoBucket is the answer of a cluster that does not describe a bucket.
+var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe the cluster: start all nodes with --remote-url")
+
+// DescribeBucket asks the cluster about its bucket.
+func DescribeBucket(ctx context.Context, s *Cluster) (*Bucket, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.UnknownTags.Set(remote.Tag, nil)
+	resp, err := req.RequestWith(ctx, s.Client)
+	if err != nil {
+		return nil, err
+	}
+	return aboutBucket[Bucket](&resp.UnknownTags)
+}
+
+func aboutBucket[T any](tags *kmsg.Tags) (v *T, err error) {
+	err = ErrNoBucket
+	tags.Each(func(tag uint32, text []byte) {
+		if tag == remote.Tag {
+			v = new(T)
+			err = json.Unmarshal(text, v)
+		}
+	})
+	return v, err
+}
+
+// Order has the cluster begin or delete a backup, or restore a topic.
+func Order(ctx context.Context, s *Cluster, o remote.Order) error {
+	text, _ := json.Marshal(o) // texts can't fail
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.UnknownTags.Set(remote.Tag, text)
+	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.Client)
+	if err != nil || len(cluster.Brokers) == 0 {
+		return cmp.Or(err, ErrNoBucket)
+	}
+	// The client itself sends a request without resources to no broker.
+	resp, err := req.RequestWith(ctx, s.Client.Broker(int(cluster.Brokers[0].NodeID)))
+	if err != nil {
+		return err
+	}
+	result, err := aboutBucket[remote.Result](&resp.UnknownTags)
+	if err == nil && result.Error != "" {
+		err = errors.New(result.Error)
+	}
+	return err
+}
+
+// Summary is one line about the bucket.
+func (b *Bucket) Summary() string {
+	last := "there is no backup"
+	if done, ok := remote.LastDone(b.Backups); ok {
+		last = fmt.Sprintf("the last backup, %s, is %v old", done.Name, max(time.Since(done.Began), 0).Round(time.Second))
+	}
+	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket), Size(b.OnlyLocal), Size(b.Waiting), last)
+}
+
+// lateUploads is how long uploads may be behind, and lateBackup how much later than after two
+// intervals a backup may be complete.
+const lateUploads, lateBackup = 15 * time.Minute, time.Hour
+
+// judge adds the findings about a bucket, which may be nil.
+func (b *Bucket) judge(j *judge) {
+	if b == nil {
+		return
+	}
+	for _, p := range b.Problems {
+		j.bad(remedy{advice: "The nodes keep what they have not uploaded, and try again."}, "work in the bucket fails: %s", p)
+	}
+	if late := time.Duration(b.Overdue) * time.Second; late > lateUploads {
+		j.bad(remedy{advice: "Check the store, the network and " + config.RemoteCopyRate + ", before the disks fill."}, "uploads have been behind for %v", late)
+	}
+	if b.Restoring > 0 {
+		j.bad(remedy{advice: "Each serves clients once it has its records."}, "partitions that are being restored: %d", b.Restoring)
+	}
+	n := len(b.Backups)
+	done, ok := remote.LastDone(b.Backups)
+	switch age := time.Since(done.Began); {
+	case n > 0 && b.Backups[n-1].State == remote.Failed:
+		last := b.Backups[n-1]
+		j.bad(remedy{advice: "Remove the cause, and make another with chronik backup create."}, "backup %s has failed: %s", last.Name, last.Note)
+	case ok && b.Interval > 0 && (age-lateBackup)/2 > config.Milliseconds(b.Interval):
+		j.bad(remedy{advice: "See what the next one waits for:", action: Action{"backup", "list"}}, "the last backup is %v old", age.Round(time.Minute))
+	}
+}

@@ -1,0 +1,242 @@
+package partition
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"sync/atomic"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/segment"
+)
+
+// Tier is the part of a partition that concerns the bucket. It keeps the list of objects, removes
+// the local files of listed records, and reads these from the bucket. It sends no request that
+// changes the bucket: package tier does that for the leader. Its methods are safe for concurrent
+// use.
+//
+// A replica has two starts. The log start is replicated, and clients see it. The local start is
+// where this replica's files begin, and is all that catch-up and repair know.
+type Tier struct {
+	p    *Partition
+	list atomic.Pointer[remote.List] // the applied one; nil while there is none
+	// offloading is held while the local start moves.
+	offloading sync.Mutex
+
+	// hasOrigin says that the partition begins with the records of another (metadata.Origin).
+	hasOrigin bool
+	restoring atomic.Bool   // it lacks some of them yet
+	importer  atomic.Uint64 // the term in which this replica leads without serving, or 0
+}
+
+// Bucket connects a node's partitions to the bucket. The functions must be quick.
+type Bucket struct {
+	Cache *remote.Cache
+	// Usable says that the bucket answers, and is this cluster's.
+	Usable func() bool
+	// Tight says that the disk is getting full.
+	Tight func() bool
+	// Restored is called when a restored partition begins to serve.
+	Restored func()
+}
+
+// tierState is a part of the applied state.
+type tierState struct {
+	list     remote.List
+	imported bool // all records of the origin are here
+}
+
+var noList remote.List
+
+// Tier returns the partition's side of tiered storage.
+func (p *parts) Tier() *Tier { return &p.tier }
+
+// List returns the applied list, which the caller must not change.
+func (t *Tier) List() *remote.List { return cmp.Or(t.list.Load(), &noList) }
+
+// Folder returns the place of the partition's objects.
+func (t *Tier) Folder() remote.Folder { return remote.FolderOf(t.p.topicID, t.p.index) }
+
+// Config returns the topic's present configuration.
+func (t *Tier) Config() TopicConfig { return t.p.m.topicConfig(t.p.topic) }
+
+// Term returns the term in which this replica leads, also during a restore, or 0.
+func (t *Tier) Term() uint64 { return cmp.Or(t.importer.Load(), t.p.leading.Load()) }
+
+// publish shows readers the applied state. Partition.mu is held.
+func (t *Tier) publish() {
+	if l := t.p.st.tier.list; l.Version != t.List().Version {
+		t.list.Store(&l)
+	}
+	t.restoring.Store(t.hasOrigin && !t.p.st.tier.imported)
+}
+
+// Local runs f on the replica's log. f must not wait for anything but the disk.
+func (t *Tier) Local(f func(l *segment.Log) error) error {
+	if err := t.p.health.Refusal(); err != nil {
+		return err
+	}
+	return t.p.health.Explain(t.p.store.With(f))
+}
+
+// LocalStart returns the first offset that this replica's files serve.
+func (t *Tier) LocalStart() int64 { return max(t.p.logStart.Load(), t.p.health.Start()) }
+
+// Saved returns what the partition would be restored from at this moment.
+func (t *Tier) Saved() remote.Saved {
+	p := t.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := remote.Saved{List: p.st.tier.list, Term: p.st.term}
+	if p.st.shares.Bytes() > 0 {
+		s.Shares = p.st.shares.Encode()
+	}
+	return s
+}
+
+// ErrOvertaken says that a command was made for a state that has changed since.
+var ErrOvertaken = errors.New("partition: an earlier command about the bucket has come in between")
+
+// Commit replaces the list of the version base by next, if this replica leads in term. After an
+// error the list may be replaced nevertheless, until another one is.
+func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next remote.List) error {
+	encoded := next.Append(nil)
+	if _, _, err := remote.DecodeList(encoded); err != nil { // It would fence all replicas.
+		return err
+	}
+	err := t.propose(ctx, term, commandList, append(binary.AppendVarint(nil, base), encoded...))
+	if err == nil && !bytes.Equal(t.List().Append(nil), encoded) {
+		return ErrOvertaken
+	}
+	return err
+}
+
+// Trim moves the log start, whatever the topic's cleanup.policy.
+func (t *Tier) Trim(ctx context.Context, start int64) error {
+	return t.propose(ctx, uint64(start), commandLogStart, nil)
+}
+
+func (t *Tier) propose(ctx context.Context, arg uint64, kind commandKind, body []byte) error {
+	r, done := t.p.raft(), make(chan error, 1)
+	if r == nil {
+		return multiraft.ErrStopped
+	}
+	r.Enqueue(&commandProposal{p: t.p, kind: kind, arg: int64(arg), body: body, done: func(err error) { done <- err }})
+	outcome, err := clock.Recv(t.p.m.cfg.Clock, ctx, done)
+	return cmp.Or(err, outcome)
+}
+
+// applyList carries out a commandList.
+func (t *Tier) applyList(e *raftpb.Entry) error {
+	p, body := t.p, commandBody(e.Data)
+	base, n := binary.Varint(body)
+	next, _, err := remote.DecodeList(body[max(n, 0):])
+	if err != nil {
+		return fmt.Errorf("%w: %w", errCommand, err)
+	}
+	p.commitState(e, nil, &command{change: func(st *state) {
+		if st.tier.list.Version == base {
+			st.tier.list = next
+		}
+		t.publish()
+	}})
+	if t.List().Serves() {
+		p.logStart.Store(p.st.start) // Before, logStartOf may have gone by the files.
+		p.m.enqueue(p, taskOffload)
+	}
+	return nil
+}
+
+// logStartOf returns the log start of a replica with the adopted state st, whose files begin at
+// local. The config counts too, because the files may be newer than the state.
+func (t *Tier) logStartOf(st *state, local int64) int64 {
+	if st.tier.list.Serves() || t.Config().Tiering.Offloads {
+		return max(st.start, t.p.logStart.Load())
+	}
+	return min(local, st.end)
+}
+
+// listed returns the offset below which a replica with this state needs no files.
+func (s *state) listed() int64 {
+	if s.tier.list.Mode != remote.Tiered {
+		return 0
+	}
+	return min(s.tier.list.End, s.end)
+}
+
+// offload gives up the local records that the bucket has, as far as local retention, a full disk or
+// damage asks for it. Their files go after the next durable checkpoint. That has the list too,
+// because the manager's step runs both this and the flush.
+func (t *Tier) offload() {
+	p, b := t.p, t.p.m.cfg.Bucket
+	if t.List().Mode != remote.Tiered || b == nil || !b.Usable() {
+		return
+	}
+	cfg, now := t.Config().Tiering, p.m.cfg.Clock.Now()
+	_ = p.store.With(func(l *segment.Log) error {
+		start := int64(0)
+		if cfg.Offloads && !cfg.Paused {
+			start = p.server.Pinned(now, cfg.Local.Start(l, now))
+		}
+		for _, d := range p.health.Damage() {
+			if d.From < t.List().End {
+				start = max(start, d.To)
+			}
+		}
+		if cfg.Offloads && b.Tight() {
+			start = math.MaxInt64
+		}
+		t.offloading.Lock()
+		defer t.offloading.Unlock()
+		if list := t.List(); list.Mode == remote.Tiered {
+			l.SetStart(min(start, list.End, p.hw.Load()))
+		}
+		return nil
+	})
+	if p.health.Unfit() {
+		p.m.enqueue(p, taskRepair)
+	}
+}
+
+// FinalStart returns the local start, once the applied list is remote.Closing and of a version or
+// later. Only the log start can move it further.
+func (t *Tier) FinalStart(version int64) (start int64, ok bool) {
+	t.offloading.Lock()
+	defer t.offloading.Unlock()
+	l := t.List()
+	return t.LocalStart(), l.Mode == remote.Closing && l.Version >= version && !t.p.stager.Busy()
+}
+
+// withTier adds the state's tierState to the result of an encoder, unless it is zero.
+func (s *state) withTier(rest func() []byte) func() []byte {
+	if s.tier.list.Version == 0 && !s.tier.imported {
+		return rest
+	}
+	tail := s.tier.list.Append(nil)
+	if s.tier.imported {
+		tail = append(tail, 1)
+	}
+	return func() []byte { return extend(rest(), tail, stateVersionTier) }
+}
+
+// decodeTier reads the fields that stateVersionTier adds to the end of b.
+func (s *state) decodeTier(b []byte) (rest []byte, version byte, err error) {
+	rest, tail, version, err := splitExtension(b, stateVersionTier)
+	if err != nil {
+		return nil, 0, err
+	}
+	if s.tier.list, tail, err = remote.DecodeList(tail); err != nil {
+		return nil, 0, fmt.Errorf("%w: %w", errState, err)
+	}
+	s.tier.imported = len(tail) > 0
+	return rest, version, nil
+}

@@ -1,0 +1,122 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/segment"
+	"github.com/chronik-go/chronik/internal/segment/manifest"
+)
+
+var errNoBucket = errors.New("these records are in the bucket, and this node was started without --remote-url")
+
+func (t *Tier) view() (remote.View, error) {
+	b := t.p.m.cfg.Bucket
+	if b == nil {
+		return remote.View{}, errNoBucket
+	}
+	return remote.View{Cache: b.Cache, Folder: t.Folder(), List: t.List()}, nil
+}
+
+// lacks reports whether a read of the local files has failed at an offset that is in the log.
+func (t *Tier) lacks(err error) bool {
+	oe, ok := errors.AsType[*segment.OffsetError](err)
+	return ok && oe.Offset < oe.Start && oe.Offset >= t.p.logStart.Load() && (t.List().Serves() || t.Config().Tiering.Offloads)
+}
+
+// fetch completes the answer to a fetch below the local start. No failure of the store becomes
+// ErrOffsetOutOfRange, because consumers would skip records.
+func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult, error) {
+	v, err := t.view()
+	if err != nil {
+		return res, fmt.Errorf("%w: %w", ErrStorage, err)
+	}
+	if req.Offset >= v.List.End { // A full copy has brought files that are newer than the list.
+		return res, fmt.Errorf("%w: this replica has yet to learn where %d is", ErrOffsetNotAvailable, req.Offset)
+	}
+	got, err := v.Read(req.Offset, req.MaxBytes, req.Exact)
+	switch {
+	case err != nil:
+		return res, fmt.Errorf("%w: %w", ErrStorage, err)
+	case len(got.Bytes) == 0 && got.Next > req.Offset: // The list ends in a gap.
+		req.Offset, req.LastFetchedEpoch = got.Next, -1
+		return t.p.fetch(req)
+	case got.Next > end: // The list has grown since the fetch began.
+		return res, errCopied
+	case req.Committed:
+		res.Aborted = got.Aborted
+	}
+	res.Records, res.More = append(req.Buf[:0], got.Bytes...), got.Next < end
+	return res, nil
+}
+
+// findTime is Partition.findTime for the whole log. The files come first, because they may go
+// meanwhile.
+func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
+	offset, ts, epoch, err = t.p.findTime(timestamp, committed)
+	start, local := t.p.logStart.Load(), t.LocalStart()
+	if err != nil || local <= start || !t.List().Serves() {
+		return offset, ts, epoch, err
+	}
+	v, err := t.view()
+	if err != nil {
+		return -1, -1, -1, fmt.Errorf("%w: %w", ErrStorage, err)
+	}
+	older := *v.List // A recent record is found while the store is away.
+	older.Objects = slices.DeleteFunc(slices.Clone(older.Objects), func(o remote.Object) bool {
+		return o.From >= local || timestamp == TimestampMax && o.Newest < ts
+	})
+	v.List = &older
+	var found remote.Found
+	if timestamp == TimestampMax {
+		found, err = v.Waiting(ctx).Newest(start)
+	} else {
+		found, err = v.Waiting(ctx).FirstSince(timestamp, start)
+	}
+	switch {
+	case err != nil:
+		return -1, -1, -1, fmt.Errorf("%w: %w", ErrStorage, err)
+	case found.Offset < 0, timestamp == TimestampMax && found.Timestamp < ts:
+		return offset, ts, epoch, nil
+	}
+	return found.Offset, found.Timestamp, found.Epoch, nil
+}
+
+// epochs returns the leader epochs from the log start on.
+func (t *Tier) epochs(l *segment.Log) manifest.Epochs {
+	local := segment.Uploads{Log: l}.Epochs()
+	if list := t.List(); list.Serves() {
+		return list.Epochs.With(local).From(t.p.logStart.Load())
+	}
+	return local
+}
+
+// border answers ListOffsets for the special timestamps that name a border of the log or of its
+// tiers (KIP-405, KIP-1023). Both results are -1 if there is none.
+func (t *Tier) border(timestamp int64) (offset int64, epoch int32) {
+	p, list := t.p, t.List()
+	offset, epoch = p.logStart.Load(), -1
+	switch enabled := t.Config().Tiering.Enabled; {
+	case timestamp == TimestampEarliest:
+	case timestamp == TimestampEarliestLocal:
+		offset = t.LocalStart()
+	case timestamp == TimestampEarliestPendingUpload && enabled:
+		offset = max(offset, list.End)
+	case timestamp == TimestampLatestTiered && enabled && list.End > offset:
+		offset = list.End - 1
+	default:
+		return -1, -1
+	}
+	_ = p.store.With(func(l *segment.Log) error {
+		if hw := p.hw.Load(); offset < hw {
+			epoch = t.epochs(l).At(offset)
+		} else if e := p.LeaderEpoch(); offset == hw && e > 0 {
+			epoch = e // there is no record yet: the next one has this epoch
+		}
+		return nil
+	})
+	return offset, epoch
+}

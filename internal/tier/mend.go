@@ -1,0 +1,93 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/chronik-go/chronik/internal/bucket"
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/remote"
+)
+
+// mend looks for listed objects that the bucket lacks, if there may be some. It uploads them again
+// under their names, which heals the backups too. If it can't, and the replicas have the whole log,
+// the list begins again. Otherwise the loss is reported until the log starts behind it.
+func (j *job) mend(ctx context.Context) error {
+	if j.lostTo > 0 && (j.lostTo <= j.p.LogStart() || j.s.Clock.Now().After(j.mendAt)) {
+		j.suspect.Store(true)
+	}
+	if !j.suspect.Swap(false) {
+		return nil
+	}
+	lostTo, err := j.replaceMissing(ctx)
+	if err == nil && lostTo > 0 && !j.t.List().Serves() {
+		j.cleaning.wanted = true
+		lostTo, err = 0, j.change(ctx, func(next *remote.List) error {
+			*next = next.Emptied(j.p.LogStart())
+			next.Uploaded = 0
+			return nil
+		})
+	}
+	if err != nil {
+		j.suspect.Store(true)
+		return err
+	}
+	var loss error
+	if j.lostTo, j.mendAt = lostTo, j.s.Clock.Now().Add(10*j.s.Check); lostTo > 0 {
+		loss = fmt.Errorf("objects are missing in %s: bring them back, or give their records up with `chronik topic trim %s --partition %d --before %d --execute`",
+			j.t.Folder(), j.p.Topic(), j.p.Index(), lostTo)
+	}
+	j.note(ctx, &j.loss, loss)
+	return nil
+}
+
+// replaceMissing compares the list with a listing of the bucket. It returns the end of the last
+// object or page that stays missing, or 0.
+func (j *job) replaceMissing(ctx context.Context) (lostTo int64, err error) {
+	list := j.t.List()
+	cache := remote.NewCache(j.s.store, j.s.Clock, 1<<20) // The node's may have pages that are gone.
+	defer cache.Close()
+	v := remote.View{Cache: cache, Folder: j.t.Folder(), List: list}.Waiting(ctx)
+	var names []string
+	for at, page, ended := max(list.Start, j.p.LogStart()), "", false; at < list.End; {
+		o, err := v.At(at)
+		if errors.Is(err, bucket.ErrMissing) {
+			at, lostTo = o.To, o.To
+			continue
+		}
+		want := strings.TrimPrefix(o.Name(), remote.Records)
+		for err == nil && !ended && (len(names) == 0 || names[len(names)-1] < want) {
+			names, page, err = j.s.store.List(ctx, v.Folder.Key(remote.Records), page)
+			ended = page == ""
+		}
+		_, there := slices.BinarySearch(names, want)
+		if err == nil && !there {
+			there, err = j.replace(ctx, o)
+		}
+		if err != nil {
+			return 0, err
+		}
+		if at = o.To; !there {
+			lostTo = o.To
+		}
+	}
+	return lostTo, nil
+}
+
+// replace uploads a listed object again, if the local files give the same bytes.
+func (j *job) replace(ctx context.Context, o remote.Object) (done bool, err error) {
+	buf, err := clock.Recv(j.s.Clock, ctx, j.s.buffers)
+	if err != nil {
+		return false, err
+	}
+	defer func() { j.s.buffers <- buf }()
+	again, data, err := j.build(buf, o.From, o.To, o.Bytes+1)
+	if err != nil || again.Sum != o.Sum || again.TailCRC != o.TailCRC {
+		return false, nil
+	}
+	j.log.Warn("an object was missing in the bucket, and is uploaded again", "object", j.t.Folder().Key(o.Name()))
+	return true, j.put(ctx, o, data)
+}

@@ -1,0 +1,169 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/chronik-go/chronik/internal/bucket"
+	"github.com/chronik-go/chronik/internal/bucket/buckettest"
+	"github.com/chronik-go/chronik/internal/long"
+	"github.com/chronik-go/chronik/internal/remote"
+)
+
+// buckets returns the manual's URLs, each followed by the one that takes its place: on the S3
+// server of make tiered, or else in a directory.
+func buckets(t *testing.T) []string {
+	prod, rehearsal := "file://"+t.TempDir(), "file://"+t.TempDir()
+	if os.Getenv("CHRONIK_VERSITYGW") != "" {
+		endpoint, keys := buckettest.S3(t)
+		query := "?region=us-east-1&" + endpoint + "&" + keys
+		prod, rehearsal = "s3://tests/prod"+query, "s3://tests/rehearsal"+query
+	}
+	return []string{"s3://my-bucket/prod", prod, "s3://my-bucket/rehearsal", rehearsal}
+}
+
+// local returns commands with the test's buckets, in quotes, in the place of the manual's.
+func local(t *testing.T, commands string, urls []string) string {
+	t.Helper()
+	return regexp.MustCompile(`\S+://\S+`).ReplaceAllStringFunc(commands, func(address string) string {
+		i := slices.Index(urls, address)
+		if i < 0 {
+			t.Fatalf("the test has no bucket for %s", address)
+		}
+		return "'" + urls[i+1] + "'"
+	})
+}
+
+// restoreBy starts a cluster with the flags of a command line, and waits as the manual says.
+func restoreBy(t *testing.T, nodes int, command string, urls []string) *cluster {
+	t.Helper()
+	c := startNodes(t, nodes, strings.Fields(strings.ReplaceAll(local(t, command, urls), "'", ""))[1:]...)
+	c.awaitStatus("in the bucket")
+	return c
+}
+
+// awaitStatus waits until the status has a text, and no fault but a full disk of the test's
+// machine.
+func (c *cluster) awaitStatus(text string) {
+	c.t.Helper()
+	c.must(`until out=$(chronik cluster status 2>&1 || true); grep -q 'TEXT' <<<"$out" && ! grep FAULT <<<"$out" | grep -v disk; do sleep 0.3; done`, "TEXT", text)
+}
+
+// awaitPage waits until a page of the first node matches an expression.
+func (c *cluster) awaitPage(path, want string) {
+	c.t.Helper()
+	within(c.t, func(ctx context.Context) error {
+		var page []byte
+		for ; !regexp.MustCompile(want).Match(page); time.Sleep(100 * time.Millisecond) {
+			req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.Nodes[0].Admin+path, nil)
+			req.Header.Set("Accept", "text/html")
+			resp, err := http.DefaultClient.Do(req)
+			if err != nil {
+				return fmt.Errorf("%s lacks %q: %w\n%s", path, want, err, page)
+			}
+			page, _ = io.ReadAll(resp.Body)
+			resp.Body.Close()
+		}
+		return nil
+	})
+}
+
+// The pages about tiered storage and backups, from the first topic to the loss of all nodes.
+func TestAClusterComesBackFromItsBucket(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	urls := buckets(t)
+	page := func(heading string) string { return section(t, "backup.md", heading)[0] }
+	c := startNodes(t, 3, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000", "--kafka-config", "remote.log.manager.task.interval.ms=1000")
+	c.must(section(t, "tiered.md", "## A bucket in five minutes")[1], "cluster status", "cluster status || true")
+	c.fill()
+	c.must(`chronik acl mode trial; chronik acl allow ann read --topic orders; echo long-enough-secret | chronik user create ann --from -`)
+	want := c.read()
+	c.must(`for t in busy transfers prices; do chronik topic alter $t --set remote.storage.enable=true --set local.retention.bytes=0 --execute; done`)
+	c.must(`while [ -n "$(find node-*/topics/{busy,transfers} -name '*.log' 2>&1)" ]; do sleep 0.2; done`)
+	c.read().compare(t, "from the bucket", want)
+
+	if out := c.must(local(t, page("## Make a backup"), urls)); !strings.Contains(out, "no damage found") {
+		t.Error(out)
+	}
+	c.awaitStatus("the last backup, monday")
+	c.awaitPage("/", "the last backup, monday")
+	c.awaitPage("/metrics", `chronik_backup_age_seconds \d`)
+	c.must("seq 100 | chronik produce orders; chronik consume orders -g shop -n 1400 >/dev/null")
+	c.must(page("## Restore a topic") + `[ $(chronik consume orders-monday -e | wc -l) = 2000 ]`)
+	for command, refusal := range map[string]string{
+		"backup create monday": "exists", "backup create a/b": "can't be named", "backup delete friday --execute": "no backup named",
+		"topic restore orders --from monday": "--as", "topic restore x --from monday": "has no topic", "topic restore x --from friday": "monday",
+	} {
+		if out, err := c.shell("chronik " + command); err == nil || !strings.Contains(out, refusal) {
+			t.Errorf("%s: %v: %s", command, err, out)
+		}
+	}
+
+	beside := restoreBy(t, 1, page("## Rehearse it"), urls)
+	beside.read().compare(t, "in the rehearsal", want)
+	beside.Stop()
+	c.Stop()
+	c.must("chronik log verify node-1")
+
+	c = restoreBy(t, 3, page("## Restore a cluster"), urls)
+	c.read().compare(t, "restored", want)
+	c.must(`chronik user list | grep ann; chronik acl list | grep ann; echo new | chronik produce busy`)
+	c.must(page("## On a schedule"))
+	c.awaitStatus("the last backup, scheduled-")
+}
+
+func TestTheNewestStateInABucketHasNoGroupAheadOfItsTopic(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	urls := buckets(t)
+	c := startNodes(t, 1, "--remote-url", urls[1], "--kafka-config", "remote.upload.interval.ms=1000", "--kafka-config", "remote.log.manager.task.interval.ms=1000")
+	c.must(`chronik topic create kept -c remote.storage.enable=true; chronik topic create plain
+		seq 10 | chronik produce plain; chronik consume plain -g shop -n 5; chronik backup create first --wait
+		seq 11 20 | chronik produce plain; chronik consume plain -g shop -n 15; seq 30 | chronik produce kept`)
+	s, err := bucket.Open(urls[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	within(t, func(ctx context.Context) error {
+		for !c.saved(ctx, s, "kept", "__consumer_offsets") && ctx.Err() == nil {
+			time.Sleep(100 * time.Millisecond)
+		}
+		return ctx.Err()
+	})
+	c.Stop()
+
+	c = restoreBy(t, 1, "chronik-server --remote-url s3://my-bucket/prod --restore --take-over", urls)
+	c.must(`[ $(chronik consume kept -e | wc -l) = 30 ]; seq 101 130 | chronik produce plain`)
+	if got := c.must("chronik consume plain -g shop -n 1 2>/dev/null"); got != "101\n" {
+		t.Errorf("the group goes on with %q", got)
+	}
+}
+
+// saved reports whether the newest state in a bucket has all records of some topics.
+func (c *cluster) saved(ctx context.Context, s bucket.Store, names ...string) bool {
+	m, _ := remote.ManifestOf(ctx, s, remote.Newest)
+	ends, _ := kadm.NewClient(c.client).ListEndOffsets(ctx, names...)
+	whole := 0
+	for _, t := range m.Topics {
+		for p, end := range ends[t.Name] {
+			lists := remote.FolderOf(t.ID, p).Key(remote.Lists)
+			version, _ := remote.Highest(ctx, s, lists)
+			if got, _ := remote.Get[remote.Saved](ctx, s, lists+remote.Numbered(version)); got.List.End != end.Offset {
+				return false
+			}
+		}
+		whole += min(len(ends[t.Name]), 1)
+	}
+	return whole == len(names)
+}
