@@ -41,6 +41,9 @@ func (w *world) finish() {
 	}
 	w.FinishAccess()
 	w.FinishQuotas()
+	if w.tiers != nil {
+		w.tiers.settle()
+	}
 	if w.BitsFlipped() {
 		// Every disk is read completely once more, so that all damage is found.
 		w.Run(2*w.set.scrub+5*time.Second, nil)

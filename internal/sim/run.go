@@ -96,6 +96,9 @@ func Run(o Options) (res Result) {
 	if w.Failed == nil {
 		w.finish()
 	}
+	if w.Failed == nil && w.tiers != nil {
+		w.tiers.restore(o)
+	}
 	w.Collect()
 	w.Counts["messages"] = w.Messages
 	countProbes(w.Counts, reached)

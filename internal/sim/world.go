@@ -23,6 +23,7 @@ type world struct {
 	disaster *faults.Disaster
 	// lostMajority ends the checks of Observe, because logs may become shorter.
 	lostMajority bool
+	tiers        *tiers // nil without a bucket
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
 	// lost. A test sets it to -1 first.
 	mayBeLostFrom int64
@@ -79,6 +80,9 @@ func newWorld(o Options) *world {
 		}
 	}
 	w.startSchemas(o)
+	if isTiered(o) && !set.busy {
+		w.tiers = newTiers(w, draw(20))
+	}
 	return w
 }
 

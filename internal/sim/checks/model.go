@@ -467,9 +467,13 @@ func (w *Model) TraceAnswer(b *Batch, r *kmsg.ProduceResponseTopicPartition) {
 
 // ReadReplica reads the log of a replica from one offset to another.
 func ReadReplica(p *partition.Partition, from, to int64) ([]byte, error) {
+	return readWith(p.Fetch, from, to)
+}
+
+func readWith(fetch func(partition.FetchRequest) (partition.FetchResult, error), from, to int64) ([]byte, error) {
 	var out bytes.Buffer
 	for at := from; at < to; {
-		res, err := p.Fetch(partition.FetchRequest{Offset: at, MaxBytes: 64 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+		res, err := fetch(partition.FetchRequest{Offset: at, MaxBytes: 64 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 		b := res.Records
 		if err != nil || len(b) == 0 {
 			return out.Bytes(), err

@@ -137,7 +137,7 @@ func (w *Model) CheckPartition(p *Partition) {
 			w.Fail("%s on node %d: the log ends at %d, and a consumer has read up to %d", p, r.Node, hw, p.ReadEnd)
 			return
 		}
-		raw, err := ReadReplica(v, start, hw)
+		raw, err := ReadTiers(w.Config.Store, v)
 		if err != nil {
 			w.Fail("%s on node %d: reading from %d to %d: %v", p, r.Node, start, hw, err)
 			return

@@ -133,8 +133,8 @@ func (s *Shares) eachRecord(topic string, index int32, f func(offset int64, r re
 	if len(replicas) == 0 {
 		return false
 	}
-	for v, at := replicas[0], replicas[0].LogStart(); ; {
-		res, err := v.Fetch(partition.FetchRequest{Offset: at, MaxBytes: 64 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true, Follower: true})
+	for fetch, at := fetcher(s.w.Config.Store, replicas[0]), replicas[0].LogStart(); ; {
+		res, err := fetch(partition.FetchRequest{Offset: at, MaxBytes: 64 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true, Follower: true})
 		if err == nil {
 			at, _, err = EachVisible(res.Records, abortedIn(&res), func(h record.Header, batch []byte) error {
 				return record.Records(batch, 1<<20, func(r record.Record) error {

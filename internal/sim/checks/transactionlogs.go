@@ -184,12 +184,12 @@ func (s *Transactions) checkReplicas(p *Partition, m *metadata.Partition) (first
 	replicas, nodes := w.soundReplicas(m)
 	for i, v := range replicas {
 		where := fmt.Sprint("node ", nodes[i], " in the end")
-		raw, err := ReadReplica(v, v.LogStart(), v.HighWatermark())
+		raw, err := ReadTiers(w.Config.Store, v)
 		if err != nil {
 			w.Fail("%s, %s: %v", p, where, err)
 			return nil
 		}
-		byMarkers, got := s.byMarkers(p, raw, where), s.readCommitted(p, v, where)
+		byMarkers, got := s.byMarkers(p, raw, where), s.readCommitted(p, w.Config.Store, v, where)
 		if w.Failed == nil && !slices.Equal(byMarkers, got) {
 			w.Fail("%s, %s: by its markers %d batches are committed, and its readers get %d", p, where, len(byMarkers), len(got))
 		}
@@ -203,9 +203,10 @@ func (s *Transactions) checkReplicas(p *Partition, m *metadata.Partition) (first
 }
 
 // readCommitted returns the batches that readers of committed records get from a replica.
-func (s *Transactions) readCommitted(p *Partition, v *partition.Partition, where string) (got []*TaggedBatch) {
+func (s *Transactions) readCommitted(p *Partition, in *engine.Store, v *partition.Partition, where string) (got []*TaggedBatch) {
+	fetch := fetcher(in, v)
 	for at := v.LogStart(); at < v.HighWatermark() && s.w.Failed == nil; {
-		res, err := v.Fetch(partition.FetchRequest{
+		res, err := fetch(partition.FetchRequest{
 			Offset: at, MaxBytes: 1 + int(at*7919)%(8<<10), CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true, Follower: true,
 		})
 		if err != nil || len(res.Records) == 0 {

@@ -2,6 +2,7 @@ package clients
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -95,6 +96,7 @@ func (c *Client) CreateWith(name string, partitions int32, replication int16, co
 	req.TimeoutMillis = int32(RequestTimeout / time.Millisecond)
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, partitions, replication
+	configs = slices.Concat(configs, c.w.Workload.Tiered[name])
 	for i := 0; i < len(configs); i += 2 {
 		tc := kmsg.NewCreateTopicsRequestTopicConfig()
 		tc.Name, tc.Value = configs[i], &configs[i+1]

@@ -103,6 +103,9 @@ func (c *consumer) poll() {
 	case nil:
 		c.checkFetched(rp, node)
 	case kerr.OffsetOutOfRange:
+		if w.Workload.Tiered != nil && w.Rules.RetainedBytes <= 0 && c.at >= c.part.RequestedStart && c.at < c.part.ReadEnd {
+			w.Fail("%s on node %d: offset %d is out of range, and no client has deleted it", c.part, node, c.at)
+		}
 		c.earliest()
 	case kerr.NotLeaderForPartition, kerr.OffsetNotAvailable, kerr.UnknownTopicOrPartition, kerr.KafkaStorageError, kerr.UnknownTopicID,
 		kerr.RequestTimedOut, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch:

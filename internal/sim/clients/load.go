@@ -27,9 +27,10 @@ type Workload struct {
 	Topics      []int    // partitions of each topic that stays
 	Compacted   []string // cleanup.policy of each, "" for delete
 	Replication int16
-	MaxLag      time.Duration // max.compaction.lag.ms, 0: none
-	Chaos       time.Duration // how long faults happen
-	Patience    time.Duration // how long clients wait for an answer
+	Tiered      map[string][]string // further configs of topics, by name
+	MaxLag      time.Duration       // max.compaction.lag.ms, 0: none
+	Chaos       time.Duration       // how long faults happen
+	Patience    time.Duration       // how long clients wait for an answer
 
 	Producers  int
 	Consumers  int     // of each partition

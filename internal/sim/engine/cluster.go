@@ -44,6 +44,10 @@ type Config struct {
 	Current bool
 	// Marks is true if nodes keep and exchange the marks that reveal an old copy of a disk.
 	Marks bool
+	// Store is the cluster's bucket, and ForeignStore that of --restore-from. Both may be nil.
+	Store, ForeignStore *Store
+	// Successor gives the cluster another id than the usual one.
+	Successor bool
 	// Configure completes the configuration of a node, Tune the values that a server does not let
 	// its users configure.
 	Configure func(*config.Node)
@@ -122,6 +126,9 @@ func NewCluster(cfg Config, observer Observer) *Cluster {
 	w.Clock = clock.NewSim(Epoch)
 	for id := int32(1); id <= int32(cfg.Nodes); id++ {
 		w.Founders = append(w.Founders, bootstrap.Founder{Node: id, Dir: dirOf(id)})
+		if cfg.Successor {
+			w.Founders[id-1].Dir[15]++
+		}
 	}
 	for _, f := range w.Founders {
 		w.Nodes = append(w.Nodes, newFounder(w, f.Node))

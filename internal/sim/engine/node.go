@@ -118,7 +118,7 @@ func (n *Node) newDisk() {
 func newFounder(w *Cluster, id int32) *Node {
 	n := newNode(w, id)
 	identity := &bootstrap.Identity{
-		Format: bootstrap.FormatVersion, Dir: dirOf(id), Node: id, ClusterID: bootstrap.ClusterID(w.Founders), Founders: w.Founders,
+		Format: bootstrap.FormatVersion, Dir: w.Founders[id-1].Dir, Node: id, ClusterID: bootstrap.ClusterID(w.Founders), Founders: w.Founders,
 	}
 	if err := identity.Save(n.FS, dataDir); err != nil {
 		panic(err)

@@ -59,7 +59,8 @@ func (p *Process) open() error {
 	}
 	core, err := nodepkg.OpenCore(context.Background(), nodepkg.CoreConfig{
 		Config: p.config(), Identity: *identity, FS: p.fs, Clock: clk, WAL: p.log, Peers: p, Logger: logger, Fail: fatal,
-		Tune: p.tuning(), Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
+		Stores: nodepkg.Stores{Own: p.linkTo(w.Config.Store), Foreign: p.linkTo(w.Config.ForeignStore)},
+		Tune:   p.tuning(), Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
 	})
 	if err != nil || p.Dead {
 		return err
@@ -87,7 +88,7 @@ func (p *Process) config() *config.Node {
 // the seed decides.
 func (p *Process) tuning() *nodepkg.Tuning {
 	w := p.Node.w
-	t := &nodepkg.Tuning{Reserve: ReserveBytes, Ballast: ballastBytes}
+	t := &nodepkg.Tuning{Reserve: ReserveBytes, Ballast: ballastBytes, StoreTimeout: StoreTimeout}
 	w.Config.Tune(t)
 	tuneGroups, tuneCoordinator := t.RaftGroups, t.Coordinator
 	t.RaftGroups = func(c *multiraft.Config) {

@@ -1,0 +1,53 @@
+package clients
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/sim/checks"
+)
+
+// Order gives any node an order about backups, once.
+func (c *Client) Order(o remote.Order) error {
+	k := c.AnyNode()
+	if k == nil {
+		return errRefused
+	}
+	defer k.Close()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.SetVersion(1)
+	text, _ := json.Marshal(o)
+	req.UnknownTags.Set(remote.Tag, text)
+	resp, err := k.Ask(req, nil)
+	if err != nil {
+		return err
+	}
+	var result remote.Result
+	resp.(*kmsg.IncrementalAlterConfigsResponse).UnknownTags.Each(func(_ uint32, text []byte) { err = json.Unmarshal(text, &result) })
+	if result.Error != "" {
+		return errors.New(result.Error)
+	}
+	return err
+}
+
+// StartBackups starts a client that makes and deletes backups until the load ends.
+func StartBackups(w *Load, b *checks.Bucket) {
+	w.NewClient(func(c *Client) {
+		for n := 0; !w.Ending && n < 6; n++ {
+			c.Sleep(c.Between(200*ms, w.Workload.Chaos/2))
+			name := fmt.Sprint("b", n)
+			b.Ordered[name] = map[*checks.Partition]int64{}
+			for _, p := range w.Partitions {
+				b.Ordered[name][p] = p.AckedEnd
+			}
+			_ = c.Order(remote.Order{Create: name}) // The checks go by the bucket.
+			if c.Rand.IntN(2) == 0 {
+				_ = c.Order(remote.Order{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
+			}
+		}
+	})
+}
