@@ -82,6 +82,9 @@ var workloads = []struct {
 	{"queue-e2e", "time from produce to delivery in a share group at -rate records a second, and that of an acknowledgement", onQueue((*queue).delays)},
 	{"queue-join", "time from the start of a new share group's member to its first record", onQueue((*queue).join)},
 	{"queue-kill", "time until a share group gets records again after a leader is killed with kill -9", onQueue((*queue).kill)},
+	{"tiered-produce", "produce to a tiered topic; the bucket is a directory, or CHRONIK_REMOTE_URL", onBucket(true, (*bench).produce)},
+	{"backup-produce", "produce while one backup follows the other", onBucket(false, (*bench).produceDuringBackups)},
+	{"tiered-consume", "throughput of reading -preload MB that only the bucket has", onBucket(true, (*bench).consumeTiered)},
 	{"logins", "time and CPU of -connections new connections over TLS, each with a login by SCRAM-SHA-512; needs -tls", (*bench).logins},
 	{"topics", "time to create a topic with -partitions partitions, and its idle CPU", (*bench).topics},
 }

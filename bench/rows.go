@@ -74,6 +74,9 @@ var rows = []row{
 	line("queue-e2e", "share group, 500 rec/s, produce to delivery", "-size 100 -rate 500 -partitions 1 queue-e2e"),
 	line("queue-join", "a new share group until its first record", "queue-join"),
 	line("queue-kill", "kill -9 of a leader until a share group's next delivery", "-rate 100 -partitions 1 queue-kill").onFresh(),
+	line("tiered", "1 KB, 6 partitions, full speed, with uploads", "tiered-produce").onFresh().onlyOurs(),
+	line("backup", "the same during backups", "backup-produce").onFresh().onlyOurs(),
+	line("tiered-read", "read 1 GB of one partition from the bucket", "-partitions 1 -preload 1000 tiered-consume").onFresh().onlyOurs(),
 	line("catchup", "2,000 rec/s while a follower catches up on 5 GB", "-preload 5000 catchup").onlyOnce(),
 	line("partitions", "10,000 partitions: restart of all servers, then idle", "-partitions 10000 restart").onlyOnce().onFresh().onlyOurs(),
 }
