@@ -10,6 +10,7 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -31,6 +32,8 @@ type Tier struct {
 	list atomic.Pointer[remote.List] // the applied one; nil while there is none
 	// offloading is held while the local start moves.
 	offloading sync.Mutex
+	probing    atomic.Bool // a timer will run offload again
+	missed     atomic.Bool // see Missed
 
 	// hasOrigin says that the partition begins with the records of another (metadata.Origin).
 	hasOrigin bool
@@ -198,7 +201,7 @@ func (t *Tier) offload() {
 		t.offloading.Lock()
 		defer t.offloading.Unlock()
 		if list := t.List(); list.Mode == remote.Tiered {
-			l.SetStart(min(start, list.End, p.hw.Load()))
+			l.SetStart(t.present(list, l.State().Start, min(start, list.End, p.hw.Load())))
 		}
 		return nil
 	})
@@ -206,6 +209,28 @@ func (t *Tier) offload() {
 		p.m.enqueue(p, taskRepair)
 	}
 }
+
+// probePause is how long offload waits for the answers of the store.
+const probePause = 100 * time.Millisecond
+
+// present returns how far the bucket has the listed offsets [from, to), without waiting for it. The
+// list alone does not say that: objects may be deleted by hand, or lost with their bucket.
+func (t *Tier) present(list *remote.List, from, to int64) int64 {
+	m := t.p.m
+	end, err := remote.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
+	if _, coming := errors.AsType[*remote.Coming](err); !coming {
+		t.missed.Store(err != nil)
+	} else if !t.probing.Swap(true) {
+		m.cfg.Clock.AfterFunc(probePause, func() {
+			t.probing.Store(false)
+			m.enqueue(t.p, taskOffload)
+		})
+	}
+	return end
+}
+
+// Missed reports, once for each try, that files stay because their object could not be read.
+func (t *Tier) Missed() bool { return t.missed.Swap(false) }
 
 // FinalStart returns the local start, once the applied list is remote.Closing and of a version or
 // later. Only the log start can move it further.

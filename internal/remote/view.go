@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -93,6 +94,28 @@ func (v View) Each(visit func(Object) error) error {
 		}
 	}
 	return nil
+}
+
+// probes is how many objects Present asks for at a time.
+const probes = 8
+
+// Present returns how far the bucket has the listed offsets [from, to), and why it is not further.
+// An object counts if its index can be read.
+func (v View) Present(from, to int64) (end int64, err error) {
+	end = max(from, v.List.Start)
+	for at, asked := end, 0; at < to && asked < probes; {
+		o, failed := v.At(at)
+		if failed != nil {
+			return end, cmp.Or(err, failed)
+		}
+		_, failed = v.index(o)
+		if at, err = o.To, cmp.Or(err, failed); err == nil {
+			end = at
+		} else {
+			asked++
+		}
+	}
+	return min(end, to), err
 }
 
 // Names reports whether the list needs an object or a page, of which only the name is known.

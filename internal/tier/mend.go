@@ -13,23 +13,21 @@ import (
 )
 
 // mend looks for listed objects that the bucket lacks, if there may be some. It uploads them again
-// under their names, which heals the backups too. If it can't, and the replicas have the whole log,
-// the list begins again. Otherwise the loss is reported until the log starts behind it.
+// under their names, which heals the backups too. If it can't, and this replica has the records,
+// they are listed anew. Otherwise the loss is reported until the log starts behind it.
 func (j *job) mend(ctx context.Context) error {
-	if j.lostTo > 0 && (j.lostTo <= j.p.LogStart() || j.s.Clock.Now().After(j.mendAt)) {
+	if j.lostTo == 0 && j.t.Missed() || j.lostTo > 0 && (j.lostTo <= j.p.LogStart() || j.s.Clock.Now().After(j.mendAt)) {
 		j.suspect.Store(true)
 	}
 	if !j.suspect.Swap(false) {
 		return nil
 	}
-	lostTo, err := j.replaceMissing(ctx)
-	if err == nil && lostTo > 0 && !j.t.List().Serves() {
+	lostFrom, lostTo, err := j.replaceMissing(ctx)
+	if local := j.t.LocalStart(); lostFrom < local && j.t.List().Serves() {
+		lostTo = min(lostTo, local)
+	} else if lostTo > 0 {
 		j.cleaning.wanted = true
-		lostTo, err = 0, j.change(ctx, func(next *remote.List) error {
-			*next = next.Emptied(j.p.LogStart())
-			next.Uploaded = 0
-			return nil
-		})
+		lostTo, err = 0, j.change(ctx, func(next *remote.List) error { return j.relist(ctx, next, lostFrom) })
 	}
 	if err != nil {
 		j.suspect.Store(true)
@@ -44,10 +42,27 @@ func (j *job) mend(ctx context.Context) error {
 	return nil
 }
 
-// replaceMissing compares the list with a listing of the bucket. It returns the end of the last
-// object or page that stays missing, or 0.
-func (j *job) replaceMissing(ctx context.Context) (lostTo int64, err error) {
+// relist replaces the objects of next from an offset on. If no replica relies on the list, it
+// begins again.
+func (j *job) relist(ctx context.Context, next *remote.List, from int64) error {
+	kept, end := *next, next.End
+	kept.Start, kept.End = j.p.LogStart(), from
+	if *next = next.Emptied(kept.Start); !next.Serves() {
+		next.Uploaded = 0
+		return nil
+	}
+	next.Epochs = kept.Epochs
+	if err := j.view(ctx, &kept).Each(func(o remote.Object) error { return j.add(ctx, next, o) }); err != nil {
+		return err
+	}
+	return j.extend(ctx, next, end)
+}
+
+// replaceMissing compares the list with a listing of the bucket. It returns the bounds of the
+// offsets whose objects or pages stay missing. lostTo is 0 without any, and with an error.
+func (j *job) replaceMissing(ctx context.Context) (lostFrom, lostTo int64, err error) {
 	list := j.t.List()
+	lostFrom = list.End
 	cache := remote.NewCache(j.s.store, j.s.Clock, 1<<20) // The node's may have pages that are gone.
 	defer cache.Close()
 	v := remote.View{Cache: cache, Folder: j.t.Folder(), List: list}.Waiting(ctx)
@@ -55,7 +70,7 @@ func (j *job) replaceMissing(ctx context.Context) (lostTo int64, err error) {
 	for at, page, ended := max(list.Start, j.p.LogStart()), "", false; at < list.End; {
 		o, err := v.At(at)
 		if errors.Is(err, bucket.ErrMissing) {
-			at, lostTo = o.To, o.To
+			at, lostFrom, lostTo = o.To, min(lostFrom, at), o.To
 			continue
 		}
 		want := strings.TrimPrefix(o.Name(), remote.Records)
@@ -68,13 +83,14 @@ func (j *job) replaceMissing(ctx context.Context) (lostTo int64, err error) {
 			there, err = j.replace(ctx, o)
 		}
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
-		if at = o.To; !there {
-			lostTo = o.To
+		if !there {
+			lostFrom, lostTo = min(lostFrom, at), o.To
 		}
+		at = o.To
 	}
-	return lostTo, nil
+	return lostFrom, lostTo, nil
 }
 
 // replace uploads a listed object again, if the local files give the same bytes.
