@@ -45,6 +45,8 @@ type Service struct {
 	log   *slog.Logger
 
 	savedIndex uint64    // of the image that saveImage has saved last
+	savedAs    int64     // its number in the bucket
+	savedSeen  time.Time // when it was last known to be there
 	spareUntil time.Time // keepBackups deletes none before
 
 	mu       sync.Mutex

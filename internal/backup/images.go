@@ -33,13 +33,19 @@ func (s *Service) manifest(img *metadata.Image) (m remote.Manifest, err error) {
 	return m, err
 }
 
-// saveImage saves the metadata if they have changed, and notes the tiered topics that are gone.
+// saveImage saves the metadata if they have changed or the bucket lacks them, and notes the tiered
+// topics that are gone.
 func (s *Service) saveImage(ctx context.Context) error {
-	if s.Tier.Image().Index == s.savedIndex {
+	now, same := s.clock.Now(), s.Tier.Image().Index == s.savedIndex
+	if same && now.Sub(s.savedSeen) < s.Tier.Grace {
 		return nil
 	}
 	var old remote.Manifest
 	number, err := remote.Highest(ctx, s.store, remote.Images)
+	if same && number == s.savedAs {
+		s.savedSeen = now
+		return nil
+	}
 	if number > 0 {
 		old, err = remote.Get[remote.Manifest](ctx, s.store, remote.Images+remote.Numbered(number))
 	}
@@ -67,7 +73,7 @@ func (s *Service) saveImage(ctx context.Context) error {
 	if err := remote.Put(ctx, s.store, remote.Images+remote.Numbered(next), m); err != nil {
 		return err
 	}
-	s.savedIndex = img.Index
+	s.savedIndex, s.savedAs, s.savedSeen = img.Index, next, now
 	return remote.Prune(ctx, s.store, remote.Images, number) // A restore may be reading the last one.
 }
 

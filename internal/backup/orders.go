@@ -105,9 +105,10 @@ func (s *Service) next(seen *tier.Sight) func(context.Context) error {
 	due, keep := interval > 0 && s.TrustsClock(), s.Number(config.BackupKeep)
 	var outdated []remote.Backup
 	for i, b := range slices.Backward(seen.Backups) {
-		own := strings.HasPrefix(b.Name, scheduled) && b.State == remote.Done
+		// One from a clock that was ahead waits for its time, or it would displace the later ones.
+		own := strings.HasPrefix(b.Name, scheduled) && b.State == remote.Done && b.Began.Sub(now) < interval
 		if own {
-			keep, due = keep-1, due && now.Sub(b.Began).Abs() >= interval
+			keep, due = keep-1, due && now.Sub(b.Began) >= interval
 		}
 		if own && keep < 0 || b.State == remote.Failed && i < len(seen.Backups)-1 {
 			outdated = append(outdated, b)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
@@ -76,6 +78,9 @@ func (s *Service) restoreCluster(ctx context.Context, m *remote.Manifest) error 
 	if err := s.claim(ctx, s.Settings.TakeOver); err != nil {
 		return err
 	}
+	if err := s.failBegun(ctx); err != nil {
+		return err
+	}
 	topics, err := s.newTopics(ctx, m.Topics, s.Settings.Restore == remote.Newest, s.Tier.Foreign != nil)
 	if err != nil {
 		return err
@@ -92,6 +97,18 @@ func (s *Service) restoreCluster(ctx context.Context, m *remote.Manifest) error 
 	}
 	if err = s.Controller.UseBucket(ctx, m.Image); err == nil {
 		s.log.Info("the metadata are restored; the partitions follow", "backup", s.Settings.Restore, "topics", len(topics))
+	}
+	return err
+}
+
+// failBegun ends the backups that the bucket's last owner was making. This cluster would complete
+// them with other records than they were meant to have.
+func (s *Service) failBegun(ctx context.Context) error {
+	all, _, err := remote.ListBackups(ctx, s.store)
+	for _, b := range all {
+		if err == nil && b.State == remote.Begun {
+			err = s.mark(ctx, b, remote.Failed, "its cluster was taken over")
+		}
 	}
 	return err
 }
@@ -175,24 +192,44 @@ func (s *Service) findTopic(ctx context.Context, img *metadata.Image, o remote.O
 	if err != nil {
 		return remote.Topic{}, err
 	}
+	if o.From == "" {
+		return s.findDeleted(ctx, o.Restore, slices.DeleteFunc(m.Topics, func(t remote.Topic) bool {
+			return !metadata.Tiered(t.Configs) || img.TopicsByID.At(t.ID) != nil
+		}))
+	}
 	for _, t := range m.Topics {
-		if t.Name == o.Restore && (o.From != "" || metadata.Tiered(t.Configs) && img.TopicsByID.At(t.ID) == nil) {
+		if t.Name == o.Restore {
 			return t, nil
 		}
 	}
-	if o.From != "" {
-		return remote.Topic{}, fmt.Errorf("backup %q has no topic %.250q", o.From, o.Restore)
-	}
-	last := remote.Deleted{At: s.clock.Now().Add(s.Tier.Grace - s.Tier.Regret)}
-	err = bucket.Each(ctx, s.store, remote.DeletedTopics, func(name string) error {
-		note, err := remote.Get[remote.Deleted](ctx, s.store, remote.DeletedTopics+name)
-		if note.Name == o.Restore && note.At.After(last.At) {
-			last = note
+	return remote.Topic{}, fmt.Errorf("backup %q has no topic %.250q", o.From, o.Restore)
+}
+
+// findDeleted returns the only deleted topic with a name or an id. The recent ones may have no note
+// yet.
+func (s *Service) findDeleted(ctx context.Context, name string, recent []remote.Topic) (found remote.Topic, err error) {
+	now, choices := s.clock.Now(), map[string]string{}
+	consider := func(t remote.Topic, at time.Time) {
+		if id := t.ID.String(); t.Name != "" && (t.Name == name || id == name) && now.Sub(at) < s.Tier.Regret-s.Tier.Grace {
+			found, choices[id] = t, at.UTC().Format(time.RFC3339)+" "+id
 		}
+	}
+	for _, t := range recent {
+		consider(t, now)
+	}
+	err = bucket.Each(ctx, s.store, remote.DeletedTopics, func(key string) error {
+		note, err := remote.Get[remote.Deleted](ctx, s.store, remote.DeletedTopics+key)
+		consider(note.Topic, note.At)
 		return err
 	})
-	if err != nil || last.Name == "" {
-		return last.Topic, cmp.Or(err, fmt.Errorf("no tiered topic %.250q was deleted in the last seven days: name a backup with --from", o.Restore))
+	switch {
+	case err != nil:
+		return found, err
+	case len(choices) == 0:
+		return found, fmt.Errorf("no tiered topic %.250q was deleted in the last seven days: name a backup with --from", name)
+	case len(choices) > 1:
+		return found, fmt.Errorf("several topics named %s were deleted: choose one with `chronik topic restore ID --as %[1]s`; the times of their deletion or last restore, and their ids: %s",
+			name, strings.Join(slices.Sorted(maps.Values(choices)), ", "))
 	}
-	return last.Topic, s.noteDeleted(ctx, last.Topic) // Its objects stay for the copy.
+	return found, s.noteDeleted(ctx, found) // Its objects stay for the copy.
 }
