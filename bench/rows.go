@@ -77,6 +77,8 @@ var rows = []row{
 	line("tiered", "1 KB, 6 partitions, full speed, with uploads", "tiered-produce").onFresh().onlyOurs(),
 	line("backup", "the same during backups", "backup-produce").onFresh().onlyOurs(),
 	line("tiered-read", "read 1 GB of one partition from the bucket", "-partitions 1 -preload 1000 tiered-consume").onFresh().onlyOurs(),
+	line("tiered-replica", "a new replica of 5 GB in the bucket", "-preload 5000 tiered-move").onlyOnce().onFresh().onlyOurs(),
+	line("restore", "restore of 10,000 tiered partitions", "-partitions 10000 tiered-restore").onlyOnce().onFresh().onlyOurs(),
 	line("catchup", "2,000 rec/s while a follower catches up on 5 GB", "-preload 5000 catchup").onlyOnce(),
 	line("partitions", "10,000 partitions: restart of all servers, then idle", "-partitions 10000 restart").onlyOnce().onFresh().onlyOurs(),
 }
