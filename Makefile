@@ -120,7 +120,7 @@ monitoring: ## alert rules and dashboard with a real Prometheus: each alert must
 .PHONY: tiered
 VERSITYGW_VERSION = v1.8.0
 tiered: ## tiered storage and backups with a real S3 server; CHRONIK_AZURITE=path/to/azurite-blob adds Azure's emulator
-	$(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
 
 proto: ## regenerate protobuf code (needs protoc)

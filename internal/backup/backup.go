@@ -108,7 +108,7 @@ func (s *Service) claim(ctx context.Context, force bool) error {
 		return err
 	}
 	cluster := s.Tier.Image().ClusterID
-	owner, err := remote.OwnerOf(ctx, s.store)
+	owner, _, err := remote.OwnerOf(ctx, s.store)
 	switch {
 	case err != nil, owner.Cluster == cluster:
 	case owner.Life > 0 && !force:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/config"
@@ -20,11 +21,15 @@ const (
 	scheduled = "scheduled-"
 	// maxBackups bounds the backups of users. Each sweep reads a list for each.
 	maxBackups = 2000
+	// firstLook bounds an order's wait for the store, so that its client hears the reason.
+	firstLook = 8 * time.Second
 )
 
 // Carry implements broker.Backups. Any node carries an order out.
 func (s *Service) Carry(ctx context.Context, o remote.Order) error {
-	seen := s.Tier.Look(ctx)
+	limited, cancel := clock.WithTimeout(ctx, s.clock, firstLook)
+	defer cancel()
+	seen := s.Tier.Look(limited)
 	for seen.Err == tier.ErrUnclaimed { // The cluster has just begun, or has older nodes.
 		if err := s.Controller.RequireVersion(ctx, transport.BucketVersion); err != nil {
 			return err
@@ -106,7 +111,7 @@ func (s *Service) next(seen *tier.Sight) func(context.Context) error {
 	var outdated []remote.Backup
 	for i, b := range slices.Backward(seen.Backups) {
 		// One from a clock that was ahead waits for its time, or it would displace the later ones.
-		own := strings.HasPrefix(b.Name, scheduled) && b.State == remote.Done && b.Began.Sub(now) < interval
+		own := strings.HasPrefix(b.Name, scheduled) && b.State == remote.Done && !b.Kept && b.Began.Sub(now) < interval
 		if own {
 			keep, due = keep-1, due && now.Sub(b.Began) >= interval
 		}

@@ -78,7 +78,7 @@ func (s *Service) restoreCluster(ctx context.Context, m *remote.Manifest) error 
 	if err := s.claim(ctx, s.Settings.TakeOver); err != nil {
 		return err
 	}
-	if err := s.failBegun(ctx); err != nil {
+	if err := s.inherit(ctx); err != nil {
 		return err
 	}
 	topics, err := s.newTopics(ctx, m.Topics, s.Settings.Restore == remote.Newest, s.Tier.Foreign != nil)
@@ -101,13 +101,16 @@ func (s *Service) restoreCluster(ctx context.Context, m *remote.Manifest) error 
 	return err
 }
 
-// failBegun ends the backups that the bucket's last owner was making. This cluster would complete
-// them with other records than they were meant to have.
-func (s *Service) failBegun(ctx context.Context) error {
+// inherit ends the backups that the bucket's last owner was making. This cluster would complete
+// them with other records than they were meant to have. It takes the scheduled ones out of the
+// rotation, because they may have records that this cluster lacks.
+func (s *Service) inherit(ctx context.Context) error {
 	all, _, err := remote.ListBackups(ctx, s.store)
 	for _, b := range all {
 		if err == nil && b.State == remote.Begun {
 			err = s.mark(ctx, b, remote.Failed, "its cluster was taken over")
+		} else if err == nil && b.State == remote.Done && !b.Kept && strings.HasPrefix(b.Name, scheduled) {
+			err = remote.Put(ctx, s.store, b.Key(remote.Kept), nil)
 		}
 	}
 	return err
@@ -182,6 +185,13 @@ func (s *Service) restoreTopic(ctx context.Context, o remote.Order) error {
 	topics, err := s.newTopics(ctx, []remote.Topic{t}, o.From == "" || o.From == remote.Newest, false)
 	if err != nil {
 		return err
+	}
+	tiered := slices.ContainsFunc(t.Partitions, func(p remote.Pin) bool { return p.Tiered })
+	switch _, given := o.Configs[config.RemoteEnable]; {
+	case o.From == remote.Newest && !slices.ContainsFunc(t.Partitions, func(p remote.Pin) bool { return p.Bytes > 0 }):
+		return fmt.Errorf("the newest state in the bucket has no records of %q: name a backup with --from", o.Restore)
+	case tiered && (given && !metadata.Tiered(o.Configs) || strings.Contains(o.Configs["cleanup.policy"], "compact")):
+		return fmt.Errorf("%q is restored with its records in the bucket, so it stays tiered and can't become compacted: leave that config out", o.Restore)
 	}
 	topics[0].Name = name
 	return s.Controller.CreateTopics(ctx, topics, false)[0].Err

@@ -78,6 +78,9 @@ func (s *Service) ask(ctx context.Context, q Question) []Report {
 // Status implements broker.Backups. It asks the nodes, and not the store.
 func (s *Service) Status(ctx context.Context) remote.Status {
 	st := remote.Status{Backups: append([]remote.Backup{}, s.Tier.Sight().Backups...), Interval: s.Number(config.BackupInterval)}
+	if seen := s.Tier.Sight(); seen.Owner.Life == 0 && seen.Err != tier.ErrUnclaimed {
+		st.Unlisted = fmt.Sprint(seen.Err)
+	}
 	for _, r := range s.ask(ctx, Question{}) {
 		st.Add(r.Usage)
 		for i, b := range st.Backups {

@@ -56,6 +56,10 @@ func parseServer(args []string, stderr io.Writer) (f serverFlags, err error) {
 		break
 	}
 	for _, arg := range f.fs.Args() {
+		if i := slices.Index(args, "--restore"); i >= 0 && i+1 < len(args) && args[i+1] == arg {
+			wrong = append(wrong, bad{"", fmt.Sprintf("unexpected argument %q: write --restore=%[1]s", arg)})
+			continue
+		}
 		wrong = append(wrong, bad{"", fmt.Sprintf("unexpected argument %q: there are only flags %s", arg, flagsHelp)})
 	}
 	for _, w := range wrong {

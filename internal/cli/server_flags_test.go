@@ -87,3 +87,9 @@ func TestCheckListsEveryProblem(t *testing.T) {
 		t.Errorf("code %d, %s", code, errs)
 	}
 }
+
+func TestTheNameOfABackupNeedsAnEqualsSign(t *testing.T) {
+	if code, _, errs := check("--restore", "monday"); code != 2 || !strings.Contains(errs, "write --restore=monday") {
+		t.Errorf("code %d, %s", code, errs)
+	}
+}

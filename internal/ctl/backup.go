@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
@@ -32,7 +34,7 @@ func backupCommand() *cobra.Command {
 // order gives the cluster an order. It then calls done until that says so, or has failed for twice
 // --timeout.
 func (o *options) order(cmd *cobra.Command, what remote.Order, done func(context.Context, *session) (bool, error)) error {
-	s, ctx, end, err := o.open(cmd, true)
+	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
 		return err
 	}
@@ -112,6 +114,9 @@ func printBackups(s *session, all []remote.Backup) error {
 
 // inBucket does a command's work with a bucket, and with a session that has no cluster.
 func (o *options) inBucket(cmd *cobra.Command, address string, work func(context.Context, *session, bucket.Store) error) error {
+	if address == "" {
+		return errors.New("--remote-url is missing: give the URL that the nodes have, or set " + remoteVariable)
+	}
 	store, err := bucket.Open(address)
 	if err != nil {
 		return fmt.Errorf("--remote-url: %w", err)
@@ -131,6 +136,9 @@ func backupList(o *options) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if st.Unlisted != "" {
+			return errors.New("the backups are unknown: " + st.Unlisted)
+		}
 		for _, p := range st.Problems {
 			s.note(p)
 		}
@@ -143,6 +151,9 @@ func backupList(o *options) *cobra.Command {
 			}
 			return o.inBucket(cmd, address, func(ctx context.Context, s *session, store bucket.Store) error {
 				all, err := remote.DescribeBackups(ctx, store)
+				if err == nil && len(all) == 0 {
+					err = remote.CheckUsed(ctx, store)
+				}
 				if err != nil {
 					return err
 				}
@@ -178,7 +189,8 @@ func backupVerify(o *options) *cobra.Command {
 					fmt.Fprintf(s.out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, ops.Size(v.Bytes), cmp.Or(strings.Join(v.Faults, "\n"), "no damage found"))
 				})
 				if len(v.Faults) > 0 {
-					return fmt.Errorf("backup %s can't be restored whole", args[0])
+					return fmt.Errorf("backup %s can't be restored whole, nor can others with these objects: move damaged ones out of the bucket and make a backup, "+
+						"for which the nodes upload again what they still have; then verify once more", args[0])
 				}
 				return err
 			})
@@ -199,7 +211,9 @@ func verify(ctx context.Context, store bucket.Store, m *remote.Manifest) verifie
 		})
 		for i, err := range errs {
 			if v.Partitions, v.Bytes = v.Partitions+1, v.Bytes+t.Partitions[i].Bytes; err != nil {
-				v.Faults = append(v.Faults, fmt.Sprintf("%s-%d: %v", t.Name, i, err))
+				for line := range strings.SplitSeq(err.Error(), "\n") {
+					v.Faults = append(v.Faults, fmt.Sprintf("%s-%d: %s", t.Name, i, line))
+				}
 			}
 		}
 	}
@@ -243,7 +257,12 @@ func topicRestore(o *options) *cobra.Command {
 				what.Configs[name] = *value
 			}
 			name := cmp.Or(what.As, what.Restore)
+			_, warned := what.Configs["retention.ms"]
 			return o.order(cmd, what, func(ctx context.Context, s *session) (bool, error) {
+				if !warned {
+					s.note("the topic's retention deletes restored records that have grown too old; a restore with -c retention.ms=-1 keeps them")
+					warned = true
+				}
 				if !wait {
 					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
 					return true, nil
@@ -259,20 +278,26 @@ func topicRestore(o *options) *cobra.Command {
 }
 
 func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
+	ends, unready := s.Admin.ListEndOffsets(ctx, name)
+	unready = cmp.Or(unready, ends.Error())
 	st, err := ops.DescribeBucket(ctx, s.Cluster)
 	if err != nil {
 		return false, err
 	}
+	own := regexp.MustCompile(`^(node |` + regexp.QuoteMeta(name) + `-)\d+: `)
 	for _, p := range st.Problems {
-		s.note(p)
+		switch {
+		case !own.MatchString(p):
+		case unready != nil:
+			s.note(p)
+		case strings.Contains(p, remote.Lost):
+			return true, fmt.Errorf("%s is restored only in part: %s", name, p)
+		}
 	}
-	ends, err := s.Admin.ListEndOffsets(ctx, name)
-	if err = cmp.Or(err, ends.Error()); err == nil {
+	if unready == nil {
 		fmt.Fprintf(s.errs, "%s restored\n", name)
-		return true, nil
-	}
-	if st.Restoring > 0 {
+	} else if st.Restoring > 0 {
 		return false, nil
 	}
-	return false, err
+	return unready == nil, unready
 }

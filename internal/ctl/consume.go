@@ -380,6 +380,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 		if errors.Is(e.Err, kerr.InconsistentGroupProtocol) {
 			return nil, fmt.Errorf("%s is a group of another kind (for a share group, use --share): %w", r.c.group, e.Err)
 		}
+		if errors.Is(e.Err, kerr.KafkaStorageError) {
+			return nil, fmt.Errorf("%s-%d: %w The cause is a disk or the bucket: see chronik cluster status", e.Topic, e.Partition, e.Err)
+		}
 		if !joinsAgain(e.Err) && (ctx.Err() == nil || !errors.Is(e.Err, ctx.Err())) {
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)
 		}

@@ -124,6 +124,7 @@ func topicDescribe(o *options) *cobra.Command {
 						fmt.Fprintln(s.out)
 					}
 					s.showTopic(d)
+					s.showTiers(ctx, d)
 				}
 			})
 		})}
@@ -150,6 +151,29 @@ func (s *session) showTopic(d ops.TopicDetail) {
 			ops.Number(p.Start), ops.Number(p.End), ops.Number(records), ops.Number(p.Bytes)})
 	}
 	s.table("PARTITION LEADER EPOCH REPLICAS ISR OFFLINE START END RECORDS BYTES", lines)
+}
+
+// showTiers says where the records of a tiered topic are.
+func (s *session) showTiers(ctx context.Context, d ops.TopicDetail) {
+	if !slices.ContainsFunc(d.Configs, func(c ops.Config) bool {
+		return c.Name == config.RemoteEnable && c.Value != nil && strings.EqualFold(*c.Value, "true")
+	}) {
+		return
+	}
+	local, _ := s.Admin.ListLocalLogStartOffsets(ctx, d.Name) // The table has dashes then.
+	uploaded, _ := s.Admin.ListLatestRemoteOffsets(ctx, d.Name)
+	var lines [][]string
+	for _, p := range d.Partitions {
+		line := []string{fmt.Sprint(p.Partition), "-", "-"}
+		for i, all := range []kadm.ListedOffsets{local, uploaded} {
+			if l, ok := all.Lookup(d.Name, p.Partition); ok && l.Err == nil {
+				line[i+1] = ops.Number(l.Offset)
+			}
+		}
+		lines = append(lines, line)
+	}
+	fmt.Fprintln(s.out, "BYTES counts only what a node has. The offsets of the tiers:")
+	s.table("PARTITION FIRST-LOCAL LAST-UPLOADED", lines)
 }
 
 func topicAlter(o *options) *cobra.Command {
@@ -179,6 +203,14 @@ func topicAlter(o *options) *cobra.Command {
 				return err
 			}
 			s.NoteInert(config.Topics, changes)
+			if e.dry {
+				rows, _ := s.Alterations(ctx, changes, names) // The answers below have the errors.
+				for _, r := range rows {
+					if r.Loses && r.Config == config.RemoteEnable {
+						s.note(r.Topic + " would lose the records that only the bucket has")
+					}
+				}
+			}
 			var errs []error
 			for _, r := range all {
 				switch {

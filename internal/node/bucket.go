@@ -95,7 +95,7 @@ func (t *tiers) open(c *Core) {
 		return
 	}
 	cfg := tier.Config{
-		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Partitions: c.partitions, Cache: t.caches[0],
+		Node: c.cfg.ID(), Dir: c.env.Identity.Dir, Clock: c.env.Clock, Logger: c.log, Partitions: c.partitions, Cache: t.caches[0],
 		Image: c.metadata.Image, Read: c.controller.Read, Call: c.env.Peers.Call,
 		UploadInterval: func() time.Duration { return config.Milliseconds(c.configs.number(config.UploadInterval)) },
 		Busy:           func() bool { return c.env.WAL.Stalled() > busyLog },

@@ -68,6 +68,8 @@ func (b *Bucket) Summary() string {
 	last := "there is no backup"
 	if done, ok := remote.LastDone(b.Backups); ok {
 		last = fmt.Sprintf("the last backup, %s, is %v old", done.Name, max(time.Since(done.Began), 0).Round(time.Second))
+	} else if b.Unlisted != "" {
+		last = "the backups are unknown"
 	}
 	return fmt.Sprintf("%s in the bucket; %s only on the nodes, of which %s wait for their upload; %s", Size(b.InBucket), Size(b.OnlyLocal), Size(b.Waiting), last)
 }
@@ -82,7 +84,7 @@ func (b *Bucket) judge(j *judge) {
 		return
 	}
 	for _, p := range b.Problems {
-		j.bad(remedy{advice: "The nodes keep what they have not uploaded, and try again."}, "work in the bucket fails: %s", p)
+		j.bad(remedy{advice: "The work goes on by itself once the cause is gone."}, "work in the bucket fails: %s", p)
 	}
 	if late := time.Duration(b.Overdue) * time.Second; late > lateUploads {
 		j.bad(remedy{advice: "Check the store, the network and " + config.RemoteCopyRate + ", before the disks fill."}, "uploads have been behind for %v", late)

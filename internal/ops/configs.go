@@ -283,10 +283,13 @@ func edited(from *string, e kadm.AlterConfig) *string {
 }
 
 // losesRecords reports whether a change may make the topic delete records that it would keep
-// otherwise: a lower retention, a retention reset to a default that is not known here, or an
-// additional cleanup policy.
+// otherwise: a lower retention, a retention reset to a default that is not known here, an
+// additional cleanup policy, or the end of tiered storage.
 func losesRecords(name string, before, after *string) bool {
 	switch name {
+	case "remote.storage.enable":
+		on := func(v *string) bool { return v != nil && strings.EqualFold(strings.TrimSpace(*v), "true") }
+		return on(before) && !on(after)
 	case "retention.ms", "retention.bytes":
 		if before == nil || after == nil {
 			return true

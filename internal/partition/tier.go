@@ -219,7 +219,7 @@ func (t *Tier) present(list *remote.List, from, to int64) int64 {
 	m := t.p.m
 	end, err := remote.View{Cache: m.cfg.Bucket.Cache, Folder: t.Folder(), List: list}.Present(from, to)
 	if _, coming := errors.AsType[*remote.Coming](err); !coming {
-		t.missed.Store(err != nil)
+		t.missed.CompareAndSwap(false, err != nil)
 	} else if !t.probing.Swap(true) {
 		m.cfg.Clock.AfterFunc(probePause, func() {
 			t.probing.Store(false)
@@ -229,7 +229,7 @@ func (t *Tier) present(list *remote.List, from, to int64) int64 {
 	return end
 }
 
-// Missed reports, once for each try, that files stay because their object could not be read.
+// Missed reports, once for each try, that a fetch or the removal of files has missed an object.
 func (t *Tier) Missed() bool { return t.missed.Swap(false) }
 
 // FinalStart returns the local start, once the applied list is remote.Closing and of a version or

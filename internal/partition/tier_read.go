@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/segment"
 	"github.com/chronik-go/chronik/internal/segment/manifest"
@@ -40,6 +41,7 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 	got, err := v.Read(req.Offset, req.MaxBytes, req.Exact)
 	switch {
 	case err != nil:
+		t.missed.CompareAndSwap(false, errors.Is(err, bucket.ErrMissing))
 		return res, fmt.Errorf("%w: %w", ErrStorage, err)
 	case len(got.Bytes) == 0 && got.Next > req.Offset: // The list ends in a gap.
 		req.Offset, req.LastFetchedEpoch = got.Next, -1

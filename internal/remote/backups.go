@@ -36,6 +36,8 @@ const (
 	Begun  State = "begun"
 	Failed State = "failed"
 	Done   State = "done"
+	// Kept is only an ending. It sets Backup.Kept.
+	Kept State = "kept"
 )
 
 // Backup describes a backup. The names of its objects have all fields but Note.
@@ -44,6 +46,8 @@ type Backup struct {
 	Began time.Time `json:"began"`
 	State State     `json:"state"`
 	Bytes int64     `json:"bytes"` // of its batches, which it may share with others
+	// Kept says that it is from before a take-over, and that only a user deletes it.
+	Kept bool `json:"kept,omitempty"`
 	// Note says what it waits for, or why it has failed.
 	Note string `json:"note,omitempty"`
 }
@@ -59,7 +63,7 @@ func (b Backup) Key(s State) string {
 	return Backups + b.ID() + "." + string(s)
 }
 
-var backupKey = regexp.MustCompile(`^(\d{13})-([\w-]+)\.(begun|failed|done)-?(\d*)$`)
+var backupKey = regexp.MustCompile(`^(\d{13})-([\w-]+)\.(begun|failed|done|kept)-?(\d*)$`)
 
 // ListBackups returns the backups in a bucket, the oldest first, and the keys that deleted ones
 // have left.
@@ -77,6 +81,8 @@ func ListBackups(ctx context.Context, s bucket.Store) (all []Backup, leftovers [
 			all = append(all, b)
 		case last < 0 || all[last].ID() != b.ID():
 			leftovers = append(leftovers, Backups+name)
+		case b.State == Kept:
+			all[last].Kept = true
 		case all[last].State == Begun:
 			all[last] = b
 		}
@@ -91,9 +97,20 @@ func DescribeBackups(ctx context.Context, s bucket.Store) ([]Backup, error) {
 	for i, b := range all {
 		if b.State == Failed {
 			all[i].Note, _ = Get[string](ctx, s, b.Key(Failed)) // It may just have been deleted.
+		} else if b.Kept {
+			all[i].Note = "from before a take-over: it stays until you delete it"
 		}
 	}
 	return all, err
+}
+
+// CheckUsed returns an error that matches ErrNoBackup if a bucket has no claim.
+func CheckUsed(ctx context.Context, s bucket.Store) error {
+	owner, _, err := OwnerOf(ctx, s)
+	if err == nil && owner.Life == 0 {
+		err = fmt.Errorf("%w: no cluster has used this bucket and prefix; check the URL", ErrNoBackup)
+	}
+	return err
 }
 
 // ErrNoBackup is matched by the error for a name that no complete backup has.
@@ -109,6 +126,9 @@ func ManifestOf(ctx context.Context, s bucket.Store, name string) (Manifest, err
 		return Get[Manifest](ctx, s, Images+Numbered(n))
 	}
 	all, _, err := ListBackups(ctx, s)
+	if err == nil && len(all) == 0 {
+		err = CheckUsed(ctx, s)
+	}
 	var others []string
 	for _, b := range slices.Backward(all) {
 		if b.State == Done && b.Name == name {
@@ -120,7 +140,8 @@ func ManifestOf(ctx context.Context, s bucket.Store, name string) (Manifest, err
 	return Manifest{}, cmp.Or(err, fmt.Errorf("%w: the bucket has no complete backup named %q; the latest are %q", ErrNoBackup, name, others))
 }
 
-// Verify reads and checks every byte that a partition is restored from.
+// Verify reads and checks every byte that a partition is restored from. The error has a line for
+// each of the first objects that fail.
 func Verify(ctx context.Context, c *Cache, f Folder, pin Pin) error {
 	if pin.Name == "" {
 		return nil
@@ -129,10 +150,18 @@ func Verify(ctx context.Context, c *Cache, f Folder, pin Pin) error {
 	if err != nil {
 		return err
 	}
-	return View{Cache: c, Folder: f, List: &saved.List}.Waiting(ctx).Each(func(o Object) error {
-		_, err := Load(ctx, c.store, f, o)
-		return err
+	const most = 10
+	var faults []error
+	err = View{Cache: c, Folder: f, List: &saved.List}.Waiting(ctx).Each(func(o Object) error {
+		if len(faults) == most {
+			return fmt.Errorf("the offsets from %d on were not checked", o.From)
+		}
+		if _, err := Load(ctx, c.store, f, o); err != nil {
+			faults = append(faults, fmt.Errorf("offsets %d to %d: %w", o.From, o.To-1, err))
+		}
+		return nil
 	})
+	return errors.Join(append(faults, err)...)
 }
 
 // Parallel calls do with the numbers below n, at most so many at a time. It begins no call after an

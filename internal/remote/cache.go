@@ -45,6 +45,8 @@ const (
 	unreadTime = time.Minute
 	// failureTime is how long readers get the error of a download, before it is tried again.
 	failureTime = time.Second
+	// proofTime is for how long a download shows that its object exists.
+	proofTime = 10 * time.Second
 	// crowdPause is how long a reader waits that has found no room.
 	crowdPause = 20 * time.Millisecond
 )
@@ -56,6 +58,7 @@ type request struct {
 	decode func([]byte) (any, error) // checks them
 	claims bool                      // see claimTime
 	ahead  bool                      // no reader needs them yet
+	proof  bool                      // see proofTime
 }
 
 // place is a position in an object.
@@ -73,6 +76,7 @@ type part struct {
 	value  any
 	err    error
 	until  time.Time // the end of claimTime or failureTime
+	came   time.Time
 }
 
 // errNoRoom ends reading ahead.
@@ -116,7 +120,7 @@ func (c *Cache) try(r request) (any, error) {
 		return nil, c.download(r, now)
 	case p.coming != nil:
 		return nil, p.coming
-	case p.err != nil && now.After(p.until):
+	case p.err != nil && now.After(p.until), r.proof && now.Sub(p.came) > proofTime:
 		c.evict(p)
 		return nil, c.download(r, now)
 	}
@@ -160,6 +164,7 @@ func (c *Cache) download(r request, now time.Time) error {
 		} else if r.claims {
 			p.until = now.Add(claimTime)
 		}
+		p.came = c.clock.Now()
 		p.coming.end()
 		p.value, p.err, p.coming, c.running = value, err, nil, c.running-1
 	})

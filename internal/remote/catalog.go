@@ -96,10 +96,18 @@ func (o Owner) Key() string { return Owners + fmt.Sprintf(ownerForm, o.Life, o.C
 // FirstVersion is above the versions of all lists of earlier lives.
 func (o Owner) FirstVersion() int64 { return o.Life << 44 }
 
-// OwnerOf returns the claim with the highest life, or zero. If clusters have claimed that life at
-// the same time, Cluster names them all, so that none is the owner.
-func OwnerOf(ctx context.Context, s bucket.Store) (last Owner, err error) {
-	err = bucket.Each(ctx, s, Owners, func(name string) error {
+// Runs begins the names, in Owners, with which the processes of a data directory show that they
+// run.
+func (o Owner) Runs(dir uuid.UUID) string { return fmt.Sprintf("run-%d-%s-", o.Life, dir) }
+
+// Copied is the name, in Owners, of the note that a copy of the cluster has used the bucket.
+func (o Owner) Copied() string { return fmt.Sprintf("copied-%d", o.Life) }
+
+// OwnerOf returns the claim with the highest life, or zero, and all names in Owners. If clusters
+// have claimed that life at the same time, Cluster names them all, so that none is the owner.
+func OwnerOf(ctx context.Context, s bucket.Store) (last Owner, names []string, err error) {
+	names, err = bucket.Names(ctx, s, Owners)
+	for _, name := range names {
 		var o Owner
 		if _, err := fmt.Sscanf(name, ownerForm, &o.Life, &o.Cluster); err == nil {
 			if o.Life == last.Life {
@@ -107,9 +115,8 @@ func OwnerOf(ctx context.Context, s bucket.Store) (last Owner, err error) {
 			}
 			last = o
 		}
-		return nil
-	})
-	return last, err
+	}
+	return last, names, err
 }
 
 // Manifest describes a cluster at one time.

@@ -2,9 +2,12 @@
 // command line uses it too. docs/internals/bucket.md gives the rules for writing and deleting.
 //
 //	owner/LIFE-CLUSTER          the cluster with the highest life may write (Owner)
+//	owner/run-LIFE-DIR-NONCE    the process that runs on a data directory (Owner.Runs)
+//	owner/copied-LIFE           two processes have run on one, or its copy, so none may write
 //	images/NUMBER               the metadata, for a restore without a backup (Manifest)
 //	backups/ID.begun            a backup exists while this does (Backup)
 //	backups/ID.done-BYTES       its Manifest; ID.failed has the reason in its place
+//	backups/ID.kept             no schedule deletes it
 //	deleted/TOPIC               a deleted topic, until its objects go (Deleted)
 //	topics/TOPIC/PARTITION/     a Folder:
 //	  records/FROM-TO-…         batches and their index (Object)

@@ -21,6 +21,9 @@ type Usage struct {
 	Problems []string `json:"problems,omitempty"`
 }
 
+// Lost is a part of each problem that reports records which neither the bucket nor the leader has.
+const Lost = "objects are missing"
+
 const maxProblems = 5
 
 // Add adds the figures of other partitions.
@@ -34,6 +37,8 @@ func (u *Usage) Add(o Usage) {
 type Status struct {
 	Usage
 	Backups []Backup `json:"backups"` // the oldest first
+	// Unlisted says why the node has never got a listing of the backups.
+	Unlisted string `json:"unlisted,omitempty"`
 	// Interval is backup.interval.ms.
 	Interval int64 `json:"backup_interval_ms"`
 }

@@ -97,6 +97,9 @@ func (v View) readAhead(offset int64) {
 		}
 		offset = o.To
 	}
+	if o, err := v.At(offset); err == nil {
+		_, _ = v.index(o) // Its chunks can then be asked for without a round trip before.
+	}
 }
 
 // Found is the record that a lookup by time has found. All fields are -1 if there is none.

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
@@ -21,10 +24,14 @@ import (
 // objects is a store that is only read.
 type objects struct {
 	bucket.Store
-	all map[string][]byte
+	all     map[string][]byte
+	latency time.Duration
 }
 
 func (s objects) Get(_ context.Context, key string, from, size int64) ([]byte, error) {
+	if time.Sleep(s.latency); s.all[key] == nil {
+		return nil, bucket.ErrMissing
+	}
 	return s.all[key][from : from+size], nil
 }
 
@@ -55,6 +62,7 @@ func fill(t *testing.T, times []int64, aborted ...seal.Aborted) (objects, List) 
 		}
 		o, data, err := Finish(batches, l.End, l.End+int64(len(some)), aborted, 100, false)
 		o.Aged = o.Newest
+		o.Stamp(l.Version)
 		if err = cmp.Or(err, s.put(o, data), l.Add(o, 3, s.put)); err != nil {
 			t.Fatal(err)
 		}
@@ -179,6 +187,63 @@ func FuzzDecodeList(f *testing.F) {
 			if again, _, err := DecodeList(l.Append(nil)); err != nil || !reflect.DeepEqual(l, again) {
 				t.Errorf("%+v becomes %+v (%v)", l, again, err)
 			}
+		}
+	})
+}
+
+func TestAnOldDownloadDoesNotShowThatAnObjectIsPresent(t *testing.T) {
+	s, l := fill(t, make([]int64, 8))
+	v := s.view(t, &l)
+	if end, err := v.Present(0, 8); end != 8 {
+		t.Fatal(end, err)
+	}
+	delete(s.all, l.Objects[1].Name())
+	for _, p := range v.Cache.parts {
+		p.came = p.came.Add(-time.Minute)
+	}
+	if end, err := v.Present(0, 8); end != 4 || !errors.Is(err, bucket.ErrMissing) {
+		t.Errorf("present up to %d (%v)", end, err)
+	}
+}
+
+// Two leaders upload a range for one version of the list, and only the second has compacted it.
+func TestALateUploadOverwritesNoListedObject(t *testing.T) {
+	late, _ := fill(t, []int64{1, 1, 1, 1})
+	s, l := fill(t, []int64{-1, -1, 1, 1})
+	maps.Copy(s.all, late.all)
+	if _, err := Load(t.Context(), s, "", l.Objects[0]); err != nil {
+		t.Error(err)
+	}
+}
+
+// Time is simulated, so only the waits count.
+func TestReadingAheadHidesTheLatencyOfAStore(t *testing.T) {
+	s, l := objects{all: map[string][]byte{}, latency: 50 * time.Millisecond}, List{Version: 1}
+	b := record.NewBuilder()
+	b.Add(1, nil, make([]byte, 1<<20))
+	batch, _ := b.Build()
+	for range 6 {
+		batches := make([]byte, 0, 17<<20)
+		for i := range int64(16) {
+			record.SetOffset(batch, l.End+i, 3)
+			batches = append(batches, batch...)
+		}
+		o, data, err := Finish(batches, l.End, l.End+16, nil, 1<<20, false)
+		if err = cmp.Or(err, s.put(o, data), l.Add(o, 64, s.put)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c, began := NewCache(s, clock.System{}, 128<<20), time.Now()
+		defer c.Close()
+		for at := range l.End {
+			if _, err := (View{Cache: c, List: &l}).Waiting(t.Context()).Read(at, 1, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		speed := float64(l.Bytes()) / 1e6 / time.Since(began).Seconds()
+		if t.Logf("%.0f MB/s", speed); speed < 200 {
+			t.Error("that is too slow")
 		}
 	})
 }

@@ -17,8 +17,8 @@ type View struct {
 	Folder Folder
 	List   *List
 
-	ctx   context.Context // nil unless it waits
-	ahead bool
+	ctx          context.Context // nil unless it waits
+	ahead, proof bool            // as in a request
 }
 
 // Waiting returns a view whose methods wait for downloads, as long as ctx allows.
@@ -28,7 +28,7 @@ func (v View) Waiting(ctx context.Context) View {
 }
 
 func (v View) get(r request) (any, error) {
-	for r.ahead = v.ahead; ; {
+	for r.ahead, r.proof = v.ahead, v.proof; ; {
 		value, err := v.Cache.try(r)
 		coming, ok := err.(*Coming)
 		if !ok || v.ctx == nil {
@@ -100,9 +100,9 @@ func (v View) Each(visit func(Object) error) error {
 const probes = 8
 
 // Present returns how far the bucket has the listed offsets [from, to), and why it is not further.
-// An object counts if its index can be read.
+// An object counts if its index and its pages have just been read.
 func (v View) Present(from, to int64) (end int64, err error) {
-	end = max(from, v.List.Start)
+	end, v.proof = max(from, v.List.Start), true
 	for at, asked := end, 0; at < to && asked < probes; {
 		o, failed := v.At(at)
 		if failed != nil {

@@ -9,9 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/remote"
-	"github.com/chronik-go/chronik/internal/sim/engine"
-	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
@@ -22,14 +21,9 @@ func TestAnHeirDoesNotCompleteTheBackupOfALostCluster(t *testing.T) {
 	s.write(5)
 	s.must(remote.Put(t.Context(), s.store, remote.Backup{Name: "tuesday", Began: s.w.Clock.Now()}.Key(remote.Begun), nil))
 
-	cfg := s.w.set.machines(Options{Seed: 2})
-	cfg.Successor = true
-	withStore(&cfg, s.w.Rand, s.store.Objects, config.Remote{Restore: "monday", TakeOver: true})
-	c := engine.NewCluster(cfg, unobserved{})
-	defer c.StopAll()
-	c.Nodes[0].Boot(-1, vfs.LoseUnsynced())
+	c := s.heir("monday")
 	c.Run(20*time.Second, nil)
-	if all, err := remote.DescribeBackups(t.Context(), cfg.Store); len(all) != 2 || all[0].State != remote.Done || all[1].State != remote.Failed {
+	if all, err := remote.DescribeBackups(t.Context(), c.Config.Store); len(all) != 2 || all[0].State != remote.Done || all[1].State != remote.Failed {
 		t.Errorf("%+v (%v)", all, err)
 	}
 }
@@ -75,5 +69,40 @@ func TestMetadataThatAreDeletedByHandAreSavedAgain(t *testing.T) {
 	s.must(s.Run(10 * time.Second))
 	if m, err := remote.ManifestOf(t.Context(), s.store, remote.Newest); len(m.Topics) == 0 {
 		t.Errorf("no topics to restore (%v)", err)
+	}
+}
+
+func TestARestoreThatCannotGiveWhatWasAskedForIsRefused(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.must(s.Topic("plain", 1, 1, ""))
+	s.upload(5)
+	for want, o := range map[string]remote.Order{
+		"has no records":         {Restore: "plain"},
+		"can't become compacted": {Restore: "t", Configs: map[string]string{"cleanup.policy": "compact"}},
+		"stays tiered":           {Restore: "t", Configs: map[string]string{config.RemoteEnable: "false"}},
+	} {
+		o.From, o.As = remote.Newest, "u"
+		if err := s.order(o); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%+v: %v", o, err)
+		}
+	}
+}
+
+func TestAStoreThatHangsIsNamed(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.upload(5)
+	tune := s.w.Config.Tune
+	s.w.Config.Tune = func(t *nodepkg.Tuning) {
+		tune(t)
+		t.StoreTimeout = 0 // a server's
+	}
+	s.store.Delay = 1000 * time.Hour
+	s.Kill(1)
+	s.must(s.Start(1))
+	s.serves(1)
+	const want = "does not answer in time"
+	s.must(s.Run(30 * time.Second))
+	if st := s.status(); !strings.Contains(fmt.Sprint(st.Problems), want) || !strings.Contains(st.Unlisted, want) {
+		t.Errorf("%+v", st)
 	}
 }

@@ -2,9 +2,12 @@ package sim
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -16,6 +19,25 @@ func (s tiered) lose(keys ...string) {
 	for _, key := range keys {
 		s.must(s.store.Delete(s.t.Context(), key))
 	}
+}
+
+func (s tiered) trim(before int64) {
+	s.ask(&kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: before}}}}}, 2)
+}
+
+// backUp makes the cluster's first backup.
+func (s tiered) backUp(name string) {
+	s.t.Helper()
+	s.must(s.order(remote.Order{Create: name}))
+	s.says("State:done")
+}
+
+// loseSecondObject returns the entry of the object that it has deleted.
+func (s tiered) loseSecondObject() remote.Object {
+	key := s.keys(remote.Records)[1]
+	s.lose(key)
+	o, _ := remote.ParseName(key[strings.Index(key, remote.Records):])
+	return o
 }
 
 // acceptEmptyBucket starts the only node with --take-over.
@@ -62,7 +84,7 @@ func TestALostBucketCostsOnlyWhatTheLeaderLacks(t *testing.T) {
 	s.lose(s.keys("")...)
 	s.acceptEmptyBucket()
 	s.says(fmt.Sprintf("--before %d ", local))
-	s.ask(&kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: local}}}}}, 2)
+	s.trim(local)
 	s.says("Problems:[]")
 	s.must(s.set("local.retention.bytes", "0"))
 	s.upload(1)
@@ -81,4 +103,50 @@ func TestALostPageIsWrittenAgain(t *testing.T) {
 	s.must(s.Run(5 * time.Second))
 	s.lists(partition.TimestampEarliestLocal, 80)
 	s.readsFrom(0)
+}
+
+func TestAReaderHasALossReportedWithThePriceOfItsRemedy(t *testing.T) {
+	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
+	s.upload(30)
+	s.must(s.Run(3 * time.Second))
+	o := s.loseSecondObject()
+	_, _ = s.fetch(o.From)
+	s.must(s.Run(time.Second))
+	for _, want := range []string{fmt.Sprintf("%d of the offsets %d to %d", o.To-o.From, o.From, o.To-1), fmt.Sprintf("intact records at %d earlier", o.From)} {
+		if got := fmt.Sprint(s.status().Problems); !strings.Contains(got, want) {
+			t.Errorf("%s lacks %q", got, want)
+		}
+	}
+}
+
+func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
+	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
+	s.must(s.Topic("other", 1, 1, ""))
+	s.upload(30)
+	s.backUp("b")
+	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
+	o := s.loseSecondObject()
+	s.must(s.order(remote.Order{Restore: "t", From: "b"}))
+	s.must(s.Run(3 * time.Second))
+	s.says(fmt.Sprintf("--before %d ", o.To))
+	first, _ := s.fetch(0)
+	if _, err := s.fetch(o.From); first != 0 || err != kerr.KafkaStorageError {
+		t.Errorf("the first record is %d, and a lost one gives %v", first, err)
+	}
+	s.readsFrom(o.To)
+}
+
+func TestABackupKeepsItsObjectsWithoutItsPin(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.upload(10)
+	s.backUp("b")
+	had := s.keys(remote.Records)
+	s.lose(s.keys(remote.Pins)...)
+	s.trim(10)
+	s.says("backup b has lost its object")
+	if s.must(s.Run(10 * time.Second)); !slices.Equal(had, s.keys(remote.Records)) {
+		t.Errorf("the bucket had %v, and has %v", had, s.keys(remote.Records))
+	}
+	s.must(s.order(remote.Order{Delete: "b"}))
+	s.empties(remote.Records)
 }

@@ -275,7 +275,7 @@ func TestObjectsThatAreDeletedByHand(t *testing.T) {
 	s.says(fmt.Sprintf("chronik topic trim t --partition 0 --before %d ", lost.To))
 	s.must(s.order(remote.Order{Create: "b"}))
 	s.says("State:failed")
-	s.ask(&kmsg.DeleteRecordsRequest{TimeoutMillis: 1000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: lost.To}}}}}, 2)
+	s.trim(lost.To)
 	s.says("Problems:[]")
 	s.must(s.order(remote.Order{Create: "b"}))
 	s.says("State:done")
@@ -543,12 +543,7 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	})
 	s.must(s.Run(30 * time.Second)) // until the list is saved for the next sweep
 
-	cfg := s.w.set.machines(Options{Seed: 2})
-	cfg.Successor = true
-	withStore(&cfg, s.w.Rand, s.store.Objects, config.Remote{Restore: remote.Newest, TakeOver: true})
-	c := engine.NewCluster(cfg, unobserved{})
-	defer c.StopAll()
-	c.Nodes[0].Boot(-1, vfs.LoseUnsynced())
+	c := s.heir(remote.Newest)
 	if !c.Run(time.Minute, func() bool { return restoredLeaders(c) != nil }) {
 		t.Fatal(c.Failed, c.Describe())
 	}

@@ -41,6 +41,7 @@ type job struct {
 	mendAt            time.Time     // when it looks for that again
 	source            *remote.Saved // of a restore
 	cleaning          cleaning
+	copied            bool // a copy of the cluster has used the bucket in this term
 
 	// Service.mu guards the rest.
 	pin      *pinning
@@ -109,6 +110,9 @@ func (j *job) turn(ctx context.Context) (more bool, err error) {
 		if usable {
 			err = j.restore(ctx)
 		}
+		if errors.Is(err, bucket.ErrMissing) || errors.Is(err, remote.ErrDamaged) {
+			err = fmt.Errorf("its restore waits: %w; bring that object back, or delete the topic and restore another backup of it", err)
+		}
 		return usable, err
 	}
 	cfg := j.t.Config()
@@ -120,6 +124,10 @@ func (j *job) turn(ctx context.Context) (more bool, err error) {
 	retained := j.retain(ctx, &cfg)
 	limit, due := j.plan(&cfg, pin)
 	if !usable {
+		if errors.Is(j.s.Sight().Err, errCopied) { // The newest list may be the copy's.
+			j.copied = true
+			j.begun.Store(false)
+		}
 		return false, nil // Look has reported it.
 	}
 	if err := j.begin(ctx); err != nil {
@@ -172,7 +180,8 @@ const strangerGap = 1 << 20
 
 // begin commits the job's first list. If the bucket has a later one than this leader, that is from
 // another history: a recovery has lost it, or a copy of the cluster is running. Its objects may be
-// the only copy of records, so nothing is deleted for a while.
+// the only copy of records, so nothing is deleted for a while. The same holds for the list of a
+// cluster that this one has taken over, and after a copy was found, which may still run.
 func (j *job) begin(ctx context.Context) error {
 	if j.begun.Load() {
 		return nil
@@ -184,7 +193,10 @@ func (j *job) begin(ctx context.Context) error {
 	stranger := false
 	err = j.change(ctx, func(next *remote.List) error {
 		if stranger = highest >= next.Version; stranger {
-			next.Version, next.Hold = highest+strangerGap, j.s.Clock.Now().Add(j.s.Regret).UnixMilli()
+			next.Version = highest + strangerGap
+		}
+		if stranger || j.copied || 0 < highest && highest < j.s.Sight().Owner.FirstVersion() {
+			next.Hold = j.s.Clock.Now().Add(j.s.Regret).UnixMilli()
 		}
 		return nil
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -22,12 +23,17 @@ func (j *job) mend(ctx context.Context) error {
 	if !j.suspect.Swap(false) {
 		return nil
 	}
-	lostFrom, lostTo, err := j.replaceMissing(ctx)
-	if local := j.t.LocalStart(); lostFrom < local && j.t.List().Serves() {
-		lostTo = min(lostTo, local)
-	} else if lostTo > 0 {
+	local := j.t.LocalStart()
+	lostFrom, lostTo, lost := int64(math.MaxInt64), int64(0), int64(0)
+	err := j.replaceMissing(ctx, func(from, to int64) {
+		if lostFrom = min(lostFrom, from); from < local && j.t.List().Serves() {
+			lostTo = min(to, local)
+			lost += lostTo - from
+		}
+	})
+	if err == nil && lost == 0 && lostFrom < math.MaxInt64 {
 		j.cleaning.wanted = true
-		lostTo, err = 0, j.change(ctx, func(next *remote.List) error { return j.relist(ctx, next, lostFrom) })
+		err = j.change(ctx, func(next *remote.List) error { return j.relist(ctx, next, lostFrom) })
 	}
 	if err != nil {
 		j.suspect.Store(true)
@@ -35,8 +41,11 @@ func (j *job) mend(ctx context.Context) error {
 	}
 	var loss error
 	if j.lostTo, j.mendAt = lostTo, j.s.Clock.Now().Add(10*j.s.Check); lostTo > 0 {
-		loss = fmt.Errorf("objects are missing in %s: bring them back, or give their records up with `chronik topic trim %s --partition %d --before %d --execute`",
-			j.t.Folder(), j.p.Topic(), j.p.Index(), lostTo)
+		loss = fmt.Errorf("%s in %s, with %d of the offsets %d to %d: bring them back, or run `chronik topic trim %s --partition %d --before %d --execute`",
+			remote.Lost, j.t.Folder(), lost, lostFrom, lostTo-1, j.p.Topic(), j.p.Index(), lostTo)
+		if intact := lostTo - j.p.LogStart() - lost; intact > 0 {
+			loss = fmt.Errorf("%w, which ALSO DELETES the intact records at %d earlier offsets: save those first with chronik consume", loss, intact)
+		}
 	}
 	j.note(ctx, &j.loss, loss)
 	return nil
@@ -58,11 +67,10 @@ func (j *job) relist(ctx context.Context, next *remote.List, from int64) error {
 	return j.extend(ctx, next, end)
 }
 
-// replaceMissing compares the list with a listing of the bucket. It returns the bounds of the
-// offsets whose objects or pages stay missing. lostTo is 0 without any, and with an error.
-func (j *job) replaceMissing(ctx context.Context) (lostFrom, lostTo int64, err error) {
+// replaceMissing compares the list with a listing of the bucket. It calls lost, in order, with the
+// offsets [from, to) whose objects or pages stay missing.
+func (j *job) replaceMissing(ctx context.Context, lost func(from, to int64)) error {
 	list := j.t.List()
-	lostFrom = list.End
 	cache := remote.NewCache(j.s.store, j.s.Clock, 1<<20) // The node's may have pages that are gone.
 	defer cache.Close()
 	v := remote.View{Cache: cache, Folder: j.t.Folder(), List: list}.Waiting(ctx)
@@ -70,7 +78,8 @@ func (j *job) replaceMissing(ctx context.Context) (lostFrom, lostTo int64, err e
 	for at, page, ended := max(list.Start, j.p.LogStart()), "", false; at < list.End; {
 		o, err := v.At(at)
 		if errors.Is(err, bucket.ErrMissing) {
-			at, lostFrom, lostTo = o.To, min(lostFrom, at), o.To
+			lost(at, o.To)
+			at = o.To
 			continue
 		}
 		want := strings.TrimPrefix(o.Name(), remote.Records)
@@ -83,14 +92,14 @@ func (j *job) replaceMissing(ctx context.Context) (lostFrom, lostTo int64, err e
 			there, err = j.replace(ctx, o)
 		}
 		if err != nil {
-			return 0, 0, err
+			return err
 		}
 		if !there {
-			lostFrom, lostTo = min(lostFrom, at), o.To
+			lost(at, o.To)
 		}
 		at = o.To
 	}
-	return lostFrom, lostTo, nil
+	return nil
 }
 
 // replace uploads a listed object again, if the local files give the same bytes.

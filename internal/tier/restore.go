@@ -3,9 +3,11 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
@@ -102,7 +104,8 @@ func (j *job) download(from remote.View, step *partition.Import) error {
 	return err
 }
 
-// copyObjects copies one round of objects into the partition's folder.
+// copyObjects copies one round of objects into the partition's folder. One that is missing is
+// listed all the same: readers get an error there, and the records of the others.
 func (j *job) copyObjects(ctx context.Context, from remote.View, next *remote.List) error {
 	s, src := j.s, from.List
 	if next.Mode != remote.Tiered {
@@ -123,10 +126,12 @@ func (j *job) copyObjects(ctx context.Context, from remote.View, next *remote.Li
 		}
 		defer func() { s.buffers <- nil }() // The download takes its place.
 		data, err := remote.Load(ctx, from.Cache.Store(), from.Folder, objects[i])
-		if err != nil {
+		if objects[i].Stamp(next.Version); errors.Is(err, bucket.ErrMissing) {
+			j.note(ctx, &j.loss, fmt.Errorf("%s in its origin: %w", remote.Lost, err)) // until mend says more
+			return nil
+		} else if err != nil {
 			return err
 		}
-		objects[i].Stamp(next.Version)
 		return j.put(ctx, objects[i], data)
 	})
 	if err != nil {

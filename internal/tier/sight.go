@@ -22,6 +22,8 @@ type Sight struct {
 	Backups []remote.Backup
 	// Err says why the node writes nothing to the bucket, and keeps all its files.
 	Err error
+
+	marks []string // the names in remote.Owners
 }
 
 var (
@@ -29,6 +31,8 @@ var (
 	ErrUnclaimed = errors.New("the cluster has not claimed its bucket yet")
 	// ErrForeign is matched by the error for a bucket that another cluster has claimed.
 	ErrForeign = errors.New("the bucket and prefix belong to another cluster")
+
+	errSilent = errors.New("the store does not answer in time: check it, and the network")
 )
 
 // Sight returns the result of the last Look. The caller must not change it.
@@ -37,12 +41,19 @@ func (s *Service) Sight() *Sight { return s.sight.Load() }
 // Look checks that the bucket answers and is this cluster's, and lists the backups.
 func (s *Service) Look(ctx context.Context) *Sight {
 	if _, err := clock.Recv(s.Clock, ctx, s.looking); err != nil {
-		return &Sight{Err: cmp.Or(s.Sight().Err, err)}
+		return &Sight{Err: errSilent}
 	}
 	defer remote.Signal(s.looking)
 	old := s.Sight()
 	now := *old
-	if now.Err = s.see(ctx, &now); ctx.Err() != nil {
+	limited, cancel := clock.WithTimeout(ctx, s.Clock, lookTimeout)
+	defer cancel()
+	if now.Err = s.see(limited, &now); now.Err == nil {
+		now.Err = s.showPresence(limited, &now)
+	} else if limited.Err() != nil {
+		now.Err = fmt.Errorf("%w (%w)", errSilent, now.Err)
+	}
+	if ctx.Err() != nil {
 		return &now
 	}
 	s.sight.Store(&now)
@@ -62,7 +73,7 @@ func (s *Service) Look(ctx context.Context) *Sight {
 
 func (s *Service) see(ctx context.Context, to *Sight) error {
 	img := s.Image()
-	owner, err := remote.OwnerOf(ctx, s.store)
+	owner, marks, err := remote.OwnerOf(ctx, s.store)
 	switch {
 	case err != nil:
 		return err
@@ -74,10 +85,12 @@ func (s *Service) see(ctx context.Context, to *Sight) error {
 		return ErrUnclaimed
 	case owner.Life == 0:
 		return errors.New("the cluster has used another bucket or prefix: give all nodes the same --remote-url; if that bucket is lost, start them once with --take-over")
+	case slices.Contains(marks, owner.Copied()):
+		return copied(owner)
 	}
 	backups, err := remote.DescribeBackups(ctx, s.store)
 	if err == nil {
-		to.Owner, to.Backups = owner, backups
+		to.Owner, to.Backups, to.marks = owner, backups, marks
 	}
 	return err
 }

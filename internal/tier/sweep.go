@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"hash/crc64"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -132,6 +136,7 @@ func (s *Service) Sweep(ctx context.Context, f remote.Folder, cut *remote.List) 
 // pinned returns the lists that backups have in a folder, and deletes those of deleted backups. It
 // lists the backups after the pins, because a backup exists before its pins do.
 func (s *Service) pinned(ctx context.Context, f remote.Folder) (lists []remote.List, err error) {
+	before := s.Sight().Backups
 	names, err := bucket.Names(ctx, s.store, f.Key(remote.Pins))
 	var now Sight
 	if err = cmp.Or(err, s.see(ctx, &now)); err != nil {
@@ -149,5 +154,41 @@ func (s *Service) pinned(ctx context.Context, f remote.Folder) (lists []remote.L
 			return nil, err
 		}
 	}
-	return lists, nil
+	for _, b := range before {
+		there := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, b.ID()+".") })
+		if err == nil && !there && b.State == remote.Done && hasBackup(now.Backups, b.ID()) {
+			err = s.needsNoPin(ctx, b, f)
+		}
+	}
+	return lists, err
+}
+
+// needsNoPin returns an error if the manifest of a complete backup names a pin in a folder.
+func (s *Service) needsNoPin(ctx context.Context, b remote.Backup, f remote.Folder) error {
+	hash := func(f remote.Folder) uint64 { return crc64.Checksum([]byte(f), crc64.MakeTable(crc64.ECMA)) }
+	s.mu.Lock()
+	folders, known := s.pinsOf[b.ID()]
+	s.mu.Unlock()
+	if !known {
+		m, err := remote.Get[remote.Manifest](ctx, s.store, b.Key(remote.Done))
+		if err != nil {
+			return err
+		}
+		for _, t := range m.Topics {
+			for i, pin := range t.Partitions {
+				if pin.Name != "" {
+					folders = append(folders, hash(remote.FolderOf(t.ID, int32(i))))
+				}
+			}
+		}
+		slices.Sort(folders)
+		s.mu.Lock()
+		maps.DeleteFunc(s.pinsOf, func(id string, _ []uint64) bool { return !hasBackup(s.Sight().Backups, id) })
+		s.pinsOf[b.ID()] = folders
+		s.mu.Unlock()
+	}
+	if _, needs := slices.BinarySearch(folders, hash(f)); needs {
+		return fmt.Errorf("backup %s has lost its object in %s, so no records are deleted there: bring it back, or delete the backup", b.Name, f.Key(remote.Pins))
+	}
+	return nil
 }

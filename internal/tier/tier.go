@@ -15,6 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/chronik-go/chronik/internal/bucket"
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/defaults"
@@ -26,6 +28,7 @@ import (
 // Config holds the dependencies of a Service. Only Foreign may be nil.
 type Config struct {
 	Node       int32
+	Dir        uuid.UUID // the id of its data directory
 	Clock      clock.Clock
 	Logger     *slog.Logger
 	Partitions *partition.Manager
@@ -65,6 +68,8 @@ const (
 	workers, sweepers = 16, 4
 	// callTimeout bounds a call to another node, and the wait for a command.
 	callTimeout = 10 * time.Second
+	// lookTimeout bounds a Look. It allows for one request that gets no answer.
+	lookTimeout = 25 * time.Second
 )
 
 // Service runs the jobs of a node. It is safe for concurrent use.
@@ -76,11 +81,14 @@ type Service struct {
 	looking chan struct{} // holds a value while no Look runs
 	// unpinned counts the looks that have missed a backup, whose objects may be garbage then.
 	unpinned atomic.Int64
+	presence presence
 
 	turns, sweeps queue
 
 	mu   sync.Mutex
 	jobs map[uint64]*job // by Raft group
+	// pinsOf has, by the id of a complete backup, the sorted hashes of the folders with its pins.
+	pinsOf map[string][]uint64
 }
 
 // New returns a service that does nothing before Run.
@@ -96,6 +104,7 @@ func New(cfg Config) *Service {
 	defaults.Set(&l.Regret, 7*24*time.Hour)
 	s := &Service{
 		Config: cfg, store: cfg.Cache.Store(), jobs: map[uint64]*job{}, looking: make(chan struct{}, 1),
+		presence: presence{nonce: remote.Nonce()}, pinsOf: map[string][]uint64{},
 		buffers: make(chan []byte, min(l.Memory/l.ObjectBytes, 64)),
 	}
 	for range cap(s.buffers) {

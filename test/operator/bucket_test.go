@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"slices"
@@ -147,6 +148,41 @@ func TestTheNewestStateInABucketHasNoGroupAheadOfItsTopic(t *testing.T) {
 	c.must(`[ $(chronik consume kept -e | wc -l) = 30 ]; seq 101 130 | chronik produce plain`)
 	if got := c.must("chronik consume plain -g shop -n 1 2>/dev/null"); got != "101\n" {
 		t.Errorf("the group goes on with %q", got)
+	}
+}
+
+func TestCommandsExplainWhatIsWrongWithABucket(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	dir := t.TempDir()
+	c := startNodes(t, 1, "--remote-url", "file://"+dir)
+	says := func(command string, fails bool, want string) {
+		t.Helper()
+		if out, err := c.shell(command, "BUCKET", dir); (err != nil) != fails || !regexp.MustCompile(want).MatchString(out) {
+			t.Fatalf("%s: %v, and no %q in\n%s", command, err, want, out)
+		}
+	}
+	const verify = "chronik backup verify a --remote-url file://BUCKET"
+	c.must("chronik topic create ev -c remote.storage.enable=true; seq 10 | chronik produce ev; chronik backup create a --wait")
+	says("chronik topic describe ev", false, `LAST-UPLOADED\s+0\s+\d+\s+9`)
+	says("chronik topic alter ev --set remote.storage.enable=false --set remote.log.delete.on.disable=true --dry-run", false, "would lose the records")
+	says("CHRONIK_REMOTE_URL= chronik backup verify a", true, "--remote-url is missing")
+	says("chronik backup list --remote-url file://BUCKET/topics", true, "no cluster has used")
+	says(verify+"/topics", true, "no cluster has used")
+
+	c.must("chronik topic delete ev --execute")
+	says("truncate -s 20 BUCKET/topics/*/0/records/*; "+verify, true, `(?s)ev-0: offsets 0 to.*move damaged ones out`)
+	says("rm BUCKET/topics/*/0/records/*; chronik topic restore ev --from a --as back --wait", true, `(?s)retention.ms=-1.*restored only in part`)
+}
+
+func TestAnOrderNamesAStoreThatHangs(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	store := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-t.Context().Done() }))
+	t.Cleanup(store.Close)
+	c := startNodes(t, 1, "--remote-url", "s3://b?endpoint="+store.URL+"&"+buckettest.Keys(t, "AWS_ACCESS_KEY_ID=k", "AWS_SECRET_ACCESS_KEY=s"))
+	if out, err := c.shell("chronik backup create b --timeout 2m"); err == nil || !strings.Contains(out, "the store does not answer") {
+		t.Errorf("%v: %s", err, out)
 	}
 }
 

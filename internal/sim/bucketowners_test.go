@@ -1,0 +1,89 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/remote"
+	"github.com/chronik-go/chronik/internal/sim/engine"
+	"github.com/chronik-go/chronik/internal/vfs"
+)
+
+// heir starts a node that takes a copy of the bucket over, and restores a backup.
+func (s tiered) heir(backup string) *engine.Cluster {
+	cfg := s.w.set.machines(Options{Seed: 2})
+	cfg.Successor = true
+	withStore(&cfg, s.w.Rand, s.store.Objects, config.Remote{Restore: backup, TakeOver: true})
+	c := engine.NewCluster(cfg, unobserved{})
+	s.t.Cleanup(c.StopAll)
+	c.Nodes[0].Boot(-1, vfs.LoseUnsynced())
+	return c
+}
+
+func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
+	s := newTiered(t, 1, []int32{1}, "local.retention.bytes", "0")
+	s.upload(10)
+	twin := engine.NewCluster(s.w.Config, unobserved{})
+	defer twin.StopAll()
+	twin.Nodes[0].FS = s.w.Nodes[0].FS.CrashCloneWith(vfs.KeepUnsynced())
+	s.upload(10) // The copy would take these for garbage,
+	had := s.keys(remote.Records)
+	twin.Nodes[0].Boot(-1, vfs.KeepUnsynced())
+	both := func(d time.Duration) {
+		for range d / (200 * ms) {
+			twin.Run(200*ms, nil)
+			s.must(s.Run(200 * ms))
+		}
+	}
+	both(5 * time.Second)
+	s.trim(10) // and the original the copy's.
+	both(90 * time.Second)
+	if !slices.Equal(had, s.keys(remote.Records)) {
+		t.Fatalf("the bucket had %v, and has %v", had, s.keys(remote.Records))
+	}
+	const note = "owner/copied-1"
+	s.says("stop the copy for good, and then delete the object " + note)
+	s.lose(note) // too early
+	both(5 * time.Second)
+	s.says(note)
+
+	twin.Nodes[0].PowerCut()
+	s.lose(note)
+	s.says("Problems:[]")
+	s.upload(5)
+	s.readsFrom(10)
+	if saved, err := remote.Get[remote.Saved](t.Context(), s.store, s.keys(remote.Lists)[0]); err != nil || saved.List.End != 25 {
+		t.Errorf("a restore would get %+v (%v)", saved, err)
+	}
+}
+
+func TestAnHeirKeepsTheScheduledBackupsThatItFinds(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.write(5)
+	s.must(s.alter(kmsg.ConfigResourceTypeBroker, config.BackupInterval, "10000", config.BackupKeep, "1"))
+	s.says("State:done")
+	source := s.status().Backups[0]
+	c := s.heir(source.Name)
+	c.Run(35*time.Second, nil)
+	all, err := remote.DescribeBackups(t.Context(), c.Config.Store)
+	if len(all) != 2 || !slices.ContainsFunc(all, func(b remote.Backup) bool { return b.ID() == source.ID() && strings.Contains(b.Note, "take-over") }) {
+		t.Errorf("%+v (%v)", all, err)
+	}
+}
+
+func TestAnHeirKeepsWhatIsNewerThanItsBackupForAWhile(t *testing.T) {
+	s := newTiered(t, 1, []int32{1})
+	s.upload(5)
+	s.backUp("old")
+	s.upload(10)
+	newer, c := slices.Max(s.keys(remote.Records)), s.heir("old")
+	gone := func() bool { return c.Config.Store.Objects[newer] == nil }
+	if early, late := c.Run(50*time.Second, gone), c.Run(time.Minute, gone); early || !late {
+		t.Errorf("gone before its time: %v; after it: %v", early, late)
+	}
+}
