@@ -193,6 +193,13 @@ func (b *bench) pumpUntil(ctx context.Context, cl *kgo.Client, topic string, ove
 		return err
 	}
 	var failed atomic.Pointer[error]
+	count := func(_ *kgo.Record, err error) {
+		if err != nil {
+			failed.CompareAndSwap(nil, new(err))
+			return
+		}
+		acked.Add(1)
+	}
 	for i := 0; failed.Load() == nil; i++ {
 		if i%64 == 0 {
 			if over() || ctx.Err() != nil {
@@ -202,17 +209,12 @@ func (b *bench) pumpUntil(ctx context.Context, cl *kgo.Client, topic string, ove
 				return err
 			}
 		}
-		now, sampled := time.Now(), i%512 == 0
-		cl.Produce(ctx, &kgo.Record{Topic: topic, Value: values[i%len(values)]}, func(_ *kgo.Record, err error) {
-			if err != nil {
-				failed.CompareAndSwap(nil, &err)
-				return
-			}
-			acked.Add(1)
-			if sampled {
-				lat.add(time.Since(now))
-			}
-		})
+		done := count
+		if i%512 == 0 { // the client shares the cores, so it times only a sample
+			sent := time.Now()
+			done = func(r *kgo.Record, err error) { count(r, err); lat.add(time.Since(sent)) }
+		}
+		cl.Produce(ctx, &kgo.Record{Topic: topic, Value: values[i%len(values)]}, done)
 	}
 	err = next(true)
 	if err := failed.Load(); err != nil {

@@ -18,21 +18,23 @@ import (
 // comparison measures rows of the table on several systems in turns. Only the system that is being
 // measured runs; the others are paused.
 type comparison struct {
-	dir     string
-	set     map[string]string // flags from the command line
-	rows    []row
-	rounds  int
-	warmUp  time.Duration // for Kafka; a sixth of it for the others
-	tls     bool          // all connections are encrypted
-	limit   time.Duration // of the whole run: a row that would exceed it is skipped
-	began   time.Time
-	took    map[string]time.Duration // how long a row took, by its name
-	systems []*system
-	notes   []string // systems that are left out, and why
-	failed  []string
-	show    func(disk string) error // writes the results; disk describes the disk's speed
-	cache   *cache
-	all     map[string]results
+	dir      string
+	set      map[string]string // flags from the command line
+	rows     []row
+	rounds   int
+	warmUp   time.Duration // for Kafka; a sixth of it for the others
+	tls      bool          // all connections are encrypted
+	limit    time.Duration // of the whole run: a row that would exceed it is skipped
+	defaults bool          // neither NATS nor the other modes of durability are measured
+	disk     float64       // bytes a second
+	began    time.Time
+	took     map[string]time.Duration // how long a row took, by its name
+	systems  []*system
+	notes    []string // systems that are left out, and why
+	failed   []string
+	show     func(disk string) error // writes the results; disk describes the disk's speed
+	cache    *cache
+	all      map[string]results
 }
 
 // run measures, and writes the table to standard output, also if it is interrupted or fails.
@@ -48,6 +50,7 @@ func (c *comparison) run(ctx context.Context, bin string, serverFlags []string) 
 		return err
 	}
 	disk := fmt.Sprintf("the disk writes %.0f MB/s directly, 1 MiB at a time, and makes 4 KiB durable in %.2f ms", speed/1e6, sync.Seconds()*1e3)
+	c.disk = speed
 	need, err := c.space(speed)
 	if err != nil {
 		return err
@@ -149,7 +152,7 @@ func (c *comparison) start(ctx context.Context, bin string, serverFlags []string
 			systems = append(systems, chronik(bin, serverFlags, tls), kafka(tls))
 		}
 	}
-	if !c.tls && slices.ContainsFunc(c.rows, func(r row) bool { return r.nats }) {
+	if !c.tls && !c.defaults && slices.ContainsFunc(c.rows, func(r row) bool { return r.nats }) {
 		systems = append(systems, nats())
 	}
 	for _, s := range systems {
@@ -258,10 +261,10 @@ func (c *comparison) columnsOf(r row) []turn {
 		if s.column != jet || r.nats {
 			out = append(out, turn{column: s.column, system: s})
 		}
-		if s.column == ours && r.bothModes {
+		if s.column == ours && r.bothModes && !c.defaults {
 			out = append(out, turn{column: cached, system: s, configs: writeCaching})
 		}
-		if s.column == theirs && r.bothModes {
+		if s.column == theirs && r.bothModes && !c.defaults {
 			out = append(out, turn{column: flushed, system: s, configs: map[string]*string{"flush.messages": kadm.StringPtr("1")}})
 		}
 	}
@@ -282,7 +285,7 @@ func (c *comparison) turn(ctx context.Context, t turn, r row, set map[string]str
 	whole := ctx
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	b := &bench{topicConfigs: t.configs}
+	b := &bench{topicConfigs: t.configs, disk: c.disk}
 	cluster := t.system.cluster
 	if b.options, err = r.options(set); err != nil {
 		return nil, err

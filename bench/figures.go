@@ -15,6 +15,9 @@ type figure struct {
 	less  bool // less is better
 }
 
+// writtenUnit is the unit of the bytes that a replica writes to disk for each byte of values.
+const writtenUnit = "written for each byte"
+
 func (f figure) named(name string) figure { f.name = name; return f }
 
 func (f figure) asMain() figure { f.main = true; return f }

@@ -40,6 +40,7 @@ type bench struct {
 	cache   *cache                           // the same
 	printf  func(format string, args ...any) // prints a line
 
+	disk         float64 // bytes a second that the disk takes; 0 if unknown
 	topicConfigs map[string]*string
 	seq          int
 	created      []string // topics
@@ -62,6 +63,7 @@ var workloads = []struct {
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
 	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
 	{"behind", "throughput of reading the first -preload MB while a producer appends at full speed", (*bench).behind},
+	{"cold", "the same from the disk", (*bench).cold},
 	{"memory", "memory of the servers while records are produced and read at full speed", (*bench).memory},
 	{"catchup", "acknowledgements at -rate records a second while a follower catches up on -preload MB", (*bench).catchup},
 	{"joins", "acknowledgements at -rate records a second while a fourth server gets its share of -preload MB in -partitions partitions", (*bench).joins},
@@ -109,6 +111,7 @@ func main() {
 	flag.BoolVar(&p.tls, "tls", false, "encrypt all connections, also those between the servers; clients log in by SCRAM-SHA-512")
 	flag.BoolVar(&p.oneAddress, "one-address", false, "clients reach the nodes through a TCP load balancer, at one address")
 	flag.BoolVar(&p.caching, "write-caching", false, "create topics with write.caching=true; compare measures both modes anyway")
+	flag.BoolVar(&p.defaults, "defaults", false, "compare measures only Chronik and Kafka, each with its default durability")
 	flag.DurationVar(&p.warmUp, "warm-up", 3*time.Minute, "how long compare has Kafka work before it measures, and then up to three times as long until its latency is steady; the other systems get a sixth of it")
 	flag.DurationVar(&p.limit, "limit", 30*time.Minute, "how long compare may take; a row that would take longer is skipped")
 	o.register(flag.CommandLine)
@@ -142,7 +145,7 @@ func usage() {
 type program struct {
 	brokers, pids, dir, server, serverFlags, rows, plot string
 	nodes                                               int
-	tls, oneAddress, caching                            bool
+	tls, oneAddress, caching, defaults                  bool
 	warmUp, limit                                       time.Duration
 	set                                                 map[string]string // all flags that were given
 }
@@ -256,7 +259,7 @@ func (p *program) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c := &comparison{dir: p.dir, set: maps.Clone(p.set), rows: rows, rounds: 3, warmUp: p.warmUp, limit: p.limit, tls: p.tls}
+	c := &comparison{dir: p.dir, set: maps.Clone(p.set), rows: rows, rounds: 3, warmUp: p.warmUp, limit: p.limit, tls: p.tls, defaults: p.defaults}
 	if n, ok := p.set["rounds"]; ok {
 		if c.rounds, err = strconv.Atoi(n); err != nil || c.rounds < 1 {
 			return fmt.Errorf("-rounds is %s", n)
@@ -290,7 +293,7 @@ func (b *bench) processes() []int {
 	return out
 }
 
-// usage measures the CPU time of the servers while f runs.
+// usage measures the CPU time of the servers while f runs. now.Written is for that time too.
 func (b *bench) usage(f func() error) (cpu time.Duration, elapsed time.Duration, now harness.Usage, err error) {
 	before, err := harness.UsageOf(b.processes()...)
 	if err != nil {
@@ -302,6 +305,7 @@ func (b *bench) usage(f func() error) (cpu time.Duration, elapsed time.Duration,
 	}
 	elapsed = time.Since(start)
 	now, err = harness.UsageOf(b.processes()...)
+	now.Written -= before.Written
 	return now.CPU - before.CPU, elapsed, now, err
 }
 
@@ -313,9 +317,9 @@ type measured struct {
 	servers      harness.Usage
 }
 
-// measure has run work for -duration, after a fifth of that time as a warm-up that does not count.
+// measure has run work for -duration, after a short warm-up that does not count.
 func (b *bench) measure(run func(time.Duration, *distribution) (done int64, err error)) (m measured, err error) {
-	if _, err := run(b.duration/5, &distribution{}); err != nil {
+	if _, err := run(min(b.duration/5, 3*time.Second), &distribution{}); err != nil {
 		return m, err
 	}
 	m.latency = &distribution{}

@@ -4,11 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 // fillRun is the number of records that fill gives to a partition before it goes on to the next, so
@@ -140,7 +146,34 @@ func (b *bench) consume(ctx context.Context) error {
 
 // behind reads -preload MB from the beginning of a topic while a producer appends to it at full
 // speed.
-func (b *bench) behind(ctx context.Context) error {
+func (b *bench) behind(ctx context.Context) error { return b.readBehind(ctx, false) }
+
+// cold is behind for records that are not in the page cache.
+func (b *bench) cold(ctx context.Context) error { return b.readBehind(ctx, true) }
+
+// evict takes the servers' segments out of the page cache.
+func (b *bench) evict() (err error) {
+	if b.cluster == nil {
+		return errors.New("needs to start the nodes itself")
+	}
+	syscall.Sync() // only clean pages go
+	for _, n := range b.cluster.Nodes {
+		err = errors.Join(err, filepath.WalkDir(n.Dir, func(name string, _ fs.DirEntry, _ error) error {
+			if filepath.Ext(name) != ".log" {
+				return nil
+			}
+			f, err := vfs.OS{}.Open(name)
+			if err != nil {
+				return nil // the server has removed it
+			}
+			vfs.DropCache(f, 0, math.MaxInt64)
+			return f.Close()
+		}))
+	}
+	return err
+}
+
+func (b *bench) readBehind(ctx context.Context, cold bool) error {
 	if b.preload == 0 {
 		return errors.New("needs -preload")
 	}
@@ -149,6 +182,9 @@ func (b *bench) behind(ctx context.Context) error {
 		return err
 	}
 	n, err := b.fill(ctx, topic, int64(b.preload)*1e6)
+	if err == nil && cold {
+		err = b.evict()
+	}
 	if err != nil {
 		return err
 	}

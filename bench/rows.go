@@ -40,19 +40,26 @@ func (r row) onFresh() row     { r.fresh = true; return r }
 func (r row) overTLS() row     { r.tls = true; return r }
 func (r row) onlyOurs() row    { r.alone = true; return r }
 
+// sustained has a row run once, for a minute, so that a system which does not sync pays for its
+// write-back too.
+func (r row) sustained() row {
+	r.arguments = append([]string{"-duration", "1m"}, r.arguments...)
+	return r.onlyOnce()
+}
+
 // backlog has the flags for the throughput of share groups. The batches have Java's default size.
 const backlog = "-size 100 -batch-bytes 16384 -preload 50 "
 
 // rows is the table.
 var rows = []row{
-	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS(),
-	line("produce-tls", "the same over TLS", "produce").overTLS(),
+	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS().sustained(),
+	line("produce-tls", "the same over TLS", "produce").overTLS().sustained(),
 	line("produce-30s", "1 KB, 6 partitions, for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),
-	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").inBothModes(),
-	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce").inBothModes(),
-	line("produce-1000p", "1 KB, 1,000 partitions", "-partitions 1000 produce").inBothModes(),
-	line("lz4", "1 KB of text, lz4", "-codec lz4 -text produce"),
-	line("connections", "200 producers, a connection each", "-producers 200 produce"),
+	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").inBothModes().sustained(),
+	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce").inBothModes().sustained(),
+	line("produce-1000p", "1 KB, 1,000 partitions", "-partitions 1000 produce").inBothModes().sustained(),
+	line("lz4", "1 KB of text, lz4", "-codec lz4 -text produce").sustained(),
+	line("connections", "200 producers, a connection each", "-producers 200 produce").sustained(),
 	line("latency-20k", "20,000 rec/s, linger 5 ms", "-rate 20000 -linger 5ms latency").inBothModes(),
 	line("latency", "2,000 rec/s, linger 0", "latency").inBothModes().withNATS(),
 	line("e2e", "2,000 rec/s, produce to consume", "e2e").inBothModes(),
@@ -61,12 +68,13 @@ var rows = []row{
 	line("consume-1000p", "the same, 1,000 partitions", "-partitions 1000 -preload 500 consume"),
 	line("consumers", "ten consumers from the beginning at once", "-consumers 10 -preload 500 consume"),
 	line("behind", "read 2 GB behind a producer at full speed", "-preload 2000 behind"),
+	line("cold", "read 1 GB from the disk beside a producer at full speed", "-preload 1000 cold").onlyOnce(),
 	line("memory", "memory of three servers, produce and read at full speed", "memory"),
 	line("txn", "transactions of a record", "transactions"),
 	line("txn-10p", "transactions of a record to each of ten partitions", "-partitions 10 -writes 10 transactions"),
 	line("txn-offsets", "read ten records, write ten, commit all with the offsets", "-writes 10 transforms"),
 	line("txn-100", "transactions of a record, 100 producers", "-producers 100 transactions"),
-	line("txn-100ms", "1 KB, 6 partitions, full speed, a commit every 100 ms", "-commit-every 100ms produce"),
+	line("txn-100ms", "1 KB, 6 partitions, full speed, a commit every 100 ms", "-commit-every 100ms produce").sustained(),
 	line("txn-kill", "kill -9 of the transactions' coordinator until the next commit", "txn-failover"),
 	line("queue", "share group, 100 B, 10 members, 6 partitions", backlog+"queue"),
 	line("queue-1p", "the same, 1 partition", backlog+"-partitions 1 queue"),

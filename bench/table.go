@@ -44,6 +44,10 @@ func writeTable(w io.Writer, rows []row, all map[string]results) {
 			head = append(head, c.head)
 		}
 	}
+	writes := slices.ContainsFunc(rows, func(r row) bool { return written(all[r.name], shown) != "" })
+	if writes {
+		head = append(head, writtenUnit)
+	}
 	fmt.Fprintf(w, "| %s |\n|%s\n", strings.Join(head, " | "), strings.Repeat("---|", len(head)))
 	for _, r := range rows {
 		res := all[r.name]
@@ -57,8 +61,25 @@ func writeTable(w io.Writer, rows []row, all map[string]results) {
 		for _, c := range pairs {
 			cells = append(cells, ratio(res[c[0]], res[c[1]]))
 		}
+		if writes {
+			cells = append(cells, written(res, shown))
+		}
 		fmt.Fprintf(w, "| %s |\n", strings.Join(cells, " | "))
 	}
+}
+
+// written shows the figure with writtenUnit of each system that has one, in the order of columns.
+func written(res results, shown []string) string {
+	var out []string
+	for _, c := range shown {
+		if len(res[c]) == 0 {
+			continue
+		}
+		if i := slices.IndexFunc(res[c][0], func(f figure) bool { return f.unit == writtenUnit }); i >= 0 {
+			out = append(out, fmt.Sprintf("%.2f", median(valuesAt(res[c], i))))
+		}
+	}
+	return strings.Join(out, " / ")
 }
 
 // cell shows the medians of the rounds, those of main figures with the least and the largest.
@@ -68,6 +89,9 @@ func cell(rounds [][]figure) string {
 	}
 	var out []string
 	for i, f := range rounds[0] {
+		if f.unit == writtenUnit {
+			continue
+		}
 		values := valuesAt(rounds, i)
 		text := number(median(values)) + " " + f.unit
 		if f.name != "" {

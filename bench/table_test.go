@@ -31,7 +31,8 @@ func TestDurationOfARow(t *testing.T) {
 		given map[string]string
 		want  time.Duration
 	}{
-		{"produce", nil, 6 * time.Second},
+		{"latency", nil, 6 * time.Second},
+		{"produce", nil, time.Minute},
 		{"produce-30s", nil, 30 * time.Second},
 		{"produce-30s", map[string]string{"duration": "2s"}, 2 * time.Second},
 	} {
@@ -69,5 +70,16 @@ func TestRowsAreCommandLines(t *testing.T) {
 	o, err := with([]string{"-size", "100", "produce"}, map[string]string{"duration": "2s", "rows": "produce"})
 	if err != nil || o.size != 100 || o.duration.Seconds() != 2 || o.partitions != 6 {
 		t.Errorf("flags of a row and of the command line give %+v, %v", o, err)
+	}
+}
+
+func TestWrittenBytesHaveAColumn(t *testing.T) {
+	var out strings.Builder
+	run := func(each float64) [][]figure {
+		return [][]figure{{throughput(1e8, time.Second), {value: each, unit: writtenUnit}}}
+	}
+	writeTable(&out, rows[:1], map[string]results{rows[0].name: {ours: run(1.05), theirs: run(1.02)}})
+	if got := out.String(); !strings.Contains(got, "| written for each byte |\n") || !strings.HasSuffix(got, "| 100 MB/s | 1.00 | 1.05 / 1.02 |\n") {
+		t.Errorf("the table is\n%s", got)
 	}
 }

@@ -79,10 +79,14 @@ func (b *bench) produce(ctx context.Context) error {
 	if b.producers > 1 {
 		who = fmt.Sprintf("%d producers, ", b.producers)
 	}
-	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.1f cpu-ms/MB, %.2f cores, RSS %.0f MB in all (peak %.0f)", who, b.params(),
-		mb(bytes)/m.elapsed.Seconds(), float64(m.done)/m.elapsed.Seconds(), m.latency, float64(m.cpu.Milliseconds())/mb(bytes),
-		m.cpu.Seconds()/m.elapsed.Seconds(), mb(m.servers.RSS), mb(m.servers.PeakRSS)),
-		throughput(bytes, m.elapsed), figure{name: "p99", value: m.latency.at(.99), unit: "ms", less: true}, cpuPerMB(m.cpu, bytes))
+	each := figure{value: float64(m.servers.Written) / float64(bytes*int64(b.replication)), unit: writtenUnit, less: true}
+	figures := []figure{throughput(bytes, m.elapsed), {name: "p99", value: m.latency.at(.99), unit: "ms", less: true}, cpuPerMB(m.cpu, bytes), each}
+	if b.disk > 0 {
+		figures = append(figures, figure{value: 100 * float64(m.servers.Written) / m.elapsed.Seconds() / b.disk, unit: "% of the disk"})
+	}
+	b.report(fmt.Sprintf("produce (%s%s): %.1f MB/s, %.0f records/s, %s; servers: %.2f written for each byte, %.1f cpu-ms/MB, %.2f cores, RSS %.0f MB in all (peak %.0f)", who, b.params(),
+		mb(bytes)/m.elapsed.Seconds(), float64(m.done)/m.elapsed.Seconds(), m.latency, each.value, float64(m.cpu.Milliseconds())/mb(bytes),
+		m.cpu.Seconds()/m.elapsed.Seconds(), mb(m.servers.RSS), mb(m.servers.PeakRSS)), figures...)
 	return nil
 }
 

@@ -9,11 +9,14 @@ import (
 	"time"
 )
 
-// Usage is the CPU time and memory of processes.
+// Usage is the CPU time, memory and writing of processes.
 type Usage struct {
 	CPU     time.Duration
 	RSS     int64 // bytes, at present
 	PeakRSS int64
+	// Written is the bytes that they have made the kernel write to disks (write_bytes). Linux counts
+	// a whole folio of the page cache for a change in it, so this overstates small, synced writes.
+	Written int64
 }
 
 // UsageOf returns the sum for some processes, from /proc (Linux).
@@ -38,17 +41,20 @@ func UsageOf(pids ...int) (Usage, error) {
 		if err != nil {
 			return u, err
 		}
-		for _, line := range strings.Split(string(status), "\n") {
+		io, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid)) // only for one's own processes
+		for _, line := range strings.Split(string(status)+string(io), "\n") {
 			name, value, _ := strings.Cut(line, ":")
-			kb, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
+			n, err := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
 			if err != nil {
 				continue
 			}
 			switch name {
 			case "VmRSS":
-				u.RSS += kb << 10
+				u.RSS += n << 10
+			case "write_bytes":
+				u.Written += n
 			case "VmHWM":
-				u.PeakRSS += kb << 10
+				u.PeakRSS += n << 10
 			}
 		}
 	}
