@@ -58,7 +58,8 @@ type Limits struct {
 	// FinishTime is how long Close flushes partitions. Unflushed records stay in the write-ahead
 	// log. Default 3 s.
 	FinishTime time.Duration
-	// Workers is how many goroutines run the manager's steps. Default 4.
+	// Workers is how many goroutines run the manager's steps. Default 16: flushes mostly wait, and
+	// those at the same time share the disk's syncs.
 	Workers int
 }
 
@@ -81,5 +82,5 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.PinBytes, 1<<30)
 	defaults.Set(&l.ExtentSegment, 16<<20)
 	defaults.Set(&l.FinishTime, 3*time.Second)
-	defaults.Set(&l.Workers, 4)
+	defaults.Set(&l.Workers, 16)
 }

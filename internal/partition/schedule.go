@@ -211,13 +211,16 @@ func (m *Manager) push(p *Partition, t task) {
 // poll schedules the work that has become due, and arms the timer for the rest. mu is held. It
 // takes no lock of a partition: those may be held while the manager is called.
 func (m *Manager) poll(now time.Time) {
-	for len(m.dirty) > 0 && !now.Before(m.flushAt()) {
+	for n := 1; len(m.dirty) > 0 && !now.Before(m.flushAt()); n++ {
 		p := m.dirty[0]
 		m.dirty[0] = nil
-		m.dirty, m.flushedAt = m.dirty[1:], now
+		m.dirty = m.dirty[1:]
 		p.scheduled.listed = false
 		if p.upkeep.dirty.Load() {
 			m.push(p, taskFlush)
+		}
+		if p.upkeep.unflushed.Load() > 0 || n == emptyFlushes {
+			m.flushedAt = now
 		}
 	}
 	if !now.Before(m.maintainAt) {
@@ -266,6 +269,9 @@ func (m *Manager) poll(now time.Time) {
 const (
 	flushPace   = 20 * time.Millisecond // between two flushes that are only due because of FlushInterval
 	longestWait = time.Minute           // until all are flushed, roughly
+	// emptyFlushes is how many partitions without new records are flushed together, as after an
+	// election. They need no sync, and their checkpoints share a block of the log.
+	emptyFlushes = 64
 )
 
 // flushAt returns when the partition is flushed that has been dirty for longest. mu is held, and
@@ -304,7 +310,7 @@ func (m *Manager) arm(now, next time.Time) {
 func (m *Manager) alarm() {
 	m.mu.Lock()
 	m.timerAt = time.Time{}
-	m.cond.Broadcast()
+	m.cond.Signal()
 	m.mu.Unlock()
 }
 
