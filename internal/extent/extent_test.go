@@ -48,7 +48,7 @@ func (x *fixture) write(f *File, data ...string) {
 	for _, d := range data {
 		f.Stage([]byte(d))
 	}
-	if _, err := f.Write(false); err != nil {
+	if _, err := f.Write(Buffered); err != nil {
 		x.t.Fatal(err)
 	}
 }
@@ -123,7 +123,7 @@ func TestEachStateRefusesWhatBreaksARule(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Stage([]byte("four"))
-	if _, err := f.Write(false); !errors.Is(err, ErrState) {
+	if _, err := f.Write(Buffered); !errors.Is(err, ErrState) {
 		t.Errorf("written to after its end: %v", err)
 	}
 	if f.TakeOver(6) {
@@ -147,7 +147,7 @@ func TestNothingOfAFailedWriteIsLeft(t *testing.T) {
 	x.write(f, "sound")
 	x.disk.Inject(vfs.Fault{Ops: vfs.OpWrite, Err: syscall.ENOSPC})
 	f.Stage(bytes.Repeat([]byte("x"), 20_000))
-	if _, err := f.Write(false); !errors.Is(err, syscall.ENOSPC) || f.Staged() {
+	if _, err := f.Write(Buffered); !errors.Is(err, syscall.ENOSPC) || f.Staged() {
 		t.Fatal(err)
 	}
 	if err := f.End(); err != nil || x.content(f.Name()) != "sound" {

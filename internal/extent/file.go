@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -29,6 +30,9 @@ type Place struct {
 	Off  int64 // in bytes
 }
 
+// Cached says whether the data has gone through the page cache.
+func (p Place) Cached() bool { return p.File == nil || p.Off >= p.File.direct.Load() }
+
 // File is an extent. Its methods are safe for concurrent use, except that only the log's writer
 // calls Size, Stage, Write, End and Cut.
 type File struct {
@@ -40,9 +44,12 @@ type File struct {
 	over   bool         // written over an old file
 	named  bool         // the name is durable; Pool.mu guards it, while the file waits to be written over
 
+	direct atomic.Int64 // where the last Direct write has ended
+
 	staged [][]byte
-	next   int64 // where the next data to be staged goes
-	behind int64 // up to here the file may hold old data, zeros or parts of a failed write
+	tail   []byte // the written part of the last page
+	next   int64  // where the next data to be staged goes
+	behind int64  // up to here the file may hold old data, zeros or parts of a failed write
 
 	mu    sync.Mutex
 	state state
@@ -71,10 +78,21 @@ func (f *File) Stage(data []byte) (off int64) {
 // Staged says whether there is something to write.
 func (f *File) Staged() bool { return len(f.staged) > 0 }
 
+// Way is how data gets to the disk.
+type Way uint8
+
+// The ways.
+const (
+	Buffered Way = iota // through the page cache
+	Early               // the same, and the kernel begins to write at once
+	// Direct is vfs.WriteDirect. The last page is written again, as the kernel would do, and zeros
+	// fill the new last page.
+	Direct
+)
+
 // Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After
-// an error the extent has the entries that it had before, and nothing is staged. early asks the
-// kernel to begin writing to the disk.
-func (f *File) Write(early bool) (n int64, err error) {
+// an error the extent has the entries that it had before, and nothing is staged.
+func (f *File) Write(way Way) (n int64, err error) {
 	f.mu.Lock()
 	from, st := f.size, f.state
 	f.mu.Unlock()
@@ -82,23 +100,12 @@ func (f *File) Write(early bool) (n int64, err error) {
 		return 0, f.refuse("written to", st)
 	}
 	n = f.next - from
-	want, vec := n, f.staged
-	if f.behind > f.next { // old data follows
-		z := zeros[:alignUp(f.next+zerosBehind)-f.next]
-		vec, want = append(vec, z), want+int64(len(z))
-	}
-	got, err := f.f.WriteVecAt(vec, from)
-	if err == nil && int64(got) != want {
-		err = io.ErrShortWrite
-	}
-	clear(f.staged)
-	f.staged = f.staged[:0]
-	f.behind = max(f.behind, from+want)
+	err = f.writeStaged(way, from)
 	if err != nil {
 		f.next = from
 		return 0, fmt.Errorf("write %s at %d: %w", f.name, from, err)
 	}
-	if early {
+	if way == Early {
 		_ = f.f.StartWriteback(from, n) // a hint; the sync returns any error
 	}
 	f.mu.Lock()
@@ -107,11 +114,50 @@ func (f *File) Write(early bool) (n int64, err error) {
 	return n, nil
 }
 
+// writeStaged writes the staged data at from, and forgets it.
+func (f *File) writeStaged(way Way, from int64) error {
+	vec, to, write := slices.Concat([][]byte{f.tail}, f.staged), f.next, vfs.File.WriteVecAt
+	tail := lastBytes(vec, int(f.next%vfs.PageBytes))
+	clear(f.staged)
+	f.staged = f.staged[:0]
+	if way == Direct {
+		from, to, write = from-int64(len(f.tail)), alignUp(to), vfs.WriteDirect
+		f.direct.Store(f.next)
+	} else {
+		vec = vec[1:]
+	}
+	if f.over && f.behind > f.next { // old data follows
+		to = alignUp(f.next + zerosBehind)
+	}
+	if to > f.next {
+		vec = append(vec, zeros[:to-f.next])
+	}
+	f.behind = max(f.behind, to)
+	got, err := write(f.f, vec, from)
+	if err == nil && int64(got) != to-from {
+		err = io.ErrShortWrite
+	}
+	if err == nil {
+		f.tail = tail
+	}
+	return err
+}
+
+// lastBytes returns a copy of the last n bytes of bufs.
+func lastBytes(bufs [][]byte, n int) []byte {
+	out := make([]byte, n)
+	for i := len(bufs) - 1; n > 0; i-- {
+		b := bufs[i][max(len(bufs[i])-n, 0):]
+		n -= copy(out[n-len(b):], b)
+	}
+	return out
+}
+
 // Unsynced returns the file, for the log to sync it together with its blocks.
 func (f *File) Unsynced() vfs.File { return f.f }
 
 // End ends the extent: the log writes nothing more to it. The file is truncated behind the last
-// entry, where old data or parts of a failed write may be. The length becomes durable with the next
+// entry, where zeros, old data or a failed write may be. The length becomes durable with the next
 // flush of the segment, which syncs the file once more (TakeOver).
 func (f *File) End() error {
 	f.mu.Lock()
@@ -196,7 +242,7 @@ func (f *File) refuse(what string, st state) error {
 }
 
 const (
-	pageBytes = 4096
+	pageBytes = vfs.PageBytes
 	// zerosBehind is the least number of zeros between the last entry and old data. So no complete
 	// header of an old batch can follow the last entry directly, and old data never looks like a
 	// continuation.

@@ -28,6 +28,9 @@ func (p *Partition) Place(data []byte, size int64) wal.Placement {
 	if !p.filling.Takes(data, size, cfg) {
 		return wal.AnotherFile
 	}
+	if p.upkeep.unread() {
+		return wal.ThisFileUnread
+	}
 	return wal.ThisFile
 }
 

@@ -251,7 +251,11 @@ func (a *appender) publish(batches []byte, end int64) {
 	}
 	b.End.Offset = max(b.End.Offset, end)
 	a.next = b.End.Offset
-	s.checked.add(s.row.End.Pos, b.End.Pos)
+	if a.at.Cached() {
+		s.checked.add(s.row.End.Pos, b.End.Pos)
+	} else {
+		s.checked.forget() // what the cache has of the last pages comes from the disk
+	}
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -223,7 +223,7 @@ func (r *replica) extent(batches [][]byte, committed int) *extent.File {
 	}
 	x := must(r.pool.Take())
 	x.Stage(slices.Concat(batches...))
-	must(x.Write(false))
+	must(x.Write(extent.Buffered))
 	at := extent.Place{File: x}
 	for _, b := range batches[:committed] {
 		check(r.Append(b, at, false))

@@ -11,6 +11,21 @@ func DropCache(f File, off, n int64) {
 	}
 }
 
+// PageBytes is the unit of WriteDirect.
+const PageBytes = 4096
+
+// WriteDirect is f.WriteVecAt for whole pages that nobody will read soon. Where the system can, it
+// writes them past the page cache, and waits for the disk. That takes much less processor time. The
+// bytes need a sync all the same.
+func WriteDirect(f File, bufs [][]byte, off int64) (int, error) {
+	if d, ok := f.(interface {
+		writeDirect(bufs [][]byte, off int64) (int, error)
+	}); ok {
+		return d.writeDirect(bufs, off)
+	}
+	return f.WriteVecAt(bufs, off)
+}
+
 // Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if
 // the system does not tell.
 func Cached(f File, off, n int64) bool {

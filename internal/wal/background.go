@@ -144,7 +144,7 @@ func (l *Log) prepare() (more bool, err error) {
 		l.noteUnremoved(err)
 		return true, nil
 	}
-	done, reused, err := s.reclaimOne(1)
+	done, reused, err := s.reclaimOne(mostSpares(l))
 	if reused {
 		l.stats.recycled.Add(1)
 	}
@@ -193,6 +193,15 @@ func (l *Log) prepare() (more bool, err error) {
 		return more && err == nil, err
 	}
 	return false, nil
+}
+
+// mostSpares returns how many freed files are kept. The log grows while it waits for the
+// checkpoints of many groups, and then frees several files at once. New ones would need zeros.
+func mostSpares(l *Log) int {
+	if !hasAmpleSpace(l) {
+		return 1
+	}
+	return int(l.opt.MaxBytes / l.opt.FileBytes / 2)
 }
 
 // usedOf returns how far the active file is filled. The value may be slightly old.

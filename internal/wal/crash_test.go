@@ -73,6 +73,8 @@ func (halfKept) Place(data []byte, size int64) Placement {
 		return NotKept
 	case size > 0 && size+int64(len(data)) > 30<<10:
 		return AnotherFile
+	case len(data)%2 == 0:
+		return ThisFileUnread
 	}
 	return ThisFile
 }

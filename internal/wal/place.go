@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/probe"
+	"github.com/chronik-go/chronik/internal/vfs"
 )
 
 var (
@@ -45,6 +46,7 @@ const (
 	NotKept     Placement = iota // the state machine does not keep this data in files
 	AnotherFile                  // it belongs into another file
 	ThisFile
+	ThisFileUnread // and nobody will read it soon, so it need not be in the page cache
 )
 
 const (
@@ -52,14 +54,17 @@ const (
 	// idleAfter is how long after a group's last write its extent ends. A group that writes in
 	// bursts continues in the same extent, because each extent becomes a segment.
 	idleAfter = time.Minute
-	// loadedExtents defines when the log is loaded: all groups together write
-	// loadedExtents*ExtentBytes within a second. Then more groups should have extents
-	// (Log.measure).
-	loadedExtents = 8
-	// While the log is loaded, a group gets an extent if it writes ExtentBytes/loadedRate within a
-	// second, or ExtentBytes/loadedWrite at a time, by default 256 KiB. Writing 256 KiB twice takes
-	// a disk longer than one more sync; writing less does not.
-	loadedRate, loadedWrite = 4, 16
+	// The log is loaded if all groups together write loadedExtents*ExtentBytes within a second.
+	loadedExtents = 2
+	// A piece is what a group writes in one group commit. It is large from ExtentBytes/largePiece
+	// on, by default 32 KiB. Writing that twice takes a disk about as long as one more sync.
+	largePiece = 128
+	// An extent ends when its group is this many times below both thresholds.
+	slack = 4
+	// Direct writes pay for pieces from ExtentBytes/directPiece on, by default 512 KiB.
+	directPiece = 8
+	// mostWrites is how many extents are written at a time.
+	mostWrites = 8
 )
 
 // placed is an extent and the entries in it. Group.mu guards the indexes, and only the writer
@@ -69,7 +74,11 @@ type placed struct {
 	first, last uint64
 	obsolete    bool // a record that is being written replaces all its entries
 
-	staged []stagedEntry // by the group commit under way; only the writer uses it
+	// Only the writer uses these, for the group commit under way.
+	staged []stagedEntry
+	way    extent.Way
+	wrote  int64 // bytes
+	err    error // of the write
 }
 
 type stagedEntry struct {
@@ -96,22 +105,6 @@ type extentWriter struct {
 type cut struct {
 	*placed
 	size int64
-}
-
-// rate measures how much is written.
-type rate struct {
-	since time.Time // when the present window began
-	bytes int64     // in it
-	last  int64     // in the window before
-}
-
-// add adds n bytes, and says whether a new window begins with them.
-func (r *rate) add(now time.Time, n int64) (begins bool) {
-	if begins = now.Sub(r.since) >= rateWindow; begins {
-		r.since, r.last, r.bytes = now, r.bytes, 0
-	}
-	r.bytes += n
-	return begins
 }
 
 // SetPlacer lets the group use extents. It must not be called while the group has one.
@@ -155,21 +148,38 @@ func (l *Log) placeEntries(items []*item) error {
 			l.place(it)
 		}
 	}
+	w.extents.write()
 	for _, x := range w.extents.written {
-		n, err := x.Write(len(w.extents.written) > 1) // with several extents, the disk gets all of their data before the syncs add metadata
-		if errors.Is(err, syscall.ENOSPC) {
+		if errors.Is(x.err, syscall.ENOSPC) {
 			l.leaveInLog(x, items)
 			continue
 		}
-		if err != nil {
-			return err
+		if x.err != nil {
+			return x.err
 		}
-		l.stats.placed.Add(uint64(n))
+		l.stats.placed.Add(uint64(x.wrote))
 		if f := x.Unsynced(); !slices.Contains(w.unsynced, f) { // cached writes may have added it
 			w.unsynced = append(w.unsynced, f)
 		}
 	}
 	return nil
+}
+
+// write writes what is staged in the extents.
+func (w *extentWriter) write() {
+	if len(w.written) == 0 {
+		return
+	}
+	files := make([]vfs.File, len(w.written))
+	for i, x := range w.written {
+		if files[i] = x.Unsynced(); len(files) > 1 && x.way == extent.Buffered {
+			x.way = extent.Early // the disk gets the data of all before the syncs add metadata
+		}
+	}
+	vfs.Together(files, mostWrites, func(i int) {
+		x := w.written[i]
+		x.wrote, x.err = x.Write(x.way)
+	})
 }
 
 // place chooses which entries of an item go into an extent.
@@ -191,6 +201,7 @@ func (l *Log) place(it *item) {
 		return
 	}
 	busy := l.measure(g, it)
+	direct := it.sync && g.rate.piece() >= l.opt.ExtentBytes/directPiece // a cached write must not wait for the disk
 	l.cutExtents(g, it.entries[0].Index)
 	for i := range it.entries {
 		e := &it.entries[i]
@@ -203,14 +214,18 @@ func (l *Log) place(it *item) {
 				l.endExtent(g)
 			}
 		}
-		if fits == AnotherFile && busy && placer.Place(e.Data, 0) == ThisFile && l.beginExtent(g) {
-			fits = ThisFile
+		if fits == AnotherFile && busy {
+			fits = placer.Place(e.Data, 0)
 		}
-		if fits == ThisFile {
-			if it.places == nil {
-				it.places = make([]extent.Place, len(it.entries))
-			}
-			it.places[i] = l.put(g, e)
+		if fits == NotKept || fits == AnotherFile || g.extent == nil && !l.beginExtent(g) {
+			continue
+		}
+		if it.places == nil {
+			it.places = make([]extent.Place, len(it.entries))
+		}
+		it.places[i], g.extent.way = l.put(g, e), extent.Buffered
+		if fits == ThisFileUnread && direct {
+			g.extent.way = extent.Direct
 		}
 	}
 }
@@ -218,24 +233,23 @@ func (l *Log) place(it *item) {
 // measure adds an item to the group's write rate, and says whether the group writes enough for an
 // extent. It ends the extent of a group that writes little.
 //
-// An extent halves the bytes that are written, but a sync of it costs more than a sync of the log,
-// because the file grows. While the log is loaded, the disk's throughput is the bottleneck. So
-// loadedRate and loadedWrite lower the threshold then.
+// An extent saves bytes, and costs a sync in each group commit. The size of a group's pieces tells
+// which the disk is short of, however fast it is: if it can't take the bytes, writes wait for each
+// other, and the pieces grow. They count only under load, and after a run of writes, because
+// each extent makes a segment.
 func (l *Log) measure(g *Group, it *item) (busy bool) {
-	now, n := l.opt.Clock.Now(), int64(0)
+	now, commit, n := l.opt.Clock.Now(), l.stats.commits.Load(), int64(0)
 	for i := range it.entries {
 		n += int64(len(it.entries[i].Data))
 	}
-	least := l.opt.ExtentBytes
+	fast, large := l.opt.ExtentBytes, l.opt.ExtentBytes/largePiece
 	all := &l.wr.extents.rate
-	if all.add(now, n); max(all.bytes, all.last) >= loadedExtents*least {
-		busy = n >= least/loadedWrite
-		least /= loadedRate
-	}
-	if g.rate.add(now, n) && g.extent != nil && g.rate.last < least/4 {
+	all.add(now, commit, n)
+	if g.rate.add(now, commit, n) && g.extent != nil && g.rate.last.bytes < fast/slack && g.rate.piece() < large/slack {
 		l.endExtent(g)
 	}
-	return busy || g.rate.bytes >= least
+	loaded := max(all.now.bytes, all.last.bytes) >= loadedExtents*fast
+	return g.rate.now.bytes >= fast || loaded && g.rate.piece() >= large && g.rate.run >= fast/slack
 }
 
 // put stages an entry's data in the group's extent.
@@ -324,7 +338,7 @@ func (l *Log) endIdleExtents() error {
 // is written.
 func (l *Log) endExtent(g *Group) {
 	l.wr.extents.ends = append(l.wr.extents.ends, g.extent)
-	g.extent = nil
+	g.extent, g.rate.run = nil, 0
 }
 
 // cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts

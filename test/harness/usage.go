@@ -14,8 +14,8 @@ type Usage struct {
 	CPU     time.Duration
 	RSS     int64 // bytes, at present
 	PeakRSS int64
-	// Written is the bytes that they have made the kernel write to disks (write_bytes). Linux counts
-	// a whole folio of the page cache for a change in it, so this overstates small, synced writes.
+	// Written is the bytes that they have given to disks (write_bytes). Linux counts a whole folio
+	// of the page cache for a change in it, so this overstates small, synced writes.
 	Written int64
 }
 
