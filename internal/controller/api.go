@@ -26,6 +26,8 @@ type NewTopic struct {
 	// Origin is set for a topic that is restored. With KeepID it gets the origin's id.
 	Origin *metadata.Origin
 	KeepID bool
+	// Mirror is set for a topic that a link creates.
+	Mirror *metadata.Mirror
 }
 
 // TopicKey names a topic by id, or by name where ID is the zero UUID.
@@ -38,6 +40,8 @@ type TopicKey struct {
 type NewPartitions struct {
 	Name  string
 	Count int32
+	// ForLink must be set for a mirror, and for no other topic.
+	ForLink bool
 	// Assignments, if any, names the nodes of each added partition, in order.
 	Assignments [][]int32
 }
@@ -129,6 +133,7 @@ func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, valida
 		p := &controllerpb.AskCreateTopics_Topic{
 			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int32(t.ReplicationFactor),
 			Assignments: placementsProto(t.Assignments), Configs: configsProto(t.Configs), Origin: originProto(t.Origin), KeepId: t.KeepID,
+			Mirror: linkJSON(t.Mirror),
 		}
 		ask.Topics[i] = p
 	}
@@ -153,7 +158,7 @@ func (c *Controller) DeleteTopics(ctx context.Context, keys []TopicKey) []TopicR
 func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartitions, validateOnly bool) []TopicResult {
 	ask := &controllerpb.AskCreatePartitions{Topics: make([]*controllerpb.AskCreatePartitions_Topic, len(topics))}
 	for i, t := range topics {
-		ask.Topics[i] = &controllerpb.AskCreatePartitions_Topic{Name: t.Name, Count: t.Count, Assignments: placementsProto(t.Assignments)}
+		ask.Topics[i] = &controllerpb.AskCreatePartitions_Topic{Name: t.Name, Count: t.Count, ForLink: t.ForLink, Assignments: placementsProto(t.Assignments)}
 	}
 	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_CreatePartitions{CreatePartitions: ask}}, len(topics))
 	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })

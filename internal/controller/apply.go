@@ -77,6 +77,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, dama
 		damage = applyChangeUsers(b, op.ChangeUsers)
 	case *controllerpb.Command_ChangeAcls:
 		damage = applyChangeACLs(b, op.ChangeAcls)
+	case *controllerpb.Command_ChangeLink:
+		refusal, damage = applyChangeLink(b, op.ChangeLink)
 	case *controllerpb.Command_UseBucket:
 		damage = applyUseBucket(b, op.UseBucket)
 	case *controllerpb.Command_ChangeQuotas:
@@ -169,6 +171,9 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refu
 		}
 		names[t.Name], ids[id] = true, true
 		topics[i] = &metadata.Topic{Name: t.Name, ID: id, Internal: t.Internal, Configs: configsFromProto(t.Configs), Origin: originFromProto(t.Origin)}
+		if err := fromLinkJSON(t.Mirror, &topics[i].Mirror); err != nil {
+			return nil, err
+		}
 	}
 	for i, t := range op.Topics {
 		topics[i].Partitions = place(b, 0, t.Partitions)

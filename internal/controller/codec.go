@@ -87,6 +87,9 @@ func EncodeImage(img *metadata.Image) ([]byte, error) {
 	for _, dir := range img.Retired {
 		out.Retired = append(out.Retired, dir[:])
 	}
+	if len(img.Links) > 0 {
+		out.Links = linkJSON(&img.Links)
+	}
 	if !img.Secured() {
 		return seal(magicImage, out)
 	}
@@ -113,7 +116,7 @@ func (d *dirTable) index(dir uuid.UUID) uint32 {
 
 func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
 	pt := &controllerpb.Image_Topic{
-		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs), Origin: originProto(t.Origin),
+		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs), Origin: originProto(t.Origin), Mirror: linkJSON(t.Mirror),
 		Partitions: make([]*controllerpb.Image_Partition, len(t.Partitions)),
 	}
 	for i, p := range t.Partitions {
@@ -201,7 +204,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		img.Retired = append(img.Retired, dir)
 	}
-	if err := securityFromProto(img, in); err != nil {
+	if err := cmp.Or(securityFromProto(img, in), fromLinkJSON(in.Links, &img.Links)); err != nil {
 		return nil, err
 	}
 	b := metadata.NewBuilder(img)
@@ -232,6 +235,9 @@ func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.
 	t := &metadata.Topic{
 		Name: pt.Name, ID: id, Internal: pt.Internal, Configs: configsFromProto(pt.Configs), Origin: originFromProto(pt.Origin),
 		Partitions: make([]*metadata.Partition, len(pt.Partitions)),
+	}
+	if err := fromLinkJSON(pt.Mirror, &t.Mirror); err != nil {
+		return err
 	}
 	for i, pp := range pt.Partitions {
 		if len(pp.Replicas) == 0 || len(pp.Nodes) != len(pp.Replicas) || len(pp.Dirs) != len(pp.Replicas) {

@@ -72,7 +72,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 		d.n = 1
 	case *controllerpb.Ask_CreateAcls:
 		d.n = len(w.CreateAcls.Acls)
-	case *controllerpb.Ask_UseBucket:
+	case *controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink:
 		d.n = 1
 	case *controllerpb.Ask_DeleteAcls:
 		d.n = len(w.DeleteAcls.Filters)
@@ -96,7 +96,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 // remember such requests.
 func (d *decision) repeatable() bool {
 	switch d.ask.What.(type) {
-	case *controllerpb.Ask_UseBucket:
+	case *controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink:
 		return true
 	case *controllerpb.Ask_ProducerIds, *controllerpb.Ask_RegisterNode, *controllerpb.Ask_Replace, *controllerpb.Ask_EndChange, *controllerpb.Ask_SetVoters,
 		*controllerpb.Ask_RequireVersion, *controllerpb.Ask_Recover, *controllerpb.Ask_Barrier:
@@ -234,6 +234,8 @@ func (r *round) take(d *decision) {
 		cmd = r.createACLs(d, w.CreateAcls.Acls, mark, done)
 	case *controllerpb.Ask_UseBucket:
 		cmd = useBucket(d, w.UseBucket)
+	case *controllerpb.Ask_ChangeLink:
+		cmd = changeLink(r, d, w.ChangeLink)
 	case *controllerpb.Ask_DeleteAcls:
 		cmd = r.deleteACLs(d, w.DeleteAcls.Filters, mark, done)
 	case *controllerpb.Ask_ChangeQuotas:

@@ -119,7 +119,10 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if err := r.noRoom(); err != nil && !metadata.IsInternal(t.Name) {
 		return nil, err
 	}
-	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs, Origin: t.Origin}
+	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs, Origin: t.Origin, Mirror: t.Mirror}
+	if m := new(metadata.Mirror); len(t.Mirror) > 0 && (fromLinkJSON(t.Mirror, m) != nil || r.b.Link(m.Link) == nil) {
+		return nil, refuse(ErrInvalidRequest, "the link of topic %q was deleted", t.Name)
+	}
 	if r.narrowBounds() {
 		made.Configs = configsProto(config.Topics.InForce(configsFromProto(t.Configs)))
 	}
@@ -284,6 +287,9 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 	}
 	if metadata.IsInternal(have.Name) {
 		return nil, refuse(ErrPolicy, "the number of partitions of %s can't change: it decides where each group finds its offsets", have.Name)
+	}
+	if t.ForLink && !have.Mirror.Follows() || !t.ForLink && have.Mirror.ReadOnly() {
+		return nil, refuse(ErrPolicy, "topic %q has the partitions of its source for as long as it is a mirror: add them there", t.Name)
 	}
 	if have.OfRegistry() {
 		return nil, refuseForRegistry("get more partitions")

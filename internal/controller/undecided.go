@@ -89,6 +89,8 @@ func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 		add("change ACLs")
 	case *controllerpb.Command_UseBucket:
 		add("use a bucket")
+	case *controllerpb.Command_ChangeLink:
+		add("change a link")
 	case *controllerpb.Command_ChangeQuotas:
 		add("change quotas")
 	case *controllerpb.Command_RequireVersion:

@@ -29,6 +29,7 @@ type Builder struct {
 	acls                   *auth.ACLs
 	quotas                 *quota.Set
 	bucket                 Bucket
+	links                  map[string]*Link
 	hasFirstUsers          bool
 	minVersion             uint32
 	schemaFloor            int32
@@ -48,7 +49,7 @@ type Builder struct {
 // NewBuilder returns a builder that starts from base.
 func NewBuilder(base *Image) *Builder {
 	return &Builder{
-		base: base, clusterID: base.ClusterID, index: base.Index, bucket: base.Bucket,
+		base: base, clusterID: base.ClusterID, index: base.Index, bucket: base.Bucket, links: base.Links,
 		nextGroup: base.NextGroup, nextReplica: base.NextReplica, nextProducerID: base.NextProducerID, minVersion: base.MinVersion,
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
@@ -292,7 +293,7 @@ func (b *Builder) Build() *Image {
 		return b.base
 	}
 	img := &Image{
-		ClusterID: b.clusterID, Index: b.index, Bucket: b.bucket,
+		ClusterID: b.clusterID, Index: b.index, Bucket: b.bucket, Links: b.links,
 		Nodes: b.base.Nodes, Topics: b.topics.Map(), TopicsByID: b.topicsByID.Map(), Groups: b.groups.Map(),
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,

@@ -144,6 +144,8 @@ type Topic struct {
 	Configs map[string]string
 	// Origin is nil unless the topic was restored.
 	Origin *Origin
+	// Mirror is nil unless a link copies the topic, or has done so.
+	Mirror *Mirror
 }
 
 // PartitionRef is a partition and its topic.
@@ -192,6 +194,8 @@ type Image struct {
 	ACLs  *auth.ACLs
 	// Bucket is zero for a cluster without one.
 	Bucket Bucket
+	// Links are by name.
+	Links map[string]*Link
 	// Quotas is nil if there never were any.
 	Quotas *quota.Set
 	// HasFirstUsers says that the cluster's first administrators were created. They are not created

@@ -13,7 +13,7 @@ const SchemasTopic = "_schemas"
 // OfRegistry reports whether a topic, which may be nil, belongs to the nodes' schema registry. Then
 // nothing else changes its records.
 func (t *Topic) OfRegistry() bool {
-	return t != nil && t.Name == SchemasTopic && len(t.Partitions) == 1 && Marked(t.Configs) && t.Configs["cleanup.policy"] == "compact"
+	return t != nil && t.Name == SchemasTopic && len(t.Partitions) == 1 && Marked(t.Configs) && t.Configs["cleanup.policy"] == "compact" && !t.Mirror.ReadOnly()
 }
 
 // Marked reports whether a topic's configs have config.RegistryMark=true.

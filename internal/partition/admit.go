@@ -14,6 +14,9 @@ import (
 // an offset, a leader epoch and an append time already. t is the batch's transaction, nil for a
 // plain batch.
 func (p *Partition) admit(b []byte, cfg *TopicConfig, t *Transaction) ([]byte, record.Header, error) {
+	if cfg.ReadOnly != nil {
+		return nil, record.Header{}, cfg.ReadOnly
+	}
 	validate := record.Validate
 	if t != nil && t.Number != 0 {
 		validate = record.ValidateOffsets // a coordinator has made it

@@ -74,6 +74,8 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 			return 0, p.tier.applyList(e)
 		case commandImport:
 			return p.tier.applyImport(e)
+		case commandMirror:
+			return 0, p.mirror.apply(e)
 		case commandAdopt:
 			return 0, adoptFetched(p, e, c.arg)
 		}
@@ -204,6 +206,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		case h.ProducerID >= 0:
 			st.producers.observe(h, e.Index)
 		}
+		st.mirror.observe(h, st.producers)
 		st.end = h.LastOffset() + 1
 		st.sum += record.Sum(*h)
 	}
@@ -236,6 +239,7 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 func (p *Partition) publish() {
 	t := p.st.producers
 	p.lastAbort.Store(t.lastAbort)
+	p.mirror.filled.Store(p.st.mirror.Filled)
 	p.hw.Store(p.st.end)
 	p.stable.Store(max(t.stable(p.st.end, -1), min(p.st.start, p.st.end)))
 }

@@ -43,6 +43,8 @@ const (
 	// commandImport is a step of a restore. The body has an Import as a line of JSON, and its
 	// batches. The argument is the leader's term.
 	commandImport commandKind = 9
+	// commandMirror replaces the MirrorState. The body has a mirrorChange in JSON.
+	commandMirror commandKind = 20
 )
 
 type command struct {
@@ -77,7 +79,7 @@ func decodeCommand(b []byte) (command, error) {
 	}
 	c := command{kind: commandKind(b[17]), arg: int64(binary.BigEndian.Uint64(b))}
 	switch c.kind {
-	case commandList, commandImport:
+	case commandList, commandImport, commandMirror:
 		return c, nil
 	case commandLogStart, commandExpireProducers, commandShare, commandAdopt:
 		if c.arg < 0 || (c.kind == commandShare) != (len(b) > commandSize) {

@@ -28,7 +28,7 @@
 //     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
 //     (flush.go).
 //
-// Old records may be in the bucket only: see Tier.
+// Old records may be in the bucket only: see Tier. A link writes another cluster's: see Mirror.
 //
 // # Packages below this one
 //

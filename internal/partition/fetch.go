@@ -69,7 +69,7 @@ type EpochEnd struct {
 // to a client.
 func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	for {
-		if res, err = p.fetch(req); !errors.Is(err, errCopied) {
+		if res, err = p.mirror.fetch(req); !errors.Is(err, errCopied) {
 			return res, err
 		}
 	}

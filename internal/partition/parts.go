@@ -27,6 +27,7 @@ type parts struct {
 	opened  atomic.Bool
 	shares  Shares
 	tier    Tier
+	mirror  Mirror
 }
 
 // Opened reports whether the replica's files were opened, and its state was restored. Until then
@@ -57,7 +58,7 @@ func (p *Partition) addParts(dir string) {
 	p.server = catchup.NewServer(catchupConfig)
 	p.stager = catchup.NewStager(catchupConfig)
 	p.upkeep.p, p.aging.p = p, p
-	p.joining.p, p.shares.p, p.tier.p = p, p, p
+	p.joining.p, p.shares.p, p.tier.p, p.mirror.p = p, p, p, p
 	p.waiters.init()
 }
 

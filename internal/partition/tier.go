@@ -107,7 +107,7 @@ func (t *Tier) Saved() remote.Saved {
 }
 
 // ErrOvertaken says that a command was made for a state that has changed since.
-var ErrOvertaken = errors.New("partition: an earlier command about the bucket has come in between")
+var ErrOvertaken = errors.New("partition: an earlier entry has come in between")
 
 // Commit replaces the list of the version base by next, if this replica leads in term. After an
 // error the list may be replaced nevertheless, until another one is.

@@ -84,9 +84,8 @@ func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
 			return
 		}
 		// A producer that still runs has gone on since, so its old sequence must not count.
-		fresh := newProducerTable()
-		fresh.most, fresh.used, fresh.lastAbort = st.producers.most, st.producers.used, st.producers.lastAbort
-		st.start, st.producers, st.tier.imported = min(step.Start, st.end), fresh, true
+		st.forgetProducers()
+		st.start, st.tier.imported = min(step.Start, st.end), true
 		groups.Cut(st.end)
 		st.shares = groups
 	}})

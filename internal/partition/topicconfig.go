@@ -61,6 +61,8 @@ type TopicConfig struct {
 	Segment segment.Config
 	// Tiering holds remote.* and local.retention.*.
 	Tiering Tiering
+	// ReadOnly is the result of MirrorRefusal.
+	ReadOnly error
 }
 
 // Tiering says which records go to the bucket, and which stay on the nodes.

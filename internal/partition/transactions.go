@@ -210,6 +210,12 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 		known = *q
 	}
 	switch {
+	case p.mirror.excludes() && pr.Number == 0:
+		return false, ErrMirror
+	case p.ov.mirrorChanges:
+		return false, multiraft.ErrOverloaded
+	case p.st.mirror.Active:
+		return false, nil // The open transactions are the source's.
 	case pr.Number != 0 && pr.Number <= known.txn.ended:
 		if a := p.st.producers.get(pr.ProducerID); a == nil || a.txn.ended < pr.Number {
 			return false, multiraft.ErrOverloaded // the first such marker is not committed yet

@@ -71,7 +71,7 @@ func ParseMarker(batch []byte) (Marker, error) {
 		return nil
 	})
 	if err == nil && !found {
-		err = fmt.Errorf("%w: a transaction marker without the %s header", ErrInvalid, markerHeader)
+		err = errForeignMarker
 	}
 	return m, err
 }

@@ -245,6 +245,9 @@ func lead(ctx context.Context, ref metadata.PartitionRef, p *partition.Partition
 		}
 		out.End = p.HighWatermark()
 	}
+	if p.Mirror().Position().Active {
+		return nil // The link copies the lost markers again.
+	}
 	for _, x := range p.OpenTransactions() {
 		out.Open = append(out.Open, txn.Open{
 			Partition: txn.Partition{Topic: p.Topic(), Index: p.Index()},

@@ -66,6 +66,8 @@ const (
 	ShareVersion = 4
 	// BucketVersion is the first version whose nodes know tiered storage and backups.
 	BucketVersion = 4
+	// LinkVersion is the first one with links and mirrors.
+	LinkVersion = 4
 	// StreamsVersion is the same for streams groups.
 	StreamsVersion = 4
 	// RecoveryVersion is the first whose nodes know recoveries (package recovery).

@@ -1,0 +1,108 @@
+package metadata
+
+import (
+	"cmp"
+)
+
+// LinksTag is the number of a tagged field with JSON. In DescribeCluster it has a LinkQuery, and in
+// the answer a list of LinkStatus. In IncrementalAlterConfigs it has a LinkOrder, and in the answer
+// a LinkResult.
+const LinksTag = 0x63_686b
+
+// LinkQuery asks about links.
+type LinkQuery struct {
+	// Name asks for one link with its partitions, in place of all without them.
+	Name string
+	// Stored asks only for what the metadata have, and includes the topics of deleted links.
+	Stored bool
+}
+
+// LinkStatus describes a link.
+type LinkStatus struct {
+	Name string `json:"name"`
+	LinkSettings
+	Paused  bool           `json:"paused"`
+	Mirrors []MirrorStatus `json:"mirrors"`
+	// Problems need an operator. Notes name what is left out, and what a promotion waits for.
+	Problems []string `json:"problems,omitempty"`
+	Notes    []string `json:"notes,omitempty"`
+}
+
+// MirrorStatus describes a topic of a link.
+type MirrorStatus struct {
+	Name string `json:"name"`
+	Mirror
+	Progress
+	Partitions []MirrorPartition `json:"partitions,omitempty"`
+}
+
+// Progress says how far a partition, or several, are behind their source, or were at the promotion.
+type Progress struct {
+	// Lag is in offsets, by the last known end of the source. LagMs is the age of the newest such
+	// end that was reached.
+	Lag   int64 `json:"lag"`
+	LagMs int64 `json:"lag_ms"`
+	// Missed counts the offsets that the source deleted before they were copied.
+	Missed int64 `json:"missed"`
+	// Open counts the open transactions, or those that the promotion has aborted.
+	Open int `json:"open_transactions"`
+	// Failure says why copying has stopped for good, and Waits why it has stopped for now.
+	Failure string `json:"failure,omitempty"`
+	Waits   string `json:"waits,omitempty"`
+}
+
+// Add includes the progress of further partitions.
+func (p *Progress) Add(o Progress) {
+	p.Lag, p.LagMs, p.Missed, p.Open = p.Lag+o.Lag, max(p.LagMs, o.LagMs), p.Missed+o.Missed, p.Open+o.Open
+	p.Failure, p.Waits = cmp.Or(p.Failure, o.Failure), cmp.Or(p.Waits, o.Waits)
+}
+
+// MirrorPartition describes a partition of a mirror.
+type MirrorPartition struct {
+	Index int32 `json:"partition"`
+	// End is the offset after the last copied record, -1 if it is unknown.
+	End int64 `json:"end"`
+	Progress
+}
+
+// LinkOrder is a subcommand of chronik link.
+type LinkOrder struct {
+	Verb, Name string
+	// Execute is false if the order is only checked.
+	Execute  bool
+	Settings LinkSettings // create
+	// Topics, or All that qualify, are for promote and adopt. verify takes one.
+	Topics    []string
+	All       bool
+	Force     bool // promote
+	Skip      int64
+	Partition int32 // verify
+	From      int64
+}
+
+// LinkResult answers a LinkOrder.
+type LinkResult struct {
+	Error string `json:"error,omitempty"`
+	// Topics are those that the order concerns.
+	Topics   []LinkedTopic `json:"topics"`
+	Notes    []string      `json:"notes,omitempty"`
+	Compared Compared      `json:"compared,omitzero"`
+}
+
+// LinkedTopic is a topic in a LinkResult.
+type LinkedTopic struct {
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions"`
+	Offsets    int64  `json:"offsets,omitempty"` // that a new link has to copy
+	Version    int64  `json:"version,omitempty"` // of the Mirror whose promotion has begun
+}
+
+// Compared is the result of comparing a part of a partition with its source.
+type Compared struct {
+	// Next is where to go on, and End where the decided records that both sides have end.
+	Next, End int64
+	// Equal counts records. Compacted counts those of a compacted topic that one side lacks.
+	Equal, Compacted int64
+	// Difference describes the first one.
+	Difference string
+}

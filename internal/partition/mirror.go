@@ -1,0 +1,267 @@
+package partition
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/record"
+)
+
+// Errors of a client's write to a mirror.
+var (
+	// ErrMirror is POLICY_VIOLATION.
+	ErrMirror = errors.New("the topic is a read-only mirror: write to its source, or run chronik link promote")
+	// ErrPromoting is NOT_ENOUGH_REPLICAS, which clients retry.
+	ErrPromoting = errors.New("the topic is a mirror that is being promoted")
+)
+
+// MirrorRefusal returns the error for writes to a topic, or nil. m may be nil.
+func MirrorRefusal(m *metadata.Mirror) error {
+	switch {
+	case !m.ReadOnly():
+		return nil
+	case m.Stage == metadata.Copying:
+		return ErrMirror
+	}
+	return ErrPromoting
+}
+
+// MirrorState is the part of the applied state that package link decides. Times are ms since 1970.
+type MirrorState struct {
+	// Serial counts the changes, and Round is that of metadata.Mirror.
+	Serial int64
+	Round  int32
+	// Active says that only the link writes.
+	Active bool
+	// Failure says why nothing more is copied.
+	Failure string
+
+	// Epoch is the source's leader epoch of the batches from EpochStart on, and EpochBefore that of
+	// the batch before them. -1 is unknown.
+	Epoch, EpochBefore int32
+	EpochStart         int64
+	// All that the source had at the time Synced is here. No record was fetched before Began.
+	Synced, Began int64
+	// SourceEnd is an end that the source has had, or -1.
+	SourceEnd int64
+	// Missed counts the offsets below MissedTo that the source deleted before they were copied.
+	Missed, MissedTo int64
+
+	// Closed is when copying ended for a promotion, or 0. The log ended at Copied then, and Aborted
+	// transactions were open.
+	Closed, Copied int64
+	Aborted        int
+}
+
+// mirrorState is a part of the applied state.
+type mirrorState struct {
+	MirrorState
+	Filled int64 // the offset after the last filler
+}
+
+// mirrorChange is the body of a commandMirror.
+type mirrorChange struct {
+	State  MirrorState
+	Forget bool
+}
+
+// Mirror is the part of a partition through which a link writes. It is safe for concurrent use.
+type Mirror struct {
+	p      *Partition
+	filled atomic.Int64 // mirrorState.Filled
+}
+
+// Mirror returns the partition's side of links.
+func (p *parts) Mirror() *Mirror { return &p.mirror }
+
+// Position is the applied state of a mirror. Each write names the position from which it was made,
+// and fails with ErrOvertaken at any other. So a write that is late or repeated has no effect.
+type Position struct {
+	MirrorState
+	Term       uint64 // in which this replica leads, or 0
+	Start, End int64
+	Open       []ProducerState // transactions, the oldest first
+}
+
+// Position returns the present position.
+func (m *Mirror) Position() Position {
+	p := m.p
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	at := Position{MirrorState: p.st.mirror.MirrorState, Term: p.leading.Load(), Start: p.st.start, End: p.st.end}
+	for _, x := range p.st.producers.open {
+		at.Open = append(at.Open, p.st.producers.get(x.producer).describe())
+	}
+	return at
+}
+
+// Change commits another state, and updates at. forget drops all producers and open transactions.
+func (m *Mirror) Change(ctx context.Context, at *Position, next MirrorState, forget bool) error {
+	next.Serial = at.Serial + 1
+	body, _ := json.Marshal(mirrorChange{next, forget}) // texts and numbers can't fail
+	if err := m.write(ctx, at, command{kind: commandMirror}.encode(int32(at.Term), body...)); err != nil {
+		return err
+	}
+	if at.MirrorState = next; forget {
+		at.Open = nil
+	}
+	return nil
+}
+
+// Append commits the batches of a copy, and updates at. After an error some may be committed.
+func (m *Mirror) Append(ctx context.Context, at *Position, c *Copy) error {
+	if err := m.p.m.writable(false); err != nil {
+		return err
+	}
+	if err := m.write(ctx, at, c.entries...); err != nil {
+		return err
+	}
+	at.End, at.Open = c.end, c.open
+	return nil
+}
+
+// mirrorWrite is what the entries of one write share. Partition.mu guards it.
+type mirrorWrite struct {
+	term   uint64
+	serial int64
+	end    int64 // at which the next entry belongs
+	next   int   // its number
+}
+
+// mirrorProposal is an entry of a mirrorWrite.
+type mirrorProposal struct {
+	*mirrorWrite
+	number int
+	data   []byte
+	done   chan<- error
+}
+
+// Size implements multiraft.Proposal.
+func (pr *mirrorProposal) Size() int { return len(pr.data) }
+
+// Done implements multiraft.Proposal.
+func (pr *mirrorProposal) Done(err error) { pr.done <- err }
+
+func (m *Mirror) write(ctx context.Context, at *Position, entries ...[]byte) (first error) {
+	r := m.p.raft()
+	if err := m.p.refusal(); err != nil || r == nil {
+		return cmp.Or(err, multiraft.ErrStopped)
+	}
+	if m.p.m.recovering(m.p) {
+		return errRecovering
+	}
+	w, done := &mirrorWrite{term: at.Term, serial: at.Serial, end: at.End}, make(chan error, len(entries))
+	for i, data := range entries {
+		r.Enqueue(&mirrorProposal{w, i, data, done})
+	}
+	for range entries {
+		outcome, err := clock.Recv(m.p.m.cfg.Clock, ctx, done)
+		first = cmp.Or(first, err, outcome)
+	}
+	return first
+}
+
+// prepare reports whether the entry continues the log, and adds it to the overlay if so.
+// Partition.mu is held.
+func (pr *mirrorProposal) prepare(p *Partition) bool {
+	o := &p.ov
+	if pr.term != o.term || pr.serial != p.st.mirror.Serial || o.mirrorChanges || pr.end != o.end || pr.number != pr.next {
+		return false
+	}
+	if isCommand(pr.data) {
+		o.mirrorChanges, o.last.mirror = true, true
+		return true
+	}
+	_ = record.Each(pr.data, func(h record.Header, _ []byte) error { o.end = h.LastOffset() + 1; return nil })
+	pr.end, pr.next = o.end, pr.next+1
+	p.seal(&preparedEntry{}, [][]byte{pr.data})
+	return true
+}
+
+// excludes reports whether the next entry may find the partition a mirror. Partition.mu is held.
+func (m *Mirror) excludes() bool { return m.p.st.mirror.Active || m.p.ov.mirrorChanges }
+
+// apply carries out a commandMirror.
+func (m *Mirror) apply(e *raftpb.Entry) error {
+	var c mirrorChange
+	if err := json.Unmarshal(commandBody(e.Data), &c); err != nil {
+		return fmt.Errorf("%w: %w", errCommand, err)
+	}
+	m.p.commitState(e, nil, &command{change: func(st *state) {
+		st.mirror.MirrorState, m.p.ov.mirrorChanges = c.State, false
+		if c.Forget {
+			st.forgetProducers()
+		}
+	}})
+	return nil
+}
+
+// observe notes a batch that the producers have noted.
+func (s *mirrorState) observe(h *record.Header, producers *producerTable) {
+	if h.IsFiller() {
+		s.Filled = h.LastOffset() + 1
+	}
+	if !s.Active {
+		return
+	}
+	// A mirror checks no sequences, and can't refuse producers for lack of memory.
+	if n := producers.byID[h.ProducerID]; n != nil && !n.txn.open {
+		producers.drop(n)
+	}
+}
+
+// fetch is Partition.fetch without fillers, on which some clients stall. If only fillers are left,
+// the last one tells the client where the log ends.
+func (m *Mirror) fetch(req FetchRequest) (FetchResult, error) {
+	if req.Offset >= m.filled.Load() {
+		return m.p.fetch(req)
+	}
+	for req.Span = false; ; req.LastFetchedEpoch = -1 {
+		res, err := m.p.fetch(req)
+		if err != nil || len(res.Records) == 0 {
+			return res, err
+		}
+		var kept, last []byte // The records may belong to the bucket's cache, so they are not moved.
+		_ = record.Each(res.Records, func(h record.Header, b []byte) error {
+			if last, req.Offset = b, h.LastOffset()+1; !h.IsFiller() {
+				kept = append(slices.Grow(kept, len(res.Records)-len(kept)), b...)
+			}
+			return nil
+		})
+		if kept == nil && !res.More {
+			kept = bytes.Clone(last)
+		}
+		if res.Records = kept; kept != nil {
+			return res, nil
+		}
+	}
+}
+
+// withMirror adds the state's mirrorState to the result of an encoder, unless it is zero.
+func (s *state) withMirror(rest func() []byte) func() []byte {
+	if s.mirror == (mirrorState{}) {
+		return rest
+	}
+	tail, _ := json.Marshal(s.mirror) // texts and numbers can't fail
+	return func() []byte { return extend(rest(), tail, stateVersionMirror) }
+}
+
+// decodeMirror reads the fields that stateVersionMirror adds to the end of b.
+func (s *state) decodeMirror(b []byte) (rest []byte, version byte, err error) {
+	rest, tail, version, err := splitExtension(b, stateVersionMirror)
+	if err == nil && json.Unmarshal(tail, &s.mirror) != nil {
+		err = fmt.Errorf("%w: the mirror", errState)
+	}
+	return rest, version, err
+}
