@@ -38,7 +38,7 @@ type rules struct {
 var layers = rules{
 	level: map[string]int{
 		"node": 5, "cli": 5, "ctl": 5, "admin": 5, "console": 5, "sim": 5,
-		"server": 4, "broker": 4, "reconcile": 4, "recovery": 4, "balancer": 4, "ops": 4,
+		"server": 4, "broker": 4, "reconcile": 4, "recovery": 4, "balancer": 4, "ops": 4, "link": 4,
 		"coord": 3, "group": 3, "txn": 3, "registry": 3, "controller": 3, "scrub": 3, "cleaner": 3, "diskspace": 3,
 		"partition": 2, "cluster": 2, // cluster: the observed side of the cluster, over metadata, multiraft and transport
 		"multiraft": 1, "metadata": 1, "auth": 1, "balance": 1,
@@ -90,7 +90,7 @@ var layers = rules{
 		"multiraft": {"leadership"},
 		"segment":   {"compact", "files", "seal", "manifest", "upgrade", "salvage"},
 		"broker":    {"wire", "capacity", "proxy"},
-		"sim":       {"engine", "checks", "clients", "faults"},
+		"sim":       {"engine", "checks", "clients", "faults", "source"},
 	},
 	public: map[string][]string{
 		".":           {"node", "config", "vfs"},

@@ -33,7 +33,7 @@ var ceilings = map[string]size{
 	"broker/Broker":       {28, 177, 55},
 	"group/shard":         {10, 108, 16},
 	"multiraft/Replica":   {17, 115, 16}, // CheckpointLocal must share the queue of the other checkpoints
-	"node/Core":           {27, 65, 12},  // it has a field for each part of a node
+	"node/Core":           {28, 65, 12},  // it has a field for each part of a node
 	"ops/Cluster":         {5, 59, 15},
 	"partition/Partition": {30, 107, 17},
 	"sim/clients/Load":    {9, 28, 19},

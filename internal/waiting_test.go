@@ -15,7 +15,7 @@ import (
 // stepped are the packages that the simulator runs on one thread. What waits in them does so
 // through clock.Recv, Select, Sleep and Group, with contexts of clock.WithTimeout; goroutines are
 // started in functions called Start only, which it does not call.
-var stepped = []string{"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "registry", "broker", "balancer", "recovery", "remote", "tier", "backup"}
+var stepped = []string{"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "registry", "broker", "balancer", "recovery", "remote", "tier", "backup", "link"}
 
 var forbiddenCalls = map[string]string{
 	"context.WithTimeout": "clock.WithTimeout", "context.WithDeadline": "clock.WithTimeout", "time.Now": "the injected clock",

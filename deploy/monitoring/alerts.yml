@@ -240,6 +240,26 @@ groups:
             Readers of committed records wait for it. chronik txn list shows the open ones, and chronik txn
             abort ends one.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniktransactionhangs
+      - alert: ChronikLinkLags
+        expr: max by (job, link) (chronik_link_lag_seconds) > 300
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The link {{ $labels.link }} lags by {{ $value | humanizeDuration }}'
+          description: >-
+            A forced promotion would lose that much. chronik link status gives the cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklinklags
+      - alert: ChronikLinkFails
+        expr: max by (job, link) (chronik_link_failed_partitions + chronik_link_problems) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The link {{ $labels.link }} has a failed mirror, or another problem'
+          description: >-
+            Something of the source is not copied. chronik link status gives the cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniklinkfails
       - alert: ChronikBucketFails
         expr: chronik_remote_failing > 0
         for: 10m

@@ -89,6 +89,18 @@ tests:
       - expr: ALERTS
         eval_time: 15m
         exp_samples: []
+  - name: a mirror has failed
+    interval: 1m
+    input_series:
+      - {series: 'chronik_link_lag_seconds{job="chronik", instance="h1", link="old"}', values: '0+60x20'}
+      - {series: 'chronik_link_failed_partitions{job="chronik", instance="h1", link="old"}', values: '1x20'}
+      - {series: 'chronik_link_problems{job="chronik", instance="h1", link="old"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ChronikLinkLags"}', value: 1}
+          - {labels: '{alertname="ChronikLinkFails"}', value: 1}
   - name: the store is away
     interval: 1m
     input_series:

@@ -309,6 +309,7 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	if withoutRecords {
 		res.Records, res.More = nil, r.prefer < 0 && end > r.part.offset
 	}
+	res.Records = readableBy(op.req.Version, res.Records)
 	res.Records = op.hold(r, res.Records)
 	if len(res.Records) == 0 {
 		op.drop(r)

@@ -245,6 +245,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 	tried := map[string]error{}
 	var topics []controller.NewTopic
 	var internal []string
+	reserved := img.Reserved()
 	for i := range req.Topics {
 		rt := &req.Topics[i]
 		if rt.TopicID != ([16]byte{}) || rt.Topic == nil || img.Topics.At(*rt.Topic) != nil || *rt.Topic == metadata.MetadataTopic {
@@ -256,6 +257,11 @@ func (b *Broker) autoCreate(ctx context.Context, rc *RequestContext, img *metada
 		tried[*rt.Topic] = nil
 		if metadata.IsInternal(*rt.Topic) {
 			internal = append(internal, *rt.Topic)
+			continue
+		}
+		if reserved(*rt.Topic) {
+			tried[*rt.Topic] = kerr.UnknownTopicOrPartition
+			b.complain("topic not auto-created, because a link may copy one of that name", "topic", shortName(*rt.Topic))
 			continue
 		}
 		topics = append(topics, controller.NewTopic{Name: *rt.Topic, Partitions: -1, ReplicationFactor: -1})

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/record"
 )
 
@@ -234,6 +235,8 @@ func (b *Broker) deletable(rc *RequestContext, img *metadata.Image, rt *kmsg.Del
 		return nil, -1, kerr.UnknownTopicOrPartition
 	case t.Internal, t.OfRegistry():
 		return nil, -1, coded(kerr.InvalidTopicException, "Cannot delete records of internal topic "+t.Name)
+	case t.Mirror.ReadOnly():
+		return nil, -1, partition.ErrMirror
 	case offset < -1:
 		return nil, -1, kerr.OffsetOutOfRange
 	}

@@ -144,5 +144,9 @@ func (b *Broker) mayJoin(rc *RequestContext, img *metadata.Image, topic string) 
 	if !b.may(rc, auth.Write, auth.Topic, topic) || rc.Version < 4 && metadata.IsInternal(topic) {
 		return nil, kerr.TopicAuthorizationFailed
 	}
-	return findTopic(img, false, topic, [16]byte{})
+	t, k := findTopic(img, false, topic, [16]byte{})
+	if k == nil && t.Mirror.ReadOnly() && t.Mirror.Stage == metadata.Copying { // Later the batches wait.
+		k = kerr.PolicyViolation
+	}
+	return t, k
 }

@@ -48,7 +48,10 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *RequestContext, r
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = b.clusterOperationBits(rc)
 	}
-	req.UnknownTags.Each(func(tag uint32, _ []byte) {
+	req.UnknownTags.Each(func(tag uint32, query []byte) {
+		if tag == metadata.LinksTag {
+			describeLinks(b, ctx, rc, query, &resp.UnknownTags)
+		}
 		if tag == remote.Tag {
 			describeBucket(b, ctx, rc, &resp.UnknownTags)
 		}

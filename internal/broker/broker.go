@@ -44,6 +44,8 @@ type Storage struct {
 	// remote.fetch.max.wait.ms.
 	Backups      Backups
 	DownloadWait func() time.Duration
+	// Links may be nil.
+	Links Links
 }
 
 // Config configures a Broker. Partitions, Controller, Cluster and Forwarder are required.

@@ -207,6 +207,9 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 		}
 		set, err = config.AlterTopic(a.base(currentConfigs(img, a)), a.edits, layers)
 		metadata.KeepCompacted(a.name, set)
+		if err == nil {
+			return set, keepMirrored(img.Topics.At(a.name), set)
+		}
 	case kmsg.ConfigResourceTypeBroker:
 		if a.name != "" {
 			id, e := strconv.ParseInt(a.name, 10, 32)

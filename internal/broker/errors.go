@@ -65,6 +65,8 @@ var codes = []struct {
 	{partition.ErrOffsetNotAvailable, kerr.OffsetNotAvailable},
 	{partition.ErrUnsupportedTimestamp, kerr.UnsupportedVersion},
 	{partition.ErrPolicy, kerr.PolicyViolation},
+	{partition.ErrMirror, kerr.PolicyViolation},
+	{partition.ErrPromoting, kerr.NotEnoughReplicas},
 	{partition.ErrDamaged, kerr.KafkaStorageError},
 	{partition.ErrUnknownPartition, kerr.UnknownTopicOrPartition},
 

@@ -323,7 +323,7 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 			if r.err = kerr.TypedErrorForCode(p.ErrorCode); r.err == kerr.UnknownTopicID && rf.op.req.Version < 13 {
 				r.err = kerr.UnknownTopicOrPartition // Clients that name topics do not know UNKNOWN_TOPIC_ID.
 			}
-			r.res = FetchResult{Records: p.RecordBatches, HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
+			r.res = FetchResult{Records: readableBy(rf.op.req.Version, p.RecordBatches), HighWatermark: p.HighWatermark, LastStable: p.LastStableOffset, LogStart: p.LogStartOffset}
 			for _, a := range p.AbortedTransactions {
 				r.res.Aborted = append(r.res.Aborted, segment.AbortedTxn{ProducerID: a.ProducerID, First: a.FirstOffset})
 			}

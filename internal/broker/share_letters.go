@@ -176,7 +176,7 @@ func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, name strin
 		img, _ = latestImage(l.b, ctx)
 		t = img.Topics.At(name)
 	}
-	if t == nil || t.OfRegistry() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
+	if t == nil || t.OfRegistry() || t.Mirror.ReadOnly() || !layers.Topic(t.Configs).Bool(config.DeadLetterEnable) {
 		return nil, wrongLetterTopic{fmt.Errorf("topic %q must exist, with %s=true", shortName(name), config.DeadLetterEnable)}
 	}
 	return t, nil

@@ -182,6 +182,8 @@ type Node struct {
 	Registry Registry
 	// Remote has the settings of the bucket.
 	Remote Remote
+	// LinksDir has a file NAME.properties for each link. If empty, the node reaches no source.
+	LinksDir string
 	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
 	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.

@@ -34,7 +34,7 @@ const envPrefix = "CHRONIK_"
 const kafkaSetting = "kafka-config"
 
 func settings() []setting {
-	return slices.Concat(clusterSettings(), remoteSettings(), limitSettings())
+	return slices.Concat(clusterSettings(), remoteSettings(), linkSettings(), limitSettings())
 }
 
 // settingNamed returns a setting that exists.

@@ -61,6 +61,9 @@ func (s *session) printStatus(r *ops.Report) {
 	if r.Bucket != nil {
 		fmt.Fprintln(s.out, r.Bucket.Summary())
 	}
+	for _, l := range r.Links {
+		fmt.Fprintln(s.out, l.Summary())
+	}
 	s.printFindings(r.Findings)
 }
 

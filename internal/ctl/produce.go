@@ -382,6 +382,8 @@ func (w *writer) explain(r *kgo.Record, err error) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord) && r.Key == nil:
 		return fmt.Errorf("%w (a compacted topic needs keys: %s)", err, keyHelp)
+	case errors.Is(err, kerr.PolicyViolation):
+		return fmt.Errorf("%w (a mirror is read-only until chronik link promote)", err)
 	case errors.Is(err, kerr.MessageTooLarge):
 		return fmt.Errorf("%w (each record must fit the topic's max.message.bytes before compression)", err)
 	case strings.Contains(err.Error(), "invalid record partitioning choice"):

@@ -51,7 +51,7 @@ const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
 // Commands returns the commands that talk to a cluster.
 func Commands() []*cobra.Command {
-	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(), clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand(), schemaCommand(), backupCommand()}
+	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(), clusterCommand(), userCommand(), aclCommand(), quotaCommand(), configCommand(), txnCommand(), schemaCommand(), backupCommand(), linkCommand()}
 	for _, c := range all {
 		completing(c)
 	}

@@ -103,6 +103,10 @@ func (c *configs) inImage(name string) partition.TopicConfig {
 		// follower may learn of the topic's mark after the first record.
 		v.SyncWithin = 0
 	}
+	if v.ReadOnly = partition.MirrorRefusal(t.Mirror); v.ReadOnly != nil {
+		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1 // It follows its source's log start.
+		v.SyncWithin = 0                                          // A promotion relies on what it has seen committed.
+	}
 	c.keep(img, t, v)
 	return v
 }

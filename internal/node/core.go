@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/diskspace"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/link"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -113,6 +114,7 @@ type Tuning struct {
 	// Tier changes tiered storage and backups, and StoreTimeout is bucket.Client.Timeout.
 	Tier         func(*tier.Config)
 	StoreTimeout time.Duration
+	Links        func(*link.Config)
 	// Reserve and Ballast are those of diskspace.Config.
 	Reserve, Ballast int64
 }
@@ -132,6 +134,8 @@ type Core struct {
 	Registry *registry.Registry
 	// Recovery continues partitions that have lost their majority.
 	Recovery *recovery.Service
+	// Links copies topics from other clusters.
+	Links *link.Service
 
 	env  CoreConfig
 	cfg  *config.Node
@@ -261,8 +265,10 @@ func (c *Core) Start() {
 		c.transactions.Wake()
 		c.Registry.Wake()
 		c.Recovery.ImageChanged()
+		c.Links.Changed("")
 	})
 	c.Recovery.ImageChanged()
+	c.Links.Changed("")
 	c.reconciler.Start(c.ctx)
 	for _, id := range c.env.Peers.Peers() {
 		tellConnection(c, id) // The peer may have connected before the core was open.
@@ -287,6 +293,7 @@ func tellConnection(c *Core, peer int32) {
 func (c *Core) Close() error {
 	c.cancel()
 	c.Recovery.Close()
+	c.Links.Close()
 	c.broker.Close()
 	c.Registry.Close()
 	c.reconciler.Wait()

@@ -36,6 +36,7 @@ var sections = map[string][]string{
 	"Integrity":    {"scrub_", "damage", "diverge"},
 	"Compaction":   {"log_cleaner_"},
 	"Bucket":       {"remote_", "backup_"},
+	"Links":        {"link_"},
 }
 
 // metric is what the code says of a metric.

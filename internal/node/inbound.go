@@ -6,6 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/backup"
 	"github.com/chronik-go/chronik/internal/cluster"
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/link"
 	"github.com/chronik-go/chronik/internal/reconcile"
 	"github.com/chronik-go/chronik/internal/recovery"
 	"github.com/chronik-go/chronik/internal/registry"
@@ -63,6 +64,8 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 		return c.controller.HandleCall(ctx, from, method, body)
 	case tier.Method, backup.Method:
 		return c.tiers.handleCall(ctx, c.cfg.ID(), method, body)
+	case link.Method:
+		return tier.Serve(ctx, body, c.Links.Answer)
 	case cluster.ReportMethod:
 		return c.report().Encode(), nil
 	case reconcile.WithoutMethod:

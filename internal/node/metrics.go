@@ -70,6 +70,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() cluster.
 	c.registerGroups(reg)
 	registerShares(c, reg)
 	registerBucket(c, reg)
+	registerLinks(c, reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

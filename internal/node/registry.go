@@ -35,6 +35,8 @@ func claimSchemas(ctx context.Context, c *Core) error {
 	}
 	switch {
 	case t == nil:
+	case t.Mirror.ReadOnly():
+		return registry.Unusable("the topic %s is a mirror: run chronik link promote %s %[1]s first", t.Name, t.Mirror.Link)
 	case len(t.Partitions) != 1:
 		return registry.Unusable("the topic %s has %d partitions, and a schema registry needs it with one", t.Name, len(t.Partitions))
 	case !metadata.Marked(t.Configs):

@@ -54,7 +54,7 @@ func (c *Core) endHanging() {
 		now := c.env.Clock.Now()
 		seen := map[openTransaction]time.Time{}
 		for _, p := range c.partitions.Partitions() {
-			if p.Leading() == 0 || p.LastStable() == p.HighWatermark() {
+			if p.Leading() == 0 || p.LastStable() == p.HighWatermark() || p.Mirror().Position().Active {
 				continue
 			}
 			for _, x := range p.OpenTransactions() {

@@ -1,14 +1,10 @@
 package ops
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/remote"
@@ -22,41 +18,12 @@ var ErrNoBucket = errors.New("the cluster has no bucket, or you may not describe
 
 // DescribeBucket asks the cluster about its bucket.
 func DescribeBucket(ctx context.Context, s *Cluster) (*Bucket, error) {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.UnknownTags.Set(remote.Tag, nil)
-	resp, err := req.RequestWith(ctx, s.Client)
-	if err != nil {
-		return nil, err
-	}
-	return aboutBucket[Bucket](&resp.UnknownTags)
-}
-
-func aboutBucket[T any](tags *kmsg.Tags) (v *T, err error) {
-	err = ErrNoBucket
-	tags.Each(func(tag uint32, text []byte) {
-		if tag == remote.Tag {
-			v = new(T)
-			err = json.Unmarshal(text, v)
-		}
-	})
-	return v, err
+	return describeTagged[Bucket](ctx, s, remote.Tag, nil, ErrNoBucket)
 }
 
 // Order has the cluster begin or delete a backup, or restore a topic.
 func Order(ctx context.Context, s *Cluster, o remote.Order) error {
-	text, _ := json.Marshal(o) // texts can't fail
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.UnknownTags.Set(remote.Tag, text)
-	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.Client)
-	if err != nil || len(cluster.Brokers) == 0 {
-		return cmp.Or(err, ErrNoBucket)
-	}
-	// The client itself sends a request without resources to no broker.
-	resp, err := req.RequestWith(ctx, s.Client.Broker(int(cluster.Brokers[0].NodeID)))
-	if err != nil {
-		return err
-	}
-	result, err := aboutBucket[remote.Result](&resp.UnknownTags)
+	result, err := orderTagged[remote.Result](ctx, s, remote.Tag, o, ErrNoBucket)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)
 	}

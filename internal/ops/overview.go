@@ -63,6 +63,7 @@ type Overview struct {
 	agreement agreement
 	claims    claims
 	bucket    *Bucket // nil if there is none, or it is unknown
+	links     []Link
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // partitions do not move by themselves
@@ -173,6 +174,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	s.listNodeConfigs(ctx, o)
 	o.agreement.findGaps(ctx, s.Client)
 	o.bucket, _ = DescribeBucket(ctx, s)
+	o.links, _ = DescribeLinks(ctx, s, "")
 	if err := o.findHidden(ctx, s.Client); err != nil {
 		return nil, err
 	}

@@ -121,6 +121,7 @@ type Report struct {
 	Moving          int       `json:"moving"`
 	Findings        []Finding `json:"findings"`
 	Bucket          *Bucket   `json:"bucket,omitempty"`
+	Links           []Link    `json:"links,omitempty"`
 }
 
 // Named collects the names of partitions, of which a line shows a few.
@@ -178,6 +179,10 @@ func (o *Overview) Report() *Report {
 	o.judgeDisks(j)
 	r.Bucket = o.bucket
 	r.Bucket.judge(j)
+	r.Links = o.links
+	for _, l := range r.Links {
+		l.judge(j)
+	}
 	o.judgeVersions(j)
 	o.judgeRacks(j)
 	o.agreement.judgeListeners(j)

@@ -72,6 +72,9 @@ podMonitor:
 # Seconds that a node may take to stop. It needs 10 at most.
 terminationGracePeriodSeconds: 30
 
+# A secret with the files of --links-dir: NAME.properties for each link, and its certificates.
+linksSecretName: ""
+
 # More environment variables, as in a pod. A variable overrides the same setting in `settings`.
 extraEnv: []
 

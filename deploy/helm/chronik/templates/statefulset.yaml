@@ -143,6 +143,10 @@ spec:
               value: {{ quote . }}
             {{- end }}
             {{- end }}
+            {{- with .Values.linksSecretName }}
+            - name: CHRONIK_LINKS_DIR
+              value: /etc/chronik-links
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -191,6 +195,11 @@ spec:
               mountPath: /data
             - name: config
               mountPath: /etc/chronik
+            {{- with .Values.linksSecretName }}
+            - name: links
+              mountPath: /etc/chronik-links
+              readOnly: true
+            {{- end }}
             {{- if .Values.tls.secretName }}
             - name: certs
               mountPath: /etc/chronik-certs/node
@@ -207,6 +216,11 @@ spec:
               readOnly: true
             {{- end }}
       volumes:
+        {{- with .Values.linksSecretName }}
+        - name: links
+          secret:
+            secretName: {{ . }}
+        {{- end }}
         - name: config
           configMap:
             name: {{ include "chronik.name" . }}

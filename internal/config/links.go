@@ -1,0 +1,18 @@
+package config
+
+func linkSettings() []setting {
+	return []setting{
+		text("links-dir", "dir", "the directory with a file NAME.properties for each link: the addresses of the cluster that it copies, and the login there", func(n *Node) *string { return &n.LinksDir }),
+	}
+}
+
+// ClientProperties reads the properties file of a Kafka client. Values may have several lines, as
+// certificates do. Errors show no value.
+func ClientProperties(raw []byte) (map[string]string, error) {
+	text, err := plainText(raw, true)
+	if err != nil {
+		return nil, err
+	}
+	out, _, err := scanProperties(text, true)
+	return out, err
+}

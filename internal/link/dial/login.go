@@ -1,0 +1,101 @@
+package dial
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+var (
+	jaasOption = regexp.MustCompile(`([\w.]+)\s*=\s*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^\s;"'“”‘’]+))`)
+	jaasEscape = regexp.MustCompile(`\\(.)`)
+	// placeholder is a reference to one of Kafka's config providers, or to a variable.
+	placeholder = regexp.MustCompile(`^\$\{.*\}$`)
+)
+
+func (p properties) mechanism() (sasl.Mechanism, error) {
+	options := map[string]string{}
+	for _, m := range jaasOption.FindAllStringSubmatch(p.get("sasl.jaas.config"), -1) {
+		options[m[1]] = jaasEscape.ReplaceAllString(m[2]+m[3], "$1") + m[4]
+	}
+	user, password := cmp.Or(options["username"], p.get("sasl.username")), cmp.Or(options["password"], p.get("sasl.password"))
+	salted := scram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}
+	var m sasl.Mechanism
+	switch strings.ToUpper(p.get("sasl.mechanism", "sasl.mechanisms")) {
+	case "PLAIN":
+		m = plain.Auth{User: user, Pass: password}.AsMechanism()
+	case "SCRAM-SHA-256":
+		m = salted.AsSha256Mechanism()
+	case "SCRAM-SHA-512":
+		m = salted.AsSha512Mechanism()
+	case "OAUTHBEARER":
+		return p.bearer(options)
+	default:
+		return nil, errors.New("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
+	}
+	if user == "" || password == "" {
+		return nil, errors.New(`sasl.jaas.config needs username="…" password="…"; on one line, or with a backslash at the very end of each line that continues`)
+	}
+	if placeholder.MatchString(user) || placeholder.MatchString(password) {
+		return nil, errors.New("${…} is not replaced: write the user and the password themselves")
+	}
+	return m, nil
+}
+
+// bearer logs in with tokens for client credentials (KIP-768).
+func (p properties) bearer(options map[string]string) (sasl.Mechanism, error) {
+	const prefix = "sasl.oauthbearer."
+	endpoint, form := p.get(prefix+"token.endpoint.url"), url.Values{"grant_type": {"client_credentials"}}
+	id := cmp.Or(p.get(prefix+"client.credentials.client.id", prefix+"client.id"), options["clientId"])
+	secret := cmp.Or(p.get(prefix+"client.credentials.client.secret", prefix+"client.secret"), options["clientSecret"])
+	if !strings.HasPrefix(endpoint, "http") || id == "" || secret == "" {
+		return nil, errors.New("OAUTHBEARER needs an HTTP address in " + prefix + "token.endpoint.url, and clientId and clientSecret in sasl.jaas.config")
+	}
+	if scope := cmp.Or(p.get(prefix+"scope"), options["scope"]); scope != "" {
+		form.Set("scope", scope)
+	}
+	extensions := map[string]string{}
+	for name, value := range options {
+		if name, ok := strings.CutPrefix(name, "extension_"); ok {
+			extensions[name] = value
+		}
+	}
+	return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+		token, err := fetchToken(ctx, endpoint, id, secret, form)
+		return oauth.Auth{Token: token, Extensions: extensions}, err
+	}), nil
+}
+
+func fetchToken(ctx context.Context, endpoint, id, secret string, form url.Values) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader(form.Encode()))
+	if err != nil {
+		return "", errors.New("sasl.oauthbearer.token.endpoint.url is no URL")
+	}
+	req.Close = true
+	req.SetBasicAuth(id, secret)
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return "", fmt.Errorf("asking for a token: %w", err)
+	}
+	defer resp.Body.Close()
+	var answer struct {
+		Token string `json:"access_token"`
+	}
+	if json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&answer) != nil || answer.Token == "" {
+		return "", fmt.Errorf("the token endpoint answers with status %d and no token: check clientId and clientSecret", resp.StatusCode)
+	}
+	return answer.Token, nil
+}
