@@ -31,6 +31,8 @@ type Campaign struct {
 	Brief bool
 	// Recover sets Options.Recover.
 	Recover bool
+	// Links sets Options.Links.
+	Links bool
 	// Failures is the number of violations that ends the campaign; 0 means 1.
 	Failures int
 	// Whole disables the search for the fewest faults with which a seed still fails.
@@ -67,7 +69,7 @@ func (t Total) Sound() bool { return t.Runs > 0 && t.Violations == 0 && len(t.Mi
 
 // options returns the options of the i-th run.
 func (c Campaign) options(i uint64) Options {
-	return Options{Seed: c.From + i, Power: c.Power, Brief: c.Brief, Recover: c.Recover}
+	return Options{Seed: c.From + i, Power: c.Power, Brief: c.Brief, Recover: c.Recover, Links: c.Links}
 }
 
 // Run runs the seeds, and takes their results in order.
@@ -103,6 +105,8 @@ func (c Campaign) Run() Total {
 	t.Late = c.For > 0 && t.Wall >= c.For
 	switch {
 	case t.Violations > 0 || c.Brief:
+	case c.Links && t.Runs >= enoughSeeds:
+		t.Missing = missing(t.Counts, nil, mustHappenWithLinks)
 	case c.Recover && t.Runs >= enoughSeeds:
 		t.Missing = missing(t.Counts, nil, mustHappenInDisasters)
 	case c.Power && t.Runs >= enoughStorms:
@@ -110,7 +114,7 @@ func (c Campaign) Run() Total {
 	case !c.Power && t.Runs >= enoughSeeds:
 		t.Missing = missing(t.Counts, faults.FaultNames(false), mustHappen)
 	}
-	if t.Violations == 0 && !c.Power && !c.Recover {
+	if t.Violations == 0 && !c.Power && !c.Recover && !c.Links {
 		t.Missing = append(t.Missing, t.unprobed()...)
 	}
 	return t

@@ -28,6 +28,7 @@ type simOptions struct {
 	power       bool
 	brief       bool
 	recovers    bool
+	links       bool
 	cuts        int
 	jobs        int
 	worker      bool
@@ -76,7 +77,8 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 	f.BoolVar(&o.power, "power", false, "cut the power of whole clusters again and again, under load, in recovery and in elections; no acknowledged record may be lost")
 	f.BoolVar(&o.brief, "brief", false, "run each cluster for a fifth of the time; this takes half as long and finds less")
 	f.BoolVar(&o.recovers, "recover", false, "lose majorities and recover the clusters; no acknowledged record that a survivor holds may be lost")
-	cmd.MarkFlagsMutuallyExclusive("recover", "power")
+	f.BoolVar(&o.links, "links", false, "copy and promote the topics of a scripted source; each mirror must equal its source, or stop")
+	cmd.MarkFlagsMutuallyExclusive("recover", "power", "links")
 	f.IntVar(&o.cuts, "cuts", 0, "with --power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of seeds to run at a time, each in its own process")
 	f.BoolVar(&o.worker, "worker", false, "run the seeds that standard input names")
@@ -86,7 +88,7 @@ The exit code is 0 only if no promise was broken, and if the runs included all t
 }
 
 func simOne(o simOptions, out io.Writer) error {
-	opt := Options{Seed: o.seed, Power: o.power, Brief: o.brief, Recover: o.recovers}
+	opt := Options{Seed: o.seed, Power: o.power, Brief: o.brief, Recover: o.recovers, Links: o.links}
 	if o.faults != "" {
 		only, err := parseFaults(o.faults)
 		if err != nil {
@@ -139,7 +141,7 @@ func simMany(o simOptions, out io.Writer) error {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 	t := Campaign{
-		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out, Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief, Recover: o.recovers,
+		From: o.from, Seeds: o.seeds, For: time.Duration(o.minutes * float64(time.Minute)), Out: out, Stop: ctx.Done(), Power: o.power, Cuts: o.cuts, Brief: o.brief, Recover: o.recovers, Links: o.links,
 		Jobs: o.jobs, Worker: func() *exec.Cmd {
 			cmd := exec.Command(exe, "sim", "--worker")
 			cmd.Env = append(os.Environ(), "GOMAXPROCS=1")

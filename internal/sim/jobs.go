@@ -23,6 +23,7 @@ type order struct {
 	Power   bool
 	Brief   bool
 	Recover bool
+	Links   bool
 }
 
 // Work runs orders from in, one after the other, until in ends.
@@ -36,7 +37,7 @@ func Work(in io.Reader, out io.Writer) error {
 		case err != nil:
 			return fmt.Errorf("reading the next run: %w", err)
 		}
-		if err := e.Encode(Run(Options{Seed: o.Seed, Power: o.Power, Brief: o.Brief, Recover: o.Recover})); err != nil {
+		if err := e.Encode(Run(Options{Seed: o.Seed, Power: o.Power, Brief: o.Brief, Recover: o.Recover, Links: o.Links})); err != nil {
 			return err
 		}
 	}
@@ -150,7 +151,7 @@ func (w *worker) run(o Options) (r Result) {
 			return failed("starting a worker", err)
 		}
 	}
-	if err := json.NewEncoder(w.in).Encode(order{o.Seed, o.Power, o.Brief, o.Recover}); err != nil {
+	if err := json.NewEncoder(w.in).Encode(order{o.Seed, o.Power, o.Brief, o.Recover, o.Links}); err != nil {
 		return failed("the worker has ended", err)
 	}
 	line, err := w.out.ReadBytes('\n')

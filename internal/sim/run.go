@@ -37,6 +37,8 @@ type Options struct {
 	Brief bool
 	// Recover loses majorities and recovers the cluster, in place of all other faults.
 	Recover bool
+	// Links copies and promotes the topics of a scripted source, in place of all other clients.
+	Links bool
 }
 
 // Result is the result of a run.
@@ -69,6 +71,11 @@ func Run(o Options) (res Result) {
 	// There are only a few megabytes in use, so that it is faster to collect garbage less often.
 	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memoryOfARun))
+	if o.Links {
+		res = playLinked(o, playMove)
+		countProbes(res.Counts, reached)
+		return res
+	}
 	w := newWorld(o)
 	defer func() {
 		if p := recover(); p != nil {
