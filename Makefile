@@ -123,6 +123,11 @@ tiered: ## tiered storage and backups with a real S3 server; CHRONIK_AZURITE=pat
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
 
+.PHONY: links
+KAFKAS ?= 4.4.0 3.9.1
+links: ## move from each of the Apache KAFKAS by a link, with TLS, logins, kills and Kafka Streams (needs Java and Maven)
+	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
+
 proto: ## regenerate protobuf code (needs protoc)
 	$(GO) install google.golang.org/protobuf/cmd/protoc-gen-go@$(PROTOC_GEN_GO_VERSION)
 	PATH="$$($(GO) env GOPATH)/bin:$$PATH" $(GO) generate ./internal/transport/... ./internal/controller/...

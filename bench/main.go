@@ -89,6 +89,9 @@ var workloads = []struct {
 	{"tiered-consume", "throughput of reading -preload MB that only the bucket has", onBucket(true, (*tiers).consumeOld)},
 	{"tiered-move", "time until a new replica of -preload MB in the bucket is in sync", onBucket(false, (*tiers).newReplica)},
 	{"tiered-restore", "time until empty servers have restored -partitions tiered partitions", onBucket(true, (*tiers).restore)},
+	{"link-backlog", "a link and a warmed MirrorMaker 2 copy -preload MB from Apache Kafka, -rounds times", onLink((*linked).backlog)},
+	{"link-e2e", "time from produce in Apache Kafka to consume from a mirror, at -rate records a second", onLink((*linked).lag)},
+	{"link-promote", "time of the planned promotion of -partitions partitions", onLink((*linked).promote)},
 	{"logins", "time and CPU of -connections new connections over TLS, each with a login by SCRAM-SHA-512; needs -tls", (*bench).logins},
 	{"topics", "time to create a topic with -partitions partitions, and its idle CPU", (*bench).topics},
 }

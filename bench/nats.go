@@ -21,7 +21,7 @@ func nats() *system {
 	var program, port string
 	s := &system{name: "NATS", column: jet}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
-		source, err := inModule("bench/nats")
+		source, err := harness.InModule("bench/nats")
 		if err != nil {
 			return nil, err
 		}

@@ -87,6 +87,9 @@ var rows = []row{
 	line("tiered-read", "read 1 GB of one partition from the bucket", "-partitions 1 -preload 1000 tiered-consume").onFresh().onlyOurs(),
 	line("tiered-replica", "a new replica of 5 GB in the bucket", "-preload 5000 tiered-move").onlyOnce().onFresh().onlyOurs(),
 	line("restore", "restore of 10,000 tiered partitions", "-partitions 10000 tiered-restore").onlyOnce().onFresh().onlyOurs(),
+	line("link", "a link copies 1 KB of text, lz4, from Kafka", "-codec lz4 -text -preload 1000 -rounds 3 link-backlog").onlyOnce().onFresh().onlyOurs(),
+	line("link-lag", "20,000 rec/s, produce in Kafka to consume from a mirror", "-rate 20000 -linger 5ms link-e2e").onlyOnce().onFresh().onlyOurs(),
+	line("link-1000p", "planned promotion of 1,000 partitions", "-partitions 1000 link-promote").onlyOnce().onFresh().onlyOurs(),
 	line("catchup", "2,000 rec/s while a follower catches up on 5 GB", "-preload 5000 catchup").onlyOnce(),
 	line("partitions", "10,000 partitions: restart of all servers, then idle", "-partitions 10000 restart").onlyOnce().onFresh().onlyOurs(),
 }

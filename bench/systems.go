@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -186,57 +184,11 @@ func chronik(bin string, flags []string, overTLS bool) *system {
 func kafka(overTLS bool) *system {
 	s := &system{name: "Kafka", column: theirs, tls: overTLS, ready: awaitBrokers}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
-		script, err := inModule("test/kafka/kafka.sh")
-		if err != nil {
-			return nil, err
+		c, version, err := harness.NewKafka(ctx, dir, 3, overTLS, "group.share.min.heartbeat.interval.ms=500", "KAFKA_HEAP=1g")
+		if s.version = version; err != nil {
+			err = fmt.Errorf("%w: %w", errLeftOut, err)
 		}
-		port, err := freeport.Run(12)
-		if err != nil {
-			return nil, err
-		}
-		// A broker that leaves in Kafka's orderly way first asks the controllers, which end
-		// together with the brokers here.
-		properties := os.Getenv("KAFKA_PROPERTIES") + "\ncontrolled.shutdown.enable=false\ngroup.share.min.heartbeat.interval.ms=500"
-		environment := []string{fmt.Sprintf("KAFKA_PORT=%d", port[0]), "KAFKA_HEAP=1g", "KAFKA_PROPERTIES=" + properties}
-		c := &harness.Cluster{}
-		if overTLS {
-			certs := filepath.Join(dir, "certs")
-			if c.TLS, err = harness.NewTLS(certs, 3); err != nil {
-				return nil, err
-			}
-			environment = append(environment, "KAFKA_TLS="+certs)
-		}
-		cmd := exec.CommandContext(ctx, "bash", script, "prepare", dir)
-		cmd.Env = append(os.Environ(), environment...)
-		var said strings.Builder
-		cmd.Stderr = &said
-		out, err := cmd.Output()
-		if err != nil {
-			return nil, fmt.Errorf("%w: %w\n%s%s", errLeftOut, err, &said, out)
-		}
-		if _, why, skipped := strings.Cut(string(out), "SKIPPED, "); skipped {
-			return nil, fmt.Errorf("%w: %s", errLeftOut, strings.TrimSpace(why))
-		}
-		s.version = strings.TrimSpace(string(out))
-		for i := 1; i <= 3; i++ {
-			if overTLS {
-				c.TLS.Addrs = append(c.TLS.Addrs, fmt.Sprintf("127.0.0.1:%d", port[0]+5+i))
-			}
-			command := append([]string{"env"}, environment...)
-			c.Nodes = append(c.Nodes, harness.NewNode(harness.Config{ID: i, Kafka: fmt.Sprintf("127.0.0.1:%d", port[0]+i-1),
-				Dir: filepath.Join(dir, fmt.Sprintf("data-%d", i)), LogFile: filepath.Join(dir, fmt.Sprintf("%d.log", i)),
-				Command: append(command, "bash", script, "broker", dir, fmt.Sprint(i))}))
-		}
-		return c, nil
+		return c, err
 	}
 	return s
-}
-
-// inModule returns the path of a file of this checkout.
-func inModule(name string) (string, error) {
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/chronik-go/chronik").Output()
-	if err != nil {
-		return "", fmt.Errorf("finding this checkout: %w", err)
-	}
-	return filepath.Join(strings.TrimSpace(string(out)), name), nil
 }

@@ -56,7 +56,7 @@ func startNodes(ctx context.Context, bin, dir string) (nodes *harness.Cluster, f
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, "", err
 	}
-	if nodes, err = harness.New(bin, dir, nodeCount); err != nil {
+	if nodes, err = harness.New(bin, dir, nodeCount, "--links-dir", dir); err != nil {
 		return nil, "", err
 	}
 	if foreign, err = secure(nodes, filepath.Join(dir, "certs")); err != nil {

@@ -119,6 +119,9 @@ func matrix(ctx context.Context, o options, bin string, programs []*program) ([]
 		return nil, err
 	}
 	defer c.stop()
+	if err := c.prepareGaps(ctx, programs); err != nil {
+		return nil, fmt.Errorf("preparing the case gaps: %w", err)
+	}
 	rows, err := c.judgeClients(ctx, o, slices.DeleteFunc(slices.Clone(programs), (*program).serializers))
 	if err != nil {
 		return nil, err

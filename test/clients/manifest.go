@@ -16,7 +16,7 @@ import (
 
 // standardCases are the cases of every client whose manifest does not list its own.
 var standardCases = []string{"create-topic", "produce-none", "produce-gzip", "produce-snappy", "produce-lz4", "produce-zstd",
-	"group", "commit", "seek-time", "list-offsets", "admin", "large", "records", "transactions"}
+	"group", "commit", "seek-time", "gaps", "list-offsets", "admin", "large", "records", "transactions"}
 
 // longCases are left out by -brief.
 var longCases = []string{"transactions", "exactly-once", "from-kafka", "to-kafka", "back-to-kafka", "queue-one-address", "queue-forbidden", "share-groups-tool",

@@ -78,7 +78,7 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 		"topic list", "topic describe orders", "topic create more -p 3 -r 2", "topic alter more --set retention.ms=1d", "topic grow more -p 4", "topic trim orders --before +1 --execute",
 		"consume orders -e", "group list", "group lag", "group describe shop", "group offsets shop",
 		"cluster balance", "cluster explain orders 0", "reassign status", "config show brokers", "config alter brokers --set log.retention.ms=3d --execute",
-		"user list", "quota list", "txn list", "backup list",
+		"user list", "quota list", "txn list", "backup list", "link status",
 	} {
 		began := time.Now()
 		out, err := c.shell("chronik " + command + " -b " + brokers)

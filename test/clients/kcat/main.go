@@ -4,6 +4,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -47,7 +48,7 @@ func main() {
 		}
 		cases = append(cases, namedCase{"produce-" + codec, func(ctx context.Context) (string, error) { return lacking, e.produce(ctx, codec) }})
 	}
-	cases = append(cases, namedCase{"group", e.group}, namedCase{"commit", e.commit}, namedCase{"seek-time", e.seekTime},
+	cases = append(cases, namedCase{"group", e.group}, namedCase{"commit", e.commit}, namedCase{"seek-time", e.seekTime}, namedCase{"gaps", e.gaps},
 		namedCase{"list-offsets", e.listOffsets}, namedCase{"admin", e.admin}, namedCase{"large", e.large}, namedCase{"order", e.order},
 		namedCase{"records", e.records}, namedCase{"transactions", noTransactions}, namedCase{"wrong-password", e.wrongPassword}, namedCase{"foreign-authority", e.foreignAuthority},
 		namedCase{"session", e.session})
@@ -279,4 +280,12 @@ func (w *watched) String() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return string(w.all)
+}
+
+func (e env) gaps(ctx context.Context) (string, error) {
+	expect := func(offsets string) error {
+		read, err := e.read(ctx, "-C", "-t", e.topic("gaps"), "-p", "0", "-o", "beginning", "-e", "-f", `%o\n`)
+		return cmp.Or(err, equal(read, offsets))
+	}
+	return "", cmp.Or(expect("0\n"), e.write(ctx, e.topic("gaps"), "none", strings.NewReader(lines(0, 1))), expect("0\n4294967297\n"))
 }

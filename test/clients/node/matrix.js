@@ -302,6 +302,24 @@ class Suite {
     })
   }
 
+  async gaps() {
+    await using(await this.d.reader(this.topic('gaps'), new Map([[0, 0]])), async r => {
+      for (const want of [0, 2 ** 32 + 1]) {
+        let got = await r.next(1000)
+        if (want > 0) {
+          await this.send('none', this.topic('gaps'), [codecRecord('gaps', 1, baseTime())])
+        }
+        while (!got || (want > 0 && got.offset === 0)) { // a consumer that joins again repeats records
+          this.check(`the record at offset ${want}`)
+          got = await r.next(1000)
+        }
+        if (got.offset !== want) {
+          throw new Failure(`offset ${got.offset}, not ${want}`)
+        }
+      }
+    })
+  }
+
   async seekTime() {
     const topic = this.topic('time')
     const base = baseTime()
@@ -545,7 +563,7 @@ async function main(driver) {
   if (driver.joinConsumer) {
     cases.push(['group-consumer', () => s.groupConsumer()])
   }
-  cases.push(['commit', () => s.commit()], ['seek-time', () => s.seekTime()], ['list-offsets', () => s.listOffsets()], ['admin', () => s.admin()],
+  cases.push(['commit', () => s.commit()], ['seek-time', () => s.seekTime()], ['gaps', () => s.gaps()], ['list-offsets', () => s.listOffsets()], ['admin', () => s.admin()],
     ['large', () => s.large()], ['records', () => s.records()], ['transactions', () => new Exchanging(s).run()],
     ['wrong-password', () => s.refused({ ...LOGIN, password: 'wrong' }, /sasl|authentication/i)],
     ['foreign-authority', () => s.refused({ ...LOGIN, ca: env.SSL_FOREIGN_CA }, /certificate/i)], ['session', () => s.session()])

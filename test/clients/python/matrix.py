@@ -390,6 +390,19 @@ class Suite:
                 return topic
         raise Failure("records were sent to 20 topics and are there twice in each")
 
+    def gaps(self):
+        r, offsets = self.d.reader(self.topic("gaps"), 0, 0, None), []
+        while len(offsets) < 2:
+            self.deadline.check("a record after those at %r" % offsets)
+            if (got := r.next(1)) is None:
+                continue
+            offsets.append(got.offset)
+            if offsets == [0] and r.next(1) is None:
+                self.send("none", self.topic("gaps"), [codec_record("gaps", 1, base_time())])
+        r.close()
+        if offsets != [0, 2**32 + 1]:
+            raise Failure("records at the offsets %r" % offsets)
+
     def seek_time(self):
         base = base_time()
         records = [codec_record("time", i, base) for i in range(100)]
@@ -664,7 +677,7 @@ def main(driver):
     cases = [("create-topic", s.create_topic)]
     cases += [("produce-" + c, lambda c=c: s.produce(c)) for c in ("none", "gzip", "snappy", "lz4", "zstd")]
     cases += [("group", s.group)] + ([("group-consumer", s.group_consumer)] if hasattr(driver, "join_consumer") else [])
-    cases += [("commit", s.commit), ("seek-time", s.seek_time), ("list-offsets", s.list_offsets), ("admin", s.admin),
+    cases += [("commit", s.commit), ("seek-time", s.seek_time), ("gaps", s.gaps), ("list-offsets", s.list_offsets), ("admin", s.admin),
               ("large", s.large), ("defaults", s.defaults), ("records", s.records),
               ("transactions", transactions.Exchanging(s).run),
               ("wrong-password", s.wrong_password), ("foreign-authority", s.foreign_authority), ("session", s.session)]

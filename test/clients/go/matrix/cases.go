@@ -28,7 +28,7 @@ func (s *suite) cases() []namedCase {
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		cases = append(cases, namedCase{"produce-" + codec, func(ctx context.Context) (string, error) { return "", s.produce(ctx, codec) }})
 	}
-	return append(cases, namedCase{"group", s.group}, namedCase{"commit", s.commit}, namedCase{"seek-time", s.seekTime},
+	return append(cases, namedCase{"group", s.group}, namedCase{"commit", s.commit}, namedCase{"seek-time", s.seekTime}, namedCase{"gaps", s.gaps},
 		namedCase{"list-offsets", s.listOffsets}, namedCase{"admin", s.admin}, namedCase{"large", s.large}, namedCase{"defaults", s.defaults}, namedCase{"records", s.records}, namedCase{"transactions", s.transactions},
 		namedCase{"wrong-password", s.wrongPassword}, namedCase{"foreign-authority", s.foreignAuthority}, namedCase{"session", s.session})
 }
@@ -174,6 +174,27 @@ func same(got, want Record) error {
 			got.Time.UnixMilli(), got.Headers, want.Key, want.Value, want.Time.UnixMilli(), want.Headers)
 	}
 	return nil
+}
+
+func (s *suite) gaps(ctx context.Context) (string, error) {
+	r, err := s.d.NewReader(s.topic("gaps"), 0, Start{})
+	if err != nil {
+		return "", err
+	}
+	defer r.Close()
+	expect := func(offset int64) error {
+		got, err := r.Next(ctx)
+		if err == nil && got.Offset != offset {
+			err = fmt.Errorf("offset %d instead of %d", got.Offset, offset)
+		}
+		return err
+	}
+	if err := expect(0); err != nil {
+		return "", err
+	}
+	sent := make(chan error, 1)
+	time.AfterFunc(time.Second, func() { sent <- s.send("none", s.topic("gaps"), []Record{codecRecord("gaps", 1, base())}) })
+	return "", errors.Join(expect(1<<32+1), <-sent)
 }
 
 func (s *suite) seekTime(ctx context.Context) (string, error) {

@@ -111,6 +111,26 @@ final class Data {
         }
     }
 
+    String gaps() throws Exception {
+        var partition = new TopicPartition(m.topic("gaps"), 0);
+        long behind = (1L << 32) + 1;
+        List<Long> offsets = new ArrayList<>();
+        try (var c = consumer(m, Map.of()); var p = producer(m, "none", 1 << 20)) {
+            c.assign(List.of(partition));
+            for (long end : new long[] {behind, behind + 1}) {
+                if (end > behind) {
+                    p.send(record(partition.topic(), 0, "gaps", 1, base())).get();
+                }
+                m.await("position " + end, () -> {
+                    poll(c, 100).forEach(r -> offsets.add(r.offset()));
+                    return c.position(partition) == end ? null : "it is " + c.position(partition);
+                });
+            }
+        }
+        Matrix.check(offsets.equals(List.of(0L, behind)), "records at the offsets %s", offsets);
+        return "";
+    }
+
     String produce(String codec) throws Exception {
         String topic = m.topic(codec);
         m.create(topic, 1);

@@ -30,6 +30,7 @@ public final class Matrix extends Program {
         cases.put("group-failover", groups::failover);
         cases.put("commit", groups::commit);
         cases.put("seek-time", () -> new Data(m).seekTime());
+        cases.put("gaps", () -> new Data(m).gaps());
         cases.put("list-offsets", () -> new Data(m).listOffsets());
         cases.put("admin", () -> new Administration(m).run());
         cases.put("large", () -> new Data(m).large());

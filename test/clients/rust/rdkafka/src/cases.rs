@@ -27,6 +27,7 @@ pub fn all() -> Vec<Case> {
         ("group", groups::group),
         ("commit", groups::commit),
         ("seek-time", Suite::seek_time),
+        ("gaps", Suite::gaps),
         ("list-offsets", Suite::list_offsets),
         ("admin", Suite::admin),
         ("large", Suite::large),
@@ -82,6 +83,23 @@ impl Suite {
         let records: Vec<Record> = (0..1000).map(|i| codec_record(codec, i, base)).collect();
         self.send(codec, &topic, records.iter().cloned())?;
         self.compare(&topic, &records)?;
+        Ok(String::new())
+    }
+
+    fn gaps(&self) -> Done<String> {
+        let topic = self.topic("gaps");
+        let r = self.client.reader(&topic, 0, 0)?;
+        for want in [0i64, (1 << 32) + 1] {
+            let mut got = r.next(Duration::from_secs(1))?;
+            if want > 0 {
+                self.send("none", &topic, std::iter::once(codec_record("gaps", 1, base_time())))?;
+            }
+            while got.is_none() {
+                self.check(&|| format!("the record at offset {want}"))?;
+                got = r.next(Duration::from_secs(1))?;
+            }
+            self.equal(Some(want), got.map(|g| g.offset))?;
+        }
         Ok(String::new())
     }
 
