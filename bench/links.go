@@ -188,8 +188,8 @@ func (l *linked) backlog(ctx context.Context) error {
 	return nil
 }
 
-// lag includes the producer's way to the source, and the consumer's from the mirror. The first of
-// two durations warms the source.
+// lag includes the producer's way to the source, and the consumer's from the mirror. Eight
+// durations warm the source.
 func (l *linked) lag(ctx context.Context) error {
 	topic, err := l.mirror(ctx)
 	if err != nil {
@@ -201,12 +201,12 @@ func (l *linked) lag(ctx context.Context) error {
 		return err
 	}
 	defer producer.Close()
-	var delays distribution
+	var delays, acks distribution
 	var unread atomic.Int64
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer consumer.Close()
-	value, warm := payload(l.size), time.Now().Add(l.duration)
+	value, warm := payload(l.size), time.Now().Add(8*l.duration)
 	reading.Go(func() {
 		for got := (kgo.Fetches{}); !got.IsClientClosed() && ctx.Err() == nil; got = consumer.PollFetches(ctx) {
 			got.EachRecord(func(r *kgo.Record) {
@@ -216,9 +216,13 @@ func (l *linked) lag(ctx context.Context) error {
 			})
 		}
 	})
-	err = l.source.paced(ctx, producer, topic, 2*l.duration, func() []byte { unread.Add(1); return value }, func(time.Time, error) {})
+	err = l.source.paced(ctx, producer, topic, 9*l.duration, func() []byte { unread.Add(1); return value }, func(sent time.Time, _ error) {
+		if sent.After(warm) {
+			acks.add(time.Since(sent))
+		}
+	})
 	if err = cmp.Or(err, poll(ctx, "the last records", func() bool { return unread.Load() == 0 })); err == nil {
-		l.report(fmt.Sprintf("from the source's producer to the mirror's consumer, %d rec/s: %v", l.rate, &delays), p50(&delays), p99(&delays))
+		l.report(fmt.Sprintf("from the source's producer to the mirror's consumer, %d rec/s: %v; to the source's acknowledgement: %v", l.rate, &delays, &acks), p50(&delays), p99(&delays))
 	}
 	return err
 }

@@ -27,7 +27,7 @@ type LinkChange struct {
 
 // ChangeLink makes a change, and waits until this node's image has it. It may be called on any
 // node, after RequireVersion. The error matches ErrInvalidRequest if another change came first.
-func (c *Controller) ChangeLink(ctx context.Context, change LinkChange) error {
+func ChangeLink(ctx context.Context, c *Controller, change LinkChange) error {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeLink{ChangeLink: linkJSON(&change)}}, 1)
 	if err != nil {
 		return err

@@ -65,7 +65,7 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 		return nil
 	}
 	next.Version, next.Copied = next.Version+1, all
-	if err = d.Controller.ChangeLink(ctx, controller.LinkChange{Name: d.name, Link: &next}); err == nil {
+	if err = controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, Link: &next}); err == nil {
 		d.Logger.Info("ACLs follow the source of a link", "link", d.name, "acls", len(all))
 	}
 	return err

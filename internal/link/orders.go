@@ -64,7 +64,7 @@ func (s *Service) Carry(ctx context.Context, given metadata.LinkOrder) (result m
 		o.source, o.change = s.source(o.Name, next.Cluster), controller.LinkChange{Name: o.Name, Link: &next, Mirrors: map[uuid.UUID]*metadata.Mirror{}}
 		err = verbs[o.Verb](o, ctx)
 		if o.source.close(); err == nil && o.Execute {
-			err = s.Controller.ChangeLink(ctx, o.change)
+			err = controller.ChangeLink(ctx, s.Controller, o.change)
 		}
 		if o.result.Notes = slices.Concat(o.problems, o.notes); attempt == 5 || !errors.Is(err, controller.ErrInvalidRequest) {
 			return o.result, err

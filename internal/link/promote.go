@@ -67,7 +67,7 @@ func (d *driver) drain(ctx context.Context) (o outcome) {
 		}
 	}
 	if len(change.Mirrors) > 0 {
-		o.problem("promoting", d.Controller.ChangeLink(ctx, change))
+		o.problem("promoting", controller.ChangeLink(ctx, d.Controller, change))
 	}
 	return o
 }
@@ -212,7 +212,7 @@ func (r *running) finish(ctx context.Context, topics []*metadata.Topic, o *outco
 	}
 	slices.Sort(next.Promoted)
 	next.Promoted = slices.Compact(next.Promoted)
-	err := r.Controller.ChangeLink(ctx, change)
+	err := controller.ChangeLink(ctx, r.Controller, change)
 	if err == nil {
 		r.Logger.Info("mirrors were promoted", "link", r.name, "topics", len(change.Mirrors))
 	}

@@ -117,6 +117,11 @@ func TestAMirrorFailsIfCompactionMayHaveOvertakenIt(t *testing.T) {
 
 func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
+		l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
+		writeBatches(p, 80)
+		l.require(l.promote("t", false, 0).Ends[0] == p.End, "records are lost")
+	})
+	mirrored(t, "delete", func(l *linked, p *source.Partition) {
 		l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: "shop", Rate: 10_000}}, "")
 		writeBatches(p, 60)
 		l.source.Commit("shop", "t", 0, p.End)
