@@ -125,6 +125,8 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 	s.upload(30)
 	s.backUp("b")
 	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
+	key := s.keys(remote.Records)[1]
+	data := s.store.Objects[key]
 	o := s.loseSecondObject()
 	s.must(s.order(remote.Order{Restore: "t", From: "b"}))
 	s.must(s.Run(3 * time.Second))
@@ -134,6 +136,14 @@ func TestARestoreServesTheRecordsAroundAMissingObject(t *testing.T) {
 		t.Errorf("the first record is %d, and a lost one gives %v", first, err)
 	}
 	s.readsFrom(o.To)
+
+	s.must(s.store.Put(t.Context(), key, data))
+	s.must(s.Run(10 * time.Second))
+	s.says("restore it again")
+	s.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"t"}}, 4)
+	s.must(s.order(remote.Order{Restore: "t", From: "b"}))
+	s.must(s.Run(3 * time.Second))
+	s.readsFrom(0)
 }
 
 func TestABackupKeepsItsObjectsWithoutItsPin(t *testing.T) {

@@ -62,6 +62,36 @@ func TestAClusterAndItsCopyDeleteNothing(t *testing.T) {
 	}
 }
 
+// The copy replaces the marks of all nodes, and some of them see another's note before they notice.
+func TestTheNoteOfAStoppedCopyIsDeletedOnce(t *testing.T) {
+	s := newTiered(t, 3, []int32{1, 2, 3})
+	for node := range int32(2) { // Then the nodes look at different times.
+		s.Kill(node + 1)
+		s.must(s.Run(170 * ms))
+		s.must(s.Start(node + 1))
+		s.serves(node + 1)
+	}
+	s.upload(5)
+	marks, twin := s.keys("owner/run-"), engine.NewCluster(s.w.Config, unobserved{})
+	defer twin.StopAll()
+	for i, n := range twin.Nodes {
+		n.FS = s.w.Nodes[i].FS.CrashCloneWith(vfs.KeepUnsynced())
+		n.Boot(-1, vfs.KeepUnsynced())
+	}
+	exists := func(key string) bool { return len(s.keys(key)) > 0 }
+	if !twin.Run(time.Minute, func() bool { return !slices.ContainsFunc(marks, exists) }) {
+		t.Fatal("the copy has not replaced all of", marks)
+	}
+	const note = "owner/copied-1"
+	s.says(note)
+	s.must(s.Run(2 * time.Second))
+	s.lose(note)
+	if s.must(s.Run(5 * time.Second)); exists(note) {
+		t.Fatal("the note is back, though the copy has not run since")
+	}
+	s.upload(5)
+}
+
 func TestAnHeirKeepsTheScheduledBackupsThatItFinds(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
 	s.write(5)

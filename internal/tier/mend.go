@@ -46,6 +46,9 @@ func (j *job) mend(ctx context.Context) error {
 		if intact := lostTo - j.p.LogStart() - lost; intact > 0 {
 			loss = fmt.Errorf("%w, which ALSO DELETES the intact records at %d earlier offsets: save those first with chronik consume", loss, intact)
 		}
+		if j.origin != nil && !j.inPlace() { // Its objects have other names than the origin's.
+			loss = fmt.Errorf("%w; if they were missing during its restore, bring them back to their origin and restore it again", loss)
+		}
 	}
 	j.note(ctx, &j.loss, loss)
 	return nil

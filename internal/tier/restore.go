@@ -23,7 +23,7 @@ func (j *job) restore(ctx context.Context) error {
 		return err
 	}
 	src, end := from.List, j.p.HighWatermark()
-	inPlace := !j.origin.Foreign && from.Folder == j.t.Folder()
+	inPlace := j.inPlace()
 	step := partition.Import{From: end, Start: src.Start}
 	switch own := j.t.List(); {
 	case src.Mode != remote.Tiered:
@@ -55,6 +55,11 @@ func (j *job) restore(ctx context.Context) error {
 		j.suspect.Store(true)
 	}
 	return err
+}
+
+// inPlace says that the objects of the origin are in the partition's own folder.
+func (j *job) inPlace() bool {
+	return !j.origin.Foreign && remote.FolderOf(j.origin.Topic, j.p.Index()) == j.t.Folder()
 }
 
 func (j *job) originView(ctx context.Context) (remote.View, error) {

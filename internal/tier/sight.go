@@ -50,6 +50,8 @@ func (s *Service) Look(ctx context.Context) *Sight {
 	defer cancel()
 	if now.Err = s.see(limited, &now); now.Err == nil {
 		now.Err = s.showPresence(limited, &now)
+	} else if errors.Is(now.Err, errCopied) {
+		s.presence.shown = false // The note covers the loss of this process's mark too.
 	} else if limited.Err() != nil {
 		now.Err = fmt.Errorf("%w (%w)", errSilent, now.Err)
 	}
