@@ -241,7 +241,7 @@ func (c *cursor) commit(ctx context.Context, sent int64) error {
 			return err
 		}
 		c.start, c.end = a.LogStartOffset, a.HighWatermark
-		err := c.take(ctx, &c.at, a.RecordBatches, sent)
+		err := c.take(ctx, &c.at, a.RecordBatches, c.end, sent)
 		if c.saw(c.end, sent, c.at.End); err == nil {
 			err = c.trim(ctx, &c.at, c.start)
 		}

@@ -171,11 +171,12 @@ func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) 
 	return err
 }
 
-// take commits the whole batches of an answer to a fetch that was sent at a time.
-func (m *mirror) take(ctx context.Context, at *partition.Position, batches []byte, sent int64) error {
+// take commits the whole batches of an answer to a fetch that was sent at a time. sourceEnd is the
+// answer's high watermark.
+func (m *mirror) take(ctx context.Context, at *partition.Position, batches []byte, sourceEnd, sent int64) error {
 	for len(batches) > 0 {
 		c := partition.NewCopy(at, len(batches))
-		epoch, rest, refusal := m.convert(c, at, batches)
+		epoch, rest, refusal := m.convert(c, at, batches, sourceEnd)
 		if c.End() == at.End {
 			return refusal
 		}
@@ -197,7 +198,7 @@ func (m *mirror) take(ctx context.Context, at *partition.Position, batches []byt
 }
 
 // convert adds the batches of one leader epoch to c. It returns that epoch and the later batches.
-func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []byte) (epoch int32, rest []byte, err error) {
+func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []byte, sourceEnd int64) (epoch int32, rest []byte, err error) {
 	overtaken := m.mayBeOvertaken(at)
 	for len(batches) > 0 {
 		h, err := record.CheckHeader(batches)
@@ -211,7 +212,12 @@ func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []by
 			return epoch, nil, contradicted("the source's records at offset %d have a format from before Kafka 0.11: %w", c.End(), err)
 		case err != nil: // Another answer, or another of its replicas, may be sound.
 			return epoch, nil, fmt.Errorf("the source sends a damaged batch at offset %d: %w", c.End(), err)
-		case h.LastOffset() < c.End():
+		case h.LastOffset() < c.End(), h.BaseOffset > c.End() && overlaps(h, batches[h.Size():]):
+			// The CRC does not cover the base offset. Another answer might show only a gap.
+			return epoch, nil, contradicted("the source sends a damaged batch at offset %d: it claims offset %d, which is out of order", c.End(), h.BaseOffset)
+		case h.BaseOffset > c.End() && h.LastOffset() >= sourceEnd:
+			// This is not final, because Kafka reads its end before the batches.
+			return epoch, nil, fmt.Errorf("the source sends a damaged batch at offset %d: it claims offset %d, beyond the source's end", c.End(), h.BaseOffset)
 		case c.End() > at.End && h.LeaderEpoch != epoch:
 			return epoch, batches, nil
 		case overtaken && (h.BaseOffset > c.End() || h.Count <= h.LastOffsetDelta):
@@ -225,6 +231,12 @@ func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []by
 		batches = batches[h.Size():]
 	}
 	return epoch, nil, nil
+}
+
+// overlaps reports whether the rest of an answer begins before the end of a batch.
+func overlaps(h record.Header, rest []byte) bool {
+	next, err := record.CheckHeader(rest)
+	return err == nil && next.BaseOffset <= h.LastOffset()
 }
 
 // mayBeOvertaken reports whether the source may have removed a tombstone or marker for a record
