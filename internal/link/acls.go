@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/metadata"
 )
 
 // acls returns the source's ACLs of topics, groups and transactional ids, sorted. Without one of
@@ -45,6 +46,15 @@ func (c *source) acls(ctx context.Context, o *outcome) (all []auth.ACL, err erro
 	return slices.Compact(all), nil
 }
 
+// grantsAnother reports whether an ACL names and allows a topic that is no copy of the source's.
+func (d *driver) grantsAnother(img *metadata.Image, a auth.ACL) bool {
+	if a.Permission != auth.Allow || a.Resource.Type != auth.Topic || a.Resource.Pattern != auth.Literal {
+		return false
+	}
+	t := img.Topics.At(a.Resource.Name)
+	return t != nil && (t.Mirror == nil || t.Mirror.Link != d.name)
+}
+
 // copyACLs adds and removes ACLs in one change. Those that others have created here stay theirs. A
 // copy that was deleted here leaves the link's list, and the next pass creates it again.
 func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
@@ -56,10 +66,14 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 	if err != nil {
 		return err
 	}
-	here := d.Image().ACLs
+	img := d.Image()
 	all = slices.DeleteFunc(all, func(a auth.ACL) bool {
 		_, copied := slices.BinarySearchFunc(next.Copied, a, auth.ACL.Compare)
-		return copied != here.Has(a)
+		if !copied && !img.ACLs.Has(a) && d.grantsAnother(img, a) {
+			o.note("the ACL %q is skipped: the topic of that name here is no mirror of this link", a)
+			return true
+		}
+		return copied != img.ACLs.Has(a)
 	})
 	if slices.Equal(all, next.Copied) {
 		return nil

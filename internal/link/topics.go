@@ -106,7 +106,9 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 	}
 	topics := topicsOf(d.Image(), d.name, metadata.Copying, metadata.Draining)
 	if len(topics)+len(missing) > 0 { // After the move, clearing the source must not lock anybody out.
-		o.problem("copying ACLs", d.copyACLs(ctx, o))
+		if o.problem("copying ACLs, for which new topics wait", d.copyACLs(ctx, o)) {
+			missing = nil // An earlier ACL could allow what the source denies.
+		}
 	}
 	for batch := range slices.Chunk(missing, requestItems) {
 		for _, r := range d.Controller.CreateTopics(ctx, batch, false) {
