@@ -41,7 +41,7 @@ type linked struct {
 var linkLimits = link.Limits{Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms, Patience: 5 * time.Second}
 
 // playLinked runs a script on a cluster that has no other clients.
-func playLinked(o Options, script func(*linked)) (res Result) {
+func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)) (res Result) {
 	draw := engine.RandStreams(o.Seed)
 	set, l, ended := drawSettings(draw(4)), &linked{}, false
 	set.nodes, set.replication, set.tick, set.busy = 3, 3, 50*ms, false
@@ -62,6 +62,9 @@ func playLinked(o Options, script func(*linked)) (res Result) {
 		t.Links = func(c *link.Config) {
 			c.Limits, c.Dial = linkLimits, func(_ context.Context, _, addr string) (link.Conn, error) { return l.source.Dial(c.Clock, addr), nil }
 		}
+	}
+	for _, change := range changes {
+		change(&cfg)
 	}
 	w := engine.NewCluster(cfg, unobserved{})
 	load := clients.NewLoad(checks.NewModel(w, set.checks()), clients.Workload{Patience: clients.RequestTimeout})

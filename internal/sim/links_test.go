@@ -29,7 +29,7 @@ func TestMirrorsEqualTheirSourceUnderFaults(t *testing.T) {
 }
 
 // mirrored runs a script once the topic "t" is level with its source.
-func mirrored(t *testing.T, policy string, script func(l *linked, p *source.Partition)) {
+func mirrored(t *testing.T, policy string, script func(l *linked, p *source.Partition), changes ...func(*engine.Config)) {
 	t.Helper()
 	defer engine.SeedRandom(1)()
 	r := playLinked(Options{Seed: 1}, func(l *linked) {
@@ -39,7 +39,7 @@ func mirrored(t *testing.T, policy string, script func(l *linked, p *source.Part
 		l.create()
 		l.replicas(3, "t", 0, p.End)
 		script(l, p)
-	})
+	}, changes...)
 	if r.Violation != "" {
 		t.Fatal(r.Violation)
 	}

@@ -56,7 +56,7 @@ func (s *Service) askPins(q *Question) (all []Pinned) {
 }
 
 // pending returns the request that the job has yet to fulfil, or nil. Its end covers all records
-// that were acknowledged before it came.
+// that were acknowledged before it came, and of a mirror the stable ones.
 func (j *job) pending(ctx context.Context) (*pinning, error) {
 	j.s.mu.Lock()
 	pin := j.pin
@@ -70,6 +70,9 @@ func (j *job) pending(ctx context.Context) (*pinning, error) {
 			return nil, err
 		}
 		pin.end = j.p.HighWatermark()
+		if j.p.Mirror().Position().Active { // Its transactions stay open for as long as its link stands still.
+			pin.end = j.p.LastStable()
+		}
 		j.suspect.Store(true) // A backup must not inherit a loss.
 	}
 	if pin.end == 0 && j.t.Saved().Shares == nil {
