@@ -3,6 +3,7 @@ package wal
 import (
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -31,4 +32,39 @@ func TestABusyGroupIsAskedForACheckpointWhenItsLiveEntriesExceedTheLog(t *testin
 			}
 		})
 	}
+}
+
+// No group alone writes enough to be asked for a checkpoint, and the log's own files hardly grow.
+func TestManyGroupsWithExtentsLeaveAStartLittleToCopy(t *testing.T) {
+	disk := vfs.NewMem(1)
+	o := simOptions(disk)
+	o.ExtentBytes, o.FileBytes, o.MaxBytes = 32<<10, 256<<10, 1<<20
+	var asked []uint64
+	o.OnPinned = func(group, _ uint64) { asked = append(asked, group) }
+	l := mustOpen(t, o)
+	for id := uint64(1); id <= 40; id++ {
+		g, err := l.Create(id, firstState(), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		g.SetPlacer(allKept(1 << 30))
+	}
+	for i := uint64(2); i < 32; i++ {
+		for _, id := range l.Groups() {
+			l.Append(Write{Group: id, Entries: entries(i, i, 1, 8<<10), Sync: true})
+		}
+		drain(l)
+		for _, id := range asked {
+			l.Checkpoint(id, Checkpoint{Index: i, Term: 1}, nil)
+		}
+		asked = nil
+		drain(l)
+		o.Clock.(*clock.Sim).Advance(2 * rateWindow)
+	}
+	if !placing(l.Group(1)) {
+		t.Fatal("the groups have no extents")
+	}
+	disk.Kill()
+	disk.SetCapacity(disk.Used() + 3*o.MaxBytes + beginBytes)
+	mustOpen(t, o).Close()
 }

@@ -94,6 +94,7 @@ type extentWriter struct {
 	ends    []*placed // extents that the present group commit ends
 	cuts    []cut
 	grown   []*Group // groups whose extent has grown by another FileBytes
+	added   int64    // bytes put into extents since the live ones of all groups were counted
 	waiting bool     // the timer that sets idleDue is running
 	// abandoned: the present group commit replaces entries in extents, perhaps even some that it
 	// writes itself.
@@ -262,6 +263,7 @@ func (l *Log) put(g *Group, e *raftpb.Entry) extent.Place {
 	if x.Size()/l.opt.FileBytes != at.Off/l.opt.FileBytes {
 		l.wr.extents.grown = append(l.wr.extents.grown, g)
 	}
+	l.wr.extents.added += int64(len(e.Data))
 	x.staged = append(x.staged, stagedEntry{e.Index, at.Off})
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -549,6 +551,10 @@ func (l *Log) askForCheckpoints() {
 	}
 	clear(l.wr.extents.grown)
 	l.wr.extents.grown = l.wr.extents.grown[:0]
+	if l.wr.extents.added >= l.opt.MaxBytes/4 {
+		l.wr.extents.added = 0
+		boundCopies(l)
+	}
 }
 
 // endExtents ends the extents of all groups, because the log is being closed.

@@ -240,6 +240,30 @@ type leftover struct {
 	early bool
 }
 
+// boundCopies keeps what a start would copy near twice MaxBytes, however many groups have extents.
+// Above that, it asks those for a checkpoint that have at least the mean. The writer calls it.
+func boundCopies(l *Log) {
+	type share struct {
+		group, last uint64
+		bytes       int64
+	}
+	var shares []share
+	var total int64
+	for _, id := range l.Groups() {
+		if g := l.Group(id); g != nil && len(g.extents) > 0 {
+			g.mu.Lock()
+			s := share{id, g.locFirst + uint64(len(g.locs)) - 1, g.liveBytes(l.opt.MaxBytes / 2)}
+			g.mu.Unlock()
+			shares, total = append(shares, s), total+s.bytes
+		}
+	}
+	for _, s := range shares {
+		if total > 2*l.opt.MaxBytes && s.bytes >= total/int64(len(shares)) {
+			l.opt.OnPinned(s.group, s.last)
+		}
+	}
+}
+
 // beginBytes is the space that a start needs for the new log file and its first zeros.
 const beginBytes = 2 * zeroChunk
 
