@@ -86,8 +86,9 @@ func (s *scanner) run(search bool) {
 			s.pos, s.next, s.sum = s.pos+int64(len(b)), h.LastOffset()+1, s.sum+record.Sum(h)
 			continue
 		}
-		h, short := record.ParseHeader(s.read(s.pos, record.BatchOverhead))
-		zeros := short == nil && h == record.Header{}
+		b = s.read(s.pos, record.BatchOverhead)
+		h, _ = record.ParseHeader(b)
+		zeros := slices.Max(b) == 0 // those that fill an extent's last page may be fewer than a header
 		switch {
 		case zeros && !search:
 			return

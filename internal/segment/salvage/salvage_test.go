@@ -117,6 +117,7 @@ func TestForeignBatchesAreLeftOut(t *testing.T) {
 		"behind a torn write":           {slices.Concat(later, later[:30], foreign), row, []int64{0, 1}, 1},
 		"behind an extent":              {slices.Concat(later, zeros, foreign), row, []int64{0, 1}, 0},
 		"the same without a checkpoint": {slices.Concat(later, zeros, foreign), nil, []int64{0, 1}, 1},
+		"few zeros fill the last page":  {slices.Concat(later, zeros[1:]), row, []int64{0, 1}, 0},
 		"in a damaged batch's value":    {nested, nil, []int64{0, 2}, 1},
 	} {
 		if got, damaged := (disk{content: slices.Concat(flushed, c.rest)}).scan(t, c.row); !slices.Equal(got, c.want) || damaged != c.damaged {
