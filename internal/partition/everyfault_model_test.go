@@ -111,7 +111,7 @@ func (x *trial) place(extents []*extent.File, e raftpb.Entry) {
 	for i, f := range extents {
 		x.nodes[i].places[e.Index] = extent.Place{File: f, Off: f.Size()}
 		f.Stage(e.Data)
-		_, err := f.Write(extent.Buffered)
+		_, err := f.Write(extent.Direct)
 		must(x.t, err)
 	}
 }

@@ -82,6 +82,7 @@ func (x *trial) layoutOf(nd *node) layout {
 	}
 	for _, row := range nd.rows() {
 		block, from := tinyBlock{log: nd.fileOf(row, manifest.Log), seal: nd.fileOf(row, manifest.Seal)}, row.Base
+		l.sizes[block.log] = min(l.sizes[block.log], row.End.Pos+128) // an extent's uncommitted batch, and a few of its zeros
 		for _, b := range x.parse(nd.backUp(block.log)[:row.End.Pos]) {
 			to := b.BaseOffset + 1
 			if block.bytes.to += int64(len(b.raw)); block.bytes.to == row.End.Pos {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/extent"
 	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/segment/files"
@@ -57,6 +58,33 @@ func TestOnlyCheckedAndCachedBytesAreSent(t *testing.T) {
 	}
 	if flip(r.paths()[0], 50<<10).do(r.disk); sent(0) || len(r.Damage()) != 1 {
 		t.Error("damaged bytes are sent, or are not flagged")
+	}
+}
+
+// Whatever the page cache has of a direct write comes from the disk. That includes the end of the
+// batch before it, whose page is written again.
+func TestDirectlyWrittenBytesAreCheckedBeforeTheyAreSent(t *testing.T) {
+	h := history(2, 2*files.MinSpan)
+	for _, way := range []extent.Way{extent.Buffered, extent.Direct} {
+		r := inMemory(Config{})
+		x := r.extent(h[:1], 1)
+		at := extent.Place{File: x, Off: x.Stage(h[1])}
+		must(x.Write(way))
+		check(r.Append(h[1], at, false))
+		for i, batch := range h {
+			for _, want := range []bool{way == extent.Buffered, true} {
+				b, _, sent := r.send(Request{Offset: header(batch).BaseOffset, Limit: all, MaxBytes: len(batch)})
+				if sent != want || !bytes.Equal(b, batch) {
+					t.Errorf("way %d, batch %d: %d bytes, sent %v, want %v", way, i, len(b), sent, want)
+				}
+			}
+		}
+		if r.checkpoint().scrub(); len(r.Damage()) > 0 {
+			t.Errorf("way %d: the scrubber finds %v", way, r.Damage())
+		}
+		after := r.afterPowerCut()
+		check(after.tidy())
+		check(newModel(0, h).sound(after))
 	}
 }
 
