@@ -224,7 +224,8 @@ func (s *mirrorState) observe(h *record.Header, producers *producerTable) {
 // fetch is Partition.fetch without fillers, on which some clients stall. If only fillers are left,
 // the last one tells the client where the log ends.
 func (m *Mirror) fetch(req FetchRequest) (FetchResult, error) {
-	if req.Offset >= m.filled.Load() {
+	// A restore does not see the batches that stay in the bucket.
+	if t := m.p.Tier(); req.Offset >= m.filled.Load() && (!t.hasOrigin || req.Offset >= t.LocalStart()) {
 		return m.p.fetch(req)
 	}
 	for req.Span = false; ; req.LastFetchedEpoch = -1 {

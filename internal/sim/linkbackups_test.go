@@ -4,8 +4,12 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/remote"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/source"
@@ -24,16 +28,47 @@ func TestABackupDoesNotWaitForATransactionOfALostSource(t *testing.T) {
 			p.Write(1)
 			l.replicas(3, "t", 0, p.End)
 			l.source.Down = true
-			l.until(func() error { return l.Order(remote.Order{Create: "b"}) })
-			l.until(func() error {
-				if all, _, _ := remote.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != remote.Done {
-					return fmt.Errorf("the backups are %+v", all)
-				}
-				return nil
-			})
-			l.until(func() error { return l.Order(remote.Order{Restore: "t", From: "b", As: "u"}) })
+			l.restoreCopy()
 			l.require(l.produce("u", 0, 0) == stable, "the restored topic does not end at offset %d", stable)
 			l.compare(l.replicas(3, "u", 0, stable+1)[0], p, stable)
 		}, func(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) })
 	}
+}
+
+// restoreCopy backs the topic "t" up, and restores it as "u".
+func (l *linked) restoreCopy() {
+	l.until(func() error { return l.Order(remote.Order{Create: "b"}) })
+	l.until(func() error {
+		if all, _, _ := remote.ListBackups(context.Background(), l.w.Config.Store); len(all) != 1 || all[0].State != remote.Done {
+			return fmt.Errorf("the backups are %+v", all)
+		}
+		return nil
+	})
+	l.until(func() error { return l.Order(remote.Order{Restore: "t", From: "b", As: "u"}) })
+}
+
+func TestARestoredTieredMirrorHidesItsFillers(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, p *source.Partition) {
+		node := l.w.Nodes[0].Process
+		l.w.Spawn(node, func() {
+			node.Core.Controller().AlterConfigs(context.Background(), []controller.ConfigChange{{
+				Resource: controller.Resource{Type: controller.ResourceTopic, Name: "t"}, Ops: []config.Op{{Name: "remote.storage.enable", Value: new("true")}},
+			}}, false)
+		})
+		gap := p.End
+		p.End += 1000
+		writeBatches(p, 5)
+		l.Sleep(2 * time.Second)
+		l.restoreCopy()
+		l.produce("u", 0, 0)
+		u := l.replicas(3, "u", 0, p.End+1)[0]
+		l.require(u.Tier().LocalStart() == p.End, "the restored records are not in the bucket alone")
+		l.until(func() error {
+			res, err := u.Fetch(partition.FetchRequest{Offset: gap, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
+			if h, _ := record.ParseHeader(res.Records); err == nil && h.BaseOffset != gap+1000 {
+				return fmt.Errorf("a consumer gets the batch %+v", h)
+			}
+			return err
+		})
+	}, func(c *engine.Config) { withStore(c, engine.RandStreams(1)(6), nil, config.Remote{}) })
 }
