@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -55,6 +56,17 @@ func (d *driver) grantsAnother(img *metadata.Image, a auth.ACL) bool {
 	return t != nil && (t.Mirror == nil || t.Mirror.Link != d.name)
 }
 
+// deniesAny reports whether an ACL is a denial that covers one of some topics.
+func deniesAny(a auth.ACL, topics []string) bool {
+	on := a.Resource
+	return a.Permission == auth.Deny && on.Type == auth.Topic && slices.ContainsFunc(topics, func(name string) bool {
+		if on.Pattern == auth.Literal {
+			return on.Name == name || on.Name == "*"
+		}
+		return strings.HasPrefix(name, on.Name)
+	})
+}
+
 // copyACLs adds and removes ACLs in one change. Those that others have created here stay theirs. A
 // copy that was deleted here leaves the link's list, and the next pass creates it again.
 func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
@@ -67,6 +79,14 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 		return err
 	}
 	img := d.Image()
+	promoted, listed := namesOf(topicsOf(img, d.name, metadata.Promoting, metadata.Promoted)), len(all)
+	for _, a := range next.Copied { // Clearing a moved topic from the source must not open it here.
+		if _, there := slices.BinarySearchFunc(all[:listed], a, auth.ACL.Compare); !there && deniesAny(a, promoted) {
+			o.note("the ACL %q is gone at the source, and stays until you remove it here: it covers a promoted topic", a)
+			all = append(all, a)
+		}
+	}
+	slices.SortFunc(all, auth.ACL.Compare)
 	all = slices.DeleteFunc(all, func(a auth.ACL) bool {
 		_, copied := slices.BinarySearchFunc(next.Copied, a, auth.ACL.Compare)
 		if !copied && !img.ACLs.Has(a) && d.grantsAnother(img, a) {

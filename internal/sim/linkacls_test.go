@@ -42,3 +42,17 @@ func TestALinkGrantsNoTopicThatOnlySharesItsName(t *testing.T) {
 		l.awaitStatus("is no mirror of this link")
 	})
 }
+
+func TestAPromotedTopicKeepsItsDenials(t *testing.T) {
+	mirrored(t, "delete", func(l *linked, _ *source.Partition) {
+		l.source.Create("u", "delete", 0)
+		denial := readingACL("t", "eve", "*", auth.Deny)
+		l.source.ACLs = []auth.ACL{denial, readingACL("u", "eve", "*", auth.Deny)}
+		l.promote("t", false, 0)
+		l.source.ACLs = nil
+		l.Sleep(3 * linkLimits.TopicsEvery)
+		got := l.w.LatestImage().ACLs.List(auth.Everything)
+		l.require(len(got) == 1 && got[0] == denial, "the ACLs are %v", got)
+		l.awaitStatus("it covers a promoted topic")
+	})
+}
