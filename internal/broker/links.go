@@ -48,6 +48,9 @@ func carryLinkOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to
 		if err == nil {
 			result, err = b.cfg.Links.Carry(ctx, o)
 		}
+		if p := b.policy(); o.Settings.ACLs && (p == nil || p.Trial) {
+			result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")
+		}
 		if log := (changeLog{b: b, rc: rc}); err != nil {
 			result.Error = *messageOf(err)
 		} else if o.Execute {

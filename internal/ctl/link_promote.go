@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,11 +83,15 @@ func promote(ctx context.Context, s *session, what metadata.LinkOrder) error {
 		if err != nil {
 			return fmt.Errorf("stopped waiting, and the cluster goes on: %w", err)
 		}
-		if !what.Execute || !slices.ContainsFunc(l.Mirrors, underWay) {
-			return printPromotion(s, l, what)
-		}
+		done := !what.Execute || !slices.ContainsFunc(l.Mirrors, underWay)
 		for _, note := range l.Notes {
-			s.note(note)
+			rest, waits := strings.CutPrefix(note, "the promotion of ")
+			if topic, _, _ := strings.Cut(rest, " "); !waits || !done && slices.Contains(names, topic) {
+				s.note(note)
+			}
+		}
+		if done {
+			return printPromotion(s, l, what)
 		}
 		_ = clock.Sleep(ctx, clock.System{}, min(100*time.Millisecond+time.Since(began)/20, time.Second)) // The next request fails too.
 	}
@@ -112,6 +117,11 @@ func printPromotion(s *session, l ops.Link, what metadata.LinkOrder) error {
 	})
 	if !what.Execute {
 		fmt.Fprintln(s.errs, errNotExecuted)
+		for _, m := range l.Mirrors {
+			if !what.Force && l.State(m) == "failed" {
+				err = errors.Join(err, fmt.Errorf("%s has failed, so only --force promotes it", m.Name))
+			}
+		}
 	} else if i := slices.IndexFunc(l.Mirrors, func(m metadata.MirrorStatus) bool { return m.ReadOnly() }); i >= 0 {
 		return fmt.Errorf("%s is still a mirror: %s", l.Mirrors[i].Name, l.Mirrors[i].Note)
 	}

@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"sync"
@@ -21,6 +22,17 @@ type comparedTopic struct {
 	Compacted  int64  `json:"compacted"`
 	Lag        int64  `json:"lag"`
 	Difference string `json:"difference,omitempty"`
+}
+
+// verdict returns nil if a topic in a state equals its source, or is catching up with it.
+func (t comparedTopic) verdict(state string) error {
+	switch {
+	case t.Difference != "":
+		return fmt.Errorf("%s differs from its source", t.Topic)
+	case state == "failed", t.Lag > 0 && (state == "paused" || state == "waiting"):
+		return fmt.Errorf("%s lacks %d offsets, and its state is %s: see chronik link status", t.Topic, t.Lag, state)
+	}
+	return nil
 }
 
 func linkVerify(o *options) *cobra.Command {
@@ -44,9 +56,7 @@ func linkVerify(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if t.Difference != "" {
-					verdict = fmt.Errorf("%s differs from its source", t.Topic)
-				}
+				verdict = errors.Join(verdict, t.verdict(l.State(m)))
 				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted), fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
 			}
 			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), verdict)
@@ -55,7 +65,10 @@ func linkVerify(o *options) *cobra.Command {
 
 func compareTopic(ctx context.Context, s *session, what metadata.LinkOrder, m metadata.MirrorStatus) (comparedTopic, error) {
 	var mu sync.Mutex
-	t := comparedTopic{Topic: m.Name, Lag: m.Lag}
+	t := comparedTopic{Topic: m.Name}
+	if !m.ReadOnly() {
+		t.Lag = m.Lag
+	}
 	err := remote.Parallel(clock.System{}, len(m.Partitions), 4, func(i int) error {
 		step := what
 		step.Topics, step.Partition = []string{m.Name}, int32(i)
@@ -69,6 +82,9 @@ func compareTopic(ctx context.Context, s *session, what metadata.LinkOrder, m me
 			mu.Lock()
 			if t.Equal, t.Compacted = t.Equal+c.Equal, t.Compacted+c.Compacted; c.Difference != "" {
 				t.Difference, end = fmt.Sprintf("partition %d: %s", i, c.Difference), 0
+			}
+			if step.From >= end {
+				t.Lag += c.Lag
 			}
 			mu.Unlock()
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ops"
 )
@@ -147,6 +148,9 @@ func (s *session) trim(ctx context.Context, found ops.Places) error {
 	var errs []error
 	rows := []trimRow{}
 	for _, r := range deleted.Sorted() {
+		if errors.Is(r.Err, kerr.PolicyViolation) {
+			r.Err = fmt.Errorf("%w (a mirror follows the trims of its source, and cleanup.policy=compact allows none)", r.Err)
+		}
 		if r.Err != nil {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 			continue

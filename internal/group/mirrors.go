@@ -36,10 +36,17 @@ type Copied struct {
 	Version int64
 }
 
-// Copy commits the offsets that have changed, except those that the group uses here. After an error
-// the caller tries again.
-func Copy(c *Coordinator, id string, offsets []Copied, done func(error)) {
-	askError(c, id, 0, done, func(s *shard, done func(error)) {
+// Copy commits the offsets that have changed, except those that the group uses here. done gets the
+// topic of each of those that differs. After an error the caller tries again.
+func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, err error)) {
+	var kept []string
+	askError(c, id, 0, func(err error) {
+		if err != nil {
+			done(nil, err)
+			return
+		}
+		done(kept, nil)
+	}, func(s *shard, done func(error)) {
 		if slices.ContainsFunc(offsets, func(o Copied) bool { m := c.cfg.mirror(o.Topic); return m == nil || m.Version != o.Version }) {
 			s.Reply(func() { done(ErrNotAvailable) })
 			return
@@ -59,6 +66,8 @@ func Copy(c *Coordinator, id string, offsets []Copied, done func(error)) {
 			same := known && old.offset == o.Offset && old.metadata == o.Metadata && len(g.writes) == 0
 			if !moved && !same {
 				changed = append(changed, o.CommitPartition)
+			} else if moved && (!known || old.offset != o.Offset) {
+				kept = append(kept, o.Topic)
 			}
 		}
 		g.commitForLink(s, changed, done)

@@ -37,6 +37,7 @@ type Answer struct {
 	Problems, Notes []string
 	Cluster         string
 	Compared        metadata.Compared
+	Kept            groupsByTopic `json:",omitempty"` // see uncopied
 }
 
 // report is a leader's word on a partition. It has only committed facts, so a deposed leader's is
@@ -72,7 +73,7 @@ func (s *Service) Answer(ctx context.Context, q Question) (a Answer, _ error) {
 		_, err = from.connect(ctx, "")
 		a.Cluster = from.cluster
 	case q.Offsets != nil:
-		err = s.commitOffsets(ctx, q.Offsets)
+		a.Kept, err = s.commitOffsets(ctx, q.Offsets)
 	case q.Gaps != nil:
 		err = s.await(ctx, 1, func(_ int, done func(error)) { group.Advance(s.Groups, q.Shard, q.Gaps, done) })
 	case q.Verify != nil:

@@ -55,7 +55,12 @@ func (d *driver) step(ctx context.Context) {
 	if changed || !d.Clock.Now().Before(d.offsetsAt) {
 		var o outcome
 		if topics := topicsOf(d.Image(), d.name, metadata.Copying); len(topics) > 0 {
-			_, err := d.copyOffsets(ctx, topics, false)
+			groups, err := d.copyOffsets(ctx, topics, false)
+			for _, t := range topics {
+				if kept := groups.kept.of(t.Name); len(kept) > 0 {
+					o.note("the groups %q have read %s here, so their offsets are not copied: if that was a test, stop it, and run chronik group delete here before you promote", kept, t.Name)
+				}
+			}
 			o.problem("copying groups' offsets", err)
 		}
 		o.problem("watching the promoted topics at the source", d.watchPromoted(ctx, &o))
@@ -63,11 +68,17 @@ func (d *driver) step(ctx context.Context) {
 		if d.failures++; o.problems == nil {
 			d.failures = 0
 		} else if d.failures < 3 { // An election on either side is no problem yet.
-			o, d.offsetsAt = outcome{}, d.Clock.Now().Add(d.Tick)
+			o.problems, d.offsetsAt = nil, d.Clock.Now().Add(d.Tick)
 		}
 		d.findings.set(dutyOffsets, o)
 	}
 	d.findings.set(dutyDraining, d.drain(ctx))
+}
+
+// saveCommand returns the command that prints a partition's committed records from an offset on,
+// with their keys, headers and times.
+func saveCommand(topic string, index int32, from int64) string {
+	return fmt.Sprintf("chronik consume %s --partition %d --from %d --until-end --isolation committed -o json", topic, index, from)
 }
 
 // watchPromoted reports the promoted topics of which the source has more.
@@ -86,12 +97,16 @@ func (d *driver) watchPromoted(ctx context.Context, o *outcome) error {
 		return err
 	}
 	for _, t := range topics {
-		more := int64(0)
+		more, first := int64(0), int32(0)
 		for _, p := range l.leaders([]*metadata.Topic{t}) {
+			if more == 0 {
+				first = p.Partition
+			}
 			more += max(ends[p.TopicPartition]-endAt(t.Mirror.Ends, p.Partition), 0)
 		}
 		if back := theirs[t.Name]; more > 0 && (back == nil || back.Topic != t.ID || back.PromotedAt < t.Mirror.PromotedAt) {
-			o.problem(t.Name, fmt.Errorf("the source has %d offsets beyond the promotion, which this cluster lacks: stop its producers there, and save those records with chronik consume", more))
+			o.problem(t.Name, fmt.Errorf("the source has %d offsets beyond the promotion, which this cluster lacks: stop its producers, and save those records there, beginning with %s",
+				more, saveCommand(t.Name, first, endAt(t.Mirror.Ends, first))))
 		}
 	}
 	return missing

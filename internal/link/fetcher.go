@@ -43,6 +43,7 @@ type fetcher struct {
 	session   map[fetchKey]fetchPoint
 	id, epoch int32
 	rounds    int
+	dialed    int // source.dialed at the last answer
 }
 
 type fetchKey struct {
@@ -63,6 +64,7 @@ type cursor struct {
 	// start and end are the source's, by its last answer. end is -1 without one.
 	start, end int64
 	idleUntil  time.Time
+	resumed    bool // the source continues the mirror, as seen on this connection
 }
 
 func (c *cursor) key() fetchKey { return fetchKey{c.of.Topic, c.from.Partition} }
@@ -75,6 +77,8 @@ func (c *cursor) point() fetchPoint {
 	}
 	if c.start > c.at.End {
 		p.offset, p.lastEpoch = c.start, -1
+	} else if c.rereads() {
+		p.offset--
 	}
 	return p
 }
@@ -167,7 +171,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 	switch {
 	case err != nil:
 		return err
-	case resp.ErrorCode != 0 && f.epoch != 0: // The session is lost.
+	case f.reconnected(due), resp.ErrorCode != 0 && f.epoch != 0: // The session is lost.
 		f.epoch = 0
 		return nil
 	case resp.ErrorCode != 0:
@@ -198,7 +202,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 		if c.answer = answers[c.key()]; c.answer == nil && c.end >= 0 {
 			c.saw(c.end, sent, c.at.End)
 		}
-		if c.answer != nil && c.answer.ErrorCode == kerr.OffsetOutOfRange.Code {
+		if c.outside() {
 			outside = append(outside, c)
 		} else if c.answer != nil || c.end >= 0 && c.unsaved(&c.at) {
 			writes.Go(func() { f.conclude(ctx, c, c.commit(ctx, sent)) })
@@ -237,6 +241,12 @@ func (c *cursor) commit(ctx context.Context, sent int64) error {
 			return contradicted("the source has truncated its log: its epoch %d ends at offset %d, and the mirror has records of epoch %d up to %d",
 				a.DivergingEpoch.Epoch, a.DivergingEpoch.EndOffset, lastEpoch(&c.at), c.at.End)
 		}
+		if c.rereads() {
+			if same, err := c.resume(); !same {
+				return err
+			}
+		}
+		c.resumed = true
 		if err := c.skipDeleted(ctx, a.HighWatermark); err != nil {
 			return err
 		}

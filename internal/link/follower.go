@@ -47,7 +47,9 @@ func (r *running) follow(ctx context.Context) {
 		for _, m := range mirrors {
 			from, missing := f.layout.leader(m.p.Topic(), m.of, m.p.Index())
 			if missing != nil {
-				m.wait(cmp.Or(err, missing))
+				if err == nil || !m.gone() {
+					m.wait(cmp.Or(err, missing))
+				}
 				f.outdated.Store(true)
 				continue
 			}

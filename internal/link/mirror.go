@@ -101,6 +101,13 @@ func (m *mirror) wait(why error) {
 	m.obstacle = why
 }
 
+// gone reports whether the source's last word was that it has deleted the topic.
+func (m *mirror) gone() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return errors.Is(m.obstacle, errGone)
+}
+
 // saw notes an end that the source had at a time or later, and the mirror's end.
 func (m *mirror) saw(sourceEnd, when, end int64) {
 	m.mu.Lock()
@@ -164,6 +171,10 @@ func (m *mirror) skip(ctx context.Context, at *partition.Position, to int64) err
 // trim lets the log start follow the source's.
 func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) (err error) {
 	if start = min(start, at.End); start > at.Start {
+		// A trim names no position. This write shows that the source's came before any promotion.
+		if err := m.p.Mirror().Change(ctx, at, at.MirrorState, false); err != nil {
+			return err
+		}
 		if err = m.p.Tier().Trim(ctx, start); err == nil {
 			at.Start = start
 		}
@@ -172,9 +183,9 @@ func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) 
 }
 
 // take commits the whole batches of an answer to a fetch that was sent at a time. sourceEnd is the
-// answer's high watermark.
+// answer's high watermark. It stops after about partition.MaxGap offsets, which bounds the fillers.
 func (m *mirror) take(ctx context.Context, at *partition.Position, batches []byte, sourceEnd, sent int64) error {
-	for len(batches) > 0 {
+	for from := at.End; len(batches) > 0 && at.End-from < partition.MaxGap; {
 		c := partition.NewCopy(at, len(batches))
 		epoch, rest, refusal := m.convert(c, at, batches, sourceEnd)
 		if c.End() == at.End {
@@ -200,7 +211,7 @@ func (m *mirror) take(ctx context.Context, at *partition.Position, batches []byt
 // convert adds the batches of one leader epoch to c. It returns that epoch and the later batches.
 func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []byte, sourceEnd int64) (epoch int32, rest []byte, err error) {
 	overtaken := m.mayBeOvertaken(at)
-	for len(batches) > 0 {
+	for len(batches) > 0 && c.End()-at.End < partition.MaxGap {
 		h, err := record.CheckHeader(batches)
 		if err == nil && h.Size() > config.MaxBatchBytes {
 			return epoch, nil, contradicted("the source's batch at offset %d has %d bytes, and Chronik takes at most %d", h.BaseOffset, h.Size(), config.MaxBatchBytes)
@@ -220,7 +231,7 @@ func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []by
 			return epoch, nil, fmt.Errorf("the source sends a damaged batch at offset %d: it claims offset %d, beyond the source's end", c.End(), h.BaseOffset)
 		case c.End() > at.End && h.LeaderEpoch != epoch:
 			return epoch, batches, nil
-		case overtaken && (h.BaseOffset > c.End() || h.Count <= h.LastOffsetDelta):
+		case overtaken && m.compacted(h, c.End()):
 			return epoch, nil, contradicted("the source has compacted offset %d while the mirror lagged by more than delete.retention.ms, so deletions may be missing: raise that config at the source", c.End())
 		default:
 			if err := c.Add(h, batches[:h.Size()]); err != nil {
@@ -231,6 +242,15 @@ func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []by
 		batches = batches[h.Size():]
 	}
 	return epoch, nil, nil
+}
+
+// compacted reports whether the source has removed records between an offset and the end of a
+// batch. The offsets that the source of an adopted topic has skipped never had any.
+func (m *mirror) compacted(h record.Header, from int64) bool {
+	if i := int(m.p.Index()); i < len(m.of.Ends) && from >= m.of.Ends[i] {
+		from = max(from, m.of.Ends[i]+m.of.Skip)
+	}
+	return h.LastOffset() >= from && (h.BaseOffset > from || h.Count <= h.LastOffsetDelta)
 }
 
 // overlaps reports whether the rest of an answer begins before the end of a batch.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -72,15 +74,38 @@ type offsetPass struct {
 	final   bool
 	topics  map[string]*metadata.Topic
 	reports reports
-	// reading has the groups with members at the source, by topic.
-	reading map[string][]string
+	uncopied
 }
 
-// copyOffsets copies as many offsets as it can. It returns offsetPass.reading and the first error.
-func (d *driver) copyOffsets(ctx context.Context, topics []*metadata.Topic, final bool) (map[string][]string, error) {
+// groupsByTopic has ids in any order, some perhaps twice.
+type groupsByTopic map[string][]string
+
+// of lists a topic's groups for people.
+func (g groupsByTopic) of(topic string) []string {
+	return some(slices.Compact(slices.Sorted(slices.Values(g[topic]))))
+}
+
+// uncopied names the groups that may not go on here where they stop at the source. Those in reading
+// have members there. Those in kept have used the mirror, and have other offsets than there.
+type uncopied struct{ reading, kept groupsByTopic }
+
+// warning returns the note for a topic's promotion, which may be empty.
+func (u uncopied) warning(topic string) string {
+	var notes []string
+	if groups := u.reading.of(topic); len(groups) > 0 {
+		notes = append(notes, fmt.Sprintf("the groups %q had members at the source, whose later commits are not copied", groups))
+	}
+	if groups := u.kept.of(topic); len(groups) > 0 {
+		notes = append(notes, fmt.Sprintf("the groups %q have read it here, and lack the source's offsets: if that was a test, set them with chronik group seek", groups))
+	}
+	return strings.Join(notes, "; ")
+}
+
+// copyOffsets copies as many offsets as it can. The error is the first one.
+func (d *driver) copyOffsets(ctx context.Context, topics []*metadata.Topic, final bool) (uncopied, error) {
 	first := d.listGroups(ctx)
 	if len(d.groups) == 0 {
-		return nil, first
+		return uncopied{}, first
 	}
 	var read []kmsg.OffsetFetchResponseGroup
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(d.groups)), groupsAtOnce) {
@@ -91,14 +116,14 @@ func (d *driver) copyOffsets(ctx context.Context, topics []*metadata.Topic, fina
 	}
 	l, err := d.source.layout(ctx, namesOf(topics)) // afterwards, since offsets go by name
 	if err != nil {
-		return nil, err
+		return uncopied{}, err
 	}
-	pass := offsetPass{final, map[string]*metadata.Topic{}, d.survey(ctx, "", topics).Reports, map[string][]string{}}
+	pass := offsetPass{final, map[string]*metadata.Topic{}, d.survey(ctx, "", topics).Reports, uncopied{groupsByTopic{}, groupsByTopic{}}}
 	for _, t := range topics {
 		if _, err := l.topic(t.Name, t.Mirror); err == nil {
 			pass.topics[t.Name] = t
 		} else if final {
-			return nil, err
+			return uncopied{}, err
 		}
 	}
 	for groups := range slices.Chunk(read, groupsAtOnce) {
@@ -114,9 +139,9 @@ func (d *driver) copyOffsets(ctx context.Context, topics []*metadata.Topic, fina
 				delete(d.groups, g.Group)
 			}
 		}
-		first = cmp.Or(first, d.sendOffsets(ctx, copies))
+		first = cmp.Or(first, d.sendOffsets(ctx, copies, pass.kept))
 	}
-	return pass.reading, first
+	return pass.uncopied, first
 }
 
 // convert returns a group's offsets for the mirrors. None is beyond its mirror's end.
@@ -148,8 +173,8 @@ func (p *offsetPass) convert(g *kmsg.OffsetFetchResponseGroup, hasMembers bool) 
 	return out, err
 }
 
-// sendOffsets gives groups' offsets to their coordinators.
-func (d *driver) sendOffsets(ctx context.Context, copies map[string][]group.Copied) (first error) {
+// sendOffsets gives groups' offsets to their coordinators, and adds to uncopied.kept.
+func (d *driver) sendOffsets(ctx context.Context, copies map[string][]group.Copied, kept groupsByTopic) (first error) {
 	ctx, cancel := clock.WithTimeout(ctx, d.Clock, d.Timeout)
 	defer cancel()
 	byNode := map[int32]map[string][]group.Copied{}
@@ -164,24 +189,37 @@ func (d *driver) sendOffsets(ctx context.Context, copies map[string][]group.Copi
 		byNode[node][id] = copies[id]
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
-		_, err := d.ask(ctx, node, Question{Offsets: byNode[node]})
+		a, err := d.ask(ctx, node, Question{Offsets: byNode[node]})
+		for topic, groups := range a.Kept {
+			kept[topic] = append(kept[topic], groups...)
+		}
 		first = cmp.Or(first, err)
 	}
 	return first
 }
 
 // commitOffsets is the coordinator's side of sendOffsets.
-func (s *Service) commitOffsets(ctx context.Context, copies map[string][]group.Copied) error {
+func (s *Service) commitOffsets(ctx context.Context, copies map[string][]group.Copied) (groupsByTopic, error) {
 	if _, err := s.Controller.Read(ctx); err != nil { // for group.Copied.Version
-		return err
+		return nil, err
 	}
 	ids := slices.Sorted(maps.Keys(copies))
-	return s.await(ctx, len(ids), func(i int, done func(error)) {
-		group.Copy(s.Groups, ids[i], copies[ids[i]], func(err error) {
+	var mu sync.Mutex
+	kept := groupsByTopic{}
+	err := s.await(ctx, len(ids), func(i int, done func(error)) {
+		group.Copy(s.Groups, ids[i], copies[ids[i]], func(topics []string, err error) {
+			mu.Lock()
+			for _, topic := range slices.Compact(topics) {
+				kept[topic] = append(kept[topic], ids[i])
+			}
+			mu.Unlock()
 			if err != nil {
 				err = fmt.Errorf("group %q: %w", ids[i], err)
 			}
 			done(err)
 		})
 	})
+	mu.Lock() // After a timeout some groups are still to answer.
+	defer mu.Unlock()
+	return maps.Clone(kept), err
 }

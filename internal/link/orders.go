@@ -86,7 +86,8 @@ func (o *order) create(ctx context.Context) error {
 	if next.Version == 1 && len(o.img.Links) >= maxLinks {
 		return fmt.Errorf("a cluster has at most %d links", maxLinks)
 	} else if next.Version > 1 && next.LinkSettings != o.Settings {
-		o.note("link %s exists: these settings replace %+v, and its mirrors stay", o.Name, next.LinkSettings)
+		o.note("link %s exists: these settings replace --topics %q --exclude %q --groups %q --acls=%t --rate %d, and its mirrors stay",
+			o.Name, next.Topics, next.Exclude, next.Groups, next.ACLs, next.Rate)
 	}
 	l, err := o.source.layout(ctx, nil)
 	if err != nil {
@@ -253,7 +254,7 @@ func (o *order) adopt(ctx context.Context) error {
 			old := cmp.Or(t.Mirror, &metadata.Mirror{})
 			o.change.Mirrors[t.ID] = &metadata.Mirror{
 				Link: o.Name, Cluster: next.Cluster, Topic: from.id, Stage: metadata.Copying, Version: old.Version + 1, Round: old.Round + 1,
-				Ends: theirs[name].Ends, PromotedAt: theirs[name].PromotedAt,
+				Ends: theirs[name].Ends, Skip: theirs[name].Skip, PromotedAt: theirs[name].PromotedAt,
 			}
 		}
 		o.concerns(name, len(l.topics[name].partitions))
@@ -261,7 +262,10 @@ func (o *order) adopt(ctx context.Context) error {
 	if len(o.Topics) == 0 {
 		return errors.New("the source has no promoted mirror of a topic here, or the link's user may not describe that cluster")
 	}
-	return errors.Join(refusals...)
+	if err := errors.Join(refusals...); err != nil {
+		return fmt.Errorf("no topic was adopted: run adopt again after this\n%w", err)
+	}
+	return nil
 }
 
 // adoptable returns nil if a topic has just the records with which its copy was promoted.
@@ -277,10 +281,12 @@ func adoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) error
 		switch r, known := here[t.Partitions[i].Group]; {
 		case !known:
 			return fmt.Errorf("%s-%d has no leader: try again", t.Name, i)
+		case r.Stable < r.End: // A reader of committed records would stop early.
+			return fmt.Errorf("%s-%d has an open transaction: wait for its timeout", t.Name, i)
 		case r.End > end:
-			return fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with chronik consume %[1]s --partition %[2]d --from %[4]d --until-end, look at the other partitions, and %[5]s", t.Name, i, r.End-end, end, remedy)
-		case r.Stable != end:
-			return fmt.Errorf("%s-%d has lost records, or has an open transaction: %s", t.Name, i, remedy)
+			return fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with %s, look at the other partitions, and %s", t.Name, i, r.End-end, saveCommand(t.Name, int32(i), end), remedy)
+		case r.End < end:
+			return fmt.Errorf("%s-%d has lost records that its copy has: %s", t.Name, i, remedy)
 		}
 	}
 	return nil

@@ -44,7 +44,7 @@ func (d *driver) drain(ctx context.Context) (o outcome) {
 		_ = d.listGroups(ctx) // The last list may lack a group whose coordinator is moving.
 	}
 	level := d.level(ctx, topics)
-	reading, err := d.copyRest(ctx, level)
+	groups, err := d.copyRest(ctx, level)
 	for _, t := range level {
 		d.drains[t.ID].waits = err
 	}
@@ -53,13 +53,11 @@ func (d *driver) drain(ctx context.Context) (o outcome) {
 	}
 	change := controller.LinkChange{Name: d.name, Mirrors: map[uuid.UUID]*metadata.Mirror{}}
 	for _, t := range topics {
-		st, note := d.drains[t.ID], ""
-		if groups := reading[t.Name]; len(groups) > 0 {
-			note = fmt.Sprintf("the groups %q had members at the source, whose later commits are not copied", some(groups))
-		}
+		st := d.drains[t.ID]
 		switch _, final := errors.AsType[contradiction](st.waits); {
 		case st.waits == nil:
-			change.Mirrors[t.ID] = t.Mirror.Next(metadata.Promoting, note)
+			change.Mirrors[t.ID] = t.Mirror.Next(metadata.Promoting, groups.warning(t.Name))
+			change.Mirrors[t.ID].Skip = 0 // An adopted topic has had its source's.
 		case final || d.Clock.Now().Sub(st.began) > d.Patience:
 			change.Mirrors[t.ID] = t.Mirror.Next(metadata.Copying, "its promotion was given up: "+st.waits.Error())
 		case !errors.Is(st.waits, errWatching):
@@ -143,19 +141,19 @@ func reached(t *metadata.Topic, here reports, ends []int64, quiet time.Duration)
 	return err
 }
 
-// copyRest copies all but the records of some topics, and returns offsetPass.reading.
-func (d *driver) copyRest(ctx context.Context, topics []*metadata.Topic) (map[string][]string, error) {
+// copyRest copies all but the records of some topics.
+func (d *driver) copyRest(ctx context.Context, topics []*metadata.Topic) (uncopied, error) {
 	if len(topics) == 0 {
-		return nil, nil
+		return uncopied{}, nil
 	}
 	var o outcome
 	o.problem("copying configs", d.updateTopics(ctx, topics, &o))
 	o.problem("copying ACLs", d.copyACLs(ctx, &o))
-	reading, err := d.copyOffsets(ctx, topics, true)
+	groups, err := d.copyOffsets(ctx, topics, true)
 	if o.problem("copying groups' offsets", err); len(o.problems) > 0 {
-		return nil, errors.New(o.problems[0])
+		return uncopied{}, errors.New(o.problems[0])
 	}
-	return reading, nil
+	return groups, nil
 }
 
 // finishPromotions opens topics to clients once their partitions have stopped being mirrors. It is

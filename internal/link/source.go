@@ -35,10 +35,11 @@ type source struct {
 	// cluster is the id that each broker must have. If it is empty, the first one sets it.
 	cluster string
 	conns   map[string]Conn // by address; "" is any broker
+	dialed  int             // counts the connections ever made
 }
 
 func (s *Service) source(link, cluster string) *source {
-	return &source{s, link, cluster, map[string]Conn{}}
+	return &source{s, link, cluster, map[string]Conn{}, 0}
 }
 
 func (c *source) close() {
@@ -68,7 +69,7 @@ func (c *source) connect(ctx context.Context, addr string) (Conn, error) {
 		case id != cmp.Or(c.cluster, id):
 			err = fmt.Errorf("%s.properties leads to the cluster %s, but the link is for %s", c.link, id, c.cluster)
 		default:
-			c.cluster, c.conns[addr] = id, conn
+			c.cluster, c.conns[addr], c.dialed = id, conn, c.dialed+1
 			return conn, nil
 		}
 	}

@@ -115,6 +115,7 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 			o.problem("creating "+r.Name, r.Err)
 		}
 	}
+	topics = slices.DeleteFunc(topics, func(t *metadata.Topic) bool { return l.topics[t.Name] == nil }) // Their leaders say so.
 	return d.updateTopics(ctx, topics, o)
 }
 

@@ -124,6 +124,12 @@ func (s *Service) compare(ctx context.Context, o *metadata.LinkOrder) (c metadat
 		}
 		borders[i] = got[at.TopicPartition]
 	}
+	if t.Mirror.ReadOnly() {
+		c.Lag = max(borders[2]-p.HighWatermark(), 0)
+		if n := len(l.topics[name].partitions); n != len(t.Partitions) {
+			c.Difference = fmt.Sprintf("the source has %d partitions, and the mirror %d so far", n, len(t.Partitions))
+		}
+	}
 	if borders[2] < c.End {
 		c.Difference = fmt.Sprintf("the source ends at offset %d, and the copy at %d", borders[2], c.End)
 	}

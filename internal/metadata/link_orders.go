@@ -103,6 +103,8 @@ type Compared struct {
 	Next, End int64
 	// Equal counts records. Compacted counts those of a compacted topic that one side lacks.
 	Equal, Compacted int64
+	// Lag counts the offsets that a mirror lacks at its end.
+	Lag int64
 	// Difference describes the first one.
 	Difference string
 }

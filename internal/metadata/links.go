@@ -45,8 +45,11 @@ func (s LinkSettings) Check() error {
 			return fmt.Errorf("%w: write '.*' for all names, or 'a|b' for two", err)
 		}
 	}
-	if s.Topics == "" || s.Rate < 0 {
-		return errors.New("a link needs --topics, such as '.*', and a rate that is not negative")
+	if s.Topics == "" {
+		return errors.New("a link needs --topics, such as '.*': create replaces all settings")
+	}
+	if s.Rate < 0 {
+		return errors.New("--rate must not be negative")
 	}
 	return nil
 }
@@ -113,6 +116,7 @@ type Mirror struct {
 	// until then, at the adoption.
 	Ends []int64 `json:"ends,omitempty"`
 	// Forced says that the promotion does not ask the source. It leaves out Skip offsets.
+	// Until its promotion, an adopted topic has its source's Skip.
 	Forced bool  `json:"forced,omitempty"`
 	Skip   int64 `json:"skip,omitempty"`
 	// Failed says that the source had contradicted a partition before the promotion.

@@ -60,7 +60,7 @@ func (l *linked) restart() {
 
 func TestAMirrorStopsAndSaysWhy(t *testing.T) {
 	for why, spoil := range map[string]func(*linked, *source.Partition){
-		"has truncated its log":  func(_ *linked, p *source.Partition) { p.Truncate(p.End); writeBatches(p, 10) },
+		"its log: its epoch":     func(_ *linked, p *source.Partition) { p.Truncate(p.End - 4); writeBatches(p, 10) },
 		"it ends at offset 0":    func(_ *linked, p *source.Partition) { p.End, p.Batches = 0, nil },
 		"deleted at the source":  func(l *linked, _ *source.Partition) { delete(l.source.Topics, "t") },
 		"and created again":      func(l *linked, _ *source.Partition) { writeBatches(l.source.Create("t", "compact", 1000), 30) },

@@ -68,6 +68,7 @@ func (c linking) link(source *cluster) {
 		c.await(create, refusal)
 	}
 	write()
+	c.await(create, "does not enforce ACLs")
 	c.succeed("chronik acl mode trial")
 	c.succeed(create)
 	c.await("chronik link status", `transfers +copying`)
@@ -157,11 +158,12 @@ func TestAMoveByALink(t *testing.T) {
 		"link create old --topics '*'": `write '\.\*'`, "link create ../old --topics a": "can't be named", "link delete old --execute": "still has the mirrors",
 		"link promote old": "or --all", "link promote old taken": "is no mirror", "link promote old --all": "nothing was changed", "link adopt old taken": "is no promoted mirror",
 		"produce orders <<<x": "a mirror is read-only", "topic alter orders --set cleanup.policy=compact --execute": "from its source",
-		"topic grow orders --partitions 9 --execute": "add them there", "topic trim orders --before end --execute": "POLICY_VIOLATION|mirror",
+		"topic grow orders --partitions 9 --execute": "add them there", "topic trim orders --before end --execute": "mirror",
 	} {
 		c.await("chronik "+command, says)
 	}
 	c.await("chronik link pause old; chronik link status", "orders +paused")
+	c.await("echo x | chronik -b "+strings.Join(source.Brokers(), ",")+" produce orders; chronik link verify old orders", "its state is paused")
 	c.succeed("chronik link resume old")
 	c.awaitPage("/", "link old: 6 copying")
 	c.awaitPage("/metrics", `chronik_link_lag_seconds\{link="old"\} \d`)
@@ -192,9 +194,10 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 
 	within(t, main.Start)
 	standby.await("chronik link status", "torn: the source has 3 offsets beyond")
-	const save = "chronik consume torn --partition 0 --from 10 --until-end"
+	const save = "chronik consume torn --partition 0 --from 10 --until-end --isolation committed -o json"
 	main.await(steps[1], save)
-	main.must(`[ "$(` + save + `)" = "$(seq 11 13)" ]; chronik topic delete torn --execute`)
+	main.await(save, `(?s)"value": ?"11".*"value": ?"12".*"value": ?"13"`)
+	main.must("chronik topic delete torn --execute")
 	main.succeed(steps[1])
 	main.await("chronik link verify standby", `(?s)torn +10 .*whole +20 `)
 	main.succeed("chronik link promote standby --all --execute")

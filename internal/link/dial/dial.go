@@ -171,6 +171,8 @@ func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 		return resp, nil
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("the source's broker %s does not answer: %w", c.addr, ctx.Err())
+	case strings.Contains(err.Error(), "tls: certificate required"): // The alert's type is private.
+		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate in ssl.keystore.location", c.addr, err)
 	case c.asked <= 2: // A broker that expects TLS or a login just hangs up.
 		return nil, fmt.Errorf("the source's broker %s: %w: check the port and security.protocol", c.addr, err)
 	}
