@@ -201,6 +201,7 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 	for _, c := range due {
 		if c.answer = answers[c.key()]; c.answer == nil && c.end >= 0 {
 			c.saw(c.end, sent, c.at.End)
+			c.wait(nil) // An earlier fetcher may have had the last word.
 		}
 		if c.outside() {
 			outside = append(outside, c)

@@ -90,16 +90,19 @@ func TestADeletedSourceStaysAFailureWhileItIsDown(t *testing.T) {
 	})
 }
 
+// lateFetches is a tap that answers fetches late, even if they were cancelled.
+func lateFetches(c tapped, req kmsg.Request) (kmsg.Response, error) {
+	if req.Key() != kmsg.Fetch.Int16() {
+		return nil, nil
+	}
+	_ = clock.Sleep(context.Background(), c.clock, 2*time.Second)
+	return c.Conn.Ask(context.Background(), req)
+}
+
 func TestALateAnswerDoesNotTrimAPromotedTopic(t *testing.T) {
 	var see tap
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		see = func(c tapped, req kmsg.Request) (kmsg.Response, error) {
-			if req.Key() != kmsg.Fetch.Int16() {
-				return nil, nil
-			}
-			_ = clock.Sleep(context.Background(), c.clock, 2*time.Second)
-			return c.Conn.Ask(context.Background(), req)
-		}
+		see = lateFetches
 		l.Sleep(linkLimits.Tick)
 		l.promote("t", true, 0)
 		p.Trim(p.End)
@@ -179,4 +182,19 @@ func TestALinkNamesTheGroupsThatItDoesNotCopy(t *testing.T) {
 		l.require(strings.Contains(note, `the groups ["shop"] have read it here`), "the promotion says %q", note)
 		l.require(l.committed("trial", "t", 0).Offset == 7, "the remedy does not help")
 	})
+}
+
+func TestALateRefusalDoesNotHoldAnIdleMirrorUp(t *testing.T) {
+	var see tap
+	mirrored(t, "delete", func(l *linked, p *source.Partition) {
+		see = lateFetches
+		l.Sleep(linkLimits.Tick)
+		l.order(metadata.LinkOrder{Verb: "pause"}, "")
+		l.Sleep(linkLimits.Tick)
+		see = nil
+		p.Elect()
+		l.order(metadata.LinkOrder{Verb: "resume"}, "")
+		l.Sleep(3 * time.Second)
+		l.promote("t", false, 0)
+	}, see.install)
 }
