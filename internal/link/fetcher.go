@@ -65,6 +65,7 @@ type cursor struct {
 	start, end int64
 	idleUntil  time.Time
 	resumed    bool // the source continues the mirror, as seen on this connection
+	crowded    bool // earlier partitions of the request have taken room in the answer
 }
 
 func (c *cursor) key() fetchKey { return fetchKey{c.of.Topic, c.from.Partition} }
@@ -197,12 +198,13 @@ func (f *fetcher) round(ctx context.Context, due []*cursor) error {
 	ctx, cancel := clock.WithTimeout(ctx, f.r.Clock, f.r.Timeout)
 	defer cancel()
 	var outside []*cursor
-	writes := clock.Group{Clock: f.r.Clock}
+	writes, crowded := clock.Group{Clock: f.r.Clock}, false
 	for _, c := range due {
 		if c.answer = answers[c.key()]; c.answer == nil && c.end >= 0 {
 			c.saw(c.end, sent, c.at.End)
 			c.wait(nil) // An earlier fetcher may have had the last word.
 		}
+		c.crowded, crowded = crowded, crowded || c.answer != nil && len(c.answer.RecordBatches) > 0
 		if c.outside() {
 			outside = append(outside, c)
 		} else if c.answer != nil || c.end >= 0 && c.unsaved(&c.at) {

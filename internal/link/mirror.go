@@ -229,6 +229,8 @@ func (m *mirror) convert(c *partition.Copy, at *partition.Position, batches []by
 		case h.BaseOffset > c.End() && h.LastOffset() >= sourceEnd:
 			// This is not final, because Kafka reads its end before the batches.
 			return epoch, nil, fmt.Errorf("the source sends a damaged batch at offset %d: it claims offset %d, beyond the source's end", c.End(), h.BaseOffset)
+		case h.BaseOffset > c.End() && c.End() > at.End && len(batches) < h.Size()+record.BatchOverhead:
+			return epoch, nil, nil // The next answer shows whether it overlaps its successor.
 		case c.End() > at.End && h.LeaderEpoch != epoch:
 			return epoch, batches, nil
 		case overtaken && m.compacted(h, c.End()):

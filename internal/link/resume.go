@@ -47,6 +47,10 @@ func (c *cursor) outside() bool {
 // the answer must be dropped.
 func (c *cursor) resume() (bool, error) {
 	theirs := c.answer.RecordBatches
+	if len(theirs) == 0 && !c.crowded && c.answer.HighWatermark == c.at.End && c.p.Tier().Config().Compaction.Enabled {
+		c.resumed = true // Compaction has removed the batch, and none follows it.
+		return false, nil
+	}
 	a, err := record.Check(theirs)
 	if len(theirs) == 0 || errors.Is(err, record.ErrTruncated) {
 		return false, nil // Other partitions have filled the answer.
