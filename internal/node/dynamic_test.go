@@ -33,6 +33,10 @@ func dynamicProbes(n *testNode) map[string]struct {
 	syncWithin := func() any {
 		return core.configs.build(map[string]string{"write.caching": "true"}, core.Metadata().Image()).SyncWithin
 	}
+	tiering := func() any {
+		return core.configs.build(map[string]string{config.RemoteEnable: "true"}, core.Metadata().Image()).Tiering
+	}
+	number := func(name string) func() any { return func() any { return core.configs.number(name) } }
 	return map[string]struct {
 		value string
 		probe func() any
@@ -63,8 +67,18 @@ func dynamicProbes(n *testNode) map[string]struct {
 		config.CleanerMapBytes:                {"7777", func() any { return core.cleanerSettings().MapBytes }},
 		config.CleanerStepBytes:               {"777", func() any { return core.cleanerSettings().StepBytes }},
 		config.CleanerBackoff:                 {"777", func() any { return core.cleanerSettings().Backoff }},
-		config.ScrubRate:                      {"777", func() any { return core.configs.number(config.ScrubRate) }},
-		config.ScrubInterval:                  {"777", func() any { return core.configs.number(config.ScrubInterval) }},
+		config.ScrubRate:                      {"777", number(config.ScrubRate)},
+		config.ScrubInterval:                  {"777", number(config.ScrubInterval)},
+		"log.local.retention.bytes":           {"777", tiering},
+		"log.local.retention.ms":              {"777", tiering},
+		"log.remote.copy.lag.bytes":           {"777", tiering},
+		"log.remote.copy.lag.ms":              {"777", tiering},
+		config.RemoteCopyRate:                 {"777", number(config.RemoteCopyRate)},
+		config.RemoteFetchRate:                {"777", number(config.RemoteFetchRate)},
+		config.RemoteFetchWait:                {"777", number(config.RemoteFetchWait)},
+		config.UploadInterval:                 {"7777", number(config.UploadInterval)},
+		config.BackupInterval:                 {"777", number(config.BackupInterval)},
+		config.BackupKeep:                     {"777", number(config.BackupKeep)},
 		config.LeaderThrottledRate:            {"777", func() any { core.throttle.Leader.Wait(time.Now()); return core.throttle.Leader.Rate() }},
 		config.FollowerThrottledRate:          {"777", func() any { core.throttle.Follower.Wait(time.Now()); return core.throttle.Follower.Rate() }},
 	}
@@ -112,6 +126,9 @@ func TestDynamicConfigsAreInForceAtOnce(t *testing.T) {
 		}
 		before := p.probe()
 		for _, brokers := range [][]int32{nil, {1}} {
+			if d.ForAll && brokers != nil {
+				continue
+			}
 			change := func(op kadm.AlterConfig) {
 				t.Helper()
 				res, err := admin.AlterBrokerConfigs(testContext(t), []kadm.AlterConfig{op}, brokers...)

@@ -66,9 +66,9 @@ type Options struct {
 	// failed fsync a later one may succeed although data is lost.
 	OnFatal func(error)
 	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group
-	// has a checkpoint at or above index. It is called once for each file and Raft group. It must
-	// not block. StepBackground also calls it each time the disk refuses to read live entries for
-	// Prefetch.
+	// has a checkpoint at or above index. It is called once for each file and Raft group, and while
+	// much is live in extents. It must not block. StepBackground also calls it each time the disk
+	// refuses to read live entries for Prefetch.
 	OnPinned func(group, index uint64)
 }
 
