@@ -88,6 +88,8 @@ var allowed = []allowance{
 		reason: "Kafka requires more than 1 MiB for each thread of its cleaner. In Chronik a small map only means more passes."},
 	{keys: []int16{44}, paths: []string{"taken", "refused"}, steps: []string{": log.scrub.", ": auto.partition.balance.", ": node.drain", ": backup.", ": remote.upload."},
 		reason: "Kafka stores unknown configs for plugins."},
+	{keys: []int16{44}, paths: []string{"taken"}, steps: []string{": log.local.retention.ms", ": log.remote.copy.lag.ms"},
+		reason: "Kafka refuses defaults above the broker's retention. In Chronik they serve topics with a longer one."},
 	{keys: []int16{75}, paths: []string{"Topics.AuthorizedOperations"}, steps: []string{"unknown", "one that is and one that is not", "a bad name"},
 		reason: "Chronik lists no allowed operations for a topic that does not exist."},
 	{keys: []int16{19, 32}, paths: []string{"Topics.Configs[min.insync.replicas].Source", "Resources.Configs[min.insync.replicas].Source", "Resources.Configs[min.insync.replicas].ConfigSynonyms"},
