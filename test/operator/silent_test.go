@@ -29,7 +29,7 @@ func (c *cluster) hang(n *harness.Node) {
 func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := start(t)
+	c := startNodes(t, 3, "--remote-url", "file://"+t.TempDir())
 	c.must(`chronik topic create orders -p 3 -r 3
 		seq 100 | chronik produce orders
 		chronik consume orders -g shop -n 10`)
