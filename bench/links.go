@@ -29,6 +29,10 @@ type linked struct {
 	admin  *ops.Cluster
 }
 
+// steadyWrites has the source write its records to the disk in small pieces. Otherwise Linux writes
+// hundreds of MB at once, and the mirror's syncs wait behind them on the disk that both share here.
+const steadyWrites = "log.flush.scheduler.interval.ms=200\nlog.flush.interval.ms=100"
+
 // onLink returns a workload that starts the source, and restarts the servers with its file.
 func onLink(run func(*linked, context.Context) error) func(*bench, context.Context) error {
 	return func(b *bench, ctx context.Context) error {
@@ -37,7 +41,7 @@ func onLink(run func(*linked, context.Context) error) func(*bench, context.Conte
 		}
 		l := &linked{bench: b, source: &bench{options: b.options}, dir: filepath.Join(filepath.Dir(b.cluster.Nodes[0].Dir), "source")}
 		defer os.RemoveAll(l.dir)
-		from, _, err := harness.NewKafka(ctx, l.dir, 1, false, "", "KAFKA_HEAP=1g")
+		from, _, err := harness.NewKafka(ctx, l.dir, 1, false, steadyWrites, "KAFKA_HEAP=1g")
 		if err != nil {
 			return err
 		}
@@ -188,7 +192,7 @@ func (l *linked) backlog(ctx context.Context) error {
 	return nil
 }
 
-// lag includes the producer's way to the source, and the consumer's from the mirror. Eight
+// lag includes the producer's way to the source, and the consumer's from the mirror. Three
 // durations warm the source.
 func (l *linked) lag(ctx context.Context) error {
 	topic, err := l.mirror(ctx)
@@ -206,7 +210,7 @@ func (l *linked) lag(ctx context.Context) error {
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer consumer.Close()
-	value, warm := payload(l.size), time.Now().Add(8*l.duration)
+	value, warm := payload(l.size), time.Now().Add(3*l.duration)
 	reading.Go(func() {
 		for got := (kgo.Fetches{}); !got.IsClientClosed() && ctx.Err() == nil; got = consumer.PollFetches(ctx) {
 			got.EachRecord(func(r *kgo.Record) {
@@ -216,7 +220,7 @@ func (l *linked) lag(ctx context.Context) error {
 			})
 		}
 	})
-	err = l.source.paced(ctx, producer, topic, 9*l.duration, func() []byte { unread.Add(1); return value }, func(sent time.Time, _ error) {
+	err = l.source.paced(ctx, producer, topic, 4*l.duration, func() []byte { unread.Add(1); return value }, func(sent time.Time, _ error) {
 		if sent.After(warm) {
 			acks.add(time.Since(sent))
 		}
