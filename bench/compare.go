@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,7 +162,7 @@ func (c *comparison) start(ctx context.Context, bin string, serverFlags []string
 		err := s.start(startCtx, c.dir)
 		cancel()
 		if err != nil && (s.column == ours || ctx.Err() != nil) {
-			return err
+			return cmp.Or(context.Cause(ctx), err)
 		}
 		if err != nil {
 			c.notes = append(c.notes, err.Error())
@@ -342,7 +343,7 @@ func (c *comparison) conditions(disk string) {
 	if out, err := exec.Command("git", "describe", "--always", "--dirty").Output(); err == nil {
 		version = strings.TrimSpace(string(out))
 	}
-	measured := []string{"Chronik " + version}
+	measured := []string{"Chronik " + cmp.Or(c.set["server"], version)}
 	for _, s := range c.systems {
 		if name := s.name + " " + s.version; s.column != ours && !slices.Contains(measured, name) {
 			measured = append(measured, name)

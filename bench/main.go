@@ -157,8 +157,14 @@ func (p *program) run(ctx context.Context, names []string) error {
 	if len(names) == 0 {
 		names = []string{"start", "produce", "latency", "e2e", "consume", "failover"}
 	}
+	if _, err := with(nil, p.set); err != nil {
+		return err
+	}
 	var todo []row
 	for _, name := range names {
+		if strings.HasPrefix(name, "-") {
+			return fmt.Errorf("put %s and the other flags before %s", name, names[0])
+		}
 		r, err := named(name)
 		if err != nil && name != "compare" && name != "growth" {
 			return err
@@ -185,6 +191,8 @@ func (p *program) run(ctx context.Context, names []string) error {
 		}
 		defer os.RemoveAll(tmp)
 		p.dir = tmp
+	} else if err := os.MkdirAll(p.dir, 0o755); err != nil {
+		return fmt.Errorf("-dir: %w", err)
 	}
 	if p.server == "" {
 		var err error

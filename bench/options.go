@@ -74,6 +74,9 @@ func with(arguments []string, set map[string]string) (options, error) {
 			return o, fmt.Errorf("-%s: %w", name, err)
 		}
 	}
+	if o.duration <= 0 {
+		return o, fmt.Errorf("-duration is %v: give one such as 10s", o.duration)
+	}
 	return o, nil
 }
 

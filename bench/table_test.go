@@ -83,3 +83,15 @@ func TestWrittenBytesHaveAColumn(t *testing.T) {
 		t.Errorf("the table is\n%s", got)
 	}
 }
+
+func TestBadArgumentsAreRefusedBeforeAnythingStarts(t *testing.T) {
+	for _, c := range []struct{ duration, dir, names, want string }{
+		{"0s", "", "compare", "such as 10s"}, {"-3s", "", "produce", "such as 10s"},
+		{"1s", "", "compare -rows produce", "before compare"}, {"1s", "main.go", "compare", "-dir"},
+	} {
+		p := program{dir: c.dir, server: "absent", set: map[string]string{"duration": c.duration}}
+		if err := p.run(t.Context(), strings.Fields(c.names)); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
