@@ -117,11 +117,21 @@ idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 
-.PHONY: tiered
+.PHONY: tiered emulators
+BUCKET_TESTS = $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
 VERSITYGW_VERSION = v1.8.0
-tiered: ## tiered storage and backups with a real S3 server; CHRONIK_AZURITE=path/to/azurite-blob adds Azure's emulator
+tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
-	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test -vet=off ./internal/bucket ./test/operator -run 'Store|Bucket' -count=1
+	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(BUCKET_TESTS)
+
+FAKE_GCS_VERSION = v1.56.1
+AZURITE_VERSION = 3.33.0
+EMULATORS ?= $(HOME)/.cache/chronik-emulators
+emulators: ## the same with emulators of Google's and Azure's stores (needs Node)
+	GOBIN="$(EMULATORS)" $(GO) install github.com/fsouza/fake-gcs-server@$(FAKE_GCS_VERSION)
+	npm install --silent --no-audit --ignore-scripts --prefix "$(EMULATORS)" azurite@$(AZURITE_VERSION)
+	CHRONIK_AZURITE="$(EMULATORS)/node_modules/.bin/azurite-blob" $(BUCKET_TESTS)
+	CHRONIK_FAKE_GCS="$(EMULATORS)/fake-gcs-server" $(BUCKET_TESTS)
 
 .PHONY: links
 KAFKAS ?= 4.4.0 3.9.1

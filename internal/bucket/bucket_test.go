@@ -101,12 +101,8 @@ func TestStoreS3(t *testing.T) {
 
 func TestStoreAzure(t *testing.T) {
 	endpoint, keys := buckettest.Azure(t)
-	s := open(t, "azblob://tests/a", endpoint, keys)
-	refuses(t, s, "does not exist: create it")
-	if _, err := s.(*rest).do(t.Context(), http.MethodPut, "?restype=container", http.Header{}, nil); err != nil {
-		t.Fatal(err)
-	}
-	keepsTheContract(t, s)
+	keepsTheContract(t, open(t, "azblob://tests/a", endpoint, keys))
+	refuses(t, open(t, "azblob://absent", endpoint, keys), "does not exist: create it")
 	refuses(t, open(t, "azblob://tests/a", endpoint, buckettest.Keys(t, "AZURE_STORAGE_KEY=d3Jvbmc=")), "check the keys")
 }
 

@@ -21,14 +21,22 @@ import (
 	"github.com/chronik-go/chronik/internal/remote"
 )
 
-// buckets returns the manual's URLs, each followed by the one that takes its place: on the S3
-// server of make tiered, or else in a directory.
+// buckets returns the manual's URLs, each followed by the one that takes its place: on the server
+// of make tiered or make emulators, or else in a directory.
 func buckets(t *testing.T) []string {
 	prod, rehearsal := "file://"+t.TempDir(), "file://"+t.TempDir()
-	if os.Getenv("CHRONIK_VERSITYGW") != "" {
-		endpoint, keys := buckettest.S3(t)
-		query := "?region=us-east-1&" + endpoint + "&" + keys
-		prod, rehearsal = "s3://tests/prod"+query, "s3://tests/rehearsal"+query
+	use := func(scheme string, start func(testing.TB) (endpoint, keys string), more string) {
+		endpoint, keys := start(t)
+		query := "?" + endpoint + "&" + keys + more
+		prod, rehearsal = scheme+"://tests/prod"+query, scheme+"://tests/rehearsal"+query
+	}
+	switch {
+	case os.Getenv("CHRONIK_VERSITYGW") != "":
+		use("s3", buckettest.S3, "&region=us-east-1")
+	case os.Getenv("CHRONIK_FAKE_GCS") != "":
+		use("gs", buckettest.Google, "")
+	case os.Getenv("CHRONIK_AZURITE") != "":
+		use("azblob", buckettest.Azure, "")
 	}
 	return []string{"s3://my-bucket/prod", prod, "s3://my-bucket/rehearsal", rehearsal}
 }
