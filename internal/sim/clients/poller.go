@@ -168,7 +168,8 @@ func (p *poller) checkFetched(r *kmsg.FetchResponse, from *engine.Node) (n int, 
 					x.part.ReadEnd = max(x.part.ReadEnd, end)
 					n += len(rp.RecordBatches)
 				}
-				left, owed = left || end < rp.HighWatermark, owed || end < x.hw
+				local := w.Workload.Tiered[x.part.Topic] == nil // A store may take longer than the fetch's wait.
+				left, owed = left || end < rp.HighWatermark, owed || end < x.hw && local
 				x.at, x.hw = end, rp.HighWatermark
 			}
 		}
