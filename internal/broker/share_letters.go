@@ -64,6 +64,7 @@ const (
 	lettersAtOnce    = 1000
 	letterBatchBytes = 1 << 20
 	letterPause      = time.Second // after a failure
+	downloadPause    = 10 * time.Millisecond
 )
 
 // LettersWritten returns how many dead letters this node has written.
@@ -92,6 +93,17 @@ func (l *deadLetters) schedule(job letterJob) {
 	}
 }
 
+// scheduleAfter lets a job wait for a download without a writer, which other jobs may need.
+func (l *deadLetters) scheduleAfter(download *remote.Coming, job letterJob) {
+	l.b.cfg.Clock.AfterFunc(downloadPause, func() {
+		if download.Ended() {
+			l.schedule(job)
+		} else if l.ctx.Err() == nil {
+			l.scheduleAfter(download, job)
+		}
+	})
+}
+
 func (l *deadLetters) work() {
 	l.jobsMu.Lock()
 	for len(l.ready) > 0 && l.ctx.Err() == nil {
@@ -104,8 +116,10 @@ func (l *deadLetters) work() {
 		if wrong, ok := errors.AsType[wrongLetterTopic](err); ok {
 			l.refused[job] = wrong
 		}
-		switch {
+		switch coming, _ := errors.AsType[*remote.Coming](err); {
 		case l.ctx.Err() != nil:
+		case coming != nil:
+			l.scheduleAfter(coming, job)
 		case err != nil:
 			l.b.complain("dead letters can't be written; their records wait", "group", shortName(job.group), "topic", job.from.Topic(), "partition", job.from.Index(), "error", err)
 			l.b.cfg.Clock.AfterFunc(letterPause, func() { l.schedule(job) })

@@ -391,6 +391,19 @@ func TestADownloadOutlivesItsFetch(t *testing.T) {
 	}
 }
 
+// In this run a share group rejects records of many objects, which the cache does not have.
+func TestDeadLettersDoNotTakeADownloadForAFailure(t *testing.T) {
+	long.Test(t)
+	r := Run(Options{Seed: firstTieredSeed + 311, Trace: func(line string) {
+		if strings.Contains(line, "dead letters") && strings.Contains(line, new(remote.Coming).Error()) {
+			t.Error(line)
+		}
+	}})
+	if r.Violation != "" {
+		t.Error(r.Violation)
+	}
+}
+
 // A transaction ends while another is open, so that the list ends before its marker.
 func TestARestoreEndsTheTransactionsWhoseMarkersWereNotSaved(t *testing.T) {
 	s := newTiered(t, 1, []int32{1})
