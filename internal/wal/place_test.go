@@ -496,7 +496,7 @@ func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {
 
 // A new leader replaces entries that are written in the same group commit, in another block. They
 // are cut off before anybody is told of the commit, but only after a block states that the commit
-// was durable: the process may end at any moment.
+// was durable: a power cut may keep the extent's new length and lose the anchor.
 func TestReplacedEntriesAreCutOff(t *testing.T) {
 	disk := vfs.NewMem(1)
 	o := simOptions(disk)
@@ -528,11 +528,12 @@ func TestReplacedEntriesAreCutOff(t *testing.T) {
 	if !told {
 		t.Fatal("not acknowledged")
 	}
-	disk.Kill()
-	l, g = busyLog(t, disk, 100_000)
-	defer l.Close()
-	if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().Term != 2 || g.Damage() != nil {
-		t.Errorf("after a restart the log ends at %d, hard state %+v, damage %+v", g.LastIndex(), g.HardState(), g.Damage())
+	for kept := range uint64(1) << disk.Undecided() {
+		l, g := busyLog(t, disk.CrashCloneWith(vfs.Choose(kept)), 100_000)
+		if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().Term != 2 || g.Damage() != nil {
+			t.Errorf("after power cut %b the log ends at %d, hard state %+v, damage %+v", kept, g.LastIndex(), g.HardState(), g.Damage())
+		}
+		l.Close()
 	}
 }
 
