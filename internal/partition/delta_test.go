@@ -14,7 +14,6 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/record"
-	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/wal"
 )
@@ -308,52 +307,6 @@ func TestStagingSlotsAreBoundedAndPassedOn(t *testing.T) {
 	c.fetched(r)
 	if f.m.slots != 1 {
 		t.Fatalf("%d slots", f.m.slots)
-	}
-}
-
-// A replica without which the group commits, and which a throttle on either side slows down, gives
-// its slot to others. Another group may be unable to commit until one of these has caught up.
-func TestAThrottledReplicaHoldsNoSlot(t *testing.T) {
-	for _, side := range []string{"leader", "follower"} {
-		t.Run(side, func(t *testing.T) {
-			c := newCluster(t, 2, func(c *cluster) { c.limits.Staging, c.throttleable = 1, true })
-			rate := int64(0)
-			for i, nd := range c.nodes {
-				nd.m.catchup.Throttle = &throttle.Replication{
-					Node: int32(i), Leader: throttle.NewLimit(func() int64 { return rate }), Follower: throttle.NewLimit(func() int64 { return rate }),
-					Replicas: func(string) (leader, follower throttle.Replicas) {
-						if side == "leader" {
-							return throttle.ParseReplicas("*"), throttle.Replicas{}
-						}
-						return throttle.Replicas{}, throttle.ParseReplicas("*")
-					},
-				}
-			}
-			c.elect(0, false)
-			c.fill(10)
-			f := c.nodes[1]
-			_, r := c.stage(1, 0)
-			for range 20 {
-				c.settle()
-				c.advance(100 * time.Millisecond)
-			}
-			if r.n != 0 {
-				t.Fatalf("staged at a rate of nothing: %v", r.err)
-			}
-			other, err := f.m.add(identity{topic: "other", raftGroup: 99, self: 101, logID: 99})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if !f.m.takeSlot(other) {
-				t.Fatal("the slot is held")
-			}
-			f.m.releaseSlot()
-			rate = throttle.Unlimited
-			c.fetched(r)
-			if f.m.slots != 1 {
-				t.Fatalf("%d slots", f.m.slots)
-			}
-		})
 	}
 }
 

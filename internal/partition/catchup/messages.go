@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/multiraft"
@@ -72,6 +73,10 @@ const (
 	// RetryInterval is how long a follower waits at least for an answer before it asks again.
 	RetryInterval = 500 * time.Millisecond
 )
+
+// inquiry is an offset that no log has. A request for it only asks whether the Raft group still
+// commits without the follower: every release answers with a chunk that has flags and no records.
+const inquiry = math.MaxInt64 - 1
 
 // Request asks another replica for records.
 type Request struct {

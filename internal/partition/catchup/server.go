@@ -211,7 +211,7 @@ func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 
 // throttles says whether the answer to a request counts against leader.replication.throttled.rate.
 func (s *Server) throttles(r *Request) bool {
-	return r.peer.Throttleable && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
+	return r.peer.Throttleable && r.From != inquiry && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
 }
 
 // next returns the first request that may be served now. If there is none, wait is how long the
@@ -334,8 +334,8 @@ func (s *Server) batchAcross(from, to int64) []byte {
 
 // moveCursor notes how far a follower has got, and returns its cursor, if it has one. mu is held.
 func (s *Server) moveCursor(r *Request, next int64) *cursor {
-	if r.State != 0 {
-		return nil // next is a position in the state
+	if r.State != 0 || r.From == inquiry {
+		return nil // next is no offset of the follower's
 	}
 	now, replica := s.cfg.Node.Clock.Now(), r.peer.Replica
 	s.dropOldCursors(now)

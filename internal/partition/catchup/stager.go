@@ -87,6 +87,7 @@ type attempt struct {
 	throttleable    bool
 	leaderThrottles bool
 	throttledUntil  time.Time // when this node's own throttle is asked again
+	inquireAt       time.Time // from when on throttleable is too old to be trusted
 }
 
 // NewStager returns a stager without an attempt.
@@ -251,13 +252,16 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		}
 	}
 	c, left, received := s.inbox.Take()
+	if received && c.From == inquiry { // it may be late, so it can only lift the throttle
+		a.throttleable, received = a.throttleable && c.Throttleable, false
+	}
 	if received {
 		a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks
 	}
 	if received && c.Status == OK && c.From < a.next {
 		s.noteDuplicate(a, now)
 	} else if received {
-		s.takeFlags(a, &c)
+		s.takeFlags(a, &c, now)
 		progress, err := s.takeChunk(g, a, &c)
 		if err != nil {
 			return false, err
@@ -280,6 +284,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		return true, nil
 	case mayAsk && s.heldBack(a, now):
 		a.lastProgress = now // a delay by this node's throttle is not the source's fault
+		a.inquire(now)
 	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval && // a repetition gets its time
 		!s.behindOthers(a, now):
 		return false, fmt.Errorf("%w: stuck at offset %d of %d", ErrNoProgress, a.next, a.target.End)
@@ -374,47 +379,4 @@ func (s *Stager) request(a *attempt, now time.Time) {
 	}
 	a.source.Send(transport.KindDeltaRequest, r.Encode())
 	s.retryLater(a, now)
-}
-
-// receivesThrottled says whether follower.replication.throttled.rate is configured for this
-// replica. It applies to an attempt only if that is throttleable.
-func (s *Stager) receivesThrottled() bool {
-	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
-}
-
-// needsSlot is false while a throttle of either side slows the attempt down, or its source can't
-// read the records. Such an attempt may take very long, and the slots are for replicas without
-// which a Raft group can't commit.
-func (s *Stager) needsSlot(a *attempt) bool {
-	throttled := a.throttleable && (a.leaderThrottles || s.receivesThrottled())
-	return !throttled && !a.unavailable
-}
-
-// takeFlags notes a chunk's status and throttling, and frees the attempt's slot if it needs none.
-func (s *Stager) takeFlags(a *attempt, c *Chunk) {
-	a.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
-	if s.needsSlot(a) {
-		return
-	}
-	s.mu.Lock()
-	slot := a.slot
-	a.slot = false
-	s.mu.Unlock()
-	if slot {
-		s.cfg.Partition.ReleaseSlot()
-	}
-}
-
-// heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
-// step for when that is allowed.
-func (s *Stager) heldBack(a *attempt, now time.Time) bool {
-	if !a.throttleable || !s.receivesThrottled() {
-		return false
-	}
-	wait := s.cfg.Node.Throttle.Follower.Wait(now)
-	if wait > 0 && !now.Before(a.throttledUntil) {
-		a.throttledUntil = now.Add(wait)
-		s.cfg.Partition.Schedule(Stage, wait)
-	}
-	return wait > 0
 }

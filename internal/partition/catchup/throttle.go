@@ -1,0 +1,65 @@
+package catchup
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/transport"
+)
+
+// inquiryInterval is how often a follower that is held back asks whether it is needed.
+const inquiryInterval = time.Second
+
+// receivesThrottled says whether follower.replication.throttled.rate is configured for this
+// replica. It applies to an attempt only if that is throttleable.
+func (s *Stager) receivesThrottled() bool {
+	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
+}
+
+// needsSlot is false while a throttle of either side slows the attempt down, or its source can't
+// read the records. Such an attempt may take very long, and the slots are for replicas without
+// which a Raft group can't commit.
+func (s *Stager) needsSlot(a *attempt) bool {
+	throttled := a.throttleable && (a.leaderThrottles || s.receivesThrottled())
+	return !throttled && !a.unavailable
+}
+
+// takeFlags notes a chunk's status and throttling, and frees the attempt's slot if it needs none.
+func (s *Stager) takeFlags(a *attempt, c *Chunk, now time.Time) {
+	a.inquireAt = now.Add(inquiryInterval)
+	a.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
+	if s.needsSlot(a) {
+		return
+	}
+	s.mu.Lock()
+	slot := a.slot
+	a.slot = false
+	s.mu.Unlock()
+	if slot {
+		s.cfg.Partition.ReleaseSlot()
+	}
+}
+
+// heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
+// step for when that is allowed.
+func (s *Stager) heldBack(a *attempt, now time.Time) bool {
+	if !a.throttleable || !s.receivesThrottled() {
+		return false
+	}
+	wait := s.cfg.Node.Throttle.Follower.Wait(now)
+	if wait > 0 && !now.Before(a.throttledUntil) {
+		a.throttledUntil = now.Add(wait)
+		s.cfg.Partition.Schedule(Stage, wait)
+	}
+	return wait > 0
+}
+
+// inquire asks the source from time to time whether the Raft group still commits without this
+// replica. One that is held back gets no other chunk that could tell it.
+func (a *attempt) inquire(now time.Time) {
+	if now.Before(a.inquireAt) {
+		return
+	}
+	a.inquireAt = now.Add(inquiryInterval)
+	r := Request{Chunks: 1, Session: a.session, From: inquiry, To: inquiry + 1}
+	a.source.Send(transport.KindDeltaRequest, r.Encode())
+}

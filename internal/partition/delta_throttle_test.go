@@ -1,0 +1,95 @@
+package partition
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/throttle"
+)
+
+// throttledCopy returns a cluster with one slot, in which node 1 catches up at *rate bytes a
+// second. side is the one that throttles: "leader", "follower" or "both".
+func throttledCopy(t *testing.T, side string, rate *int64) (*cluster, *stageResult) {
+	c := newCluster(t, 2, func(c *cluster) { c.limits.Staging, c.throttleable = 1, true })
+	read := func() int64 { return *rate }
+	for i, nd := range c.nodes {
+		nd.m.catchup.Throttle = &throttle.Replication{
+			Node: int32(i), Leader: throttle.NewLimit(read), Follower: throttle.NewLimit(read),
+			Replicas: func(string) (leader, follower throttle.Replicas) {
+				if side != "follower" {
+					leader = throttle.ParseReplicas("*")
+				}
+				if side != "leader" {
+					follower = throttle.ParseReplicas("*")
+				}
+				return leader, follower
+			},
+		}
+	}
+	c.elect(0, false)
+	c.fill(30)
+	_, r := c.stage(1, 0)
+	if c.advance(2 * time.Second); r.n != 0 {
+		t.Fatalf("staged at a rate of %d: %v", *rate, r.err)
+	}
+	return c, r
+}
+
+// A replica without which the group commits, and which a throttle on either side slows down, gives
+// its slot to others. Another group may be unable to commit until one of these has caught up.
+func TestAThrottledReplicaHoldsNoSlot(t *testing.T) {
+	for _, side := range []string{"leader", "follower"} {
+		t.Run(side, func(t *testing.T) {
+			rate := int64(0)
+			c, r := throttledCopy(t, side, &rate)
+			f := c.nodes[1]
+			other, err := f.m.add(identity{topic: "other", raftGroup: 99, self: 101, logID: 99})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !f.m.takeSlot(other) {
+				t.Fatal("the slot is held")
+			}
+			f.m.releaseSlot()
+			rate = throttle.Unlimited
+			c.fetched(r)
+			if f.m.slots != 1 {
+				t.Fatalf("%d slots", f.m.slots)
+			}
+		})
+	}
+}
+
+// A throttle holds for as long as the group commits without the replica, and no longer.
+func TestAThrottleEndsWhenTheGroupNeedsTheReplica(t *testing.T) {
+	for _, side := range []string{"leader", "follower", "both"} {
+		for _, rate := range []int64{0, 1} {
+			t.Run(fmt.Sprint(side, " at ", rate), func(t *testing.T) {
+				c, r := throttledCopy(t, side, &rate)
+				f := c.nodes[1]
+				had := f.p.current().State().End
+				c.advance(time.Minute)
+				if has := f.p.current().State().End; has != had || r.n != 0 {
+					t.Fatalf("from offset %d to %d in spite of the throttle; %d answers, %v", had, has, r.n, r.err)
+				}
+				c.throttleable = false
+				if c.advance(3 * time.Second); r.n != 1 || r.err != nil || f.m.slots != 1 {
+					t.Fatalf("the group needs the replica: %d answers, %v, %d free slots", r.n, r.err, f.m.slots)
+				}
+			})
+		}
+	}
+}
+
+func TestRetentionWaitsForAFollowerThatThrottlesItself(t *testing.T) {
+	rate := int64(0)
+	c, _ := throttledCopy(t, "follower", &rate)
+	c.advance(5 * time.Second)
+	cfg := c.cfg
+	cfg.Segment.RetentionBytes = 1
+	has := c.nodes[1].p.current().State().End
+	if got := c.leader.p.upkeep.retention(c.clk.Now(), &cfg); got != has {
+		t.Fatalf("retention at %d, and the follower at %d", got, has)
+	}
+}
