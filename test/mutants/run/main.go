@@ -4,8 +4,8 @@
 //		go run ./test/mutants/run [-only id,id] [-sample] [-list] [-workers n] [-sim seeds]
 //
 //	 1. It runs the tests that must catch the mutants on unchanged code. They must pass.
-//	 2. It plants one mutant at a time and runs its tests. If none of them fails, it runs all tests of the packages that the mutant changes or names, and those
-//	    of the simulator. A build that fails and a test run that takes too long are errors, and do not count as a catch.
+//	 2. It plants one mutant at a time and runs its tests. Only with -fallback do other tests count, because a catch by chance hides that the named
+//	    ones miss it. A build that fails and a test run that takes too long are errors, and do not count as a catch.
 //	 3. With -sim, it also runs the simulator with each mutant, and shows the first seed that breaks a promise. This does not count as a catch either; it shows
 //	    how much the simulator finds.
 package main
@@ -33,7 +33,7 @@ func main() {
 	workers := flag.Int("workers", 1, "how many mutants to test at a time, each in its own copy of the module")
 	timeout := flag.Duration("timeout", 6*time.Minute, "the longest time for one run of go test; a longer one counts as an error")
 	baseline := flag.Bool("baseline", true, "first check that the tests pass without a mutant")
-	fallback := flag.Bool("fallback", true, "if none of a mutant's tests fails, run all tests of the packages concerned")
+	fallback := flag.Bool("fallback", false, "if none of a mutant's tests fails, run all tests of the packages concerned")
 	sim := flag.Uint64("sim", 0, "also run this many seeds of the simulator with each mutant")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
