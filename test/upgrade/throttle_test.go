@@ -1,0 +1,54 @@
+package upgrade
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded upgrades a node that has fallen far behind,
+// and that may receive nothing. Then the other follower dies.
+func TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded(t *testing.T) {
+	needsBuilds(t)
+	if older.first || older.second || number(t, envMinutes, 0) == 0 {
+		t.Skip("only the long form has this, and only for the release before")
+	}
+	c := startCluster(t, older)
+	c.create(bulkTopic, 1, "segment.bytes=8388608", "follower.replication.throttled.replicas=*")
+	leader, other, away := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	c.within("setting the throttle", func(ctx context.Context) error {
+		rate := []kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: kadm.StringPtr("0")}}
+		got, err := c.admin.AlterBrokerConfigs(ctx, rate, int32(away.ID))
+		if err != nil {
+			return err
+		}
+		return got[0].Err
+	})
+	c.stop(away, false)
+	if err := (&round{cluster: c}).bulk(); err != nil {
+		t.Fatal(err)
+	}
+	mark := logSize(away)
+	c.start(away, newer)
+	c.eventually("the throttle holds the follower back", func(ctx context.Context) error {
+		m, err := away.Metrics(ctx)
+		if m[`chronik_replication_throttled_wait_seconds_total{side="follower"}`] < 1 {
+			return errors.Join(errors.New("it has not waited for a second"), err)
+		}
+		topics, err := c.admin.ListTopics(ctx, bulkTopic)
+		if int(topics[bulkTopic].Partitions[0].Leader) == other.ID {
+			leader, other = other, leader
+		}
+		return err
+	})
+	if logged(away, mark, `"snapshot staged","topic":"`+bulkTopic+`"`) > 0 {
+		t.Fatal("the follower has caught up in spite of its throttle")
+	}
+	c.stop(other, true)
+	c.within("writing with the follower", func(ctx context.Context) error {
+		return c.client.ProduceSync(ctx, &kgo.Record{Topic: bulkTopic}).FirstErr()
+	})
+}
