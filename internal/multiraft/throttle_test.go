@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/throttle"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -220,5 +221,33 @@ func TestAThrottledLearnerDoesNotKeepColdEntriesFromAVoter(t *testing.T) {
 	if !last.done || last.err != nil {
 		t.Fatalf("a proposal with a majority up: %+v; the voter is at %d, the leader's log ends at %d", last,
 			x.replica(far).AppliedIndex(), x.nodes[l].log.Group(testGroup).LastIndex())
+	}
+}
+
+// A replica whose log hangs answers heartbeats, and acknowledges nothing.
+func TestAVoterWhoseLogHangsDoesNotKeepUp(t *testing.T) {
+	for i, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			c := newCluster(t, 3)
+			l := c.leader()
+			c.tick(30)
+			ids := append([]int32{l}, c.others(l)...)
+			c.kill(ids[2])
+			c.mustPropose(l, "a")
+			c.noLog = map[int32]bool{ids[i]: true}
+			defer clear(c.noLog)
+			c.propose(l, "b")
+			c.settle()
+			c.clock.Advance(2 * leadership.Leniency * time.Second)
+			c.tick(300)
+			for tick := range 100 {
+				c.tick(1)
+				for _, id := range ids[:2] {
+					if c.replica(id).commitsWithout(replicaOf(ids[2])) {
+						t.Fatalf("tick %d: node %d does not need the third replica", tick, id)
+					}
+				}
+			}
+		})
 	}
 }
