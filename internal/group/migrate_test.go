@@ -558,6 +558,7 @@ func TestDowngradeRemembersWhatAMemberHasNotGivenBack(t *testing.T) {
 	w, _ := newConsumerWorld(t, 2, map[string]int{"t": 4})
 	ids, generation := classicPair(w)
 	w.consume(joining("first", "t")).ok()
+	third := w.join(subscribes("", nil, "t")).ok().Member // one of the pair's partitions is due to it
 	w.consume(leaving("first")).ok()
 	if s := w.state("g"); s != PreparingRebalance {
 		t.Fatalf("the group is %v", s)
@@ -571,6 +572,9 @@ func TestDowngradeRemembersWhatAMemberHasNotGivenBack(t *testing.T) {
 		if r := w.consume(staying("second", n)).ok(); r.Changed {
 			n = r
 		}
+	}
+	if _, has := w.rejoin(third, nil); len(has) > 0 {
+		t.Fatalf("the third member has %v, and the pair has not given up anything", has)
 	}
 	for _, id := range ids {
 		if err := w.beat(id, generation); err == nil {

@@ -224,9 +224,15 @@ func TestAnExtentStaysUntilItsCheckpointIsDurable(t *testing.T) {
 	defer l.Close()
 	l.Append(Write{Group: 1, Entries: entries(2, 5, 1, 1000), Sync: true})
 	drain(l)
+	l.opt.Clock.(*clock.Sim).Advance(idleAfter) // which ends the extent
+	drain(l)
+	at, _ := placedAt(g, 5)
 	g.SetApplied(5)
 	l.Checkpoint(1, Checkpoint{Index: 5, Term: 1}, nil)
 	drain(l)
+	if _, err := disk.Stat(at.File.Name()); err == nil {
+		t.Fatal("the extent is still there")
+	}
 	for seed := range uint64(20) {
 		after, err := Open(simOptions(disk.CrashClone(seed)))
 		if err != nil {
