@@ -85,11 +85,29 @@ func TestAThrottleEndsWhenTheGroupNeedsTheReplica(t *testing.T) {
 func TestRetentionWaitsForAFollowerThatThrottlesItself(t *testing.T) {
 	rate := int64(0)
 	c, _ := throttledCopy(t, "follower", &rate)
-	c.advance(5 * time.Second)
+	c.advance(time.Minute)
 	cfg := c.cfg
 	cfg.Segment.RetentionBytes = 1
 	has := c.nodes[1].p.current().State().End
 	if got := c.leader.p.upkeep.retention(c.clk.Now(), &cfg); got != has {
 		t.Fatalf("retention at %d, and the follower at %d", got, has)
+	}
+}
+
+// Other moves use both budgets, so that these are never open at the same time.
+func TestACopyGoesOnBetweenBudgetsThatOpenInTurns(t *testing.T) {
+	rate := int64(100)
+	c, r := throttledCopy(t, "both", &rate)
+	budgets := []*throttle.Limit{c.nodes[0].m.catchup.Throttle.Leader, c.nodes[1].m.catchup.Throttle.Follower}
+	for turn := 0; turn < 100 && r.n == 0; turn++ {
+		for range 200 {
+			if taken := budgets[turn%2]; taken.Wait(c.clk.Now()) < 300*time.Millisecond {
+				taken.Spend(2 * int(rate))
+			}
+			c.advance(100 * time.Millisecond)
+		}
+	}
+	if r.n != 1 || r.err != nil {
+		t.Fatalf("%d answers, %v, at offset %d", r.n, r.err, c.nodes[1].p.current().State().End)
 	}
 }

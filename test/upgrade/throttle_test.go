@@ -9,14 +9,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded upgrades a node that has fallen far behind,
-// and that may receive nothing. Then the other follower dies.
-func TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded(t *testing.T) {
+// TestAThrottleHoldsUntilItsReplicaIsNeeded starts a node that is far behind and may receive
+// nothing. Then the other follower dies. Beside an old leader the operator must lift the throttle.
+func TestAThrottleHoldsUntilItsReplicaIsNeeded(t *testing.T) {
 	needsBuilds(t)
 	if older.first || older.second || number(t, envMinutes, 0) == 0 {
 		t.Skip("only the long form has this, and only for the release before")
 	}
-	c := startCluster(t, older)
+	t.Run("old leader", func(t *testing.T) { throttledFollower(t, older) })
+	t.Run("new leader", func(t *testing.T) { throttledFollower(t, newer) })
+}
+
+func throttledFollower(t *testing.T, others *build) {
+	c := startCluster(t, others)
 	c.create(bulkTopic, 1, "segment.bytes=8388608", "follower.replication.throttled.replicas=*")
 	leader, other, away := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 	c.within("setting the throttle", func(ctx context.Context) error {
@@ -35,8 +40,8 @@ func TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded(t *testing.T) {
 	c.start(away, newer)
 	c.eventually("the throttle holds the follower back", func(ctx context.Context) error {
 		m, err := away.Metrics(ctx)
-		if m[`chronik_replication_throttled_wait_seconds_total{side="follower"}`] < 1 {
-			return errors.Join(errors.New("it has not waited for a second"), err)
+		if m[`chronik_replication_throttled_wait_seconds_total{side="follower"}`] < 4 {
+			return errors.Join(errors.New("it has not waited for long"), err)
 		}
 		topics, err := c.admin.ListTopics(ctx, bulkTopic)
 		if int(topics[bulkTopic].Partitions[0].Leader) == other.ID {
@@ -47,7 +52,9 @@ func TestAnOldLeaderTellsAThrottledFollowerThatItIsNeeded(t *testing.T) {
 	if logged(away, mark, `"snapshot staged","topic":"`+bulkTopic+`"`) > 0 {
 		t.Fatal("the follower has caught up in spite of its throttle")
 	}
-	c.stop(other, true)
+	if c.stop(other, true); others == older {
+		c.must(older, "", "reassign", "throttle", "none")
+	}
 	c.within("writing with the follower", func(ctx context.Context) error {
 		return c.client.ProduceSync(ctx, &kgo.Record{Topic: bulkTopic}).FirstErr()
 	})

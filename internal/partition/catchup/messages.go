@@ -74,8 +74,9 @@ const (
 	RetryInterval = 500 * time.Millisecond
 )
 
-// inquiry is an offset that no log has. A request for it only asks whether the Raft group still
-// commits without the follower: every release answers with a chunk that has flags and no records.
+// inquiry is the State and From of a request that only asks whether the Raft group still commits
+// without the follower. The answer is Deferred, with that flag. Release 0.3.0 takes it for a state
+// that it lacks: it answers Unavailable, and neither its cursors nor its throttle notice.
 const inquiry = math.MaxInt64 - 1
 
 // Request asks another replica for records.

@@ -133,13 +133,29 @@ func (s *Server) Receive(body []byte, from multiraft.Peer) {
 		s.cfg.Logger.Warn("delta request dropped", "from", from.Node, "error", err)
 		return
 	}
-	r.peer = from
+	if r.peer = from; r.State == inquiry {
+		s.answerInquiry(&r)
+		return
+	}
 	// Every snapshot brings the whole state. With a throttle each might take longer than the log
 	// keeps the entries behind it, and the follower would never catch up.
 	r.peer.Throttleable = from.Throttleable && r.State == 0
 	if s.enqueue(r) {
 		s.cfg.Partition.Schedule(Serve, 0)
 	}
+}
+
+// answerInquiry tells a follower whether it may be throttled, and keeps its cursor alive.
+func (s *Server) answerInquiry(r *Request) {
+	s.mu.Lock()
+	for i := range s.cursors {
+		if c := &s.cursors[i]; c.replica == r.peer.Replica {
+			c.last = s.cfg.Node.Clock.Now()
+		}
+	}
+	s.mu.Unlock()
+	c := Chunk{Status: Deferred, Throttleable: r.peer.Throttleable, Session: r.Session, From: inquiry}
+	r.peer.Send(transport.KindDeltaChunk, c.Encode())
 }
 
 func (s *Server) enqueue(r Request) bool {
@@ -211,7 +227,7 @@ func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 
 // throttles says whether the answer to a request counts against leader.replication.throttled.rate.
 func (s *Server) throttles(r *Request) bool {
-	return r.peer.Throttleable && r.From != inquiry && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
+	return r.peer.Throttleable && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
 }
 
 // next returns the first request that may be served now. If there is none, wait is how long the
@@ -334,8 +350,8 @@ func (s *Server) batchAcross(from, to int64) []byte {
 
 // moveCursor notes how far a follower has got, and returns its cursor, if it has one. mu is held.
 func (s *Server) moveCursor(r *Request, next int64) *cursor {
-	if r.State != 0 || r.From == inquiry {
-		return nil // next is no offset of the follower's
+	if r.State != 0 {
+		return nil // next is a position in the state
 	}
 	now, replica := s.cfg.Node.Clock.Now(), r.peer.Replica
 	s.dropOldCursors(now)

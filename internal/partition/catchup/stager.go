@@ -253,7 +253,8 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	}
 	c, left, received := s.inbox.Take()
 	if received && c.From == inquiry { // it may be late, so it can only lift the throttle
-		a.throttleable, received = a.throttleable && c.Throttleable, false
+		needed := c.Status == Deferred && !c.Throttleable
+		a.throttleable, received = a.throttleable && !needed, false
 	}
 	if received {
 		a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks
@@ -282,7 +283,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		return false, s.complete(g, a)
 	case left > 0 || !a.begun: // another chunk is here, or the attempt starts over
 		return true, nil
-	case mayAsk && s.heldBack(a, now):
+	case !a.waiting && s.heldBack(a, now): // a request that the throttle has allowed may be repeated
 		a.lastProgress = now // a delay by this node's throttle is not the source's fault
 		a.inquire(now)
 	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval && // a repetition gets its time

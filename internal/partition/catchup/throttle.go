@@ -60,6 +60,6 @@ func (a *attempt) inquire(now time.Time) {
 		return
 	}
 	a.inquireAt = now.Add(inquiryInterval)
-	r := Request{Chunks: 1, Session: a.session, From: inquiry, To: inquiry + 1}
+	r := Request{Chunks: 1, Session: a.session, State: inquiry, From: inquiry, To: inquiry + 1}
 	a.source.Send(transport.KindDeltaRequest, r.Encode())
 }
