@@ -491,3 +491,20 @@ func TestAStandstillIsCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestALeaderCountsItselfOnlyAfterItsFsync(t *testing.T) {
+	c := newCluster(t, 3)
+	l := c.leader()
+	c.kill(c.others(l)[0])
+	c.mustPropose(l, "a")
+	before := c.replica(l).commit.Load()
+	c.noLog[l] = true
+	c.propose(l, "b")
+	if c.tick(3); c.replica(l).commit.Load() != before {
+		t.Error("an entry is committed that is on one disk of three")
+	}
+	c.noLog[l] = false
+	if c.tick(3); c.replica(l).commit.Load() != before+1 {
+		t.Error("an entry is not committed that is on two disks of three")
+	}
+}

@@ -132,6 +132,8 @@ func TestSequenceRules(t *testing.T) {
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil) // max-1, max, 0, 1
 			step(batchSpec{producer: 2, seq: 2}, 20, nil)
 			step(batchSpec{producer: 2, seq: math.MaxInt32 - 1, records: 4}, 16, nil)
+			c.leader.p.pending(3, 0, 20, &preparedEntry{}).add(0, seqBatch{last: math.MaxInt32, base: -1}, 0)
+			step(batchSpec{producer: 3, seq: 0}, 21, nil) // between two batches
 		})
 	}
 }

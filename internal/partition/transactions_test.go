@@ -153,6 +153,9 @@ func TestWhatComesLateChangesNothing(t *testing.T) {
 	x.held[0](1, nil) // the coordinator had confirmed the batch before
 	c.flow()
 	late.want(t, 0, ErrTransaction)
+	if o, err := c.end(Ending{ProducerID: 7, Number: 1}); o != -1 || err != nil {
+		t.Errorf("a marker that is repeated between two transactions got offset %d, %v", o, err)
+	}
 
 	x.number = 2
 	next := c.sendTxn(batchSpec{producer: 7})
