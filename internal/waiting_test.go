@@ -5,7 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,8 +14,14 @@ import (
 
 // stepped are the packages that the simulator runs on one thread. What waits in them does so
 // through clock.Recv, Select, Sleep and Group, with contexts of clock.WithTimeout; goroutines are
-// started in functions called Start only, which it does not call.
-var stepped = []string{"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "registry", "broker", "balancer", "recovery", "remote", "tier", "backup", "link"}
+// started in functions called Start only, which it does not call. The packages below them count too.
+var stepped = []string{
+	"segment", "multiraft", "metadata", "partition", "cluster", "controller", "group", "txn", "registry", "broker",
+	"balancer", "recovery", "remote", "tier", "backup", "link",
+}
+
+// notStepped are packages below those that use real sockets. The simulator replaces them.
+var notStepped = []string{"link/dial", "controller/bootstrap"}
 
 var forbiddenCalls = map[string]string{
 	"context.WithTimeout": "clock.WithTimeout", "context.WithDeadline": "clock.WithTimeout", "time.Now": "the injected clock",
@@ -61,34 +67,42 @@ func checkWaiting(fset *token.FileSet, f *ast.File) (bad []string) {
 }
 
 func TestSteppedPackagesWaitThroughTheClock(t *testing.T) {
-	files := 0
 	for _, pkg := range stepped {
-		names, err := filepath.Glob(filepath.Join(pkg, "*.go"))
-		if err != nil {
-			t.Fatal(err)
+		names := sourcesBelow(t, pkg)
+		if len(names) == 0 {
+			t.Errorf("internal/%s has no code: correct the list of stepped packages", pkg)
 		}
 		for _, name := range names {
-			if strings.HasSuffix(name, "_test.go") {
-				continue
-			}
-			src, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
 			fset := token.NewFileSet()
-			f, err := parser.ParseFile(fset, name, src, 0)
+			f, err := parser.ParseFile(fset, name, nil, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
-			files++
 			for _, b := range checkWaiting(fset, f) {
 				t.Error(b)
 			}
 		}
 	}
-	if files < 100 {
-		t.Errorf("only %d files were looked at", files)
+}
+
+// sourcesBelow returns the Go files in and below a folder, without tests and without the packages in notStepped.
+func sourcesBelow(t *testing.T, folder string) (names []string) {
+	t.Helper()
+	err := filepath.WalkDir(folder, func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.Name() == "testdata" || slices.Contains(notStepped, filepath.ToSlash(name)):
+			return fs.SkipDir
+		case strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go"):
+			names = append(names, name)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	return names
 }
 
 func TestWaitingPastTheClockIsFound(t *testing.T) {

@@ -61,5 +61,5 @@ func TestDocs(t *testing.T) {
 	if err := page.Execute(&want, map[string]string{"Command": docpage.Command, "APIs": table.String()}); err != nil {
 		t.Fatal(err)
 	}
-	docpage.Check(t, "../../docs/apis.md", want.String())
+	docpage.Check(t, "docs/apis.md", want.String())
 }

@@ -38,5 +38,5 @@ func TestDocs(t *testing.T) {
 	if err := page.Execute(&want, map[string]string{"Command": docpage.Command, "Commands": table.String(), "Positions": ops.PositionHelp}); err != nil {
 		t.Fatal(err)
 	}
-	docpage.Check(t, "../../docs/command-line.md", want.String())
+	docpage.Check(t, "docs/command-line.md", want.String())
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/docpage"
 	"github.com/chronik-go/chronik/internal/long"
 )
 
@@ -25,7 +26,7 @@ type page struct {
 // newPage reads a page. host makes commands for several machines fit this one.
 func newPage(t *testing.T, name string, host func(string) string) *page {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
+	text, err := os.ReadFile(docpage.Path(t, "docs/"+name))
 	if err != nil {
 		t.Fatal(err)
 	}

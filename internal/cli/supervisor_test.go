@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/docpage"
 )
 
 // serviceManager listens as systemd does for a unit of Type=notify.
@@ -92,7 +94,7 @@ func TestServiceManagersTellWrongSettingsFromACrash(t *testing.T) {
 	if code != 78 || !strings.Contains(stderr, "--num-partitions") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
-	unit, err := os.ReadFile("../../deploy/debian/chronik.service")
+	unit, err := os.ReadFile(docpage.Path(t, "deploy/debian/chronik.service"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func TestDocs(t *testing.T) {
 		if err := page.Execute(&want, tables); err != nil {
 			t.Fatal(err)
 		}
-		docpage.Check(t, "../../docs/"+name, want.String())
+		docpage.Check(t, "docs/"+name, want.String())
 	}
 }
 

@@ -1,24 +1,41 @@
-// Package docpage compares pages of the manual that are made from code with the code.
+// Package docpage finds the pages of the manual, and compares those that are made from code with the code.
 package docpage
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 )
 
-// Command writes all of these pages.
+// Command writes all of the pages that are made from code.
 const Command = "make docs"
 
-// Check fails the test if the page differs from want. With CHRONIK_WRITE_DOCS it writes the page.
+// packageDir is the directory in which go test starts a package's tests. A test may leave it later.
+var packageDir, _ = os.Getwd()
+
+// Path returns where a file of the repository is. The name is relative to the module's root, such as "docs/apis.md".
+func Path(t testing.TB, name string) string {
+	t.Helper()
+	for dir := packageDir; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return filepath.Join(dir, filepath.FromSlash(name))
+		}
+	}
+	t.Fatalf("there is no go.mod in or above %q", packageDir)
+	return ""
+}
+
+// Check fails the test if a page, named as for Path, differs from want. With CHRONIK_WRITE_DOCS it writes the page.
 func Check(t *testing.T, page, want string) {
 	t.Helper()
+	path := Path(t, page)
 	if os.Getenv("CHRONIK_WRITE_DOCS") != "" {
-		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	got, err := os.ReadFile(page)
+	got, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

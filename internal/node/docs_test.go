@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	docsPage     = "../../docs/metrics.md"
+	docsPage     = "docs/metrics.md"
 	docsTemplate = "testdata/metrics.md"
 )
 
