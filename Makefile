@@ -174,7 +174,7 @@ sequences: ## random sequences of clients on Kafka and on Chronik, COUNT of each
 	bash test/conformance/sequences.sh
 
 promises-kafka: ## the promises to clients, checked on Apache Kafka (needs Java and Maven)
-	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/promises -count=1 -v'
+	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/promises -run TestEveryClient -count=1 -v'
 
 bench: ## beside Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
 	$(GO) run ./bench $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare)

@@ -175,6 +175,7 @@ func eachSmallCluster(c smallCluster, nodes, from int, visit func(smallCluster))
 // In every state of up to four nodes and of a move, the planner gives up a replica only if too few
 // nodes are not drained, and StuckAdvice ends the drain.
 func TestEverySmallDrainEndsAndKeepsEnoughReplicas(t *testing.T) {
+	long.TestOrRace(t)
 	long.OneThread(t)
 	check := func(c smallCluster) {
 		if c.previous == 0 || c.target == 0 || c.drained|c.absent == 0 || c.drained == c.all || 2*c.damaged.len() >= c.previous.len() {

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/broker/capacity"
 	"github.com/chronik-go/chronik/internal/broker/proxy"
 	"github.com/chronik-go/chronik/internal/clock"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -252,6 +253,7 @@ func TestFollowerForwardsBatchesUntilTheLeaderChangeIsOld(t *testing.T) {
 }
 
 func TestProduceWithoutLeaderIsNotLeader(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	f := newFleet(t, 1)
 	topic := f.topic("t", 1)

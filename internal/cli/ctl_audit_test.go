@@ -9,11 +9,13 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The audit lists the open ports of a new node, and finds no fault in one that was closed by the
 // steps of the manual, until its administrator has a password that stands in a manual.
 func TestAuditSaysWhoGetsIn(t *testing.T) {
+	long.TestOrRace(t)
 	dir := t.TempDir()
 	must(t, "", "cert", "ca", "--ca-dir", dir+"/ca")
 	must(t, "", "cert", "node", "1", "127.0.0.1", "--ca-dir", dir+"/ca", "--out", dir+"/certs")

@@ -114,6 +114,7 @@ func TestADrainWaitsForTheVote(t *testing.T) {
 // Behind one address every partition seems to have one replica, on node 1. So node 2 would seem
 // empty, and a plan would take all other replicas away.
 func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.OneAddress = true })
 	reach(t, nodes[0].KafkaAddr())
@@ -149,6 +150,7 @@ func TestOneAddressIsNotTakenForTheCluster(t *testing.T) {
 
 // The sound partitions of a topic can be saved and trimmed while another has no leader.
 func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
 	reach(t, nodes[0].KafkaAddr())

@@ -65,6 +65,7 @@ func TestConsumeEndsWhileAnotherPartitionIsWritten(t *testing.T) {
 
 // The client asks for damaged records again and again without an error.
 func TestConsumeGivesUpBeforeAnEndThatItCannotReach(t *testing.T) {
+	long.TestOrRace(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	n := openLeft(t, dir)
 	must(t, "", "topic", "create", "t", "-p", "1")

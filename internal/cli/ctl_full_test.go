@@ -15,6 +15,7 @@ import (
 
 // The disk is full. The commands say so, and what to do.
 func TestCommandsNameAFullDisk(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	disk := single(t)
 	must(t, "", "topic", "create", "orders")

@@ -31,6 +31,7 @@ func windows(text string) string {
 
 // A topic that is copied through JSON has the same keys, values, headers, times and partitions.
 func TestCopiesOfTopicsAreExact(t *testing.T) {
+	long.TestOrRace(t)
 	single(t)
 	must(t, "", "topic", "create", "from", "to", "spread", "-p", "3", "-c", "retention.ms=-1")
 	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(ctl.BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("from"))

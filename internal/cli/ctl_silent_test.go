@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // filterFetches passes a client's requests to a broker until the client leaves. It drops the
@@ -89,6 +90,7 @@ func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
 
 // If only the client's line to a leader fails, the metadata shows no problem.
 func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
+	long.TestOrRace(t)
 	singleBehindFilter(t, func([]byte) bool { return false })
 	must(t, "", "topic", "create", "t", "-p", "1")
 	must(t, "a\n", "produce", "t")

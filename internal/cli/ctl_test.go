@@ -18,6 +18,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -200,6 +201,7 @@ func TestRecordsFromTheCommandLine(t *testing.T) {
 
 // Compaction may have removed the last record before the end.
 func TestUntilEndEndsWithoutALastRecord(t *testing.T) {
+	long.TestOrRace(t)
 	single(t)
 	must(t, "", "topic", "create", "c", "-p", "2", "-c", "cleanup.policy=compact", "-c", "segment.ms=1", "-c", "delete.retention.ms=0",
 		"-c", "min.cleanable.dirty.ratio=0.01")

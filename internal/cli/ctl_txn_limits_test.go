@@ -16,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ctl"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/ops"
@@ -76,6 +77,7 @@ func TestTheSearchForHangingTransactionsNeedsNoReadOnInternalTopics(t *testing.T
 // No node lists the transactions of a partition of __transaction_state that has no leader. They
 // go on when it has one again.
 func TestATransactionWhoseCoordinatorIsDownDoesNotHang(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	nodes := nodetest.Start(t, 3, nil, func(cfg *config.Node) {
 		cfg.Kafka = map[string]string{"transaction.state.log.num.partitions": "1", "transaction.state.log.replication.factor": "1"}

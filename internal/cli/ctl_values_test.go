@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/freeport"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // What was typed as 7d or 1GB is stored as Kafka stores it, and the command says what a unit means
@@ -82,6 +83,7 @@ func unused(t *testing.T) string {
 
 // A command that is started before the cluster waits for it.
 func TestCommandsWaitForAClusterThatStarts(t *testing.T) {
+	long.TestOrRace(t)
 	beside(t)
 	addr := unused(t)
 	errs := &watched{line: "waiting for a broker (" + addr + ": connection refused)", seen: make(chan struct{})}

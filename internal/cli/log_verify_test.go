@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -183,6 +184,7 @@ func (w *atFirstWrite) Write(b []byte) (int, error) {
 }
 
 func TestAFileThatTheNodeDeletesDuringVerifyIsNoDamage(t *testing.T) {
+	long.TestOrRace(t)
 	n, dir := withBlocks(t)
 	closeLeft(t, n)
 	var out strings.Builder

@@ -266,6 +266,7 @@ func readyAt(port int) error {
 
 // The servers end with chronik cluster up, even if it is killed.
 func TestClusterUpKilledTakesItsServersWithIt(t *testing.T) {
+	long.TestOrRace(t)
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux ends a child with its parent")
 	}
@@ -285,6 +286,7 @@ func TestClusterUpKilledTakesItsServersWithIt(t *testing.T) {
 }
 
 func TestClusterUpRefusals(t *testing.T) {
+	long.TestOrRace(t)
 	for _, n := range []string{"0", "10", "x"} {
 		if code, _, stderr := run(t, bins.chronik, "cluster", "up", "--nodes", n, "--dir", t.TempDir()).code(); code == 0 || !strings.Contains(stderr, "--nodes") {
 			t.Errorf("--nodes %s: %d %q", n, code, stderr)

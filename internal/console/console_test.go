@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/leaktest"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/ops"
@@ -388,6 +389,7 @@ func TestAShareGroupIsShownAndMoved(t *testing.T) {
 }
 
 func TestAStreamsGroupShowsTasksAndStatuses(t *testing.T) {
+	long.TestOrRace(t)
 	s := serve(t)
 	s.topic("t", 1)
 	_, err := s.Admin.FetchOffsets(t.Context(), "app") // waits for the coordinator

@@ -19,6 +19,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // shows waits until a page has all of some texts, and returns it.
@@ -109,6 +110,7 @@ func TestColouredJSONStaysText(t *testing.T) {
 }
 
 func TestPagesShowThePartitionsThatHaveALeader(t *testing.T) {
+	long.TestOrRace(t)
 	s := serveOf(t, 3, func(c *config.Node) { c.Kafka = map[string]string{config.PartitionBalance: "false"} })
 	s.placed("t", []int32{1}, []int32{3})
 	s.placed("copied", []int32{1, 2, 3})

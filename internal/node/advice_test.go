@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -29,6 +30,7 @@ func awaitFault(t *testing.T, nodes []*testNode, text string) {
 }
 
 func TestAdviceForTooLittleMemory(t *testing.T) {
+	long.TestOrRace(t)
 	nodes := newTestCluster(t, 1)
 	n := nodes[0]
 	startAll(nodes)
@@ -48,6 +50,7 @@ func TestAdviceForTooLittleMemory(t *testing.T) {
 }
 
 func TestAdviceForDeadLettersWithoutATopic(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.configure(config.DeadLetterTopic, "dlq.jobs")
 	j.subscribe()

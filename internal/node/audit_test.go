@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // Each change of permissions, quotas, configs and nodes has a line with its author, the client's
@@ -82,6 +83,7 @@ func TestTheAuditLogSaysWhoChangedWhat(t *testing.T) {
 // A node whose certificate has expired is not ready, and says why. A client whose certificate was
 // taken back loses its connection.
 func TestCertificatesEnd(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	ca := certstest.New(t, "ca")
 	dir := ca.Dir(1)

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // admitsTLS reports whether the node's first listener answers a client.
@@ -27,6 +28,7 @@ func admitsTLS(t *testing.T, n *testNode, as *tls.Config) bool {
 
 // A company has issued the node's certificate, and only the clients of a team are admitted.
 func TestTheIssuerOfANodeAdmitsNoClients(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	company, team := certstest.New(t, "company"), certstest.New(t, "team")
 	mixed := t.TempDir()

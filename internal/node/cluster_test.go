@@ -585,6 +585,7 @@ func TestStoppingOneAfterTheOtherIsQuick(t *testing.T) {
 
 // Two thousand topics are created in one request, without a goroutine for each.
 func TestManyTopicsInOneRequest(t *testing.T) {
+	long.TestOrRace(t)
 	n := newTestNode(t, 1)
 	n.start()
 	nodes := []*testNode{n}

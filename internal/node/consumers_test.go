@@ -101,6 +101,7 @@ func TestConsumerGroupIsAssignedByTheServerAndSurvivesItsCoordinator(t *testing.
 }
 
 func TestConsumersSubscribeByRegularExpressionOnTheServer(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 1, quickConsumers)
 	startAll(nodes)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/record"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -93,6 +94,7 @@ func withOrders(t *testing.T, count, size int, change ...func(*config.Node)) ([]
 // repair ends before the leadership has moved; TestUnfitReplicaLeavesTheLeadToTheOthers covers
 // that.
 func TestDamagedSegmentIsFoundAndMendedWhileTheClusterRuns(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, c := withOrders(t, 40, 100)
 	bad := leaderOf(t, nodes, "orders", 0)
@@ -205,6 +207,7 @@ func (n *testNode) spoilLog(t *testing.T, group uint64, kinds ...wal.Kind) {
 // replica stops, the others continue, and a new replica on the same node replaces it. If the log of
 // the metadata is damaged, the node stops with an error that says what to do.
 func TestDamagedLogIsFoundWhileTheClusterRuns(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, c := withOrders(t, 5, 0)
 	bad := leaderOf(t, nodes, "orders", 0)

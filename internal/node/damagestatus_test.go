@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/ops"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -15,6 +16,7 @@ import (
 
 // An only replica with damage still leads and is in sync, so the metadata show no problem.
 func TestTheStatusNamesDamagedRecords(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 1)
 	startAll(nodes)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -318,6 +319,7 @@ func TestRefusedStarts(t *testing.T) {
 
 // Close stops a node at any stage of its start, and leaves no goroutine or lock behind.
 func TestCloseWhileStarting(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	for _, wait := range []time.Duration{0, time.Millisecond, 5 * time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond} {
 		nodes := newTestCluster(t, 2)

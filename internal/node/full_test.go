@@ -37,6 +37,7 @@ func cramped(t *testing.T, change ...func(*config.Node)) (nodes []*testNode, dis
 // while it is full. So clients can still write to all partitions. When it has space again, it leads
 // like the others.
 func TestLeadershipLeavesAFullNode(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, disks := cramped(t)
 	c := client(t, nodes)

@@ -22,6 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // quickGroups shortens the first rebalance, and gives __consumer_offsets few partitions.
@@ -230,6 +231,7 @@ func TestConsumerGroupRebalancesAndSurvivesItsCoordinator(t *testing.T) {
 }
 
 func TestStaticMemberComesBackToItsPartitions(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 1, quickGroups)
 	startAll(nodes)

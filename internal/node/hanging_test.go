@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/controller"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/txn"
 )
@@ -15,6 +16,7 @@ import (
 // Then __transaction_state is lost, and the leader does. A node that is down keeps it neither from
 // asking nor from ending.
 func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
 	startAll(nodes)
@@ -58,6 +60,7 @@ func TestATransactionEndsIfNoCoordinatorKnowsIt(t *testing.T) {
 // The transaction that the leader has looked at may end while the coordinators are asked, and its
 // producer may begin the next one. The coordinators' answers say nothing about that one.
 func TestTheNextTransactionDoesNotEndInPlaceOfAnOldOne(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 1, steady)
 	startAll(nodes)

@@ -231,6 +231,7 @@ func withKeptReplica(t *testing.T, moved bool) (nodes []*testNode, leader, sound
 
 // The files stay until the leader has the batch again.
 func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, leader, _, flip, deleted := withKeptReplica(t, false)
 	leader.stop()
@@ -244,6 +245,7 @@ func TestARemovedReplicaWithTheOnlySoundCopyIsKept(t *testing.T) {
 
 // The node asks about its kept replica again and again. That writes nothing to the partition's log.
 func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes, _, sound, _, _ := withKeptReplica(t, false)
 	question := binary.AppendUvarint(nil, partitionOf(sound, "orders", 0).Group)
@@ -267,6 +269,7 @@ func TestQuestionsAboutAKeptReplicaWriteNoEntries(t *testing.T) {
 // The metadata do not name a kept replica, so its node can be removed. Its files stay for the
 // operator, even if the node is started again.
 func TestAKeptReplicaOutlivesTheRemovalOfItsNode(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	_, leader, sound, _, deleted := withKeptReplica(t, false)
 	sound.stop()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
 
@@ -33,6 +34,7 @@ func (n *testNode) refusedFor(reason error, disk vfs.FS) {
 // A node that has joined loses its disk. It starts with an empty one and must wait. Then a backup
 // is put back. The marks of the waiting directory must not have replaced those of the real one.
 func TestAnOldCopyIsRefusedAfterAnEmptyDirectory(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	founder := newTestCluster(t, 1)[0]
 	founder.start()

@@ -3,11 +3,14 @@ package node
 import (
 	"fmt"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The registration of a node's earlier process may arrive after that of the present one. The
 // cluster must not send clients to the earlier address for ever.
 func TestALateRegistrationIsCorrected(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)

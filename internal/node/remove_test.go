@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/multiraft"
 )
@@ -33,6 +34,7 @@ func unregister(t *testing.T, c *kgo.Client, node int32) (*kmsg.UnregisterBroker
 // Another node gets its vote on the metadata, no node connects to it any more, and it can't return
 // with its old disk.
 func TestRemovedNodeGivesItsVoteAway(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 4)
 	startAll(nodes)

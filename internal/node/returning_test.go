@@ -8,12 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // A node starts with the metadata that it has saved. An operator may have raised a topic's
 // retention or the expiry of producers since, or turned compaction or write.caching off.
 func TestAReturningNodeDeletesNothingByOldConfigs(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	others, n := nodes[:2], nodes[2]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
@@ -22,6 +23,7 @@ func (w *worker) openWithUnknown(group string, partitions int32) {
 }
 
 func TestShareSessionsOfOneConnectionLeaveRoomForOthers(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	j.send(1)
@@ -34,6 +36,7 @@ func TestShareSessionsOfOneConnectionLeaveRoomForOthers(t *testing.T) {
 
 // Each request has about 60 bytes, and its client reads no answer.
 func TestShareFetchesOfALargeSessionTakeBoundedMemory(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	j.send(1)
@@ -69,6 +72,7 @@ func resetOf(group string, times int) *kmsg.AlterShareGroupOffsetsRequest {
 
 // Each mention takes 13 bytes of the request, and each operation in the log has the group's id.
 func TestShareResetThatRepeatsAPartitionIsWrittenOnce(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	p, _ := j.nodes[0].core.Load().partitions.Lookup("jobs", 0)
@@ -84,6 +88,7 @@ func TestShareResetThatRepeatsAPartitionIsWrittenOnce(t *testing.T) {
 }
 
 func TestShareGroupsHaveShortIDs(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	id := strings.Repeat("x", share.MaxID)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/broker"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
@@ -31,6 +32,7 @@ func TestShareLocksOutliveAnEarlierConnectionToAnotherNode(t *testing.T) {
 // The leader's settings may be from before dead letters were turned on: its metadata lag, or a lock
 // expires long after the last request.
 func TestShareRecordThatDiesUnderOldSettingsGetsALetter(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobsWithLetters(t, "producer")
 	j.send(1)
 	jobs, _ := j.nodes[0].core.Load().partitions.Lookup("jobs", 0)
@@ -44,6 +46,7 @@ func TestShareRecordThatDiesUnderOldSettingsGetsALetter(t *testing.T) {
 
 // Both topics have the same max.message.bytes, which counts compressed bytes.
 func TestShareDeadLetterHasTheCopyOfACompressedRecord(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	alter(t, j.nodes, "", set(config.DeadLetterAutoCreate, "true"))
 	j.configure(config.DeadLetterTopic, "dlq.jobs")
@@ -58,6 +61,7 @@ func TestShareDeadLetterHasTheCopyOfACompressedRecord(t *testing.T) {
 }
 
 func TestShareRecordsThatDieWithoutALetterAreCounted(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	j.send(3)
@@ -79,6 +83,7 @@ func startJobsWithLetters(t *testing.T, compression string) *jobs {
 
 // The first letter fits with gzip, but not as its topic stores it.
 func TestShareDeadLettersReachATopicWithItsOwnCompression(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobsWithLetters(t, "uncompressed")
 	produce(t, client(t, j.nodes, kgo.ProducerBatchMaxBytes(4<<20)), "jobs", 0, strings.Repeat(`{"sku":1},`, 120_000))
 	j.send(1)
@@ -89,6 +94,7 @@ func TestShareDeadLettersReachATopicWithItsOwnCompression(t *testing.T) {
 
 // A partition would refuse the largest records once the letter's headers are added.
 func TestShareDeadLetterOfAHugeRecordHasOnlyHeaders(t *testing.T) {
+	long.TestOrRace(t)
 	const size = 17 << 20
 	j := startJobsWithLetters(t, "producer")
 	produce(t, client(t, j.nodes, kgo.ProducerBatchMaxBytes(80<<20), kgo.ProducerBatchCompression(kgo.ZstdCompression())), "jobs", 0, strings.Repeat("x", size))
@@ -113,6 +119,7 @@ func TestShareLockThatIsRenewedOutlivesAnEarlierConnection(t *testing.T) {
 }
 
 func TestShareSessionsThatMoveToOneConnectionLeaveRoomForOthers(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.subscribe()
 	j.send(1)

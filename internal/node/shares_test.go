@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/group"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/transport"
 )
@@ -43,6 +44,7 @@ func inBothModes(t *testing.T, test func(*jobs, *testNode)) {
 }
 
 func TestShareMembersHoldRecordsOneAtATime(t *testing.T) {
+	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {
 		a, b := j.worker(n, "a"), j.worker(n, "b")
 		j.send(6)
@@ -86,6 +88,7 @@ func TestShareMembersHoldRecordsOneAtATime(t *testing.T) {
 }
 
 func TestShareSessionsOfANodeAreBounded(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares, func(c *config.Node) { c.Kafka[config.ShareMaxSessions] = "2" }), 1)
 	j.subscribe()
 	a, b, c := j.worker(j.nodes[0], "a"), j.worker(j.nodes[0], "b"), j.worker(j.nodes[0], "c")
@@ -100,6 +103,7 @@ func TestShareSessionsOfANodeAreBounded(t *testing.T) {
 }
 
 func TestShareGroupsAreAdministered(t *testing.T) {
+	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.configure(config.ShareOffsetReset, "latest")
 		j.send(3)
@@ -147,6 +151,7 @@ func TestShareGroupsAreAdministered(t *testing.T) {
 }
 
 func TestShareRecordsExpireWaitAndGetDeadLetters(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	n := j.nodes[0]
 	j.configure(config.DeadLetterTopic, "dlq.jobs")
@@ -178,6 +183,7 @@ func TestShareRecordsExpireWaitAndGetDeadLetters(t *testing.T) {
 }
 
 func TestShareGroupsDeadLettersOutliveIt(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.configure(config.DeadLetterTopic, "dlq.jobs")
 	j.configure(config.DeadLetterCopy, "true")
@@ -196,6 +202,7 @@ func TestShareGroupsDeadLettersOutliveIt(t *testing.T) {
 }
 
 func TestShareFetchDoesNotWaitForItsOwnLocks(t *testing.T) {
+	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.configure(config.ShareMaxLocks, "100")
 		j.subscribe()
@@ -210,6 +217,7 @@ func TestShareFetchDoesNotWaitForItsOwnLocks(t *testing.T) {
 }
 
 func TestShareFetchWaitsForMinBytes(t *testing.T) {
+	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.subscribe()
 		w := j.worker(n, "w")
@@ -227,6 +235,7 @@ func TestShareFetchWaitsForMinBytes(t *testing.T) {
 }
 
 func TestShareGroupCreatesItsTopicForDeadLetters(t *testing.T) {
+	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {
 		j.configure(config.DeadLetterTopic, "failed.jobs")
 		alter(j.t, j.nodes, "", set(config.DeadLetterPrefix, "failed."), set(config.DeadLetterAutoCreate, "true"))
@@ -240,6 +249,7 @@ func TestShareGroupCreatesItsTopicForDeadLetters(t *testing.T) {
 }
 
 func TestShareGroupGetsNoAbortedRecords(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
 	j.configure(config.ShareIsolation, "read_committed")
 	j.subscribe()
@@ -257,6 +267,7 @@ func TestShareGroupGetsNoAbortedRecords(t *testing.T) {
 }
 
 func TestShareStateMovesWithItsPartition(t *testing.T) {
+	long.TestOrRace(t)
 	j := startJobs(t, newTestCluster(t, 2, quickShares), 1)
 	moveTo := func(id int32) *worker {
 		reassign(t, j.nodes[0], "jobs", 0, id)

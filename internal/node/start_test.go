@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/transport"
 	"github.com/chronik-go/chronik/internal/vfs"
 	"github.com/chronik-go/chronik/internal/wal"
@@ -84,6 +85,7 @@ func TestAnIdentityThatIsFoundIsMadeDurable(t *testing.T) {
 
 // While a member is down, a stopping node names the successors itself. One of them is unfit.
 func TestHandOverTriesEachSuccessor(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 4, steady)
 	startAll(nodes)

@@ -70,6 +70,7 @@ func TestStartThreeEmptyNodes(t *testing.T) {
 // A backup of all nodes is restored on new machines: every address differs from those in the
 // metadata.
 func TestClusterComesBackAtOtherAddresses(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)

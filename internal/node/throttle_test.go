@@ -98,6 +98,7 @@ func TestThrottledMove(t *testing.T) {
 // Moves that a throttle delays do not delay other moves, even if there are more of them than
 // unthrottled moves can run at a time.
 func TestThrottledMovesHoldNobodyUp(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/txn"
 )
 
@@ -79,6 +80,7 @@ func TestTransactionsAreThereWholeOrNotAtAll(t *testing.T) {
 
 // A client knows addresses at which no node answers at the moment, and has to find its coordinator.
 func TestAProducerFindsItsCoordinatorAfterRestarts(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3)
 	startAll(nodes)
@@ -97,6 +99,7 @@ func TestAProducerFindsItsCoordinatorAfterRestarts(t *testing.T) {
 // Every record of one topic leads to one of another, although members of the group come and go and
 // nodes stop.
 func TestEveryInputHasOneOutput(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, quickGroups)
 	startAll(nodes)
@@ -174,6 +177,7 @@ func transform(ctx context.Context, seeds []string, id string) error {
 // has nothing to do with that transaction: it gets no marker, and does not keep the transaction
 // from ending.
 func TestATopicThatIsCreatedAgainIsInNoEarlierTransaction(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	nodes := newTestCluster(t, 3, steady)
 	startAll(nodes)

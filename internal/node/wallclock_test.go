@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // A node with a wrong clock leads nothing while others can, and joins no cluster. Once its clock is
 // set it does both.
 func TestWrongClock(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	clocks := []*movedClock{{}, {}, {}}
 	nodes := newTestCluster(t, 3)

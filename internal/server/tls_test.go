@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/payload"
 	"github.com/chronik-go/chronik/internal/vfs"
 )
@@ -143,6 +144,7 @@ func TestTheWrongProtocolIsNamedInTheLog(t *testing.T) {
 }
 
 func TestRefusedCertificates(t *testing.T) {
+	long.TestOrRace(t)
 	t.Parallel()
 	ca, foreign := certstest.New(t, "ours"), certstest.New(t, "theirs")
 	h := newEcho()

@@ -40,6 +40,7 @@ func (w *walk) startCaching(nodes int, partitions int32, replicas int16, configs
 // One machine at a time loses power, and with it records that it has acknowledged. Meanwhile other
 // nodes are killed, links fail and partitions move. No client may lose a record.
 func TestRandomPowerCutsOfOneNodeLoseNoCachedRecord(t *testing.T) {
+	long.Test(t)
 	walks(t, long.Or[uint64](1, 6), func(w *walk) {
 		w.startCaching(3+w.r.IntN(2), 2, 3)
 		var n *clients.Numbered
@@ -80,6 +81,7 @@ func TestRandomPowerCutsOfOneNodeLoseNoCachedRecord(t *testing.T) {
 // All machines lose power, again and again. Only the records of the last moments may be lost, the
 // new leader says from which offset on, and the replicas stay equal.
 func TestRandomPowerCutsOfAllLoseOnlyTheLastCachedRecords(t *testing.T) {
+	long.Test(t)
 	const atRisk = 150 * ms // the default of flush.ms, and the time that a sync takes
 	lost := 0
 	walks(t, long.Or[uint64](2, 6), func(w *walk) {

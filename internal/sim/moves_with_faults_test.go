@@ -468,6 +468,7 @@ func TestMovesTurnedBackToADeadNodeDoNotStopADrain(t *testing.T) {
 // As many moves as may run at a time stand still, for reasons that the controller can't see. A
 // drain goes on with another partition.
 func TestMovesThatStandStillDoNotStopADrain(t *testing.T) {
+	long.Test(t)
 	for name, stop := range map[string]func(m mover, topics []string){
 		"broken link": func(m mover, topics []string) { m.moveAll(topics, 1, 4, 5) },
 		"removed replica": func(m mover, topics []string) {

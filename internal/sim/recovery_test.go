@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/long"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/vfs"
@@ -54,6 +55,7 @@ func (m wreck) holds(node int32, topic, want string) {
 // The power fails at each operation of the disk: in the command, which is then repeated, and from
 // the node's start to the end of the recovery.
 func TestARecoveryMayBeInterruptedAtEveryOperation(t *testing.T) {
+	long.Test(t)
 	m := newWreck(t, 1, 2, 3)
 	m.lose()
 	n := m.w.Nodes[0]

@@ -17,6 +17,7 @@ import (
 // Once everything is healed it must have a leader, all records that were acknowledged, and the
 // replicas that the metadata name and no others.
 func TestRandomMoves(t *testing.T) {
+	long.Test(t)
 	walks(t, long.Or[uint64](1, 4), func(w *walk) {
 		w.start(4+w.r.IntN(4), nil)
 		w.must(w.Run(time.Second))

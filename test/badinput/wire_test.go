@@ -194,6 +194,7 @@ func (s *target) ends(t *testing.T, b []byte) {
 // TestOversizedFramesAreNotAllocated: a frame length of the largest size must not allocate memory,
 // and a larger one must close the connection.
 func TestOversizedFramesAreNotAllocated(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newTarget(t)
 	before, err := harness.UsageOf(s.cmd.Process.Pid)
@@ -251,6 +252,7 @@ func TestLargestFramesSentAtOnce(t *testing.T) {
 // TestHostileLengths sends every request type and version with lengths far beyond the frame,
 // wherever the request can have one.
 func TestHostileLengths(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := newTarget(t)
 	versions := s.ask(t, kmsg.NewPtrApiVersionsRequest()).(*kmsg.ApiVersionsResponse)

@@ -84,6 +84,7 @@ func closeNode(n *node.Node) error {
 
 // Chronik must answer as Kafka does, field by field, except for the differences in allowed.go.
 func TestAnswersAreKafkas(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	// No node fails, so the election timeout may be long. But if a message is lost while a
 	// leadership is handed over, raft waits for this time before it tries again.

@@ -72,6 +72,7 @@ func cluster(t *testing.T) ([]door, *proxy.Network) {
 // another topic is deleted and created again. Each of them gets the records that Kafka promises.
 // They write for some seconds, or for CHRONIK_PROMISES_SECONDS.
 func TestEveryClientGetsWhatKafkaPromises(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	doors, _ := cluster(t)
 	play(t, doors, nil)

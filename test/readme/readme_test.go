@@ -12,11 +12,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // Each complete Go program of the pages runs as it is printed, and prints what the text after it
 // says. Each test passes.
 func TestPrograms(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	prints := regexp.MustCompile("prints `([^`]*)`")
 	programs, tests := 0, 0

@@ -5,10 +5,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/long"
 )
 
 // The commands of the tutorial print what it shows, and the console has what it describes.
 func TestTutorial(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	s := open(t)
 	sh := s.shell(t)

@@ -104,6 +104,7 @@ func simulate(t *testing.T, from, count uint64, short bool) {
 // process that has one thread, uses no optional features of the processor, and hashes its maps with
 // other seeds. The traces must be the same. Those of different seeds must differ.
 func TestSameSeedSameRun(t *testing.T) {
+	long.Test(t)
 	list := []uint64{3, 11, 14, 1_000_003}
 	var names []string
 	hashes := map[uint64]uint64{}
@@ -154,6 +155,7 @@ func worker(t *testing.T, kind string) func() *exec.Cmd {
 // TestWorkersReportWhatOneProcessDoes runs seeds in several processes. The report must be that of
 // one process, whatever the order in which they finish.
 func TestWorkersReportWhatOneProcessDoes(t *testing.T) {
+	long.Test(t)
 	var out [2]strings.Builder
 	c := sim.Campaign{From: 21, Seeds: 5, Brief: brief, Out: &out[0]}
 	one := c.Run()
