@@ -45,6 +45,11 @@ test: ## all tests, with short runs of the long ones
 long: ## the tests that take too long for a plain "go test", and more of those that repeat
 	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
 
+.PHONY: answers
+answers: ## of the long tests, those of what clients see: Kafka's recorded answers, the promises, the manual's commands
+	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/promises ./test/readme \
+	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
+
 docs: ## write the pages of docs/ that are made from code
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/broker ./internal/cli -run TestDocs -count=1
 
