@@ -21,7 +21,7 @@ func balanceDefs() []*Def {
 		{Name: LeaderRebalance, Type: Boolean, Default: "true", ReadOnly: true,
 			Doc: "Whether this node gives leaderships back to the preferred leaders, which are the first of each partition's replicas, once these have every record."},
 		{Name: LeaderCheck, Type: Long, Default: "300", Min: 1, Max: math.MaxInt64, ReadOnly: true,
-			Doc: "How often this node does that, in seconds."},
+			Doc: "How often this node gives leaderships back to the preferred leaders, in seconds. It needs auto.leader.rebalance.enable."},
 		{Name: PartitionBalance, Type: Boolean, Default: "true", ForAll: true,
 			Doc: "Whether partitions move by themselves: to nodes that join, off nodes that stay away, off disks that are nearly full, and to other racks."},
 		{Name: PartitionAbsence, Type: Long, Default: "900000", Min: 10_000, Max: math.MaxInt64, ForAll: true,

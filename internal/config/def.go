@@ -111,7 +111,7 @@ type Def struct {
 	ReadOnly bool
 	// ForAll marks a broker config that can be changed only for all brokers at once.
 	ForAll bool
-	// Internal marks a config that is accepted but never listed.
+	// Internal marks a config that is accepted, but that DescribeConfigs never lists.
 	Internal bool
 	// Extra marks a config that Kafka lacks. It is listed only if it is set or asked for by
 	// name, so that tools can copy the list to Kafka.

@@ -32,6 +32,19 @@ func TestDocs(t *testing.T) {
 	}
 }
 
+// A config that has an effect is in the reference, even if DescribeConfigs does not list it.
+func TestDocsNameEveryConfigWithAnEffect(t *testing.T) {
+	flags := flagNames()
+	tables := topicsTable() + brokersTable() + groupsTable()
+	for _, d := range slices.Concat(Topics.Defs(), Brokers.Defs(), Groups.Defs()) {
+		named := strings.Contains(tables, "\n| "+code(d.Name)+" |") || strings.Contains(flags, code(d.Name))
+		givesDefault := defaultOf(d.Name) != nil && strings.Contains(tables, code(d.Name))
+		if !d.Inert && !named && !givesDefault {
+			t.Errorf("configuration.md does not describe %s", d.Name)
+		}
+	}
+}
+
 // table is a table in Markdown.
 type table struct{ strings.Builder }
 
@@ -68,6 +81,14 @@ func accepts(d *Def) string {
 	return d.Valid()
 }
 
+// meaning returns the description of a config that has an effect.
+func meaning(d *Def) string {
+	if d.Internal {
+		return d.Doc + " As in Kafka, DescribeConfigs does not list it."
+	}
+	return d.Doc
+}
+
 // ownNames lists the configs that Kafka does not have.
 func ownNames() string {
 	// Kafka defines these outside of the tables that kafkaDefs has.
@@ -96,14 +117,14 @@ func flagsTable() string {
 func topicsTable() string {
 	t := newDocsTable("name", "default", "accepts", "default from", "meaning")
 	for _, d := range Topics.Defs() {
-		if d.Internal || d.Inert {
+		if d.Inert {
 			continue
 		}
 		var from []string
 		for _, s := range d.Synonyms {
 			from = append(from, code(s.Name))
 		}
-		t.row(code(d.Name), code(d.Default), accepts(d), strings.Join(from, ", "), d.Doc)
+		t.row(code(d.Name), code(d.Default), accepts(d), strings.Join(from, ", "), meaning(d))
 	}
 	return t.String()
 }
@@ -115,7 +136,7 @@ var ofFlag = regexp.MustCompile(`\((--[a-z-]+)\)`)
 func flagNames() string {
 	var out []string
 	for _, d := range Brokers.Defs() {
-		if m := ofFlag.FindStringSubmatch(d.Doc); m != nil && !d.Inert && !d.Internal {
+		if m := ofFlag.FindStringSubmatch(d.Doc); m != nil && !d.Inert {
 			out = append(out, fmt.Sprintf("%s (%s)", code(d.Name), code(m[1])))
 		}
 	}
@@ -131,10 +152,10 @@ func brokersTable() string {
 		if !d.ReadOnly {
 			dynamic = "yes"
 		}
-		if d.Inert || d.Internal || ofFlag.MatchString(doc) || strings.HasPrefix(doc, "The default of the topic config ") {
+		if d.Inert || ofFlag.MatchString(doc) || strings.HasPrefix(doc, "The default of the topic config ") {
 			continue
 		}
-		t.row(code(d.Name), code(d.Default), accepts(d), dynamic, doc)
+		t.row(code(d.Name), code(d.Default), accepts(d), dynamic, meaning(d))
 	}
 	return t.String()
 }
@@ -209,7 +230,7 @@ func groupsTable() string {
 			if len(d.Synonyms) > 0 {
 				from = code(d.Synonyms[0].Name)
 			}
-			t.row(code(d.Name), code(d.Default), accepts(d), from, d.Doc)
+			t.row(code(d.Name), code(d.Default), accepts(d), from, meaning(d))
 		}
 	}
 	return t.String()

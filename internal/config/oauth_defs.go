@@ -29,7 +29,7 @@ func oauthDefs() []*Def {
 		{Name: OAuthKeys, Type: String, NullDefault: true, ReadOnly: true, check: keysAddress,
 			Doc: "Where the public keys of the identity provider are (JWKS): https://host/path or file:///path. With it, " + OAuthIssuer + " and " + OAuthAudience + ", clients can log in by " + OAuthBearer + "."},
 		{Name: OAuthIssuer, Type: String, NullDefault: true, ReadOnly: true,
-			Doc: "The issuer of tokens: their claim iss."},
+			Doc: "The issuer that a token must name in its claim iss."},
 		{Name: OAuthAudience, Type: List, ReadOnly: true,
 			Doc: "The accepted audiences of a token: one of them must be in its claim aud, or be the client_id of an access token of Amazon Cognito, which has no aud."},
 		{Name: OAuthUserClaim, Type: String, Default: "sub", ReadOnly: true, check: claim,
@@ -37,11 +37,11 @@ func oauthDefs() []*Def {
 		{Name: OAuthSkew, Type: Int, Default: "30", Min: 0, Max: 300, ReadOnly: true,
 			Doc: "How far the clocks of the node and of the identity provider may differ, in seconds."},
 		{Name: OAuthRefresh, Type: Long, Default: "3600000", Min: 10_000, Max: math.MaxInt64, ReadOnly: true,
-			Doc: "How often the keys are loaded again, in milliseconds. They are also loaded when a token names a key that is not among them, and from a file every minute."},
+			Doc: "How often the identity provider's keys are loaded again, in milliseconds. They are also loaded when a token names a key that is not among them, and from a file every minute."},
 		{Name: OAuthBackoff, Type: Long, Default: "100", Min: 1, Max: 3_600_000, ReadOnly: true,
-			Doc: "How long the node waits before it tries again to load the keys, in milliseconds. The time doubles with each failure."},
+			Doc: "How long the node waits before it tries again to load the identity provider's keys, in milliseconds. The time doubles with each failure."},
 		{Name: OAuthMaxBackoff, Type: Long, Default: "10000", Min: 1, Max: 3_600_000, ReadOnly: true,
-			Doc: "The longest such time, in milliseconds."},
+			Doc: "The longest time that the node waits before it tries again to load the identity provider's keys, in milliseconds."},
 	}
 }
 

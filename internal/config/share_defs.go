@@ -35,7 +35,7 @@ func shareDefs(kind string) (defs []*Def) {
 		ShareSessionTimeout:    "How long a member of a share group may go without a heartbeat before it is removed, in milliseconds.",
 		ShareHeartbeatInterval: "How often the members of a share group are told to send a heartbeat, in milliseconds.",
 		ShareLockDuration:      "How long a member of a share group may hold a record before it is delivered again, in milliseconds.",
-		ShareDeliveryLimit:     "How often a share group delivers a record before it gives up.",
+		ShareDeliveryLimit:     "How many times a share group delivers a record before it gives the record up.",
 		ShareMaxLocks:          "How many records of one partition the members of a share group may hold together.",
 	}
 	docs := map[string]string{
@@ -44,7 +44,7 @@ func shareDefs(kind string) (defs []*Def) {
 		ShareRenew:           "Whether the members of a share group may renew their locks.",
 		ShareMaxSize:         "The most members of a share group.",
 		ShareMaxSessions:     "The most share sessions on a node. A member has one on each node that it fetches from.",
-		DeadLetterTopic:      "The topic that gets a dead letter for each record that a share group rejects or gives up. Empty: none.",
+		DeadLetterTopic:      "The topic that gets a dead letter for each record that a share group rejects or gives up. If it is empty, such records are dropped.",
 		DeadLetterCopy:       "Whether a dead letter has its record's key, value and headers.",
 		DeadLetterPrefix:     "How the names of topics for dead letters must begin.",
 		DeadLetterAutoCreate: "Whether a missing topic for dead letters is created.",

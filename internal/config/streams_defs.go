@@ -22,12 +22,12 @@ func streamsDefs(kind string) (defs []*Def) {
 	for name, doc := range map[string]string{
 		StreamsSessionTimeout:    "How long a member of a streams group may go without a heartbeat before its tasks go to others, in milliseconds.",
 		StreamsHeartbeatInterval: "The longest time between the heartbeats of a streams group's member, in milliseconds. Members that may get tasks are told a shorter one.",
-		StreamsInitialDelay:      "How long a streams group that was empty waits for more members, in milliseconds.",
-		StreamsOffsetInterval:    "How often the members of a streams group report how far their state is, in milliseconds.",
-		StreamsStandbys:          "How many standbys each stateful task has.",
-		StreamsWarmups:           "How many tasks of a streams group are warmed up at a time. With 0, tasks move at once.",
-		StreamsAcceptableLag:     "By how many records a warm-up may be behind when it takes its task over.",
-		StreamsTags:              "The client tags in which the copies of a task should differ.",
+		StreamsInitialDelay:      "How long a streams group that was empty waits for more members before it assigns tasks, in milliseconds.",
+		StreamsOffsetInterval:    "How often the members of a streams group report the offsets that the state of their tasks has reached, in milliseconds.",
+		StreamsStandbys:          "How many standby copies of its state each stateful task of a streams group has.",
+		StreamsWarmups:           "How many tasks of a streams group may be warming up at a time, which means that the next owner loads their state before they move. With 0, tasks move at once.",
+		StreamsAcceptableLag:     "By how many records the state of a task's next owner may be behind when a streams group moves the task there.",
+		StreamsTags:              "The client tags, such as a zone, in which the members of a streams group that hold a task and its standbys should differ.",
 	} {
 		what := strings.TrimPrefix(strings.TrimPrefix(name, "streams."), "num.")
 		docs[name], docs["group."+name] = doc, doc
