@@ -32,7 +32,6 @@ var apiNotes = map[int16]string{
 	57: "a cluster always has the highest version of each feature",
 	64: "refused (44) while the node runs or holds replicas",
 	74: "includes groups that have configs",
-	78: "does not wait for `fetch.min.bytes`",
 	88: "creates internal topics only with Create; no regular expressions",
 	89: "no topology descriptions (KIP-1331)",
 }
