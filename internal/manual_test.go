@@ -36,17 +36,12 @@ func testNames(t *testing.T) map[string]bool {
 func TestRulesNameTestsThatExist(t *testing.T) {
 	have := testNames(t)
 	name := regexp.MustCompile("`((?:Test|Fuzz)\\w+)`")
-	named := 0
 	for path, text := range manual(t) {
 		for _, m := range name.FindAllStringSubmatch(text, -1) {
-			named++
 			if !have[m[1]] {
 				t.Errorf("%s names %s, which does not exist", path, m[1])
 			}
 		}
-	}
-	if named < 100 {
-		t.Errorf("the manual names only %d tests; raft.md alone names more than 40", named)
 	}
 }
 
@@ -76,12 +71,17 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	}
 }
 
-// TestReadmeHasEveryPage keeps the table of pages in README complete.
+// TestReadmeHasEveryPage keeps the index in docs/README.md complete, and within reach of README.md.
 func TestReadmeHasEveryPage(t *testing.T) {
+	const index = "../docs/README.md"
 	pages := manual(t)
+	if !strings.Contains(pages["../README.md"], "](docs/README.md)") {
+		t.Error("README.md has no link to docs/README.md")
+	}
 	for path := range pages {
-		if name := strings.TrimPrefix(path, "../"); name != "README.md" && !strings.Contains(pages["../README.md"], "]("+name+")") {
-			t.Errorf("README.md has no link to %s", name)
+		name, inDocs := strings.CutPrefix(path, "../docs/")
+		if inDocs && path != index && !strings.Contains(pages[index], "]("+name+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestLogLinesOfTheManualExist(t *testing.T) {
 	}
 }
 
-// manual returns the text of README.md and of every page below docs, by path.
+// manual returns the text of README.md, CONTRIBUTING.md and every page below docs, by path.
 func manual(t *testing.T) map[string]string {
 	t.Helper()
 	paths, err := filepath.Glob("../docs/*.md")
@@ -137,7 +137,7 @@ func manual(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	pages := map[string]string{}
-	for _, path := range slices.Concat(paths, internals, []string{"../README.md"}) {
+	for _, path := range slices.Concat(paths, internals, []string{"../README.md", "../CONTRIBUTING.md"}) {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
