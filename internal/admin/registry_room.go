@@ -64,7 +64,7 @@ func (p *portion) awaitTurn() error {
 		p.turn = true
 		return nil
 	case <-p.r.Context().Done():
-	case <-time.After(registry.Patience):
+	case <-time.After(registry.RequestTimeout):
 	}
 	return errNoTurn
 }

@@ -3,6 +3,7 @@ package registry
 import (
 	"bytes"
 	"net/netip"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// aclPrefix and a subject are the name of the topic whose ACLs count for the subject. No real topic
-// has such a name.
+// The ACLs of a subject are those of the topic whose name is aclPrefix followed by the subject. No
+// real topic has such a name.
 const aclPrefix = metadata.SchemasTopic + "/"
 
 // Permissions decide what a client may do. Without a Policy it may do everything.
@@ -24,91 +25,157 @@ type Permissions struct {
 	Audit     *auth.Audit
 }
 
-// allows reports whether the ACLs of a subject, or those of its topic, allow an operation. A client
-// that may write may read too, because serializers look schemas up.
-func (p Permissions) allows(op auth.Operation, subject string) bool {
-	_, name := catalog.Split(subject)
-	topic, ofTopic := strings.CutSuffix(name, "-value")
-	if !ofTopic {
-		topic, ofTopic = strings.CutSuffix(name, "-key")
-	}
-	policy := *p.Policy
-	allowed := func(name string) auth.Operations { return policy.Allowed(p.Principal, p.Host, auth.Topic, name) }
-	ops := allowed(aclPrefix + subject)
-	if ofTopic {
-		ops &= allowed(topic) // it is open to all only if no ACL covers either name
-		policy.AllowUncovered = false
-		// An ACL for all topics must not undo a denial for this one.
-		ops |= allowed(topic) | allowed(aclPrefix+subject)&^policy.Denied(p.Principal, p.Host, auth.Topic, topic)
-	}
-	if policy.Denied(p.Principal, p.Host, auth.Topic, aclPrefix+subject).Has(op) {
-		return false
-	}
-	return ops.Has(op) || op == auth.Read && ops.Has(auth.Write)
+// permission is an operation on a subject, or on the cluster.
+type permission struct {
+	op      auth.Operation
+	subject string // empty for the cluster
 }
 
-func (p Permissions) reads(subject string) bool {
-	return p.Policy == nil || p.Policy.Trial || p.allows(auth.Read, subject)
+// alterCluster is the permission for changes that affect more than one subject.
+var alterCluster = permission{op: auth.Alter}
+
+// requiredPermissions returns the permissions that a request needs, in the order in which they are
+// checked. A request that names no subject needs none, because its answer is filtered (visible).
+func requiredPermissions(c *call) []permission {
+	op := c.route.needs
+	wholeContext := c.subject == catalog.ContextOf(c.subject)
+	switch {
+	case op == 0, wholeContext && op == auth.Read:
+		return nil
+	case wholeContext, op == auth.Alter:
+		return []permission{alterCluster}
+	}
+	required := []permission{{op, c.subject}}
+	for _, reference := range c.posted.References {
+		required = append(required, permission{auth.Read, c.posted.Target(reference)})
+	}
+	return required
 }
 
-func (p Permissions) readsAny(subjects []string) bool {
-	return p.Policy == nil || slices.ContainsFunc(subjects, func(s string) bool { return p.allows(auth.Read, s) })
-}
-
-// decided logs a decision, and returns the error for a refusal.
-func (p Permissions) decided(allowed bool, op auth.Operation, kind auth.ResourceType, name string) error {
-	what := auth.Attempt{Principal: p.Principal, Host: p.Host, Operation: op.String(), Resource: kind.String(), Name: name}
-	if allowed {
-		p.Audit.Allowed(what, func() string { return "the ACLs for the schema registry" })
+// check refuses a request if the client lacks one of the permissions that it needs.
+func (p Permissions) check(c *call) error {
+	if p.Policy == nil {
 		return nil
 	}
-	p.Audit.Refused(what, p.Policy.Trial, func() string { return p.Policy.Rule(p.Principal, p.Host, op, kind, name) })
+	for _, required := range requiredPermissions(c) {
+		if err := p.authorize(required); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// authorize checks one permission, and writes the outcome to the audit log.
+func (p Permissions) authorize(required permission) error {
+	if required == alterCluster {
+		ops := p.Policy.Allowed(p.Principal, p.Host, auth.Cluster, auth.ClusterName)
+		return p.enforce(ops.Has(auth.Alter), auth.Alter, auth.Cluster, auth.ClusterName)
+	}
+	allowed := p.allows(required.op, required.subject)
+	return p.enforce(allowed, required.op, auth.Topic, aclPrefix+required.subject)
+}
+
+// enforce logs a decision. It returns an error for a refusal, unless the ACLs are on trial.
+func (p Permissions) enforce(allowed bool, op auth.Operation, kind auth.ResourceType, name string) error {
+	attempt := auth.Attempt{
+		Principal: p.Principal, Host: p.Host, Operation: op.String(), Resource: kind.String(), Name: name,
+	}
+	if allowed {
+		p.Audit.Allowed(attempt, func() string { return "the ACLs for the schema registry" })
+		return nil
+	}
+	p.Audit.Refused(attempt, p.Policy.Trial, func() string { return p.Policy.Rule(p.Principal, p.Host, op, kind, name) })
 	if p.Policy.Trial {
 		return nil
 	}
-	return refuse(forbidden, "%s lacks the permission %s on the %s %.300q", p.Principal, op, strings.ToLower(kind.String()), name)
+	return refuse(forbidden, "%s lacks the permission %s on the %s %.300q",
+		p.Principal, op, strings.ToLower(kind.String()), name)
 }
 
-func (p Permissions) need(op auth.Operation, subject string) error {
-	return p.decided(p.allows(op, subject), op, auth.Topic, aclPrefix+subject)
-}
-
-// check refuses a request by the subjects that it names.
-func (p Permissions) check(c *call) error {
-	op, global := c.route.needs, c.subject == catalog.ContextOf(c.subject)
-	switch {
-	case p.Policy == nil || op == 0 || global && op == auth.Read:
-		return nil
-	case global || op == auth.Alter:
-		allowed := p.Policy.Allowed(p.Principal, p.Host, auth.Cluster, auth.ClusterName).Has(auth.Alter)
-		return p.decided(allowed, auth.Alter, auth.Cluster, auth.ClusterName)
+// allows reports whether the ACLs of a subject, or those of its topic, allow an operation. A client
+// that may write may read too, because serializers look schemas up.
+func (p Permissions) allows(op auth.Operation, subject string) bool {
+	if p.Policy.Denied(p.Principal, p.Host, auth.Topic, aclPrefix+subject).Has(op) {
+		return false
 	}
-	err := p.need(op, c.subject)
-	for i := 0; i < len(c.posted.References) && err == nil; i++ {
-		err = p.need(auth.Read, c.posted.Target(c.posted.References[i]))
-	}
-	return err
+	ops := p.operationsOn(subject)
+	return ops.Has(op) || op == auth.Read && ops.Has(auth.Write)
 }
 
-// shown returns as much of an answer as the client may see, and of a list the part that it wants.
-func (p Permissions) shown(c *call, a *answer) ([]byte, error) {
-	if len(a.Subjects) > 0 && !p.readsAny(a.Subjects) && p.need(auth.Read, a.Subjects[0]) != nil {
-		return nil, refuse(forbidden, "%s may read no subject that has this schema", p.Principal)
+// operationsOn returns the operations that the ACLs of a subject and those of its topic allow.
+func (p Permissions) operationsOn(subject string) auth.Operations {
+	allowed := func(policy *auth.Policy, name string) auth.Operations {
+		return policy.Allowed(p.Principal, p.Host, auth.Topic, name)
+	}
+	own := aclPrefix + subject
+	topic, ok := topicOf(subject)
+	if !ok {
+		return allowed(p.Policy, own)
+	}
+	// The subject is open to everyone only if no ACL covers either name.
+	byBoth := allowed(p.Policy, own) & allowed(p.Policy, topic)
+
+	explicit := *p.Policy
+	explicit.AllowUncovered = false
+	byTopic := allowed(&explicit, topic)
+	// An ACL for all topics also covers the subject. It must not undo a denial for this topic.
+	bySubject := allowed(&explicit, own) &^ explicit.Denied(p.Principal, p.Host, auth.Topic, topic)
+	return byBoth | byTopic | bySubject
+}
+
+// topicOf returns the topic whose keys or values a subject describes, if its name says so.
+func topicOf(subject string) (topic string, ok bool) {
+	_, name := catalog.Split(subject)
+	if topic, ok := strings.CutSuffix(name, "-value"); ok {
+		return topic, true
+	}
+	return strings.CutSuffix(name, "-key")
+}
+
+// lists reports whether the client sees a subject in lists.
+func (p Permissions) lists(subject string) bool {
+	return p.Policy == nil || p.Policy.Trial || p.allows(auth.Read, subject)
+}
+
+// readsAny reports whether the ACLs let the client read at least one of the subjects.
+func (p Permissions) readsAny(subjects []string) bool {
+	if p.Policy == nil {
+		return true
+	}
+	return slices.ContainsFunc(subjects, func(subject string) bool { return p.allows(auth.Read, subject) })
+}
+
+// visible returns the body for a client: as much of an answer as it may see and, of a list, the
+// page that the query asks for.
+func (p Permissions) visible(a *answer, query url.Values) ([]byte, error) {
+	if len(a.Subjects) > 0 && !p.readsAny(a.Subjects) {
+		// This logs the refusal, and lets the request pass if the ACLs are on trial.
+		if err := p.authorize(permission{auth.Read, a.Subjects[0]}); err != nil {
+			return nil, refuse(forbidden, "%s may read no subject that has this schema", p.Principal)
+		}
 	}
 	if len(a.Body) > 0 {
 		return a.Body, nil
 	}
 	var list [][]byte
-	for _, i := range a.Items {
-		if i.Subject == "" || p.reads(i.Subject) {
-			list = append(list, i.JSON)
+	for _, item := range a.Items {
+		if item.Subject == "" || p.lists(item.Subject) {
+			list = append(list, item.JSON)
 		}
 	}
 	list = slices.CompactFunc(list, bytes.Equal)
-	from, _ := strconv.Atoi(c.query.Get("offset"))
-	from, to := min(max(from, 0), len(list)), len(list)
-	if limit, _ := strconv.Atoi(c.query.Get("limit")); limit > 0 && limit < to-from {
-		to = from + limit
+	list = page(list, query)
+	return slices.Concat([]byte("["), bytes.Join(list, []byte(",")), []byte("]")), nil
+}
+
+// page returns the part of a list that the parameters offset and limit select. A parameter that is
+// not a positive number is ignored.
+func page[T any](list []T, query url.Values) []T {
+	offset, _ := strconv.Atoi(query.Get("offset"))
+	list = list[min(max(offset, 0), len(list)):]
+	limit, _ := strconv.Atoi(query.Get("limit"))
+	if limit > 0 && limit < len(list) {
+		return list[:limit]
 	}
-	return slices.Concat([]byte("["), bytes.Join(list[from:to], []byte(",")), []byte("]")), nil
+	return list
 }

@@ -2,159 +2,84 @@ package registry
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"sync"
-	"time"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// The API's error codes. Their first three digits are the HTTP status.
-const (
-	badRequest, noRoute, badMethod = 400, 404, 405
-
-	forbidden         = 40301
-	noSubject         = 40401
-	noVersion         = 40402
-	noSchema          = 40403
-	subjectDeleted    = 40404
-	subjectNotDeleted = 40405
-	versionDeleted    = 40406
-	versionNotDeleted = 40407
-	noConfig          = 40408
-	noMode            = 40409
-	incompatible      = 40901
-	badSchema         = 42201
-	badVersion        = 42202
-	badConfig         = 42203
-	badMode           = 42204
-	notPermitted      = 42205
-	referenced        = 42206
-	badSubject        = 42208
-	tooLarge          = 42209
-	badStore          = 50001
-	timedOut          = 50002
-)
-
-// Refusal is an error as the API tells it.
-type Refusal struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-// Error implements error.
-func (r *Refusal) Error() string { return r.Message }
-
-// Answer returns the HTTP status and the body.
-func (r *Refusal) Answer() (status int, body []byte) {
-	if status = r.Code; status >= 1000 {
-		status /= 100
-	}
-	return status, catalog.Marshal(r)
-}
-
-// ErrTooLarge refuses a schema, or a body of more than MaxBody bytes.
-var ErrTooLarge = &Refusal{tooLarge, "a schema may have at most 1 MiB, and a request 3 MiB: move types into schemas of their own, and name those as references"}
-
-func refuse(code int, format string, args ...any) error {
-	return &Refusal{code, fmt.Sprintf(format, args...)}
-}
-
-// Unusable returns an error of Config.Claim that waiting does not cure.
-func Unusable(format string, args ...any) error { return refuse(badStore, format, args...) }
-
-func refusalOf(err error) *Refusal {
-	r := &Refusal{badStore, err.Error()}
-	errors.As(err, &r)
-	return r
-}
-
-// answer is what the leader tells the node that a client has asked.
+// answer is what the leader tells the node that a client has asked. Nodes of different releases
+// exchange it, so its JSON must not change.
 type answer struct {
-	Refusal *Refusal `json:",omitempty"`
-	// Again is the reason why there is no answer. Uncertain says that records may be written.
-	Again     string `json:",omitempty"`
-	Uncertain bool   `json:",omitempty"`
-	// Subjects, if any, are those of which the client must be allowed to read one.
-	Subjects []string `json:",omitempty"`
-	// Body is empty for a list, which has Items.
-	Body  []byte `json:",omitempty"`
-	Items []item `json:",omitempty"`
+	Refusal *Refusal `json:"Refusal,omitempty"`
+	// RetryReason, if set, says why the leader could not answer.
+	RetryReason string `json:"Again,omitempty"`
+	// Uncertain says that the failed attempt may have written its records all the same.
+	Uncertain bool `json:"Uncertain,omitempty"`
+	// Subjects, if any, are those of which the client must be allowed to read at least one.
+	Subjects []string `json:"Subjects,omitempty"`
+	// Body is empty for a list, which has Items instead.
+	Body  []byte `json:"Body,omitempty"`
+	Items []item `json:"Items,omitempty"`
 }
 
-// item is an element of a list, for clients that may read its subject. Equal neighbours are shown
-// once.
+// item is an element of a list. Only clients that may read its subject see it, and equal neighbours
+// are shown once.
 type item struct {
-	Subject string
-	JSON    json.RawMessage
-	value   any // becomes JSON outside the lock
+	Subject string          `json:"Subject"`
+	JSON    json.RawMessage `json:"JSON"`
+	value   any             // is encoded into JSON after the lock has been released
 }
 
 // maxList bounds a list in bytes, so that it fits into a call between nodes.
 const maxList = 32 << 20
 
-// answerOf returns the answer for the result of a route.
+// answerOf returns the answer for the result of a route's handler.
 func answerOf(result any) *answer {
 	switch result := result.(type) {
 	case *answer:
 		return result
 	case []item:
-		size := 0
-		for i := range result {
-			result[i].JSON = catalog.Marshal(result[i].value)
-			if size += len(result[i].Subject) + len(result[i].JSON); size > maxList {
-				return failed(refuse(notPermitted, "the list has more than %d MiB: narrow it with subjectPrefix", maxList>>20), false)
-			}
-		}
-		return &answer{Items: result}
+		return listAnswer(result)
 	}
 	return &answer{Body: catalog.Marshal(result)}
 }
 
+// listAnswer encodes the items of a list. It refuses a list of more than maxList bytes.
+func listAnswer(items []item) *answer {
+	size := 0
+	for i := range items {
+		item := &items[i]
+		item.JSON = catalog.Marshal(item.value)
+		size += len(item.Subject) + len(item.JSON)
+		if size > maxList {
+			err := refuse(notPermitted, "the list has more than %d MiB: narrow it with subjectPrefix", maxList>>20)
+			return failed(err, false)
+		}
+	}
+	return &answer{Items: items}
+}
+
+// failed returns the answer for an error. uncertain says that records may have been written.
 func failed(err error, uncertain bool) *answer {
-	if r, ok := errors.AsType[*Refusal](err); ok {
-		return &answer{Refusal: r}
+	if isRefusal(err) {
+		return &answer{Refusal: refusalOf(err)}
 	}
-	return &answer{Again: err.Error(), Uncertain: uncertain}
+	return &answer{RetryReason: err.Error(), Uncertain: uncertain}
 }
 
-// cacheAge is how long a node may still find a schema that was deleted for good.
-const cacheAge, cacheBytes = time.Minute, 16 << 20
-
-// cache has schemas that were found by their ids. It is emptied when it is old or full.
-type cache struct {
-	mu      sync.Mutex
-	answers map[cacheKey]*answer
-	since   time.Time
-	bytes   int
-}
-
-type cacheKey struct {
-	topic       uuid.UUID
-	path, query string
-}
-
-func (c *cache) get(key cacheKey, now time.Time) *answer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if now.Sub(c.since) >= cacheAge {
-		c.answers = nil
+// decideRetry decides whether a request with the given HTTP method is sent again after an answer.
+// An error ends the request. A deletion that may have been carried out is never repeated, because
+// the second attempt could delete the next version.
+func decideRetry(a *answer, method string) (retry bool, err error) {
+	switch {
+	case a.Refusal != nil:
+		return false, a.Refusal
+	case a.RetryReason == "":
+		return false, nil
+	case a.Uncertain && method == "DELETE":
+		return false, refuse(timedOut,
+			"the leader of %s has changed, and may have carried out the deletion: look before you repeat it",
+			metadata.SchemasTopic)
 	}
-	return c.answers[key]
-}
-
-func (c *cache) put(key cacheKey, a *answer, now time.Time) {
-	size := 256 + len(key.path) + len(key.query) + len(a.Body)
-	for _, s := range a.Subjects {
-		size += 16 + len(s)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.bytes += size; c.answers == nil || c.bytes > cacheBytes {
-		c.answers, c.since, c.bytes = map[cacheKey]*answer{}, now, size
-	}
-	c.answers[key] = a
+	return true, nil
 }

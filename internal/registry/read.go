@@ -9,195 +9,252 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-// wanted returns a new list of the versions that the request asks for: live ones unless it says
-// otherwise.
-func (c *call) wanted(all []*catalog.Version) []*catalog.Version {
-	only, also := c.flag("deletedOnly"), c.flag("deleted")
-	return slices.DeleteFunc(slices.Clone(all), func(v *catalog.Version) bool { return v.Deleted != only && (only || !also) })
+// filterDeleted returns a new list of the versions that the request asks for: the live ones, all of
+// them with deleted=true, or the soft-deleted ones with deletedOnly=true.
+func (c *call) filterDeleted(versions []*catalog.Version) []*catalog.Version {
+	switch {
+	case c.flag("deletedOnly"):
+		return slices.DeleteFunc(slices.Clone(versions), func(v *catalog.Version) bool { return !v.Deleted })
+	case c.flag("deleted"):
+		return slices.Clone(versions)
+	}
+	return catalog.Live(versions)
 }
 
-// errNoSubject has the words that some clients look for, as have the errors about versions and ids.
-func (c *call) errNoSubject() error { return refuse(noSubject, "Subject '%s' not found.", c.subject) }
-
-// pick returns the version that the path names.
-func (c *call) pick(among []*catalog.Version) (*catalog.Version, error) {
+// pickVersion returns the one of a subject's versions that has a number, or the last one for latest.
+func pickVersion(among []*catalog.Version, subject string, number int32) (*catalog.Version, error) {
 	if len(among) == 0 {
-		return nil, c.errNoSubject()
+		return nil, errNoSubject(subject)
 	}
 	for _, v := range slices.Backward(among) {
-		if v.Version == c.version || c.version == latest {
+		if v.Version == number || number == latest {
 			return v, nil
 		}
 	}
-	return nil, refuse(noVersion, "Version %d not found.", c.version)
+	return nil, errNoVersion(number)
 }
 
-// show returns the answer with a version, in the form that the request asks for.
-func (c *call) show(v catalog.Version) (*answer, error) {
+// requestedVersion returns the version that the path names.
+func (c *call) requestedVersion(all *catalog.Catalog) (*catalog.Version, error) {
+	return pickVersion(c.filterDeleted(all.Versions(c.subject)), c.subject, c.version)
+}
+
+// versionAnswer returns the answer with a version, in the form that the request asks for.
+func (c *call) versionAnswer(v catalog.Version) (*answer, error) {
 	if v.Type() == schema.Protobuf && c.query.Get("format") == "serialized" {
-		err := c.leader.parsing(func() error {
-			s, err := c.leader.parse(&v)
-			if err == nil {
-				v.Text = s.Descriptor()
-			}
-			return err
-		})
+		descriptor, err := c.leader.descriptorOf(&v)
 		if err != nil {
 			return nil, err
 		}
+		v.Text = descriptor
 	}
-	if c.endsIn("schema") {
+	if c.route.endsIn("schema") {
 		return &answer{Body: []byte(v.Text)}, nil
 	}
-	if c.route.cached { // the client may not be allowed to know of this subject
-		v.Subject, v.Version, v.Deleted = "", 0, false
+	if c.route.cached {
+		// The request has named an id, and the client may not be allowed to know of this subject.
+		v.Subject = ""
+		v.Version = 0
+		v.Deleted = false
 	}
 	return answerOf(v), nil
 }
 
-// showFound is show for the result of a read or a write.
-func (c *call) showFound(version any, err error) (any, error) {
+// descriptorOf returns a stored Protobuf schema as a serialized descriptor.
+func (l *leader) descriptorOf(v *catalog.Version) (descriptor string, err error) {
+	err = l.withParser(func() error {
+		parsed, err := l.parseStored(v)
+		if err != nil {
+			return err
+		}
+		descriptor = parsed.Descriptor()
+		return nil
+	})
+	return descriptor, err
+}
+
+// readVersions is leader.read for a list of versions. The list must not belong to the catalog.
+func (l *leader) readVersions(f func(*catalog.Catalog) []*catalog.Version) ([]*catalog.Version, error) {
+	versions, err := l.read(func(all *catalog.Catalog) (any, error) { return f(all), nil })
 	if err != nil {
 		return nil, err
 	}
-	return c.show(*version.(*catalog.Version))
+	return versions.([]*catalog.Version), nil
 }
 
-// withID returns the versions that have the id or the GUID in the path.
-func (c *call) withID() ([]*catalog.Version, error) {
-	result, err := c.leader.read(func(all *catalog.Catalog) (any, error) {
+// versionsWithID returns the versions that have the id or the GUID in the path. There is at least
+// one.
+func (c *call) versionsWithID() ([]*catalog.Version, error) {
+	found, err := c.leader.readVersions(func(all *catalog.Catalog) []*catalog.Version {
 		if c.guid != "" {
-			return slices.DeleteFunc(all.ByGUID(c.guid), func(v *catalog.Version) bool { return v.GUID != c.guid }), nil
+			return slices.DeleteFunc(all.ByGUID(c.guid), func(v *catalog.Version) bool { return v.GUID != c.guid })
 		}
-		return all.ByID(catalog.ContextOf(c.subject), c.id), nil
+		return all.ByID(catalog.ContextOf(c.subject), c.id)
 	})
-	found, _ := result.([]*catalog.Version)
 	switch {
-	case err != nil || len(found) > 0:
-		return found, err
+	case err != nil:
+		return nil, err
+	case len(found) > 0:
+		return found, nil
 	case c.guid != "":
 		return nil, refuse(noSchema, "Schema %.40s not found", c.guid)
 	}
 	return nil, refuse(noSchema, "Schema %d not found", c.id)
 }
 
+// schemaByID answers with the schema that has an id or a GUID.
 func schemaByID(c *call) (any, error) {
-	found, err := c.withID()
+	found, err := c.versionsWithID()
 	if err != nil {
 		return nil, err
 	}
-	// Another registry may have stored one id with several texts.
-	own := max(0, slices.IndexFunc(found, func(v *catalog.Version) bool { return v.Subject == c.subject }))
-	a, err := c.show(*found[own])
-	for i := 0; i < len(found) && err == nil; i++ {
-		a.Subjects = append(a.Subjects, found[i].Subject)
+	// Another registry may have stored one id with several texts. That of the request's subject is
+	// preferred.
+	preferred := slices.IndexFunc(found, func(v *catalog.Version) bool { return v.Subject == c.subject })
+	a, err := c.versionAnswer(*found[max(preferred, 0)])
+	if err != nil {
+		return nil, err
 	}
-	return a, err
+	for _, v := range found {
+		a.Subjects = append(a.Subjects, v.Subject)
+	}
+	return a, nil
 }
 
-func usesOfID(c *call) (any, error) {
-	found, err := c.withID()
+// listUsesOfID lists the subjects, or the subjects and versions, that have the schema with an id.
+func listUsesOfID(c *call) (any, error) {
+	found, err := c.versionsWithID()
+	if err != nil {
+		return nil, err
+	}
 	slices.SortFunc(found, func(a, b *catalog.Version) int {
 		return cmp.Or(cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
 	})
-	return items(c.wanted(found), func(v *catalog.Version) any {
-		if c.endsIn("subjects") {
+	return itemsOf(c.filterDeleted(found), func(v *catalog.Version) any {
+		if c.route.endsIn("subjects") {
 			return v.Subject
 		}
 		return map[string]any{"subject": v.Subject, "version": v.Version}
-	}), err
+	}), nil
 }
 
-func items(versions []*catalog.Version, value func(*catalog.Version) any) (out []item) {
+// itemsOf returns a list with one value for each version.
+func itemsOf(versions []*catalog.Version, value func(*catalog.Version) any) []item {
+	var items []item
 	for _, v := range versions {
-		out = append(out, item{Subject: v.Subject, value: value(v)})
+		items = append(items, item{Subject: v.Subject, value: value(v)})
 	}
-	return out
+	return items
 }
 
-// matching returns the subjects with the request's prefix, in which :*: stands for all contexts.
-func (c *call) matching(all *catalog.Catalog) []string {
-	prefix, everywhere := strings.CutPrefix(cmp.Or(c.query.Get("subjectPrefix"), ":*:"), ":*:")
-	context, prefix := catalog.Split(catalog.Qualify(c.context, prefix))
+// allContexts at the start of a subjectPrefix stands for every context.
+const allContexts = ":*:"
+
+// matchingSubjects returns the subjects that have the request's subjectPrefix. A context in the
+// path overrides allContexts.
+func (c *call) matchingSubjects(all *catalog.Catalog) []string {
+	prefix := cmp.Or(c.query.Get("subjectPrefix"), allContexts)
+	prefix, wildcard := strings.CutPrefix(prefix, allContexts)
+	anyContext := wildcard && c.context == ""
+	wantedContext, prefix := catalog.Split(catalog.Qualify(c.context, prefix))
 	return slices.DeleteFunc(all.Subjects(), func(subject string) bool {
-		in, name := catalog.Split(subject)
-		return !strings.HasPrefix(name, prefix) || in != context && (!everywhere || c.context != "")
+		context, name := catalog.Split(subject)
+		matches := strings.HasPrefix(name, prefix) && (anyContext || context == wantedContext)
+		return !matches
 	})
 }
 
 func listSubjects(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		var out []item
-		for _, subject := range c.matching(all) {
-			last := cmp.Or(all.Latest(subject), all.Versions(subject)[0])
-			out = append(out, items(c.wanted([]*catalog.Version{last}), func(*catalog.Version) any { return subject })...)
+		var items []item
+		for _, subject := range c.matchingSubjects(all) {
+			// A subject counts as soft-deleted if it has no live version.
+			representative := cmp.Or(all.Latest(subject), all.Versions(subject)[0])
+			if len(c.filterDeleted([]*catalog.Version{representative})) > 0 {
+				items = append(items, item{Subject: subject, value: subject})
+			}
 		}
-		return out, nil
+		return items, nil
 	})
 }
 
 func listSchemas(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		var out []item
-		for _, subject := range c.matching(all) {
-			versions, from := c.wanted(all.Versions(subject)), 0
+		var items []item
+		for _, subject := range c.matchingSubjects(all) {
+			versions := c.filterDeleted(all.Versions(subject))
 			if c.flag("latestOnly") {
-				from = max(len(versions)-1, 0)
+				versions = lastOnly(versions)
 			}
-			out = append(out, items(versions[from:], func(v *catalog.Version) any { return v })...)
+			items = append(items, itemsOf(versions, func(v *catalog.Version) any { return v })...)
 		}
-		return out, nil
+		return items, nil
 	})
 }
 
+// listContexts has an item for each subject, so that a client sees the contexts in which it may
+// read one. Everyone sees the default context.
 func listContexts(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		out := []item{{value: "."}}
+		items := []item{{value: "."}}
 		for _, subject := range all.Subjects() {
 			if context := catalog.ContextOf(subject); context != "" {
-				out = append(out, item{Subject: subject, value: strings.Trim(context, ":")})
+				items = append(items, item{Subject: subject, value: strings.Trim(context, ":")})
 			}
 		}
-		return out, nil
+		return items, nil
 	})
 }
 
 func listVersions(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		versions := c.wanted(all.Versions(c.subject))
+		versions := c.filterDeleted(all.Versions(c.subject))
 		if len(versions) == 0 {
-			return nil, c.errNoSubject()
+			return nil, errNoSubject(c.subject)
 		}
-		return items(versions, func(v *catalog.Version) any { return v.Version }), nil
+		return itemsOf(versions, func(v *catalog.Version) any { return v.Version }), nil
 	})
 }
 
 func getVersion(c *call) (any, error) {
-	return c.showFound(c.leader.read(func(all *catalog.Catalog) (any, error) { return c.pick(c.wanted(all.Versions(c.subject))) }))
+	found, err := c.leader.read(func(all *catalog.Catalog) (any, error) { return c.requestedVersion(all) })
+	if err != nil {
+		return nil, err
+	}
+	return c.versionAnswer(*found.(*catalog.Version))
 }
 
-func listUsers(c *call) (any, error) {
+// listReferrers lists the ids of the schemas that name a version as a reference.
+func listReferrers(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		v, err := c.pick(c.wanted(all.Versions(c.subject)))
+		v, err := c.requestedVersion(all)
 		if err != nil {
 			return nil, err
 		}
-		users := c.wanted(all.Users(v))
-		slices.SortFunc(users, func(a, b *catalog.Version) int { return cmp.Compare(a.ID, b.ID) })
-		return items(users, func(v *catalog.Version) any { return v.ID }), nil
+		referrers := c.filterDeleted(all.Users(v))
+		slices.SortFunc(referrers, func(a, b *catalog.Version) int { return cmp.Compare(a.ID, b.ID) })
+		return itemsOf(referrers, func(v *catalog.Version) any { return v.ID }), nil
 	})
 }
 
 // versionByMetadata finds the last version whose metadata have all the properties in the query.
 func versionByMetadata(c *call) (any, error) {
-	versions, err := c.leader.read(func(all *catalog.Catalog) (any, error) { return c.wanted(all.Versions(c.subject)), nil })
+	versions, err := c.leader.readVersions(func(all *catalog.Catalog) []*catalog.Version {
+		return c.filterDeleted(all.Versions(c.subject))
+	})
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range slices.Backward(versions.([]*catalog.Version)) {
-		if slices.EqualFunc(c.query["key"], c.query["value"], func(key, value string) bool { return c.leader.ctx.Err() == nil && v.Property(key) == value }) {
-			return c.show(*v)
+	ctx := c.leader.ctx
+	for _, v := range slices.Backward(versions) {
+		// Each property decodes the metadata, so the search ends when the request's time is up.
+		hasProperty := func(key, value string) bool { return ctx.Err() == nil && v.Property(key) == value }
+		if slices.EqualFunc(c.query["key"], c.query["value"], hasProperty) {
+			return c.versionAnswer(*v)
 		}
 	}
-	return nil, cmp.Or(c.leader.ctx.Err(), errNoSchema)
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return nil, errNoSchema
 }

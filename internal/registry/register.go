@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -11,131 +10,189 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
-var errNoSchema = refuse(noSchema, "Schema not found")
-
-func lookUp(c *call) (any, error) {
-	return c.showFound(c.judge(func(n *candidate) (change, error) {
-		among := c.wanted(n.versions)
-		if len(among) == 0 {
-			return nil, c.errNoSubject()
+// register adds the posted schema to a subject, unless the subject has it already. It answers with
+// the version in both cases.
+func register(c *call) (any, error) {
+	stored, err := c.evaluate(func(n *candidate) (change, error) {
+		if n.mode == importMode && n.version.ID >= 0 {
+			return n.prepareImport()
 		}
-		found, err := n.find(among, func() error { return errNoSchema })
-		return only(found), err
-	}))
+		return n.prepareAddition()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.versionAnswer(*stored.(*catalog.Version))
 }
 
-// checkCompatibility compares with one version, or says whether register would take the schema.
-func checkCompatibility(c *call) (any, error) {
-	return c.judge(func(n *candidate) (change, error) {
-		among, with := catalog.Live(n.versions), n.predecessors
-		if c.version > 0 || c.version == latest && len(among) > 0 {
-			one, err := c.pick(among)
-			if err != nil {
-				return nil, err
-			}
-			among, with = nil, func() []*catalog.Version { return []*catalog.Version{one} }
-		}
-		var reasons []string
-		_, err := n.find(among, func() (err error) {
-			reasons, err = n.conflicts(with())
-			return err
-		})
-		result := map[string]any{"is_compatible": len(reasons) == 0}
-		if c.flag("verbose") {
-			result["messages"] = append([]string{}, reasons...)
-		}
-		return only(result), err
+// prepareAddition looks for the candidate in its subject. If it is new, it must be allowed as the
+// next version.
+func (n *candidate) prepareAddition() (change, error) {
+	found, err := n.find(possibleDuplicates(n.versions, &n.version), n.checkNewVersion)
+	if err != nil {
+		return nil, err
+	}
+	if found != nil {
+		return noChange(found), nil
+	}
+	return func(all *catalog.Catalog) (decision, error) {
+		floor := n.call.leader.registry.cfg.Image().SchemaFloor
+		return decideAddition(all, n.version, floor)
+	}, nil
+}
+
+// possibleDuplicates returns the live versions that fit the id and the version number of a posted
+// schema, as far as it has them.
+func possibleDuplicates(versions []*catalog.Version, posted *catalog.Version) []*catalog.Version {
+	return slices.DeleteFunc(catalog.Live(versions), func(v *catalog.Version) bool {
+		otherID := posted.ID > 0 && v.ID != posted.ID
+		otherNumber := posted.Version > 0 && v.Version != posted.Version
+		return otherID || otherNumber
 	})
 }
 
-func register(c *call) (any, error) {
-	return c.showFound(c.judge(func(n *candidate) (change, error) {
-		if n.mode == importMode && n.v.ID >= 0 {
-			return n.imported, c.leader.parsing(n.parse)
-		}
-		among := slices.DeleteFunc(catalog.Live(n.versions), func(v *catalog.Version) bool {
-			return n.v.ID > 0 && v.ID != n.v.ID || n.v.Version > 0 && v.Version != n.v.Version
-		})
-		found, err := n.find(among, n.admissible)
-		if found != nil {
-			return only(found), err
-		}
-		return n.added, err
-	}))
+// checkNewVersion refuses a parsed candidate that may not become the subject's next version.
+func (n *candidate) checkNewVersion() error {
+	if err := checkModeForAddition(n.mode, &n.version, nextVersion(n.versions)); err != nil {
+		return err
+	}
+	reasons, err := n.compareWithPredecessors()
+	if err != nil {
+		return err
+	}
+	if len(reasons) > 0 {
+		return refuse(incompatible,
+			"the schema is incompatible with an earlier schema of the subject %q, whose compatibility is %s: %s",
+			n.version.Subject, levelOf(n.config), strings.Join(reasons, "; "))
+	}
+	return nil
 }
 
-func (n *candidate) nextVersion() int32 {
-	if len(n.versions) == 0 {
+// checkModeForAddition refuses a new version that is not an import, unless the mode is READWRITE
+// and the client leaves the id and the version number to the registry. It may name the next number.
+func checkModeForAddition(mode string, posted *catalog.Version, next int32) error {
+	switch {
+	case mode == importMode:
+		return refuse(notPermitted,
+			"the subject %q is in the mode IMPORT: give the schema's id, or set the mode READWRITE", posted.Subject)
+	case mode != readWrite:
+		return errReadOnly(posted.Subject)
+	case posted.ID > 0, posted.Version > 0 && posted.Version != next:
+		return refuse(notPermitted, "an id, or another version than %d, can be chosen only in the mode IMPORT", next)
+	}
+	return nil
+}
+
+// nextVersion returns the number after the last of a subject's versions, which may be soft-deleted.
+// It is negative if the numbers are used up.
+func nextVersion(versions []*catalog.Version) int32 {
+	if len(versions) == 0 {
 		return 1
 	}
-	return n.versions[len(n.versions)-1].Version + 1
+	return versions[len(versions)-1].Version + 1
 }
 
-// admissible refuses a schema that may not become the subject's next version.
-func (n *candidate) admissible() error {
-	switch {
-	case n.mode == importMode:
-		return refuse(notPermitted, "the subject %q is in the mode IMPORT: give the schema's id, or set the mode READWRITE", n.subject)
-	case n.mode != readWrite:
-		return errReadOnly(n.subject)
-	case n.v.ID > 0 || n.v.Version > 0 && n.v.Version != n.nextVersion():
-		return refuse(notPermitted, "an id, or another version than %d, can be chosen only in the mode IMPORT", n.nextVersion())
+// decideAddition makes v the next version of its subject. It gets the id that the same schema has
+// elsewhere in its context. Otherwise it gets a new id above all that the context has ever had, and
+// above floor, up to which ids may have been lost before a recovery.
+func decideAddition(all *catalog.Catalog, v catalog.Version, floor int32) (decision, error) {
+	v.Deleted = false
+	if same := sameSchemaInContext(all, &v); same != nil {
+		v.ID = same.ID
+		v.GUID = same.GUID
+	} else {
+		highest := all.Highest(catalog.ContextOf(v.Subject))
+		v.ID = max(highest, floor) + 1
+		v.GUID = v.Sum()
 	}
-	reasons, err := n.conflicts(n.predecessors())
-	if len(reasons) > 0 {
-		return refuse(incompatible, "the schema is incompatible with an earlier schema of the subject %q, whose compatibility is %s: %s",
-			n.subject, n.level(), strings.Join(reasons, "; "))
-	}
-	return err
+	return decideStorage(all, &v)
 }
 
-// added makes the candidate the next version. It has the id of the same schema in its context, or
-// a new one.
-func (n *candidate) added(all *catalog.Catalog) (any, []catalog.Record, error) {
-	v, context := n.v, catalog.ContextOf(n.subject)
-	v.ID, v.GUID, v.Deleted = max(all.Highest(context), n.leader.r.cfg.Image().SchemaFloor)+1, v.Sum(), false
-	for _, other := range all.ByGUID(v.GUID) {
-		if catalog.ContextOf(other.Subject) == context && other.Same(&v) {
-			v.ID, v.GUID = other.ID, other.GUID
-			break
+// sameSchemaInContext returns a version of any subject in the context of v that has the same
+// schema, or nil.
+func sameSchemaInContext(all *catalog.Catalog, v *catalog.Version) *catalog.Version {
+	context := catalog.ContextOf(v.Subject)
+	for _, other := range all.ByGUID(v.Sum()) {
+		if catalog.ContextOf(other.Subject) == context && other.Same(v) {
+			return other
 		}
 	}
-	return n.store(all, &v)
+	return nil
 }
 
-// imported stores a schema of another registry with its id, its GUID and its very text. It may be
-// soft-deleted.
-func (n *candidate) imported(all *catalog.Catalog) (any, []catalog.Record, error) {
-	v := n.v
-	if strings.ContainsAny(n.posted.Text, `{[";`) { // it is no descriptor
-		v.Text = n.posted.Text
+// prepareImport checks that the candidate can be parsed. An import need not be compatible.
+func (n *candidate) prepareImport() (change, error) {
+	if err := n.call.leader.withParser(n.parse); err != nil {
+		return nil, err
 	}
+	v := n.version
+	if posted := n.call.posted.Text; !isDescriptor(posted) {
+		v.Text = posted // The schema keeps the exact text that it had in the other registry.
+	}
+	return func(all *catalog.Catalog) (decision, error) { return decideImport(all, v) }, nil
+}
+
+// isDescriptor reports whether a valid schema is a Protobuf descriptor in base64, and not a text.
+func isDescriptor(text string) bool { return !strings.ContainsAny(text, `{[";`) }
+
+// decideImport stores a version of another registry with its id. It also keeps its number and its
+// GUID if it has them, and it may be soft-deleted. Importing a live version again changes nothing.
+func decideImport(all *catalog.Catalog, v catalog.Version) (decision, error) {
 	if all.Taken(&v) {
-		return nil, nil, refuse(notPermitted, "the id %d means another schema for ever: import into a context of its own", v.ID)
+		return decision{}, refuse(notPermitted,
+			"the id %d means another schema for ever: import into a context of its own", v.ID)
 	}
-	for _, have := range n.versions {
+	for _, stored := range all.Versions(v.Subject) {
+		sameID := stored.ID == v.ID
+		sameNumber := stored.Version == v.Version
 		switch {
-		case have.ID == v.ID && !have.Deleted && (v.Version == 0 || v.Version == have.Version):
-			return have, nil, nil
-		case have.ID != v.ID && have.Version == v.Version:
-			return nil, nil, refuse(notPermitted, "version %d of %q has the id %d", v.Version, v.Subject, have.ID)
+		case sameID && !stored.Deleted && (sameNumber || v.Version == 0):
+			return decision{result: stored}, nil
+		case sameNumber && !sameID:
+			return decision{}, refuse(notPermitted, "version %d of %q has the id %d", v.Version, v.Subject, stored.ID)
 		}
 	}
-	v.GUID = v.Sum()
-	if given, err := uuid.Parse(n.posted.GUID); err == nil {
+	if given, err := uuid.Parse(v.GUID); err == nil {
 		v.GUID = given.String()
+	} else {
+		v.GUID = v.Sum()
 	}
-	return n.store(all, &v)
+	return decideStorage(all, &v)
 }
 
-func (n *candidate) store(all *catalog.Catalog, v *catalog.Version) (any, []catalog.Record, error) {
-	if v.Version = cmp.Or(v.Version, n.nextVersion()); v.ID < 0 || v.Version < 0 {
-		return nil, nil, refuse(notPermitted, "ids and versions end at %d: use another context", math.MaxInt32)
+// decideStorage completes a version that has its id, and returns the record that stores it. The
+// result is the version.
+func decideStorage(all *catalog.Catalog, v *catalog.Version) (decision, error) {
+	if v.Version == 0 {
+		v.Version = nextVersion(all.Versions(v.Subject))
 	}
-	// A sum leaves out the type, and MD5 has collisions.
-	for slices.ContainsFunc(all.ByGUID(v.GUID), func(o *catalog.Version) bool { return o.GUID == v.GUID && !o.Same(v) }) {
+	if v.ID < 0 || v.Version < 0 { // One of them has overflowed.
+		return decision{}, refuse(notPermitted, "ids and versions end at %d: use another context", math.MaxInt32)
+	}
+	// Different schemas can have the same sum, because it leaves out the type, and MD5 has collisions.
+	for guidTaken(all, v) {
 		v.GUID = uuid.NewSHA1(uuid.Nil, []byte(v.GUID+v.Text)).String()
 	}
 	record := catalog.Put(v)
-	return v, []catalog.Record{record}, room(all, record)
+	if err := checkCapacity(all, record); err != nil {
+		return decision{}, err
+	}
+	return decision{result: v, records: []catalog.Record{record}}, nil
+}
+
+// guidTaken reports whether the GUID of v belongs to another schema.
+func guidTaken(all *catalog.Catalog, v *catalog.Version) bool {
+	return slices.ContainsFunc(all.ByGUID(v.GUID), func(other *catalog.Version) bool {
+		return other.GUID == v.GUID && !other.Same(v)
+	})
+}
+
+// checkCapacity refuses a record that would take the catalog beyond its limit. Deletions are not
+// checked.
+func checkCapacity(all *catalog.Catalog, r catalog.Record) error {
+	if all.Bytes()+len(r.Key)+len(r.Value) > catalog.MaxBytes {
+		return refuse(notPermitted,
+			"the registry holds at most %d MiB: delete versions for good that no record needs", catalog.MaxBytes>>20)
+	}
+	return nil
 }

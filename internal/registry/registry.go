@@ -12,6 +12,9 @@
 //  4. The answer leaves the leader when a quorum has confirmed it (coord.Ask).
 //  5. The first node removes from it what the client may not see.
 //
+// What a write changes is decided by a function from the catalog to a decision, which does no I/O:
+// see delete.go, register.go and settings.go.
+//
 // The package opens no port, and waits through package clock, so the simulator runs it.
 package registry
 
@@ -36,13 +39,16 @@ const (
 	Method uint16 = 0x0c00
 	// MaxBody bounds the body of a request, in bytes. JSON's escapes make a schema longer.
 	MaxBody = 3 * schema.MaxText
-	// Patience is how long a request waits for an answer of a leader.
-	Patience = 25 * time.Second
-	// tryTimeout bounds the wait for one leader, and maxPause the pause before the next try.
-	tryTimeout, maxPause = 10 * time.Second, 200 * time.Millisecond
-	// parsers is how many requests parse schemas at a time, which may take a hundred times the
-	// memory of their texts.
-	parsers = 2
+	// RequestTimeout is how long a request waits for an answer of a leader.
+	RequestTimeout = 25 * time.Second
+	// attemptTimeout bounds the wait for one leader.
+	attemptTimeout = 10 * time.Second
+	// The pause between attempts doubles from minBackoff to maxBackoff.
+	minBackoff = 2 * time.Millisecond
+	maxBackoff = 200 * time.Millisecond
+	// maxParsers is how many requests parse schemas at a time. A parser may take a hundred times
+	// the memory of its text.
+	maxParsers = 2
 )
 
 // Config holds the dependencies of a Registry. All are required.
@@ -51,7 +57,8 @@ type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
 	Image  func() *metadata.Image
-	// Claim keeps older nodes out, and creates the topic. It refuses one that lacks the mark.
+	// Claim keeps older nodes out of the cluster, and creates the topic. It refuses a topic that is
+	// not marked as the registry's.
 	Claim func(ctx context.Context) error
 	// Log is that of coord.Config.
 	Log func(partition int32) (coord.Log, bool)
@@ -61,58 +68,69 @@ type Config struct {
 	Call func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
 }
 
-// Request is a request of the REST API. Path and Query have their escapes.
+// Request is a request of the REST API. Path and Query have their escapes. Nodes of different
+// releases exchange it, so its JSON must not change.
 type Request struct {
-	Method, Path, Query string
-	Body                []byte
+	Method string `json:"Method"`
+	Path   string `json:"Path"`
+	Query  string `json:"Query"`
+	Body   []byte `json:"Body"`
 }
 
 // Registry is a node's part of the registry. Every node has one, because each may lead the topic.
 // It is safe for concurrent use.
 type Registry struct {
-	cfg     Config
-	runtime *coord.Runtime
-	parsing chan struct{} // has an element for each request that may begin to parse
-	cache   cache
+	cfg         Config
+	runtime     *coord.Runtime
+	freeParsers chan struct{} // has an element for each request that may begin to parse
+	cache       cache
 
-	begin  sync.Once // the loader runs from the first request on
+	start  sync.Once // starts the loader with the first request
 	loader clock.Group
 	ctx    context.Context
 	cancel context.CancelFunc
 }
 
 // New returns a Registry, which does nothing until its first request.
-func New(cfg Config) (r *Registry, err error) {
-	r = &Registry{cfg: cfg, parsing: make(chan struct{}, parsers), loader: clock.Group{Clock: cfg.Clock}}
-	for range parsers {
-		r.parsing <- struct{}{}
+func New(cfg Config) (*Registry, error) {
+	r := &Registry{cfg: cfg, freeParsers: make(chan struct{}, maxParsers), loader: clock.Group{Clock: cfg.Clock}}
+	for range maxParsers {
+		r.freeParsers <- struct{}{}
 	}
-	r.ctx, r.cancel = context.WithCancel(context.Background())
-	r.runtime, err = coord.NewRuntime(coord.Config{
-		Clock: cfg.Clock, Logger: cfg.Logger, Topic: metadata.SchemasTopic, Partitions: func() int32 { return 1 },
+	runtime, err := coord.NewRuntime(coord.Config{
+		Clock:      cfg.Clock,
+		Logger:     cfg.Logger,
+		Topic:      metadata.SchemasTopic,
+		Partitions: func() int32 { return 1 },
 		Log: func(partition int32) (coord.Log, bool) {
 			log, ok := cfg.Log(partition)
-			return ownLog{log, r}, ok
+			return claimedLog{Log: log, registry: r}, ok
 		},
 		New: func(s *coord.Shard) coord.State { return &state{shard: s, log: cfg.Log, catalog: catalog.New()} },
 	})
-	return r, err
+	if err != nil {
+		return nil, err
+	}
+	r.runtime = runtime
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	return r, nil
 }
 
-// ownLog leads only while the topic is the registry's.
-type ownLog struct {
+// claimedLog is a log that leads only while the topic is marked as the registry's.
+type claimedLog struct {
 	coord.Log
-	r *Registry
+	registry *Registry
 }
 
 // Leading implements coord.Log.
-func (l ownLog) Leading() uint64 {
-	if !l.r.topic().OfRegistry() {
+func (l claimedLog) Leading() uint64 {
+	if !l.registry.topic().OfRegistry() {
 		return 0
 	}
 	return l.Log.Leading()
 }
 
+// topic returns the topic _schemas, or nil.
 func (r *Registry) topic() *metadata.Topic { return r.cfg.Image().Topics.At(metadata.SchemasTopic) }
 
 // Wake is called when the topic or its leader may have changed. It does not block.
@@ -121,92 +139,121 @@ func (r *Registry) Wake() { r.runtime.Wake() }
 // Close drops the state. Requests that wait for it go to the next leader.
 func (r *Registry) Close() {
 	r.cancel()
-	r.begin.Do(func() {})
+	r.start.Do(func() {}) // No request can start the loader from now on.
 	r.loader.Wait()
 }
 
 // Serve returns the HTTP status and the body that answer a client's request. The caller must not
 // change the body.
 func (r *Registry) Serve(ctx context.Context, req Request, may Permissions) (status int, body []byte) {
-	c, err := parseCall(req)
-	if err == nil {
-		err = may.check(c)
-	}
-	if err == nil {
-		body, err = r.serve(ctx, c, may)
-	}
+	body, err := r.serve(ctx, req, may)
 	if err != nil {
 		return refusalOf(err).Answer()
 	}
 	return 200, body
 }
 
-func (r *Registry) serve(ctx context.Context, c *call, may Permissions) ([]byte, error) {
+func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]byte, error) {
+	c, err := parseCall(req)
+	if err != nil {
+		return nil, err
+	}
+	if err := may.check(c); err != nil {
+		return nil, err
+	}
 	if c.route.fixed != "" {
 		return []byte(c.route.fixed), nil
 	}
-	var key cacheKey
-	if t := r.topic(); c.route.cached && t.OfRegistry() {
-		key = cacheKey{t.ID, c.Path, c.Query}
+	key, cacheable := r.cacheKeyOf(c)
+	if cacheable {
+		// A refusal never comes from the cache, because more subjects may have the schema by now.
 		if a := r.cache.get(key, r.cfg.Clock.Now()); a != nil && may.readsAny(a.Subjects) {
 			return a.Body, nil
 		}
 	}
-	a, err := r.ask(ctx, c)
+	a, err := r.askLeader(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	if key.path != "" {
+	if cacheable {
 		r.cache.put(key, a, r.cfg.Clock.Now())
 	}
-	return may.shown(c, a)
+	return may.visible(a, c.query)
 }
 
-// ask tries until a leader has answered.
-func (r *Registry) ask(ctx context.Context, c *call) (*answer, error) {
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, Patience)
+// cacheKeyOf returns the key of a request in the cache. ok is false if its answer is not cached.
+func (r *Registry) cacheKeyOf(c *call) (key cacheKey, ok bool) {
+	topic := r.topic()
+	if !c.route.cached || !topic.OfRegistry() {
+		return cacheKey{}, false
+	}
+	return cacheKey{topic: topic.ID, path: c.Path, query: c.Query}, true
+}
+
+// askLeader repeats a request until a leader has answered it, for at most RequestTimeout.
+func (r *Registry) askLeader(ctx context.Context, c *call) (*answer, error) {
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, RequestTimeout)
 	defer cancel()
-	for pause := 2 * time.Millisecond; ; pause = min(2*pause, maxPause) {
-		a := r.try(ctx, c)
-		switch {
-		case a.Refusal != nil:
-			return nil, a.Refusal
-		case a.Again == "":
-			return a, nil
-		case a.Uncertain && c.Method == "DELETE": // another try could delete the next version
-			return nil, refuse(timedOut, "the leader of %s has changed, and may have carried out the deletion: look before you repeat it", metadata.SchemasTopic)
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		a := r.attempt(ctx, c)
+		retry, err := decideRetry(a, c.Method)
+		if err != nil {
+			return nil, err
 		}
-		if clock.Sleep(ctx, r.cfg.Clock, pause) != nil {
-			return nil, refuse(timedOut, "no leader of %s has answered in time (%s): try again, or see chronik cluster status", metadata.SchemasTopic, a.Again)
+		if !retry {
+			return a, nil
+		}
+		if err := clock.Sleep(ctx, r.cfg.Clock, backoff); err != nil {
+			return nil, refuse(timedOut,
+				"no leader of %s has answered in time (%s): try again, or see chronik cluster status",
+				metadata.SchemasTopic, a.RetryReason)
 		}
 	}
 }
 
-func (r *Registry) try(ctx context.Context, c *call) *answer {
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, tryTimeout)
+// attempt sends a request to the node that leads the topic at present, which may be this one.
+func (r *Registry) attempt(ctx context.Context, c *call) *answer {
+	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, attemptTimeout)
 	defer cancel()
 	if err := r.cfg.Claim(ctx); err != nil {
 		return failed(err, false)
 	}
-	leader := int32(-1)
-	if t := r.topic(); t != nil {
-		leader, _ = r.cfg.Leader(t.Partitions[0].Group)
-	}
-	switch leader {
+	node := r.leaderNode()
+	switch node {
 	case -1:
-		return &answer{Again: "none is known"}
+		return &answer{RetryReason: "none is known"}
 	case r.cfg.Node:
-		return r.lead(ctx, *c)
+		return r.serveAsLeader(ctx, *c)
 	}
-	a := new(answer)
-	body, err := r.cfg.Call(ctx, leader, Method, catalog.Marshal(c.Request))
-	if err == nil {
-		err = json.Unmarshal(body, a)
-	}
+	a, err := r.forward(ctx, node, c.Request)
 	if err != nil {
-		return failed(err, !errors.Is(err, transport.ErrPeerDown))
+		mayHaveArrived := !errors.Is(err, transport.ErrPeerDown)
+		return failed(err, mayHaveArrived)
 	}
 	return a
+}
+
+// leaderNode returns the node that leads the topic, -1 if none is known.
+func (r *Registry) leaderNode() int32 {
+	topic := r.topic()
+	if topic == nil {
+		return -1
+	}
+	node, _ := r.cfg.Leader(topic.Partitions[0].Group)
+	return node
+}
+
+// forward sends a request to another node, whose HandleCall answers it.
+func (r *Registry) forward(ctx context.Context, node int32, req Request) (*answer, error) {
+	body, err := r.cfg.Call(ctx, node, Method, catalog.Marshal(req))
+	if err != nil {
+		return nil, err
+	}
+	a := new(answer)
+	if err := json.Unmarshal(body, a); err != nil {
+		return nil, err
+	}
+	return a, nil
 }
 
 // HandleCall answers a call of Method. The other node has checked the client's permissions.
@@ -219,31 +266,11 @@ func (r *Registry) HandleCall(ctx context.Context, body []byte) ([]byte, error) 
 	if err != nil {
 		return catalog.Marshal(failed(err, false)), nil
 	}
-	return catalog.Marshal(r.lead(ctx, *c)), nil
+	return catalog.Marshal(r.serveAsLeader(ctx, *c)), nil
 }
 
-// load starts the loader, unless it runs.
-func (r *Registry) load() {
-	r.begin.Do(func() { r.loader.Go(func() { r.runtime.Run(r.ctx) }) })
-}
-
-// lead answers a request as the leader.
-func (r *Registry) lead(ctx context.Context, c call) *answer {
-	r.load()
-	if r.cfg.Image().Recovering(metadata.SchemasTopic, 0) { // the floor of ids is not raised yet
-		return failed(coord.ErrLoading, false)
-	}
-	if err := r.ctx.Err(); err != nil {
-		return failed(err, false)
-	}
-	c.leader = &leader{r: r, ctx: ctx}
-	for {
-		result, err := c.route.handle(&c)
-		if err == nil {
-			return answerOf(result)
-		}
-		if !errors.Is(err, errChanged) || ctx.Err() != nil {
-			return failed(err, c.leader.wrote.Load() || ctx.Err() != nil)
-		}
-	}
+// startLoader starts the goroutine that loads the topic whenever this node leads it, unless it runs
+// already.
+func (r *Registry) startLoader() {
+	r.start.Do(func() { r.loader.Go(func() { r.runtime.Run(r.ctx) }) })
 }

@@ -9,24 +9,42 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
+// These modes allow writes. The others are read-only.
 const (
-	transitive = "_TRANSITIVE"
-
-	readWrite, importMode = "READWRITE", "IMPORT"
+	readWrite  = "READWRITE"
+	importMode = "IMPORT"
 )
 
-// setting is the config or the mode, with the values of its main field, and its error codes.
+// maxGroupName bounds the name of the property in compatibilityGroup, in bytes.
+const maxGroupName = 64
+
+// setting describes the config or the mode. Each can be set for a subject, for a context, or
+// globally.
 type setting struct {
-	kind             string
-	values           []string
-	missing, invalid int
+	kind        string   // catalog.Config or catalog.Mode
+	values      []string // that its main field may have
+	missingCode int      // the error code if a subject has none
+	invalidCode int      // the error code for another value
 }
 
 var (
-	configs = setting{catalog.Config, strings.Fields("BACKWARD BACKWARD_TRANSITIVE FORWARD FORWARD_TRANSITIVE FULL FULL_TRANSITIVE NONE"), noConfig, badConfig}
-	modes   = setting{catalog.Mode, []string{readWrite, "READONLY", catalog.OverrideMode, importMode}, noMode, badMode}
+	configs = setting{
+		kind: catalog.Config,
+		values: []string{
+			"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE",
+		},
+		missingCode: noConfig,
+		invalidCode: badConfig,
+	}
+	modes = setting{
+		kind:        catalog.Mode,
+		values:      []string{readWrite, "READONLY", catalog.OverrideMode, importMode},
+		missingCode: noMode,
+		invalidCode: badMode,
+	}
 )
 
+// modeOf returns the mode that is in force for a subject.
 func modeOf(all *catalog.Catalog, subject string) string {
 	return fmt.Sprint(all.InForce(catalog.Mode, subject)[catalog.ModeField])
 }
@@ -35,106 +53,171 @@ func errReadOnly(subject string) error {
 	return refuse(notPermitted, "the registry is read-only for %q: set the mode READWRITE first", subject)
 }
 
-func writable(all *catalog.Catalog, subject string) error {
+// checkWritable refuses to change a subject whose mode is read-only.
+func checkWritable(all *catalog.Catalog, subject string) error {
 	if mode := modeOf(all, subject); mode != readWrite && mode != importMode {
 		return errReadOnly(subject)
 	}
 	return nil
 }
 
+// missing reports whether a subject has no setting of its own. The context of the request's path
+// always has one, if only the default.
+func (s setting) missing(all *catalog.Catalog, subject, context string) bool {
+	return subject != context && all.Settings(s.kind, subject) == nil
+}
+
 func (s setting) get(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
-		if all.Settings(s.kind, c.subject) == nil && c.subject != c.context && !c.flag("defaultToGlobal") {
-			return nil, refuse(s.missing, "the subject %q has no %s of its own", c.subject, strings.ToLower(s.kind))
+		if s.missing(all, c.subject, c.context) && !c.flag("defaultToGlobal") {
+			return nil, refuse(s.missingCode, "the subject %q has no %s of its own", c.subject, strings.ToLower(s.kind))
 		}
 		return all.InForce(s.kind, c.subject), nil
 	})
 }
 
 func (s setting) remove(c *call) (any, error) {
-	return c.leader.write(func(all *catalog.Catalog) (_ any, _ []catalog.Record, err error) {
-		if all.Settings(s.kind, c.subject) == nil && c.subject != c.context {
-			err = c.errNoSubject()
-		} else if s.kind == catalog.Config {
-			err = writable(all, c.subject)
-		}
-		return all.InForce(s.kind, c.subject), all.Set(s.kind, c.subject, nil), err
+	return c.leader.write(func(all *catalog.Catalog) (decision, error) {
+		return s.decideRemoval(all, c.subject, c.context)
 	})
 }
 
-func (s setting) value(given any) (string, error) {
+// decideRemoval removes the setting of a subject. The result is what was in force until now. A
+// read-only mode protects the config, but not itself.
+func (s setting) decideRemoval(all *catalog.Catalog, subject, context string) (decision, error) {
+	if s.missing(all, subject, context) {
+		return decision{}, errNoSubject(subject)
+	}
+	if s.kind == catalog.Config {
+		if err := checkWritable(all, subject); err != nil {
+			return decision{}, err
+		}
+	}
+	return decision{result: all.InForce(s.kind, subject), records: all.Set(s.kind, subject, nil)}, nil
+}
+
+// parseValue returns a value for the main field in upper case.
+func (s setting) parseValue(given any) (string, error) {
 	value := strings.ToUpper(fmt.Sprint(given))
 	if !slices.Contains(s.values, value) {
-		return "", refuse(s.invalid, "%.40q is none of %s", value, strings.Join(s.values, ", "))
+		return "", refuse(s.invalidCode, "%.40q is none of %s", value, strings.Join(s.values, ", "))
 	}
 	return value, nil
 }
 
-// put returns the records that set some fields, and keep the others.
-func (s setting) put(all *catalog.Catalog, subject string, fields catalog.Settings) ([]catalog.Record, error) {
-	have, next := all.Settings(s.kind, subject), catalog.Settings{}
-	maps.Copy(next, have)
-	maps.Copy(next, fields)
-	records := all.Set(s.kind, subject, next)
-	if have != nil { // a full registry must be able to leave the mode READONLY
-		return records, nil
-	}
-	return records, room(all, records[0])
-}
-
-func putConfig(c *call) (_ any, err error) {
-	var given catalog.Settings
-	if err := c.decode(&given); err != nil {
-		return nil, err
-	}
-	fields := catalog.Settings{}
-	for _, name := range slices.Sorted(maps.Keys(given)) {
-		text, isText := given[name].(string)
-		switch value := given[name]; {
-		case value == nil:
-		case name == "compatibility" || name == catalog.LevelField:
-			fields[catalog.LevelField], err = configs.value(value)
-			given[name] = fields[catalog.LevelField]
-		case name == "normalize" && (value == true || value == false), name == "compatibilityGroup" && isText && len(text) <= maxNameInConfig:
-			fields[name] = value
-		case value != false && value != "":
-			err = refuse(badConfig, "%.40q can't be set to this: a config has compatibility, normalize (true or false) and compatibilityGroup (a name)", name)
-		}
-		if err != nil {
+// update returns the records that set some fields, and keep the others.
+func (s setting) update(all *catalog.Catalog, subject string, fields catalog.Settings) ([]catalog.Record, error) {
+	stored := all.Settings(s.kind, subject)
+	merged := catalog.Settings{}
+	maps.Copy(merged, stored)
+	maps.Copy(merged, fields)
+	records := all.Set(s.kind, subject, merged)
+	// Only a new setting needs capacity, because a full registry must be able to leave READONLY.
+	if stored == nil {
+		if err := checkCapacity(all, records[0]); err != nil {
 			return nil, err
 		}
 	}
-	if len(fields) == 0 {
-		return nil, refuse(badConfig, `the request sets nothing: send {"compatibility": "FULL"}, for example`)
-	}
-	return c.leader.write(func(all *catalog.Catalog) (any, []catalog.Record, error) {
-		if err := writable(all, c.subject); err != nil {
-			return nil, nil, err
-		}
-		records, err := configs.put(all, c.subject, fields)
-		return given, records, err
-	})
+	return records, nil
 }
 
-// maxNameInConfig bounds the name of a property in a config, in bytes.
-const maxNameInConfig = 64
-
-func putMode(c *call) (any, error) {
-	var given struct{ Mode string }
-	if err := c.decode(&given); err != nil {
+func putConfig(c *call) (any, error) {
+	var given catalog.Settings
+	if err := c.decodeBody(&given); err != nil {
 		return nil, err
 	}
-	mode, err := modes.value(given.Mode)
+	update, err := parseConfigUpdate(given)
 	if err != nil {
 		return nil, err
 	}
-	return c.leader.write(func(all *catalog.Catalog) (any, []catalog.Record, error) {
-		if mode == importMode && modeOf(all, c.subject) != importMode && !c.flag("force") &&
-			slices.ContainsFunc(all.Within(c.subject), func(s string) bool { return all.Latest(s) != nil }) {
-			return nil, nil, refuse(notPermitted, "there are schemas already, so the mode IMPORT needs force=true")
+	return c.leader.write(func(all *catalog.Catalog) (decision, error) { return decideConfig(all, c.subject, update) })
+}
+
+// configUpdate is a valid request to change a config.
+type configUpdate struct {
+	fields catalog.Settings // to be stored
+	echo   catalog.Settings // the answer: the request's body, with the level in upper case
+}
+
+// parseConfigUpdate checks the body of a request. Clients send null, false or "" for the fields
+// that they do not set, so those values are accepted for unknown fields too.
+func parseConfigUpdate(given catalog.Settings) (configUpdate, error) {
+	update := configUpdate{fields: catalog.Settings{}, echo: maps.Clone(given)}
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		value := given[name]
+		switch {
+		case value == nil:
+		case name == "compatibility" || name == catalog.LevelField:
+			level, err := configs.parseValue(value)
+			if err != nil {
+				return configUpdate{}, err
+			}
+			update.fields[catalog.LevelField] = level
+			update.echo[name] = level
+		case isValidOption(name, value):
+			update.fields[name] = value
+		case value != false && value != "":
+			return configUpdate{}, refuse(badConfig, "%.40q can't be set to this: "+
+				"a config has compatibility, normalize (true or false) and compatibilityGroup (a name)", name)
 		}
-		fields := catalog.Settings{catalog.ModeField: mode}
-		records, err := modes.put(all, c.subject, fields)
-		return fields, records, err
-	})
+	}
+	if len(update.fields) == 0 {
+		return configUpdate{}, refuse(badConfig, `the request sets nothing: send {"compatibility": "FULL"}, for example`)
+	}
+	return update, nil
+}
+
+// isValidOption reports whether a config has such a field beside its level, with such a value.
+func isValidOption(name string, value any) bool {
+	switch value := value.(type) {
+	case bool:
+		return name == "normalize"
+	case string:
+		return name == "compatibilityGroup" && len(value) <= maxGroupName
+	}
+	return false
+}
+
+// decideConfig changes the config of a subject, unless its mode is read-only.
+func decideConfig(all *catalog.Catalog, subject string, update configUpdate) (decision, error) {
+	if err := checkWritable(all, subject); err != nil {
+		return decision{}, err
+	}
+	records, err := configs.update(all, subject, update.fields)
+	if err != nil {
+		return decision{}, err
+	}
+	return decision{result: update.echo, records: records}, nil
+}
+
+func putMode(c *call) (any, error) {
+	var given struct{ Mode string }
+	if err := c.decodeBody(&given); err != nil {
+		return nil, err
+	}
+	mode, err := modes.parseValue(given.Mode)
+	if err != nil {
+		return nil, err
+	}
+	force := c.flag("force")
+	return c.leader.write(func(all *catalog.Catalog) (decision, error) { return decideMode(all, c.subject, mode, force) })
+}
+
+// decideMode sets the mode of a subject or a context. If it has live versions, changing to IMPORT
+// needs force.
+func decideMode(all *catalog.Catalog, scope, mode string, force bool) (decision, error) {
+	beginsImport := mode == importMode && modeOf(all, scope) != importMode
+	if beginsImport && !force && hasLiveVersions(all, scope) {
+		return decision{}, refuse(notPermitted, "there are schemas already, so the mode IMPORT needs force=true")
+	}
+	fields := catalog.Settings{catalog.ModeField: mode}
+	records, err := modes.update(all, scope, fields)
+	if err != nil {
+		return decision{}, err
+	}
+	return decision{result: fields, records: records}, nil
+}
+
+func hasLiveVersions(all *catalog.Catalog, scope string) bool {
+	return slices.ContainsFunc(all.Within(scope), func(subject string) bool { return all.Latest(subject) != nil })
 }

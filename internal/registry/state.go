@@ -1,12 +1,8 @@
 package registry
 
 import (
-	"context"
-	"errors"
 	"slices"
-	"sync/atomic"
 
-	"github.com/chronik-go/chronik/internal/clock"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -18,43 +14,55 @@ const (
 	maxUnfinished = 5000
 )
 
-var (
-	errChanged = errors.New("the subject keeps changing")
-	errBatch   = refuse(notPermitted, "the change is too large for one write: delete the versions one by one")
-)
+var errBatchTooLarge = refuse(notPermitted, "the change is too large for one write: delete the versions one by one")
 
-// state is the leader's coord.State. The catalog has committed records only.
-type state struct {
-	shard   *coord.Shard
-	log     func(partition int32) (coord.Log, bool)
-	catalog *catalog.Catalog
-	end     int64 // the offset after the catalog's last record
-	writing bool
-	waiting []write
-	prints  prints
-	held    held
+// decision is the outcome of a request that may change the catalog.
+type decision struct {
+	result  any              // becomes the answer once the records are committed
+	records []catalog.Record // are written as one batch
 }
 
-// change decides a request: it returns the result, and the records that must be committed first.
-type change func(*catalog.Catalog) (result any, records []catalog.Record, err error)
+// change decides a request from the catalog, which it only reads.
+type change func(*catalog.Catalog) (decision, error)
 
+// noChange returns the change that has a result, and writes nothing.
+func noChange(result any) change {
+	return func(*catalog.Catalog) (decision, error) { return decision{result: result}, nil }
+}
+
+// write is a change that waits for its turn.
 type write struct {
 	decide change
-	done   func(any, error)
+	done   func(result any, err error)
 }
 
-// Loaded implements coord.State.
+// state is the leader's coord.State. The catalog has committed records only, so a write is decided
+// only after the one before it is committed. The shard's lock guards all fields but fingerprints.
+type state struct {
+	shard        *coord.Shard
+	log          func(partition int32) (coord.Log, bool)
+	catalog      *catalog.Catalog
+	end          int64 // the offset after the catalog's last record
+	writing      bool  // a batch is on its way into the log
+	waiting      []write
+	held         heldRecords
+	fingerprints fingerprints
+}
+
+// Loaded implements coord.State. It completes the deletions that another registry has left
+// unfinished.
 func (s *state) Loaded(end int64) {
-	if s.end = end; s.usable() != nil {
+	s.end = end
+	if s.checkUsable() != nil {
 		return
 	}
 	for records := range slices.Chunk(s.catalog.Unfinished(), maxUnfinished) {
 		s.waiting = append(s.waiting, write{
-			func(*catalog.Catalog) (any, []catalog.Record, error) { return nil, records, nil },
-			func(any, error) {}, // the next leader tries again
+			decide: func(*catalog.Catalog) (decision, error) { return decision{records: records}, nil },
+			done:   func(any, error) {}, // After a failure, the next leader tries again.
 		})
 	}
-	s.next()
+	s.advance()
 }
 
 // Unloaded implements coord.State.
@@ -65,142 +73,104 @@ func (s *state) Unloaded() {
 	s.waiting = nil
 }
 
+// reply calls done after the shard's lock has been released.
 func (s *state) reply(done func(any, error), result any, err error) {
 	s.shard.Reply(func() { done(result, err) })
 }
 
-func (s *state) usable() error {
+// checkUsable returns a *Refusal if the catalog can't be trusted to hold what the topic means.
+func (s *state) checkUsable() error {
 	switch {
 	case s.tooLarge():
-		return Unusable("in the topic _schemas, %v: import those that you need into an empty registry", catalog.ErrTooLarge)
+		return Unusable("in the topic _schemas, %v: import those that you need into an empty registry",
+			catalog.ErrTooLarge)
 	case len(s.held.open) > 0:
-		return Unusable("the topic _schemas has an open transaction: try again when it has ended, or see chronik txn list")
+		return Unusable("the topic _schemas has an open transaction: " +
+			"try again when it has ended, or see chronik txn list")
 	case s.catalog.Misplaced:
-		return Unusable("the topic _schemas has records of Redpanda that are not at their offsets: import the schemas into an empty registry instead")
+		return Unusable("the topic _schemas has records of Redpanda that are not at their offsets: " +
+			"import the schemas into an empty registry instead")
 	}
 	return nil
 }
 
-// current is usable, and also loads the topic again if it has records that a client has written
-// while it was not the registry's.
-func (s *state) current() error {
+// checkCurrent returns an error unless the state can answer requests. If a client has written to
+// the topic while it was not the registry's, the topic is loaded again.
+func (s *state) checkCurrent() error {
 	if log, ok := s.log(0); ok && !s.writing {
 		if _, end := log.Bounds(); end > s.end {
 			s.shard.Reload()
 			return coord.ErrLoading
 		}
 	}
-	return s.usable()
+	return s.checkUsable()
 }
 
-// next decides the writes that wait, until one of them has records.
-func (s *state) next() {
+// enqueue adds a write to those that wait, unless there are too many.
+func (s *state) enqueue(w write) {
+	if len(s.waiting) >= maxWaiting {
+		s.reply(w.done, nil, coord.ErrNotAvailable)
+		return
+	}
+	s.waiting = append(s.waiting, w)
+	s.advance()
+}
+
+// advance decides the writes that wait, until one of them has records to be committed.
+func (s *state) advance() {
 	for !s.writing && len(s.waiting) > 0 {
 		w := s.waiting[0]
 		s.waiting = slices.Delete(s.waiting, 0, 1)
-		if result, records, err := w.decide(s.catalog); err != nil || len(records) == 0 {
-			s.reply(w.done, result, err)
-		} else {
-			s.append(records, func(_ any, err error) { w.done(result, err) })
+		d, err := w.decide(s.catalog)
+		switch {
+		case err != nil:
+			s.reply(w.done, nil, err)
+		case len(d.records) == 0:
+			s.reply(w.done, d.result, nil)
+		default:
+			s.commit(d, w.done)
 		}
 	}
 }
 
-func (s *state) append(records []catalog.Record, done func(any, error)) {
-	batch := make([]coord.Record, len(records))
-	for i, r := range records {
+// commit appends the records of a decision to the topic. When they are committed, it applies them,
+// replies, and goes on with the next write.
+func (s *state) commit(d decision, done func(any, error)) {
+	batch := make([]coord.Record, len(d.records))
+	for i, r := range d.records {
 		batch[i] = coord.Record(r)
 	}
+	appended := func(base int64, err error) {
+		s.writing = false
+		if err != nil {
+			s.reply(done, nil, coord.ClientError(err, errBatchTooLarge))
+			s.advance()
+			return
+		}
+		if !s.apply(base, d.records) {
+			s.reply(done, nil, coord.ErrLoading)
+			s.shard.Reload()
+			return
+		}
+		s.reply(done, d.result, nil)
+		s.advance()
+	}
+	unloaded := func(error) { s.reply(done, nil, coord.ErrNotCoordinator) }
 	s.writing = true
-	s.shard.Append(batch, func(base int64, err error) {
-		if s.writing = false; err != nil {
-			s.reply(done, nil, coord.ClientError(err, errBatch))
-			s.next()
-			return
-		}
-		for i, r := range records {
-			if base+int64(i) != s.end || s.catalog.Apply(s.end, r) != nil {
-				s.reply(done, nil, coord.ErrLoading)
-				s.shard.Reload()
-				return
-			}
-			s.end++
-		}
-		s.reply(done, nil, nil)
-		s.next()
-	}, func(error) { s.reply(done, nil, coord.ErrNotCoordinator) })
+	s.shard.Append(batch, appended, unloaded)
 }
 
-// leader is how one request uses the state. The functions that it takes run under the shard's lock.
-type leader struct {
-	r     *Registry
-	ctx   context.Context
-	wrote atomic.Bool
-}
-
-// peek looks at the state without asking a quorum. No answer may rest on that alone.
-func (l *leader) peek(f func(*state)) error {
-	err := coord.ErrLoading
-	l.r.runtime.EachServing(func(st coord.State) {
-		if err = st.(*state).current(); err == nil {
-			f(st.(*state))
-		}
-	})
-	return err
-}
-
-func (l *leader) ask(handle func(s *state, done func(any, error))) (any, error) {
-	type outcome struct {
-		result any
-		err    error
+// apply applies committed records, the first of which has the offset base. It returns false if the
+// catalog no longer agrees with the topic, and must be loaded again.
+func (s *state) apply(base int64, records []catalog.Record) bool {
+	if base != s.end {
+		return false
 	}
-	answered := make(chan outcome, 1)
-	coord.AskPartition(l.r.runtime, 0, func(result any, err error) { answered <- outcome{result, err} }, func(st coord.State, done func(any, error)) {
-		s := st.(*state)
-		if err := s.current(); err != nil {
-			s.reply(done, nil, err)
-			return
+	for _, r := range records {
+		if err := s.catalog.Apply(s.end, r); err != nil {
+			return false
 		}
-		handle(s, done)
-	})
-	o, err := clock.Recv(l.r.cfg.Clock, l.ctx, answered)
-	if err != nil {
-		return nil, err
+		s.end++
 	}
-	return o.result, o.err
-}
-
-// read returns the result of f once a quorum has confirmed it.
-func (l *leader) read(f func(*catalog.Catalog) (any, error)) (any, error) {
-	return l.ask(func(s *state, done func(any, error)) {
-		result, err := f(s.catalog)
-		s.reply(done, result, err)
-	})
-}
-
-// write calls decide when all earlier writes are committed, and returns when its own is.
-func (l *leader) write(decide change) (any, error) {
-	return l.ask(func(s *state, done func(any, error)) {
-		if len(s.waiting) >= maxWaiting {
-			s.reply(done, nil, coord.ErrNotAvailable)
-			return
-		}
-		s.waiting = append(s.waiting, write{func(all *catalog.Catalog) (any, []catalog.Record, error) {
-			if l.ctx.Err() != nil {
-				return nil, nil, coord.ErrNotAvailable
-			}
-			result, records, err := decide(all)
-			l.wrote.Store(err == nil && len(records) > 0)
-			return result, records, err
-		}, done})
-		s.next()
-	})
-}
-
-// room refuses a record that would take the catalog beyond its limit. Deletions need no room.
-func room(all *catalog.Catalog, r catalog.Record) error {
-	if all.Bytes()+len(r.Key)+len(r.Value) > catalog.MaxBytes {
-		return refuse(notPermitted, "the registry holds at most %d MiB: delete versions for good that no record needs", catalog.MaxBytes>>20)
-	}
-	return nil
+	return true
 }
