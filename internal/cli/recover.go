@@ -69,7 +69,7 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 				"Nodes of --keep may follow it already, as their logs say: stop those, and run --cancel on their directories too.\n", plan.Node)
 		}
 		return err
-	case len(plan.Lost) == 0 && !plan.Ordered:
+	case len(plan.Lost) == 0 && !plan.Scheduled:
 		fmt.Fprintln(out, "Nothing to recover: the cluster has no other nodes than the survivors. Start them.")
 		return nil
 	}
@@ -79,7 +79,7 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 	if !o.execute {
 		return errors.New("nothing was changed: --execute does it")
 	}
-	if err := plan.Order(); err != nil {
+	if err := plan.Schedule(); err != nil {
 		return err
 	}
 	fmt.Fprintf(out, "\nDone. Start the nodes %v with their usual settings. The log of node %d then has the recovered ends, and any torn transactions.\n"+
@@ -109,7 +109,7 @@ func printRecovery(out io.Writer, plan *recovery.Plan) error {
 	if plan.Majority {
 		fmt.Fprintln(w, "The survivors seem to be a majority, and then need no recovery: start them, and see chronik cluster status.")
 	}
-	if plan.Ordered {
+	if plan.Scheduled {
 		fmt.Fprintln(w, "An earlier --execute waits for the node's start. Another one replaces it, and --cancel takes it back.")
 	}
 	return w.Flush()

@@ -29,7 +29,7 @@ func TestARunningSurvivorFollowsARecovery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Order(); err != nil {
+	if err := plan.Schedule(); err != nil {
 		t.Fatal(err)
 	}
 	first.start()

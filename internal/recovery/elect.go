@@ -15,90 +15,78 @@ import (
 )
 
 // Elect plans the recovery of those of some partitions that have no leader. With execute it begins
-// them, and waits for their ends until ctx ends; they go on after that. named has the partitions by
-// topic. nil stands for all, but then none continues without a surviving log.
-func (s *Service) Elect(ctx context.Context, named map[string][]int32, execute bool) ([]metadata.UncleanElection, error) {
+// the recoveries, and waits for their ends until ctx ends. They go on after that. named has the
+// partitions by topic. nil stands for all, but then no partition continues without a surviving log.
+func (s *Service) Elect(
+	ctx context.Context, named map[string][]int32, execute bool,
+) ([]metadata.UncleanElection, error) {
 	img, err := s.cfg.Controller.Read(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("the cluster's metadata can't be read; if they have lost their majority, see chronik recover --help: %w", err)
+		return nil, fmt.Errorf("the cluster's metadata can't be read; "+
+			"if they have lost their majority, see chronik recover --help: %w", err)
 	}
 	r := s.newRound(img)
-	refs, err := r.leaderless(ctx, named)
+	elections, err := r.planElections(ctx, named)
 	if err != nil {
 		return nil, err
 	}
-	var plan []metadata.UncleanElection
-	var steps []controller.RecoveryStep
-	var awaited []attempt
-	surveyed := r.survey(ctx, refs)
-	witnesses := r.witnesses(ctx, surveyed)
-	for i, l := range surveyed {
-		p := refs[i].Partition
-		if l.leads && !p.Recovery.Pending() {
-			continue
-		}
-		if l.slow != nil {
-			return nil, fmt.Errorf("%w: try again, or upgrade or stop that node", l.slow)
-		}
-		for _, node := range l.unreached {
-			if by, ok := witnesses[node]; ok {
-				return nil, fmt.Errorf("node %d has a replica of %s, and node %d reaches it, but node %d did not: mend that link and try again, or stop node %[1]d",
-					node, nameOf(refs[i]), by, s.cfg.Node)
-			}
-		}
-		e := metadata.UncleanElection{Topic: refs[i].Topic.Name, Partition: p.Index, Node: l.node, Lost: l.lost, End: l.best.End, Empty: l.best.Replica == 0}
-		e.Skipped = e.Empty && named == nil
-		if l.closed != nil && !e.Skipped {
-			return nil, fmt.Errorf("%w, but may be sound: chronik cluster status says how to open it. To give it up, stop that node", l.closed)
-		}
-		number := p.Recovery.Number
-		if !e.Skipped && (!p.Recovery.Pending() || len(l.lost) > 0) {
-			number++
-			steps = append(steps, controller.RecoveryStep{Group: p.Group, To: metadata.Recovery{Number: number, Stage: metadata.Choosing}, Replicas: l.usable, Node: l.node})
-		}
-		plan, awaited = append(plan, e), append(awaited, attempt{p.Group, number})
-	}
 	if !execute {
-		return plan, nil
+		return resultsOf(elections), nil
 	}
-	if len(steps) > 0 {
-		if err := s.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion); errors.Is(err, controller.ErrOlderNode) {
-			return nil, fmt.Errorf("%w. If their disks are lost, start them all with this release and empty data directories, and see chronik cluster status", err)
-		} else if err != nil {
-			return nil, err
-		}
-		if err := r.commit(ctx, steps); err != nil {
-			return nil, err
-		}
+	if err := r.begin(ctx, elections); err != nil {
+		return nil, err
 	}
-	return plan, s.awaitEnds(ctx, plan, awaited)
+	err = s.awaitEnds(ctx, elections)
+	return resultsOf(elections), err
 }
 
-// witnesses returns, for each node that some node reaches, one that does. It asks only if a survey
-// has not reached a replica: one broken link must not make a survivor count as lost.
-func (r *round) witnesses(ctx context.Context, surveyed []logs) map[int32]int32 {
-	if !slices.ContainsFunc(surveyed, func(l logs) bool { return len(l.unreached) > 0 }) {
-		return nil
-	}
-	var places []place
-	for _, node := range r.cfg.View.LiveNodes() {
-		places = append(places, place{metadata.MetadataGroup, node})
-	}
-	replies, by := r.ask(ctx, request{Task: taskLive}, places), map[int32]int32{}
-	for _, at := range places {
-		for _, node := range replies[at].Live {
-			by[node] = at.node
-		}
-	}
-	return by
+// election is the recovery of one partition, as an operator has asked for it.
+type election struct {
+	result    metadata.UncleanElection
+	raftGroup uint64
+	// number is that of the recovery whose end is awaited.
+	number uint64
+	// step begins the recovery. It is nil if the partition is skipped, or a pending recovery goes on.
+	step *controller.RecoveryStep
 }
 
-// attempt is a recovery of a partition.
-type attempt struct{ raftGroup, number uint64 }
+func resultsOf(elections []*election) []metadata.UncleanElection {
+	var results []metadata.UncleanElection
+	for _, e := range elections {
+		results = append(results, e.result)
+	}
+	return results
+}
 
-// leaderless returns the named partitions that may need a recovery. If there are any, it leaves
-// time for an ordinary election, and for a leader without a majority to step down.
-func (r *round) leaderless(ctx context.Context, named map[string][]int32) ([]metadata.PartitionRef, error) {
+// planElections surveys the named partitions, and plans an election for each that needs one.
+func (r *round) planElections(ctx context.Context, named map[string][]int32) ([]*election, error) {
+	refs, err := r.leaderless(named)
+	if err != nil {
+		return nil, err
+	}
+	if len(refs) > 0 {
+		// This leaves time for an ordinary election, and for a leader without a majority to step down.
+		if err := clock.Sleep(ctx, r.cfg.Clock, 3*r.cfg.ElectionTimeout); err != nil {
+			return nil, err
+		}
+	}
+	surveys := r.survey(ctx, refs)
+	rules := electionRules{self: r.cfg.Node, named: named != nil, witnesses: r.witnesses(ctx, surveys)}
+	var elections []*election
+	for _, s := range surveys {
+		e, err := planElection(s, rules)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil {
+			elections = append(elections, e)
+		}
+	}
+	return elections, nil
+}
+
+// leaderless returns the named partitions that may need a recovery.
+func (r *round) leaderless(named map[string][]int32) ([]metadata.PartitionRef, error) {
 	asked := map[uint64]bool{}
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		t := r.img.Topics.At(name)
@@ -109,41 +97,148 @@ func (r *round) leaderless(ctx context.Context, named map[string][]int32) ([]met
 			asked[t.Partitions[index].Group] = true
 		}
 	}
-	refs := r.where(func(ref metadata.PartitionRef) bool {
+	return r.where(func(ref metadata.PartitionRef) bool {
 		p := ref.Partition
-		return (named == nil || asked[p.Group]) && (p.Recovery.Pending() || r.leader(p.Group) < 0 || 2*r.reachable(p) <= len(p.All()))
-	})
-	if len(refs) == 0 {
-		return nil, nil
-	}
-	return refs, clock.Sleep(ctx, r.cfg.Clock, 3*r.cfg.ElectionTimeout)
+		if named != nil && !asked[p.Group] {
+			return false
+		}
+		return p.Recovery.Pending() || r.leader(p.Group) < 0 || !r.reachesMajority(p)
+	}), nil
 }
 
-// awaitEnds completes the plan with the results of its recoveries.
-func (s *Service) awaitEnds(ctx context.Context, plan []metadata.UncleanElection, awaited []attempt) error {
+// witnesses maps each node that some node reaches to one that does. It asks only if a survey has not
+// reached a replica, because one broken connection must not make a survivor count as lost.
+func (r *round) witnesses(ctx context.Context, surveys []survey) map[int32]int32 {
+	if !slices.ContainsFunc(surveys, func(s survey) bool { return len(s.unreached) > 0 }) {
+		return nil
+	}
+	var places []place
+	for _, node := range r.cfg.View.LiveNodes() {
+		places = append(places, place{metadata.MetadataGroup, node})
+	}
+	replies := r.callAll(ctx, request{Task: taskLive}, places)
+	witnesses := map[int32]int32{}
+	for _, at := range places {
+		for _, node := range replies[at].Live {
+			witnesses[node] = at.node
+		}
+	}
+	return witnesses
+}
+
+// electionRules are what planElection needs besides a survey.
+type electionRules struct {
+	self      int32
+	named     bool            // the operator has named the partition
+	witnesses map[int32]int32 // see round.witnesses
+}
+
+// planElection decides which replicas of a partition are given up. It returns nil if the partition
+// needs no recovery, and an error if a replica that would be given up may still have its records.
+func planElection(s survey, rules electionRules) (*election, error) {
+	p := s.ref.Partition
+	if s.leads && !p.Recovery.Pending() {
+		return nil, nil
+	}
+	if s.slowErr != nil {
+		return nil, fmt.Errorf("%w: try again, or upgrade or stop that node", s.slowErr)
+	}
+	for _, node := range s.unreached {
+		if witness, ok := rules.witnesses[node]; ok {
+			return nil, fmt.Errorf("node %d has a replica of %s, and node %d reaches it, but node %d did not: "+
+				"mend that link and try again, or stop node %[1]d", node, nameOf(s.ref), witness, rules.self)
+		}
+	}
+	empty := s.best.Replica == 0
+	e := &election{raftGroup: p.Group, number: p.Recovery.Number, result: metadata.UncleanElection{
+		Topic:     s.ref.Topic.Name,
+		Partition: p.Index,
+		Node:      s.node,
+		Lost:      s.lost,
+		End:       s.best.End,
+		Empty:     empty,
+		Skipped:   empty && !rules.named,
+	}}
+	if e.result.Skipped {
+		return e, nil
+	}
+	if s.closedErr != nil {
+		return nil, fmt.Errorf("%w, but may be sound: chronik cluster status says how to open it. "+
+			"To give it up, stop that node", s.closedErr)
+	}
+	if p.Recovery.Pending() && len(s.lost) == 0 {
+		return e, nil
+	}
+	e.number++
+	e.step = &controller.RecoveryStep{
+		Group:    p.Group,
+		To:       metadata.Recovery{Number: e.number, Stage: metadata.Choosing},
+		Replicas: s.usable,
+		Node:     s.node,
+	}
+	return e, nil
+}
+
+// begin commits the first steps of some elections.
+func (r *round) begin(ctx context.Context, elections []*election) error {
+	var steps []controller.RecoveryStep
+	for _, e := range elections {
+		if e.step != nil {
+			steps = append(steps, *e.step)
+		}
+	}
+	if len(steps) == 0 {
+		return nil
+	}
+	err := r.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion)
+	if errors.Is(err, controller.ErrOlderNode) {
+		return fmt.Errorf("%w. If their disks are lost, start them all with this release and empty data directories, "+
+			"and see chronik cluster status", err)
+	}
+	if err != nil {
+		return err
+	}
+	return r.commit(ctx, steps)
+}
+
+// awaitEnds waits for the recoveries of some elections, and completes their results.
+func (s *Service) awaitEnds(ctx context.Context, elections []*election) error {
 	waits := "it takes longer"
 	for {
-		img, pending := s.cfg.Metadata.Image(), false
-		for i, a := range awaited {
-			switch e, p := &plan[i], img.Groups.At(a.raftGroup).Partition; {
-			case e.Skipped || e.Done:
-			case p == nil || p.Recovery.Number < a.number:
-				return fmt.Errorf("%s-%d has changed meanwhile: try again", e.Topic, e.Partition)
-			case p.Recovery.Pending():
-				pending = true
-			default:
-				e.Done, e.Node, e.End, e.Torn = true, p.Replicas[0].Node, p.Recovery.End, p.Recovery.Torn
-			}
+		pending, err := collectResults(s.cfg.Metadata.Image(), elections)
+		if err != nil {
+			return err
 		}
 		if !pending {
 			return nil
 		}
 		leader := place{metadata.MetadataGroup, s.leader(metadata.MetadataGroup)}
-		if a := s.ask(ctx, request{Task: taskWaits}, []place{leader})[leader]; !a.unanswered {
-			waits = cmp.Or(a.Error, waits)
+		got := s.callAll(ctx, request{Task: taskWaits}, []place{leader})[leader]
+		if !got.unanswered {
+			waits = cmp.Or(got.Error, waits)
 		}
-		if clock.Sleep(ctx, s.cfg.Clock, 4*roundPause) != nil {
+		if err := clock.Sleep(ctx, s.cfg.Clock, pollPause); err != nil {
 			return fmt.Errorf("the recovery has begun, and goes on by itself. It has not ended because %s", waits)
 		}
 	}
+}
+
+// collectResults completes the elections whose recoveries have ended, and reports whether any is left.
+func collectResults(img *metadata.Image, elections []*election) (pending bool, err error) {
+	for _, e := range elections {
+		p := img.Groups.At(e.raftGroup).Partition
+		switch {
+		case e.result.Skipped || e.result.Done:
+		case p == nil || p.Recovery.Number < e.number:
+			return false, fmt.Errorf("%s-%d has changed meanwhile: try again", e.result.Topic, e.result.Partition)
+		case p.Recovery.Pending():
+			pending = true
+		default:
+			e.result.Done = true
+			e.result.Node = p.Replicas[0].Node
+			e.result.End = p.Recovery.End
+			e.result.Torn = p.Recovery.Torn
+		}
+	}
+	return pending, nil
 }

@@ -3,13 +3,9 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"maps"
-	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -18,66 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/metadata"
-	"github.com/chronik-go/chronik/internal/multiraft"
 	"github.com/chronik-go/chronik/internal/wal"
 )
-
-// survivingMetadata are a node's metadata if all entries of their log count as committed.
-type survivingMetadata struct {
-	multiraft.Position
-	img *metadata.Image
-}
-
-// replay applies the entries behind a checkpoint of the metadata. term is that of the hard state.
-func replay(cp wal.Checkpoint, entries []raftpb.Entry, term uint64) (m survivingMetadata, err error) {
-	machine, err := controller.NewStateMachine(controller.MachineConfig{}, cp.Index, cp.Term, cp.State)
-	if err == nil {
-		err = machine.Apply(entries)
-	}
-	if err != nil {
-		return m, err
-	}
-	m.Term, m.img = term, machine.Image()
-	m.LastIndex, m.LastTerm = machine.Applied()
-	return m, nil
-}
-
-var errNoMetadata = errors.New("the node's copy of the cluster's metadata is damaged or missing: recover another survivor, " +
-	"or save the records with chronik log dump --committed")
-
-func readMetadata(log *wal.Log) (survivingMetadata, error) {
-	g := log.Group(metadata.MetadataGroup)
-	if g == nil || g.Damage() != nil {
-		return survivingMetadata{}, errNoMetadata
-	}
-	cp := g.Checkpoint()
-	var entries []raftpb.Entry
-	for next, end := cp.Index+1, g.LastIndex()+1; next < end; {
-		more, err := g.Entries(next, end, math.MaxUint64)
-		if err != nil {
-			return survivingMetadata{}, err
-		}
-		entries, next = append(entries, more...), next+uint64(len(more))
-	}
-	return replay(cp, entries, g.HardState().Term)
-}
-
-// encode returns term, last term and last index, big endian, and then the image.
-func (m survivingMetadata) encode() ([]byte, error) {
-	img, err := controller.EncodeImage(m.img)
-	be := binary.BigEndian
-	return append(be.AppendUint64(be.AppendUint64(be.AppendUint64(nil, m.Term), m.LastTerm), m.LastIndex), img...), err
-}
-
-func decodeMetadata(b []byte) (m survivingMetadata, err error) {
-	if len(b) < 24 {
-		return m, io.ErrUnexpectedEOF
-	}
-	be := binary.BigEndian
-	m.Term, m.LastTerm, m.LastIndex = be.Uint64(b), be.Uint64(b[8:]), be.Uint64(b[16:])
-	m.img, err = controller.DecodeImage(b[24:])
-	return m, err
-}
 
 // Founding has what Found needs of a node that is starting.
 type Founding struct {
@@ -92,61 +30,99 @@ type Founding struct {
 	Stage func(waitingFor string)
 }
 
-// Found founds the incarnation that Order has written, unless there is none or that is done. It
-// waits for all other survivors until ctx ends. The metadata's replica must not run yet.
+// Found founds the incarnation that Plan.Schedule has written, unless there is none or it is founded
+// already. It waits for all other survivors until ctx ends. The metadata's replica must not run yet.
 func Found(ctx context.Context, f Founding) error {
 	id := f.Identity
 	if id.Recovery == nil {
 		return nil
 	}
 	own, err := readMetadata(f.WAL)
-	if err != nil || own.img.Incarnation == id.Incarnation {
+	if err != nil {
 		return err
 	}
-	best, term, index := own, own.Term, own.LastIndex
+	if own.img.Incarnation == id.Incarnation {
+		return nil
+	}
+	copies := []survivingMetadata{own}
 	for _, kept := range id.Recovery.Keep {
-		m, err := f.fetch(ctx, cmp.Or(own.img.Nodes[kept.Node], &metadata.Node{ID: kept.Node}))
+		m, err := f.awaitMetadata(ctx, cmp.Or(own.img.Nodes[kept.Node], &metadata.Node{ID: kept.Node}))
 		if err != nil {
 			return err
 		}
-		if term, index = max(term, m.Term), max(index, m.LastIndex); m.Compare(best.Position) > 0 {
+		copies = append(copies, m)
+	}
+	best, term, index := bestMetadata(copies)
+	survivors, err := survivorsIn(best, id)
+	if err != nil {
+		return err
+	}
+	f.Logger.Warn("recovering the cluster: all other nodes are removed", "survivors", survivors)
+	return Install(f.WAL, controller.Refound(best, id.Incarnation, index, survivors), term)
+}
+
+// bestMetadata chooses the copy of the metadata with which the cluster continues: the one whose log
+// is most up to date, and the first among equals. The returned term and index are far above those
+// of all copies, because the lost nodes may have used later ones.
+func bestMetadata(copies []survivingMetadata) (img *metadata.Image, term, index uint64) {
+	best := copies[0]
+	for _, m := range copies {
+		term = max(term, m.Term)
+		index = max(index, m.LastIndex)
+		if m.Compare(best.Position) > 0 {
 			best = m
 		}
 	}
+	return best.img, term + metadata.RecoveryGap, index + metadata.RecoveryGap
+}
+
+// survivorsIn returns the nodes that a recovery keeps, the founder first. Each of them must be a
+// member of the chosen metadata, with the same data directory.
+func survivorsIn(img *metadata.Image, id bootstrap.Identity) ([]int32, error) {
+	founder := bootstrap.Founder{Node: id.Node, Dir: id.Dir}
 	var survivors []int32
-	for _, s := range append([]bootstrap.Founder{{Node: id.Node, Dir: id.Dir}}, id.Recovery.Keep...) {
-		if n := best.img.Nodes[s.Node]; n == nil || n.Dir != s.Dir {
-			return fmt.Errorf("node %d had been removed from the cluster before the majority was lost: run chronik recover again, without it", s.Node)
+	for _, s := range append([]bootstrap.Founder{founder}, id.Recovery.Keep...) {
+		if n := img.Nodes[s.Node]; n == nil || n.Dir != s.Dir {
+			return nil, fmt.Errorf("node %d had been removed from the cluster before the majority was lost: "+
+				"run chronik recover again, without it", s.Node)
 		}
 		survivors = append(survivors, s.Node)
 	}
-	f.Logger.Warn("recovering the cluster: all other nodes are removed", "survivors", survivors)
-	return Install(f.WAL, controller.Refound(best.img, id.Incarnation, index+metadata.RecoveryGap, survivors), term+metadata.RecoveryGap)
+	return survivors, nil
 }
 
-// fetch has a node follow the new incarnation, and returns its metadata.
-func (f *Founding) fetch(ctx context.Context, n *metadata.Node) (survivingMetadata, error) {
+const waitsForKeptNode = "the recovery waits for a node of --keep: start it with this release. " +
+	"If it is lost too, run chronik recover again without it. " +
+	"If it was recovered itself, or its cluster works, stop this node and run chronik recover --cancel. " +
+	"If it follows a cancelled recovery, run --cancel on its directory"
+
+// awaitMetadata returns the metadata of another survivor. It tries again until ctx ends.
+func (f *Founding) awaitMetadata(ctx context.Context, n *metadata.Node) (survivingMetadata, error) {
 	f.Stage(fmt.Sprintf("node %d, which the recovery keeps", n.ID))
-	for warned := f.Clock.Now(); ; {
-		limited, cancel := clock.WithTimeout(ctx, f.Clock, callTimeout)
-		var body []byte
-		err := f.Invite(limited, n)
+	warned := f.Clock.Now()
+	for {
+		body, err := f.fetchMetadata(ctx, n)
 		if err == nil {
-			body, err = f.Peers.Call(limited, n.ID, MetadataMethod, nil)
-		}
-		if cancel(); err == nil {
 			return decodeMetadata(body)
 		}
 		if f.Clock.Now().Sub(warned) >= warnAfter {
 			warned = f.Clock.Now()
-			f.Logger.Warn("the recovery waits for a node of --keep: start it with this release. If it is lost too, run chronik recover again without it. "+
-				"If it was recovered itself, or its cluster works, stop this node and run chronik recover --cancel. "+
-				"If it follows a cancelled recovery, run --cancel on its directory", "node", n.ID, "error", err)
+			f.Logger.Warn(waitsForKeptNode, "node", n.ID, "error", err)
 		}
-		if err := clock.Sleep(ctx, f.Clock, 4*roundPause); err != nil {
+		if err := clock.Sleep(ctx, f.Clock, pollPause); err != nil {
 			return survivingMetadata{}, err
 		}
 	}
+}
+
+// fetchMetadata makes a node follow the new incarnation, and returns its encoded metadata.
+func (f *Founding) fetchMetadata(ctx context.Context, n *metadata.Node) ([]byte, error) {
+	ctx, cancel := clock.WithTimeout(ctx, f.Clock, callTimeout)
+	defer cancel()
+	if err := f.Invite(ctx, n); err != nil {
+		return nil, err
+	}
+	return f.Peers.Call(ctx, n.ID, MetadataMethod, nil)
 }
 
 // Install replaces the metadata's log by an image, whose nodes become the members. It does not wait
@@ -164,6 +140,11 @@ func Install(log *wal.Log, img *metadata.Image, term uint64) error {
 			cp.ConfState.Learners = append(cp.ConfState.Learners, n.MetadataReplica)
 		}
 	}
-	log.Append(wal.Write{Group: metadata.MetadataGroup, Install: &cp, HardState: raftpb.HardState{Term: term, Commit: cp.Index}, Sync: true})
+	log.Append(wal.Write{
+		Group:     metadata.MetadataGroup,
+		Install:   &cp,
+		HardState: raftpb.HardState{Term: term, Commit: cp.Index},
+		Sync:      true,
+	})
 	return nil
 }

@@ -2,9 +2,7 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/wal"
 )
 
-// Caller asks another node: *transport.Client.
+// Caller sends a request to another node. *transport.Client implements it.
 type Caller interface {
 	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
 }
@@ -64,7 +62,10 @@ type Service struct {
 
 const (
 	// roundPause is the time between two rounds of steps. It grows to maxPause while they wait.
-	roundPause, maxPause = 50 * time.Millisecond, time.Second
+	roundPause = 50 * time.Millisecond
+	maxPause   = time.Second
+	// pollPause is the time between two attempts of a caller that waits for a node or a recovery.
+	pollPause = 4 * roundPause
 	// callTimeout bounds a call, and a commit of steps.
 	callTimeout = 10 * time.Second
 	// warnAfter is the time between two warnings that a recovery waits.
@@ -110,24 +111,48 @@ func (s *Service) Close() {
 // run takes steps whenever this node leads the metadata, until no recovery is pending.
 func (s *Service) run() {
 	clk := s.cfg.Clock
-	for pause, warned, more := roundPause, clk.Now(), true; more; {
-		waits := ""
-		if clock.Sleep(s.ctx, clk, pause) == nil && s.cfg.Controller.Leads() {
-			if err := s.step(s.ctx); err != nil {
-				waits = err.Error()
-			}
+	pause := roundPause
+	warned := clk.Now()
+	for {
+		waits := s.stepAfter(pause)
+		if waits == "" {
+			pause = roundPause
+			warned = clk.Now()
+		} else {
+			pause = min(pause*5/4, maxPause)
 		}
-		if pause = min(pause*5/4, maxPause); waits == "" {
-			pause, warned = roundPause, clk.Now()
-		} else if clk.Now().Sub(warned) >= warnAfter {
+		if waits != "" && clk.Now().Sub(warned) >= warnAfter {
 			s.cfg.Logger.Warn("the recovery of partitions waits", "reason", waits)
 			warned = clk.Now()
 		}
-		s.mu.Lock()
-		more = s.needed()
-		s.running, s.waits = more, waits
-		s.mu.Unlock()
+		if !s.endRound(waits) {
+			return
+		}
 	}
+}
+
+// stepAfter pauses, and then takes the next steps if this node leads the metadata. It returns what a
+// recovery waits for, or the empty string.
+func (s *Service) stepAfter(pause time.Duration) string {
+	if err := clock.Sleep(s.ctx, s.cfg.Clock, pause); err != nil {
+		return ""
+	}
+	if !s.cfg.Controller.Leads() {
+		return ""
+	}
+	if err := s.step(s.ctx); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// endRound publishes what the recoveries wait for, and reports whether another round is needed.
+func (s *Service) endRound(waits string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.waits = waits
+	s.running = s.needed()
+	return s.running
 }
 
 // leader returns the node that leads a Raft group and can be reached, or -1.
@@ -142,35 +167,23 @@ func (s *Service) leader(raftGroup uint64) int32 {
 // metadata have a leader and a majority without that node: the nodes that seemed lost have returned
 // then. The leader alone does not tell, because the last one may still be named.
 func (s *Service) MayFollow(founder int32) bool {
-	voters, present := 0, 0
-	for id, n := range s.cfg.Metadata.Image().Nodes {
+	return mayFollow(s.cfg.Metadata.Image().Nodes, s.cfg.View.Live, s.leader(metadata.MetadataGroup), founder)
+}
+
+// mayFollow decides MayFollow. leader is that of the metadata, or -1.
+func mayFollow(nodes map[int32]*metadata.Node, live func(node int32) bool, leader, founder int32) bool {
+	if leader < 0 || leader == founder {
+		return true
+	}
+	var voters, present int
+	for id, n := range nodes {
 		if !n.Voter {
 			continue
 		}
-		if voters++; id != founder && s.cfg.View.Live(id) {
+		voters++
+		if id != founder && live(id) {
 			present++
 		}
 	}
-	leader := s.leader(metadata.MetadataGroup)
-	return 2*present <= voters || leader < 0 || leader == founder
-}
-
-// partitionsOf lists an image's partitions by topic and index.
-func partitionsOf(img *metadata.Image) (all []metadata.PartitionRef) {
-	for _, name := range slices.Sorted(img.Topics.Keys()) {
-		t := img.Topics.At(name)
-		for _, p := range t.Partitions {
-			all = append(all, metadata.PartitionRef{Topic: t, Partition: p})
-		}
-	}
-	return all
-}
-
-func nameOf(ref metadata.PartitionRef) string {
-	return fmt.Sprint(ref.Topic.Name, "-", ref.Partition.Index)
-}
-
-// electAdvice names the command that begins the recovery of a partition, or begins it again.
-func electAdvice(ref metadata.PartitionRef) string {
-	return fmt.Sprintf("see chronik cluster elect --unclean %s -p %d", ref.Topic.Name, ref.Partition.Index)
+	return 2*present <= voters
 }

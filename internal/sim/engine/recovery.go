@@ -20,7 +20,7 @@ func (n *Node) Recover(keep []int32) error {
 		return err
 	}
 	n.w.Log("node %d is to recover the cluster, with the nodes %v", n.ID, keep)
-	return plan.Order()
+	return plan.Schedule()
 }
 
 // CancelRecovery runs `chronik recover --cancel` on the disk of a stopped node.
