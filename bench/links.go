@@ -71,7 +71,7 @@ func (l *linked) order(ctx context.Context, verb, topic string) error {
 	if verb == "create" {
 		l.created = append(l.created, topic)
 	}
-	_, err := ops.OrderLink(ctx, l.admin, metadata.LinkOrder{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
+	_, err := ops.ExecuteLinkCommand(ctx, l.admin, metadata.LinkCommand{Verb: verb, Name: "bench", Execute: true, All: true, Settings: metadata.LinkSettings{Topics: topic, Groups: ".*"}})
 	return err
 }
 

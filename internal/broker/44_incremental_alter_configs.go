@@ -32,7 +32,7 @@ func handleIncrementalAlterConfigs(b *Broker, ctx context.Context, rc *RequestCo
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
 	if !req.ValidateOnly {
 		carryOrder(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
-		carryLinkOrder(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
+		executeLinkCommand(b, ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	}
 	changes := make([]alteration, len(req.Resources))
 	for i := range req.Resources {

@@ -17,7 +17,7 @@ import (
 // Links answers the requests of Chronik's own tools about links (metadata.LinksTag).
 type Links interface {
 	Status(ctx context.Context, q metadata.LinkQuery) []metadata.LinkStatus
-	Carry(ctx context.Context, o metadata.LinkOrder) (metadata.LinkResult, error)
+	Execute(ctx context.Context, o metadata.LinkCommand) (metadata.LinkResult, error)
 }
 
 // describeLinks adds the answer to a query to the tags of a response.
@@ -29,14 +29,14 @@ func describeLinks(b *Broker, ctx context.Context, rc *RequestContext, query []b
 	}
 }
 
-// carryLinkOrder carries out the order in the tags of a request, if there is one. It needs ALTER on
+// executeLinkCommand executes the command in the tags of a request, if there is one. It needs ALTER on
 // the cluster, and for a link that copies ACLs the right to change them.
-func carryLinkOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
+func executeLinkCommand(b *Broker, ctx context.Context, rc *RequestContext, from, to *kmsg.Tags) {
 	from.Each(func(tag uint32, text []byte) {
 		if tag != metadata.LinksTag || b.cfg.Links == nil {
 			return
 		}
-		var o metadata.LinkOrder
+		var o metadata.LinkCommand
 		var result metadata.LinkResult
 		err := b.mayCluster(rc, auth.Alter)
 		if err == nil {
@@ -46,7 +46,7 @@ func carryLinkOrder(b *Broker, ctx context.Context, rc *RequestContext, from, to
 			err = b.mayGovern(rc)
 		}
 		if err == nil {
-			result, err = b.cfg.Links.Carry(ctx, o)
+			result, err = b.cfg.Links.Execute(ctx, o)
 		}
 		if p := b.policy(); o.Settings.ACLs && (p == nil || p.Trial) {
 			result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: create the users, and run chronik acl mode enforce")

@@ -24,12 +24,12 @@ func linkCommand() *cobra.Command {
 	return connected(cmd, o)
 }
 
-// sourceTime is how long a node may wait for the source before it answers an order.
+// sourceTime is how long a node may wait for the source before it answers a command.
 const sourceTime = 30 * time.Second
 
-// ordering returns the function of a command whose arguments are a link and topics. Its work has no
+// linkAction returns the function of a command whose arguments are a link and topics. Its work has no
 // time limit as a whole.
-func (o *options) ordering(what *metadata.LinkOrder, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
+func (o *options) linkAction(what *metadata.LinkCommand, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		what.Verb, what.Name, what.Topics = cmd.Name(), args[0], slices.Compact(slices.Sorted(slices.Values(args[1:])))
 		if cmd.Flag("all") != nil && what.All == (len(what.Topics) > 0) {
@@ -47,20 +47,20 @@ func (o *options) ordering(what *metadata.LinkOrder, work func(context.Context, 
 	}
 }
 
-func orderLink(ctx context.Context, s *session, what metadata.LinkOrder) (*metadata.LinkResult, error) {
+func sendLinkCommand(ctx context.Context, s *session, what metadata.LinkCommand) (*metadata.LinkResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout+sourceTime)
 	defer cancel()
-	result, err := ops.OrderLink(ctx, s.Cluster, what)
+	result, err := ops.ExecuteLinkCommand(ctx, s.Cluster, what)
 	for i := 0; err == nil && i < len(result.Notes); i++ {
 		s.note(result.Notes[i])
 	}
 	return result, err
 }
 
-// carryOut gives an order, and prints the topics that it concerns.
-func carryOut(what *metadata.LinkOrder, done string) func(context.Context, *session) error {
+// executeAndPrint sends a command, and prints the topics that it concerns.
+func executeAndPrint(what *metadata.LinkCommand, done string) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
-		result, err := orderLink(ctx, s, *what)
+		result, err := sendLinkCommand(ctx, s, *what)
 		if err != nil {
 			return err
 		}
@@ -86,13 +86,13 @@ func carryOut(what *metadata.LinkOrder, done string) func(context.Context, *sess
 	}
 }
 
-func executeFlag(cmd *cobra.Command, what *metadata.LinkOrder) *cobra.Command {
+func executeFlag(cmd *cobra.Command, what *metadata.LinkCommand) *cobra.Command {
 	cmd.Flags().BoolVar(&what.Execute, "execute", false, "make the change; without it, only check and show it")
 	return cmd
 }
 
 func linkCreate(o *options) *cobra.Command {
-	var what metadata.LinkOrder
+	var what metadata.LinkCommand
 	var rate string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Begin to copy the cluster that NAME.properties in the nodes' --links-dir names, or replace a link's settings", Args: cobra.ExactArgs(1),
 		PreRunE: func(*cobra.Command, []string) (err error) {
@@ -101,7 +101,7 @@ func linkCreate(o *options) *cobra.Command {
 			}
 			return what.Settings.Check()
 		},
-		RunE: o.ordering(&what, carryOut(&what, "is set up; chronik link status shows its progress"))}
+		RunE: o.linkAction(&what, executeAndPrint(&what, "is set up; chronik link status shows its progress"))}
 	f := cmd.Flags()
 	f.StringVar(&what.Settings.Topics, "topics", "", "a regular expression for the whole names of the topics, also of later ones")
 	f.StringVar(&what.Settings.Exclude, "exclude", "", "a regular expression for topics to leave out")
@@ -112,20 +112,20 @@ func linkCreate(o *options) *cobra.Command {
 }
 
 func linkSwitch(o *options, verb, short string) *cobra.Command {
-	what := metadata.LinkOrder{Execute: true}
-	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: o.ordering(&what, carryOut(&what, verb+"d"))}
+	what := metadata.LinkCommand{Execute: true}
+	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: o.linkAction(&what, executeAndPrint(&what, verb+"d"))}
 }
 
 func linkDelete(o *options) *cobra.Command {
-	var what metadata.LinkOrder
+	var what metadata.LinkCommand
 	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link without mirrors; its promoted topics and its ACLs stay", Args: cobra.ExactArgs(1),
-		RunE: o.ordering(&what, carryOut(&what, "deleted"))}, &what)
+		RunE: o.linkAction(&what, executeAndPrint(&what, "deleted"))}, &what)
 }
 
 func linkAdopt(o *options) *cobra.Command {
-	var what metadata.LinkOrder
+	var what metadata.LinkCommand
 	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Make topics mirrors of their promoted copies, without copying their records again", Args: cobra.MinimumNArgs(1),
-		RunE: o.ordering(&what, carryOut(&what, "copies these topics, which are read-only here"))}
+		RunE: o.linkAction(&what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
 	cmd.Flags().BoolVar(&what.All, "all", false, "all topics of which the source has a promoted copy")
 	return executeFlag(cmd, &what)
 }

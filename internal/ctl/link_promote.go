@@ -18,7 +18,7 @@ import (
 )
 
 func linkPromote(o *options) *cobra.Command {
-	var what metadata.LinkOrder
+	var what metadata.LinkCommand
 	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirrors writable, once they have all records and offsets of their stopped source", Args: cobra.MinimumNArgs(1),
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flag("skip").Changed && !what.Force {
@@ -26,7 +26,7 @@ func linkPromote(o *options) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: o.ordering(&what, func(ctx context.Context, s *session) error { return promote(ctx, s, what) })}
+		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error { return promote(ctx, s, what) })}
 	f := cmd.Flags()
 	f.BoolVar(&what.All, "all", false, "all mirrors of the link")
 	f.BoolVar(&what.Force, "force", false, "do not ask the source: what was not copied is lost, and open transactions are aborted")
@@ -65,8 +65,8 @@ func describeLink(ctx context.Context, s *session, name string, topics []string)
 	return l, nil
 }
 
-func promote(ctx context.Context, s *session, what metadata.LinkOrder) error {
-	result, err := orderLink(ctx, s, what)
+func promote(ctx context.Context, s *session, what metadata.LinkCommand) error {
+	result, err := sendLinkCommand(ctx, s, what)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func promote(ctx context.Context, s *session, what metadata.LinkOrder) error {
 	}
 }
 
-func printPromotion(s *session, l ops.Link, what metadata.LinkOrder) error {
+func printPromotion(s *session, l ops.Link, what metadata.LinkCommand) error {
 	err := s.print(l.Mirrors, func() {
 		if printMirrors(s, l); !what.Force {
 			return

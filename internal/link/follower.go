@@ -9,16 +9,24 @@ import (
 	"time"
 )
 
-// lanesPerBroker is how many connections fetch from one broker. While one's records are committed,
-// the others' are on their way.
-const lanesPerBroker = 4
+const (
+	// lanesPerBroker is how many connections fetch from one broker. While the records of one are
+	// committed, those of the others are on their way.
+	lanesPerBroker = 4
+	// fetchMemory is about how many bytes all fetchers of a link ask for together. Each of them asks
+	// for at least minFetchBytes.
+	fetchMemory   = 48 << 20
+	minFetchBytes = 256 << 10
+)
 
-// fetchMemory is about how many bytes all fetchers of a link ask for together.
-const fetchMemory = 48 << 20
-
+// lane is one of the connections to a broker of the source.
 type lane struct {
 	addr   string
 	number uint64
+}
+
+func (l lane) compare(other lane) int {
+	return cmp.Or(cmp.Compare(l.addr, other.addr), cmp.Compare(l.number, other.number))
 }
 
 // assigned is a mirror with its leader at the source.
@@ -29,80 +37,115 @@ type assigned struct {
 
 // follower gives the partitions that this node leads to fetchers, by their leaders at the source.
 type follower struct {
-	*running
-	source           *source
-	layout           *layout
-	asked, connected time.Time
-	fetchers         map[lane]*fetcher
-	outdated         atomic.Bool // the layout may be
+	*runningLink
+	source   *source
+	fetchers map[lane]*fetcher
+
+	md        *sourceMetadata
+	asked     time.Time   // when md was last asked for
+	connected time.Time   // when the connection for that was last replaced
+	outdated  atomic.Bool // md may be outdated; fetchers set this too
 }
 
-func (r *running) follow(ctx context.Context) {
-	f := &follower{running: r, source: r.source(r.name, r.cluster), layout: &layout{}, fetchers: map[lane]*fetcher{}}
+// follow runs the link's follower until ctx ends.
+func (r *runningLink) follow(ctx context.Context) {
+	f := &follower{
+		runningLink: r,
+		source:      r.newSource(r.name, r.cluster),
+		md:          &sourceMetadata{},
+		fetchers:    map[lane]*fetcher{},
+	}
 	defer f.source.close()
-	for r.rest(ctx, r.wakeFollower, r.Tick) {
-		mirrors := f.wanted()
+	for r.sleep(ctx, r.wakeFollower, r.Tick) {
+		mirrors := f.mirrorsToFetch()
+		// If the refresh fails, fetching goes on with the leaders that are known.
 		err := f.refresh(ctx, mirrors)
-		lanes := map[lane][]assigned{}
-		for _, m := range mirrors {
-			from, missing := f.layout.leader(m.p.Topic(), m.of, m.p.Index())
-			if missing != nil {
-				if err == nil || !m.gone() {
-					m.wait(cmp.Or(err, missing))
-				}
-				f.outdated.Store(true)
-				continue
-			}
-			l := lane{from.addr, m.p.Group() % lanesPerBroker}
-			lanes[l] = append(lanes[l], assigned{m, from})
-		}
-		if f.assign(ctx, lanes); err != nil {
-			r.rest(ctx, nil, r.Tick)
+		f.assign(ctx, f.divide(mirrors, err))
+		if err != nil {
+			r.sleep(ctx, nil, r.Tick)
 		}
 	}
 }
 
-// wanted returns the mirrors that are to be fetched, by topic and partition.
-func (f *follower) wanted() (out []*mirror) {
-	img, paused := f.Image(), f.link().Paused
-	for id, m := range f.led() {
-		if t := img.Groups.At(id).Topic; !paused && m.of.Link == f.name && t != nil && t.Mirror.Follows() && m.copies(new(m.p.Mirror().Position())) {
-			out = append(out, m)
+// mirrorsToFetch returns the mirrors that are to be fetched, sorted by topic and partition.
+func (f *follower) mirrorsToFetch() []*mirror {
+	img := f.Image()
+	if f.link().Paused {
+		return nil
+	}
+	var mirrors []*mirror
+	for id, m := range f.ledMirrors() {
+		t := img.Groups.At(id).Topic
+		if m.meta.Link != f.name || t == nil || !t.Mirror.Follows() {
+			continue
+		}
+		if at := m.p.Mirror().Position(); m.copies(&at) {
+			mirrors = append(mirrors, m)
 		}
 	}
-	slices.SortFunc(out, func(a, b *mirror) int {
+	slices.SortFunc(mirrors, func(a, b *mirror) int {
 		return cmp.Or(cmp.Compare(a.p.Topic(), b.p.Topic()), cmp.Compare(a.p.Index(), b.p.Index()))
 	})
-	return out
+	return mirrors
 }
 
-// refresh asks for the layout if that is due.
+// refresh asks the source for the metadata of some mirrors, if that is due.
 func (f *follower) refresh(ctx context.Context, mirrors []*mirror) error {
 	if len(mirrors) == 0 {
 		f.source.close()
 		return nil
 	}
-	var names []string
 	age := f.Clock.Now().Sub(f.asked)
-	due := f.outdated.Swap(false) || age >= f.OffsetsEvery
-	for _, m := range mirrors {
-		t := f.layout.topics[m.p.Topic()]
-		names, due = append(names, m.p.Topic()), due || t == nil || t.id != m.of.Topic
-	}
-	if !due {
+	outdated := f.outdated.Swap(false)
+	if !outdated && age < f.OffsetsEvery && !slices.ContainsFunc(mirrors, f.lacksTopic) {
 		return nil
 	}
-	f.rest(ctx, nil, f.Tick/4-age)
-	if now := f.Clock.Now(); now.Sub(f.connected) > f.TopicsEvery { // A broker that is cut off from its cluster goes on answering.
+	f.sleep(ctx, nil, f.Tick/4-age) // Failing fetchers must not flood the source with requests.
+	if now := f.Clock.Now(); now.Sub(f.connected) > f.TopicsEvery {
+		// A broker that is cut off from its cluster goes on answering, so the connection is replaced.
 		f.source.close()
 		f.connected = now
 	}
-	l, err := f.source.layout(ctx, slices.Compact(names))
-	f.layout, f.asked = cmp.Or(l, f.layout), f.Clock.Now()
-	return err
+	var names []string
+	for _, m := range mirrors {
+		names = append(names, m.p.Topic())
+	}
+	md, err := f.source.describe(ctx, slices.Compact(names))
+	f.asked = f.Clock.Now()
+	if err != nil {
+		return err
+	}
+	f.md = md
+	return nil
 }
 
-// assign starts, informs and stops the fetchers.
+// lacksTopic reports whether the known metadata do not have the source of a mirror.
+func (f *follower) lacksTopic(m *mirror) bool {
+	t := f.md.topics[m.p.Topic()]
+	return t == nil || t.id != m.meta.Topic
+}
+
+// divide divides mirrors among lanes, and tells those without a leader at the source why they wait.
+// refreshErr is the outcome of the last refresh.
+func (f *follower) divide(mirrors []*mirror, refreshErr error) map[lane][]assigned {
+	lanes := map[lane][]assigned{}
+	for _, m := range mirrors {
+		from, err := f.md.leader(m.p.Topic(), m.meta, m.p.Index())
+		if err != nil {
+			// A topic that is known to be deleted stays so while the source can't be reached.
+			if refreshErr == nil || !m.sourceIsGone() {
+				m.setObstacle(cmp.Or(refreshErr, err))
+			}
+			f.outdated.Store(true)
+			continue
+		}
+		l := lane{from.addr, m.p.Group() % lanesPerBroker}
+		lanes[l] = append(lanes[l], assigned{m, from})
+	}
+	return lanes
+}
+
+// assign gives each lane's mirrors to its fetcher. It starts and stops fetchers as needed.
 func (f *follower) assign(ctx context.Context, lanes map[lane][]assigned) {
 	for l, old := range f.fetchers {
 		if lanes[l] == nil {
@@ -110,19 +153,30 @@ func (f *follower) assign(ctx context.Context, lanes map[lane][]assigned) {
 			delete(f.fetchers, l)
 		}
 	}
-	for _, l := range slices.SortedFunc(maps.Keys(lanes), func(a, b lane) int { return cmp.Or(cmp.Compare(a.addr, b.addr), cmp.Compare(a.number, b.number)) }) {
-		work := &assignment{lanes[l], min(max(fetchMemory/len(lanes), 256<<10), partitionBytes)}
+	for _, l := range slices.SortedFunc(maps.Keys(lanes), lane.compare) {
+		maxBytes := min(max(fetchMemory/len(lanes), minFetchBytes), partitionBytes)
+		work := &assignment{mirrors: lanes[l], maxBytes: maxBytes}
 		if old := f.fetchers[l]; old != nil {
 			old.work.Store(work)
-			continue
+		} else {
+			f.fetchers[l] = f.startFetcher(ctx, l.addr, work)
 		}
-		ctx, cancel := context.WithCancel(ctx)
-		next := &fetcher{r: f.running, addr: l.addr, cancel: cancel, source: f.Service.source(f.name, f.cluster), lost: func() {
+	}
+}
+
+func (f *follower) startFetcher(ctx context.Context, addr string, work *assignment) *fetcher {
+	ctx, cancel := context.WithCancel(ctx)
+	next := &fetcher{
+		link:   f.runningLink,
+		addr:   addr,
+		source: f.newSource(f.name, f.cluster),
+		cancel: cancel,
+		leadersMoved: func() {
 			f.outdated.Store(true)
 			f.wakeFollower.raise()
-		}}
-		next.work.Store(work)
-		f.fetchers[l] = next
-		f.tasks.Go(func() { next.run(ctx) })
+		},
 	}
+	next.work.Store(work)
+	f.tasks.Go(func() { next.run(ctx) })
+	return next
 }

@@ -20,7 +20,7 @@ import (
 func releasedMessages() map[string]any {
 	id := uuid.UUID{15: 1}
 	settings := metadata.LinkSettings{Topics: "t.*", Exclude: "tx", Groups: "g.*", ACLs: true, Rate: 1}
-	command := metadata.LinkOrder{
+	command := metadata.LinkCommand{
 		Verb: "verify", Name: "l", Execute: true, Settings: settings, Topics: []string{"t"},
 		All: true, Force: true, Skip: 1, Partition: 2, From: 3,
 	}
@@ -38,14 +38,14 @@ func releasedMessages() map[string]any {
 		Principal: "User:ann", Host: "*", Operation: auth.Read, Permission: auth.Allow,
 	}
 	return map[string]any{
-		"requests": []Question{
+		"requests": []Request{
 			{Link: "l", Topics: []string{"t"}},
 			{Link: "l", Probe: true},
 			{Offsets: map[string][]group.Copied{"g": {offset}}},
 			{Gaps: []group.Gap{{Topic: id, Partition: 1, From: 2, To: 3}}, Shard: 4},
 			{Verify: &command},
 		},
-		"responses": []Answer{{}, {
+		"responses": []Response{{}, {
 			Error: "e", Problems: []string{"p"}, Notes: []string{"n"}, Cluster: "c", Compared: compared,
 			Kept: groupsByTopic{"t": {"g"}},
 			Reports: reports{7: {

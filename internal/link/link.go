@@ -1,15 +1,10 @@
-// Package link copies topics from other clusters into read-only mirrors with the same offsets, and
-// promotes mirrors to ordinary topics. See docs/internals/links.md.
-//
-// On every node a follower for each link gives the partitions that the node leads to fetchers,
-// which read them as consumers do. On the controller's node a driver for each link copies topics,
-// configs, groups' offsets and ACLs, and carries promotions out. All of them follow the metadata,
-// and keep nothing in memory that their successors need.
 package link
 
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -40,24 +35,26 @@ type Config struct {
 	Coordinator func(ctx context.Context, group string) (int32, error)
 	Live        func() []int32
 	Call        func(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
-	// Dial connects to a broker of a link's source, or with an empty address to any.
+	// Dial connects to a broker of a link's source. An empty address stands for any broker.
 	Dial func(ctx context.Context, link, addr string) (Conn, error)
 	Limits
 }
 
-// Limits are the times of links. Zero stands for the default.
+// Limits are the intervals and timeouts of links. Zero stands for the default.
 type Limits struct {
 	// Tick is the pause after a failure, and for how long a source must have been quiet before a
-	// promotion: a second.
+	// promotion. The default is a second.
 	Tick time.Duration
-	// OffsetsEvery is how often groups' offsets and leaders are read, 5 seconds. TopicsEvery is how
-	// often all else is, 30 seconds.
-	OffsetsEvery, TopicsEvery time.Duration
-	// Timeout bounds a request and a write: 10 seconds.
+	// OffsetsEvery is how often the groups' offsets and the partitions' leaders are read from the
+	// source. The default is 5 seconds.
+	OffsetsEvery time.Duration
+	// TopicsEvery is how often topics, configs and ACLs are read. The default is 30 seconds.
+	TopicsEvery time.Duration
+	// Timeout bounds a request and a write. The default is 10 seconds.
 	Timeout time.Duration
-	// Patience is how long a planned promotion waits: 90 seconds, more than a transaction's usual
-	// timeout.
-	Patience time.Duration
+	// PromotionTimeout is how long a planned promotion waits. The default is 90 seconds, which is more
+	// than the usual timeout of a transaction.
+	PromotionTimeout time.Duration
 }
 
 // Service runs a node's part of all links. It starts nothing until there is one. It is safe for
@@ -71,19 +68,22 @@ type Service struct {
 
 	mu      sync.Mutex
 	started bool
-	links   map[string]*running
-	mirrors map[uint64]*mirror // those led here, by Raft group
+	links   map[string]*runningLink
+	mirrors map[uint64]*mirror // those that this node leads, by Raft group; replaced, never changed
 }
 
-// running is a link on this node.
-type running struct {
+// runningLink is a link on this node.
+type runningLink struct {
 	*Service
-	name, cluster                          string
-	stop                                   context.CancelFunc
+	name    string
+	cluster string // the source's id
+	stop    context.CancelFunc
+
 	wakeFollower, wakeDriver, wakeFinisher signal
-	rate                                   *throttle.Limit
-	bytes                                  atomic.Int64
-	findings                               findings
+
+	rate     *throttle.Limit
+	bytes    atomic.Int64 // of fetched batches
+	findings findings
 }
 
 // signal wakes one goroutine.
@@ -98,8 +98,9 @@ func (s signal) raise() {
 	}
 }
 
-// rest waits for a signal, for d at most, and reports whether ctx still lives.
-func (s *Service) rest(ctx context.Context, wake signal, d time.Duration) bool {
+// sleep waits until d has passed or a signal is raised, which may be nil. It returns false if ctx has
+// ended.
+func (s *Service) sleep(ctx context.Context, wake signal, d time.Duration) bool {
 	over, stop := clock.After(s.Clock, d)
 	defer stop()
 	clock.Select(s.Clock, wake, over, ctx.Done())
@@ -112,14 +113,19 @@ func New(cfg Config) *Service {
 	defaults.Set(&cfg.OffsetsEvery, 5*time.Second)
 	defaults.Set(&cfg.TopicsEvery, 30*time.Second)
 	defaults.Set(&cfg.Timeout, 10*time.Second)
-	defaults.Set(&cfg.Patience, 90*time.Second)
-	s := &Service{Config: cfg, wake: newSignal(), tasks: clock.Group{Clock: cfg.Clock}, links: map[string]*running{}}
+	defaults.Set(&cfg.PromotionTimeout, 90*time.Second)
+	s := &Service{
+		Config: cfg,
+		wake:   newSignal(),
+		tasks:  clock.Group{Clock: cfg.Clock},
+		links:  map[string]*runningLink{},
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Changed says that a leader of a topic has changed or, with an empty name, the metadata. It does
-// not block.
+// Changed says that a leader of a topic has changed. With an empty name it says that the metadata
+// have. It does not block.
 func (s *Service) Changed(topic string) {
 	s.wake.raise()
 	img := s.Image()
@@ -137,40 +143,41 @@ func (s *Service) Changed(topic string) {
 // Close stops all work, and waits for it.
 func (s *Service) Close() {
 	s.mu.Lock()
-	s.started = true
+	s.started = true // so that Changed starts nothing any more
 	s.mu.Unlock()
 	s.cancel()
 	s.tasks.Wait()
 }
 
+// run makes the node's mirrors and links follow the metadata.
 func (s *Service) run() {
-	for s.rest(s.ctx, s.wake, s.Tick) && s.rest(s.ctx, nil, s.Tick/20) { // Changes come in bursts.
+	for s.sleep(s.ctx, s.wake, s.Tick) {
+		// Changes come in bursts, so a short pause saves many passes.
+		if !s.sleep(s.ctx, nil, s.Tick/20) {
+			return
+		}
 		img := s.Image()
-		s.findMirrors(img)
-		s.findLinks(img)
+		s.updateMirrors(img)
+		s.updateLinks(img)
 	}
 }
 
-// findMirrors updates s.mirrors, and lets their states follow the metadata.
-func (s *Service) findMirrors(img *metadata.Image) {
+// updateMirrors replaces s.mirrors, and reconciles those whose state does not fit the metadata.
+func (s *Service) updateMirrors(img *metadata.Image) {
 	led := map[uint64]*mirror{}
 	for _, p := range s.Partitions.Partitions() {
-		t, term := img.Groups.At(p.Group()).Topic, p.Leading()
+		t := img.Groups.At(p.Group()).Topic
+		term := p.Leading()
 		if t == nil || t.Mirror == nil || term == 0 {
 			continue
 		}
-		m, at := s.mirrors[p.Group()], p.Mirror().Position()
-		if m == nil || m.p != p || m.term != term || m.of.Round != t.Mirror.Round {
-			m = &mirror{s: s, p: p, term: term, of: t.Mirror, sourceEnd: -1}
+		m := s.mirrors[p.Group()]
+		if m == nil || m.p != p || m.term != term || m.meta.Round != t.Mirror.Round {
+			m = &mirror{s: s, p: p, term: term, meta: t.Mirror, sourceEnd: -1}
 		}
-		if led[p.Group()] = m; !settled(&at, t.Mirror) && m.settling.CompareAndSwap(false, true) {
-			s.tasks.Go(func() {
-				err := m.settle(s.ctx, &at, t.Mirror)
-				m.wait(err)
-				if m.settling.Store(false); err == nil {
-					s.wake.raise()
-				}
-			})
+		led[p.Group()] = m
+		if at := p.Mirror().Position(); !fitsMetadata(&at, t.Mirror) {
+			s.beginReconcile(m, &at, t.Mirror)
 		}
 	}
 	s.mu.Lock()
@@ -178,8 +185,23 @@ func (s *Service) findMirrors(img *metadata.Image) {
 	s.mirrors = led
 }
 
-// findLinks starts, wakes and stops the links' goroutines.
-func (s *Service) findLinks(img *metadata.Image) {
+// beginReconcile runs m.reconcile in the background, unless it runs already.
+func (s *Service) beginReconcile(m *mirror, at *partition.Position, want *metadata.Mirror) {
+	if !m.reconciling.CompareAndSwap(false, true) {
+		return
+	}
+	s.tasks.Go(func() {
+		err := m.reconcile(s.ctx, at, want)
+		m.setObstacle(err)
+		m.reconciling.Store(false)
+		if err == nil {
+			s.wake.raise()
+		}
+	})
+}
+
+// updateLinks starts, wakes and stops the links' goroutines.
+func (s *Service) updateLinks(img *metadata.Image) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, r := range s.links {
@@ -191,14 +213,8 @@ func (s *Service) findLinks(img *metadata.Image) {
 	for _, name := range slices.Sorted(maps.Keys(img.Links)) {
 		r := s.links[name]
 		if r == nil {
-			ctx, stop := context.WithCancel(s.ctx)
-			r = &running{Service: s, name: name, cluster: img.Links[name].Cluster, stop: stop, wakeFollower: newSignal(), wakeDriver: newSignal(), wakeFinisher: newSignal()}
-			r.rate = throttle.NewLimit(func() int64 { return cmp.Or(r.link().Rate, throttle.Unlimited) })
-			r.findings.log = s.Logger.With("link", name)
+			r = s.startLink(name, img.Links[name].Cluster)
 			s.links[name] = r
-			for _, work := range []func(context.Context){r.follow, r.drive, r.finishPromotions} {
-				s.tasks.Go(func() { work(ctx) })
-			}
 		}
 		r.wakeFollower.raise()
 		r.wakeDriver.raise()
@@ -206,33 +222,59 @@ func (s *Service) findLinks(img *metadata.Image) {
 	}
 }
 
-// led returns s.mirrors, which nobody changes.
-func (s *Service) led() map[uint64]*mirror {
+func (s *Service) startLink(name, cluster string) *runningLink {
+	ctx, stop := context.WithCancel(s.ctx)
+	r := &runningLink{
+		Service:      s,
+		name:         name,
+		cluster:      cluster,
+		stop:         stop,
+		wakeFollower: newSignal(),
+		wakeDriver:   newSignal(),
+		wakeFinisher: newSignal(),
+	}
+	r.rate = throttle.NewLimit(func() int64 { return cmp.Or(r.link().Rate, throttle.Unlimited) })
+	r.findings.log = s.Logger.With("link", name)
+	s.tasks.Go(func() { r.follow(ctx) })
+	s.tasks.Go(func() { r.drive(ctx) })
+	s.tasks.Go(func() { r.finishPromotions(ctx) })
+	return r
+}
+
+// ledMirrors returns the mirrors that this node leads. The caller must not change the map.
+func (s *Service) ledMirrors() map[uint64]*mirror {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.mirrors
 }
 
-func (s *Service) running(name string) *running {
+// running returns a link that runs on this node, or nil.
+func (s *Service) running(name string) *runningLink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.links[name]
 }
 
-// link returns the link's present metadata. One that was deleted counts as paused.
-func (r *running) link() *metadata.Link {
+// link returns the link's present metadata. A link that was deleted counts as paused.
+func (r *runningLink) link() *metadata.Link {
 	return cmp.Or(r.Image().Links[r.name], &metadata.Link{Paused: true})
 }
 
-// topicsOf returns a link's topics that are in one of some stages, by name.
-func topicsOf(img *metadata.Image, link string, stages ...metadata.MirrorStage) (out []*metadata.Topic) {
+// topicsOf returns a link's topics that are in one of some stages, sorted by name.
+func topicsOf(img *metadata.Image, link string, stages ...metadata.MirrorStage) []*metadata.Topic {
+	var topics []*metadata.Topic
 	for _, t := range img.Topics.All() {
 		if m := t.Mirror; m != nil && m.Link == link && slices.Contains(stages, m.Stage) {
-			out = append(out, t)
+			topics = append(topics, t)
 		}
 	}
-	slices.SortFunc(out, func(a, b *metadata.Topic) int { return cmp.Compare(a.Name, b.Name) })
-	return out
+	slices.SortFunc(topics, func(a, b *metadata.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	return topics
+}
+
+// belongsTo reports whether a topic exists, and is or was a mirror of a link.
+func belongsTo(t *metadata.Topic, link string) bool {
+	return t != nil && t.Mirror != nil && t.Mirror.Link == link
 }
 
 func namesOf(topics []*metadata.Topic) []string {
@@ -243,10 +285,23 @@ func namesOf(topics []*metadata.Topic) []string {
 	return names
 }
 
-// endAt returns one of metadata.Mirror.Ends. Later partitions were empty.
+// endAt returns one of metadata.Mirror.Ends. It returns 0 for a partition that was added later.
 func endAt(ends []int64, index int32) int64 {
 	if int(index) < len(ends) {
 		return ends[index]
 	}
 	return 0
+}
+
+// permanentError is an error that no further attempt can mend. It stops a mirror for good, or ends a
+// planned promotion.
+type permanentError struct{ error }
+
+func permanentf(format string, args ...any) error {
+	return permanentError{fmt.Errorf(format, args...)}
+}
+
+func isPermanent(err error) bool {
+	_, is := errors.AsType[permanentError](err)
+	return is
 }

@@ -1,9 +1,7 @@
 package link
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,206 +11,172 @@ import (
 	"github.com/chronik-go/chronik/internal/controller"
 	"github.com/chronik-go/chronik/internal/group"
 	"github.com/chronik-go/chronik/internal/metadata"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// drain is a driver's state of a topic's planned promotion. Its successor begins anew.
-type drain struct {
-	version int64
-	began   time.Time
-	// ends are the source's since the time quiet, when no transaction was open. Nil before.
-	ends  []int64
-	quiet time.Time
-	// waits is the last obstacle. A contradiction ends the promotion.
-	waits error
-}
-
-// drain takes the next step of the planned promotions:
+// A promotion has up to three parts:
 //
-//  1. The source's ends stand still without an open transaction, and the mirror reaches them.
-//  2. Configs, ACLs and groups' offsets are copied once more.
-//  3. If the ends are still the same, the topic enters the stage Promoting.
-func (d *driver) drain(ctx context.Context) (o outcome) {
-	topics, old := topicsOf(d.Image(), d.name, metadata.Draining), d.drains
-	d.drains = map[uuid.UUID]*drain{}
-	begins := false
-	for _, t := range topics {
-		if d.drains[t.ID] = old[t.ID]; old[t.ID] == nil || old[t.ID].version != t.Mirror.Version {
-			d.drains[t.ID], begins = &drain{version: t.Mirror.Version, began: d.Clock.Now()}, true
-		}
-	}
-	if begins {
-		_ = d.listGroups(ctx) // The last list may lack a group whose coordinator is moving.
-	}
-	level := d.level(ctx, topics)
-	groups, err := d.copyRest(ctx, level)
-	for _, t := range level {
-		d.drains[t.ID].waits = err
-	}
-	if err == nil {
-		d.level(ctx, level)
-	}
-	change := controller.LinkChange{Name: d.name, Mirrors: map[uuid.UUID]*metadata.Mirror{}}
-	for _, t := range topics {
-		st := d.drains[t.ID]
-		switch _, final := errors.AsType[contradiction](st.waits); {
-		case st.waits == nil:
-			change.Mirrors[t.ID] = t.Mirror.Next(metadata.Promoting, groups.warning(t.Name))
-			change.Mirrors[t.ID].Skip = 0 // An adopted topic has had its source's.
-		case final || d.Clock.Now().Sub(st.began) > d.Patience:
-			change.Mirrors[t.ID] = t.Mirror.Next(metadata.Copying, "its promotion was given up: "+st.waits.Error())
-		case !errors.Is(st.waits, errWatching):
-			o.note("the promotion of %s waits: %v", t.Name, st.waits)
-		}
-	}
-	if len(change.Mirrors) > 0 {
-		o.problem("promoting", controller.ChangeLink(ctx, d.Controller, change))
-	}
-	return o
-}
+//  1. The command puts a mirror into the stage Draining, or into Promoting if it is forced.
+//  2. The driver moves a draining mirror on to Promoting once it has all that the source has (drain.go).
+//  3. The leaders make the partitions ordinary ones (mirror.endRound). When all have done so, the
+//     finisher puts the topic into the stage Promoted.
 
-var errWatching = errors.New("the source has not been quiet for long enough")
-
-// level sets drain.waits of some topics, and returns those that have all records of a quiet source.
-// Their Mirror.Ends are the source's.
-func (d *driver) level(ctx context.Context, topics []*metadata.Topic) (level []*metadata.Topic) {
-	if len(topics) == 0 {
-		return nil
+// promote begins the promotion of some mirrors.
+func (c *command) promote(ctx context.Context) error {
+	if c.Skip < 0 || c.Skip > partition.MaxGap {
+		return fmt.Errorf("--skip must be between 0 and %d", int64(partition.MaxGap))
 	}
-	l, err := d.source.layout(ctx, namesOf(topics))
-	if err != nil {
-		for _, t := range topics {
-			d.drains[t.ID].waits = err
+	if !c.Force {
+		if err := c.checkPlannedPromotion(ctx); err != nil {
+			return err
 		}
-		return nil
 	}
-	here, asked := d.survey(ctx, "", topics).Reports, d.Clock.Now()
-	stable, err1 := d.source.offsets(ctx, lastStable, l.leaders(topics)...)
-	ends, err2 := d.source.offsets(ctx, highWatermark, l.leaders(topics)...)
-	for _, t := range topics {
-		st := d.drains[t.ID]
-		from, err := l.topic(t.Name, t.Mirror)
+	c.change.Link = nil // Only the mirrors change.
+	if c.All {
+		c.Topics = namesOf(c.mirrors())
+	}
+	for _, name := range c.Topics {
+		t, err := c.topic(name)
 		if err != nil {
-			st.waits = contradiction{err}
-			continue
+			return err
 		}
-		now, decided := ends.of(from), stable.of(from)
-		switch {
-		case now == nil || decided == nil:
-			st.waits = cmp.Or(err1, err2, errNoLeader)
-		case st.ends != nil && !slices.Equal(st.ends, now):
-			st.waits = contradicted("a producer goes on writing to the source: stop it, and promote again")
-		case !slices.Equal(decided, now):
-			st.waits = errors.New("a transaction is open at the source, or a producer goes on writing there")
-		case len(now) != len(t.Partitions):
-			st.waits, d.topicsAt = errors.New("the source has another number of partitions"), asked
-		case st.ends == nil:
-			st.ends, st.quiet, st.waits = now, d.Clock.Now(), errWatching
-		case asked.Sub(st.quiet) < d.Tick:
-			st.waits = errWatching
-		default:
-			st.waits = reached(t, here, now, d.Clock.Now().Sub(st.quiet))
+		version := t.Mirror.Version
+		if next := beginPromotion(t.Mirror, c.Force, c.Skip); next != nil {
+			c.change.Mirrors[t.ID] = next
+			version = next.Version
 		}
-		if st.waits == nil {
-			with := *t
-			with.Mirror = new(*t.Mirror)
-			with.Mirror.Ends, level = now, append(level, &with)
-		}
+		c.addResult(metadata.LinkedTopic{Name: name, Partitions: len(t.Partitions), Version: version})
 	}
-	return level
+	return nil
 }
 
-// reached returns nil if a mirror has the records of a source whose ends have stood for a time.
-// Equal ends alone could hide a truncation, so a fetch must have confirmed them since.
-func reached(t *metadata.Topic, here reports, ends []int64, quiet time.Duration) (err error) {
-	for i, end := range ends {
-		switch r, known := here.of(t, int32(i)); {
-		case !known:
-			err = fmt.Errorf("partition %d has no leader in this cluster", i)
-		case r.Failed:
-			return contradicted("partition %d has failed: %s", i, r.Failure)
-		case r.Waits != "":
-			err = fmt.Errorf("partition %d: %s", i, r.Waits)
-		case r.End != end || r.Open > 0:
-			err = fmt.Errorf("partition %d is not level with the source", i)
-		case r.LagMs > quiet.Milliseconds():
-			err = cmp.Or(err, errWatching)
+// beginPromotion returns the next version of a mirror, or nil if its promotion has come that far already.
+func beginPromotion(m *metadata.Mirror, force bool, skip int64) *metadata.Mirror {
+	switch {
+	case force && m.Follows():
+		next := m.Next(metadata.Promoting, "")
+		next.Forced = true
+		next.Skip = skip
+		return next
+	case m.Stage == metadata.Copying:
+		return m.Next(metadata.Draining, "")
+	}
+	return nil
+}
+
+// checkPlannedPromotion refuses a planned promotion without the source, and a promotion of all topics
+// that would leave a new topic behind.
+func (c *command) checkPlannedPromotion(ctx context.Context) error {
+	if c.change.Link.Paused {
+		return fmt.Errorf("link %s is paused: resume it first", c.Name)
+	}
+	md, err := c.source.describe(ctx, nil)
+	if err != nil {
+		return fmt.Errorf("%w\nIf the source is lost, --force promotes without it", err)
+	}
+	if !c.All {
+		return nil
+	}
+	missing, err := c.source.newTopics(ctx, c.change.Link, md, &c.outcome)
+	if err != nil {
+		return err
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("%s has no mirror yet: wait until chronik link status %s shows it, or name the topics",
+			missing[0].Name, c.Name)
+	}
+	// newTopics has used a later image, whose new mirrors must be promoted too.
+	c.img = c.s.Image()
+	return nil
+}
+
+// finishPromotions runs the link's finisher until ctx ends. The finisher is not part of the driver,
+// which may be waiting for a source that is gone.
+func (r *runningLink) finishPromotions(ctx context.Context) {
+	pause := r.Tick
+	for r.sleep(ctx, r.wakeFinisher, pause) {
+		pause = r.Tick
+		var topics []*metadata.Topic
+		if r.Controller.Leads() {
+			topics = topicsOf(r.Image(), r.name, metadata.Promoting)
 		}
-	}
-	return err
-}
-
-// copyRest copies all but the records of some topics.
-func (d *driver) copyRest(ctx context.Context, topics []*metadata.Topic) (uncopied, error) {
-	if len(topics) == 0 {
-		return uncopied{}, nil
-	}
-	var o outcome
-	o.problem("copying configs", d.updateTopics(ctx, topics, &o))
-	o.problem("copying ACLs", d.copyACLs(ctx, &o))
-	groups, err := d.copyOffsets(ctx, topics, true)
-	if o.problem("copying groups' offsets", err); len(o.problems) > 0 {
-		return uncopied{}, errors.New(o.problems[0])
-	}
-	return groups, nil
-}
-
-// finishPromotions opens topics to clients once their partitions have stopped being mirrors. It is
-// apart from the driver, which may be waiting for a source that is gone.
-func (r *running) finishPromotions(ctx context.Context) {
-	for pause := r.Tick; r.rest(ctx, r.wakeFinisher, pause); {
 		var o outcome
-		if pause = r.Tick; r.Controller.Leads() {
-			if topics := topicsOf(r.Image(), r.name, metadata.Promoting); len(topics) > 0 {
-				if err := r.finish(ctx, topics, &o); err != nil {
-					o.note("the promotion waits: %v", err)
-				}
-				pause /= 10
+		if len(topics) > 0 {
+			pause = r.Tick / 10
+			if err := r.finish(ctx, topics, &o); err != nil {
+				o.note("the promotion waits: %v", err)
 			}
 		}
 		r.findings.set(dutyPromoting, o)
 	}
 }
 
-func (r *running) finish(ctx context.Context, topics []*metadata.Topic, o *outcome) error {
-	var gaps []group.Gap
-	here, next := r.survey(ctx, "", topics).Reports, *r.link()
-	next.Version, next.Promoted = next.Version+1, slices.Clone(next.Promoted)
+// finish opens those of some topics to clients whose partitions have stopped being mirrors.
+func (r *runningLink) finish(ctx context.Context, topics []*metadata.Topic, o *outcome) error {
+	here := r.survey(ctx, "", topics).Reports
+	next := *r.link()
+	next.Version++
+	next.Promoted = slices.Clone(next.Promoted)
 	change := controller.LinkChange{Name: r.name, Link: &next, Mirrors: map[uuid.UUID]*metadata.Mirror{}}
+	var gaps []group.Gap
 	for _, t := range topics {
-		m := t.Mirror.Next(metadata.Promoted, t.Mirror.Note)
-		m.Ends, m.PromotedAt = nil, r.Clock.Now().UnixMilli()
-		for _, p := range t.Partitions {
-			got, known := here.of(t, p.Index)
-			if !known {
-				o.note("the promotion of %s waits: partition %d has no leader", t.Name, p.Index)
-			}
-			if !known || got.Active {
-				break
-			}
-			if m.Ends, m.Failed = append(m.Ends, got.Copied), m.Failed || got.Failed; m.Skip > 0 {
-				gaps = append(gaps, group.Gap{Topic: t.ID, Partition: p.Index, From: got.Copied, To: got.Copied + m.Skip})
-			}
-		}
-		if len(m.Ends) == len(t.Partitions) {
-			change.Mirrors[t.ID], next.Promoted = m, append(next.Promoted, t.Name)
+		m, skipped := endPromotion(t, here, r.Clock.Now(), o)
+		gaps = append(gaps, skipped...)
+		if m != nil {
+			change.Mirrors[t.ID] = m
+			next.Promoted = append(next.Promoted, t.Name)
 		}
 	}
 	if len(change.Mirrors) == 0 {
 		return nil
 	}
-	if groups := r.Image().Topics.At(group.Topic); groups != nil && len(gaps) > 0 {
-		for _, p := range groups.Partitions {
-			node, _ := r.Leader(p.Group)
-			if _, err := r.ask(ctx, node, Question{Gaps: gaps, Shard: p.Index}); err != nil {
-				return fmt.Errorf("moving groups past the skipped offsets: %w", err)
-			}
-		}
+	if err := r.advanceGroups(ctx, gaps); err != nil {
+		return fmt.Errorf("moving groups past the skipped offsets: %w", err)
 	}
 	slices.Sort(next.Promoted)
 	next.Promoted = slices.Compact(next.Promoted)
-	err := controller.ChangeLink(ctx, r.Controller, change)
-	if err == nil {
-		r.Logger.Info("mirrors were promoted", "link", r.name, "topics", len(change.Mirrors))
+	if err := controller.ChangeLink(ctx, r.Controller, change); err != nil {
+		return err
 	}
-	return err
+	r.Logger.Info("mirrors were promoted", "link", r.name, "topics", len(change.Mirrors))
+	return nil
+}
+
+// endPromotion returns a topic's Mirror in the stage Promoted, or nil while one of its partitions may
+// still be a mirror. gaps are the offsets that the partitions before that one have skipped.
+func endPromotion(t *metadata.Topic, here reports, now time.Time, o *outcome) (m *metadata.Mirror, gaps []group.Gap) {
+	m = t.Mirror.Next(metadata.Promoted, t.Mirror.Note)
+	m.Ends = nil
+	m.PromotedAt = now.UnixMilli()
+	for _, p := range t.Partitions {
+		r, known := here.of(t, p.Index)
+		if !known {
+			o.note("the promotion of %s waits: partition %d has no leader", t.Name, p.Index)
+			return nil, gaps
+		}
+		if r.Active {
+			return nil, gaps
+		}
+		m.Ends = append(m.Ends, r.Copied)
+		m.Failed = m.Failed || r.Failed
+		if m.Skip > 0 {
+			gaps = append(gaps, group.Gap{Topic: t.ID, Partition: p.Index, From: r.Copied, To: r.Copied + m.Skip})
+		}
+	}
+	return m, gaps
+}
+
+// advanceGroups has all group coordinators move their offsets past some gaps.
+func (r *runningLink) advanceGroups(ctx context.Context, gaps []group.Gap) error {
+	coordinators := r.Image().Topics.At(group.Topic)
+	if coordinators == nil || len(gaps) == 0 {
+		return nil
+	}
+	for _, p := range coordinators.Partitions {
+		node, _ := r.Leader(p.Group)
+		if _, err := r.call(ctx, node, Request{Gaps: gaps, Shard: p.Index}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,11 +1,9 @@
 package link
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-
-	"github.com/twmb/franz-go/pkg/kerr"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -13,73 +11,120 @@ import (
 )
 
 // A source that is restored from a copy of its files uses its leader epochs again, so they do not
-// show that it has other records than the mirror. But it can't keep a connection. So on each
-// connection a mirror's first fetch begins with its last batch, which is compared.
+// show that it has other records than the mirror. But no connection survives a restore. So on each
+// connection the first fetch of a mirror begins with its last batch, and the two batches are compared.
 
-// reconnected reports whether an answer came over a new connection to a request that relied on the
-// old one.
-func (f *fetcher) reconnected(due []*cursor) (void bool) {
+// checkConnection makes all mirrors compare their last batches again if an answer came over a new
+// connection. It reports whether the answer is void, because its request relied on the old connection.
+func (f *fetcher) checkConnection(due []*cursor) (void bool) {
 	if f.dialed == f.source.dialed {
 		return false
 	}
 	f.dialed = f.source.dialed
-	for _, c := range due {
-		void = void || c.resumed
-	}
+	void = slices.ContainsFunc(due, func(c *cursor) bool { return c.resumed })
 	for _, c := range f.cursors {
-		c.resumed, c.end = false, -1
+		c.resumed = false
+		c.end = -1
 	}
 	return void
 }
 
-// rereads reports whether the request begins with the mirror's last batch. If the source has
-// deleted that, the mirror is about to delete all its records too.
+// rereads reports whether the request begins with the mirror's last batch. If the source has deleted
+// that batch, the mirror is about to delete all its records too, and nothing is compared.
 func (c *cursor) rereads() bool { return !c.resumed && max(c.at.Start, c.start) < c.at.End }
 
-// outside reports whether the answer says that the mirror may end outside of the source's log.
-func (c *cursor) outside() bool {
-	a := c.answer
-	return a != nil && (a.ErrorCode == kerr.OffsetOutOfRange.Code ||
-		a.ErrorCode == 0 && a.DivergingEpoch.EndOffset < 0 && c.rereads() && a.HighWatermark < c.at.End)
+// batch is a record batch that has passed record.Check.
+type batch struct {
+	record.Header
+	bytes []byte
+}
+
+// firstBatch returns the first of some batches.
+func firstBatch(batches []byte) (batch, error) {
+	h, err := record.Check(batches)
+	if err != nil {
+		return batch{}, err
+	}
+	return batch{h, batches[:h.Size()]}, nil
 }
 
 // resume takes the first batch off the answer, and reports whether it is the mirror's last. If not,
 // the answer must be dropped.
 func (c *cursor) resume() (bool, error) {
-	theirs := c.answer.RecordBatches
-	if len(theirs) == 0 && !c.crowded && c.answer.HighWatermark == c.at.End && c.p.Tier().Config().Compaction.Enabled {
-		c.resumed = true // Compaction has removed the batch, and none follows it.
+	batches := c.answer.RecordBatches
+	if len(batches) == 0 {
+		// Unless other partitions have filled the answer, compaction has removed the batch.
+		if !c.crowded && c.answer.HighWatermark == c.at.End && c.p.Tier().Config().Compaction.Enabled {
+			c.resumed = true
+		}
 		return false, nil
 	}
-	a, err := record.Check(theirs)
-	if len(theirs) == 0 || errors.Is(err, record.ErrTruncated) {
+	theirs, err := firstBatch(batches)
+	if errors.Is(err, record.ErrTruncated) {
 		return false, nil // Other partitions have filled the answer.
-	} else if err != nil {
+	}
+	if err != nil {
 		return false, fmt.Errorf("the source sends a damaged batch at offset %d: %w", c.at.End-1, err)
 	}
-	var b record.Header
-	ours, err := c.p.Fetch(partition.FetchRequest{Offset: c.at.End - 1, MaxBytes: 1, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-	if err == nil && len(ours.Records) > 0 {
-		b, err = record.Check(ours.Records)
-	}
+	ours, err := c.lastBatch()
 	if err != nil {
 		return false, fmt.Errorf("reading the mirror's last batch: %w", err)
 	}
-	if a.Count == 0 || b.Count == 0 || max(a.BaseOffset, b.BaseOffset) >= c.at.End {
-		c.resumed = true // Compaction has left only the epoch to go by.
+	if theirs.Count == 0 || ours.Count == 0 || max(theirs.BaseOffset, ours.BaseOffset) >= c.at.End {
+		// Compaction has emptied or removed the batch on one side, so only the epochs can be compared.
+		c.resumed = true
 		return false, nil
 	}
-	there, err1 := readSide(theirs[:a.Size()], nil, 0)
-	here, err2 := readSide(ours.Records[:b.Size()], nil, 0)
-	if err := cmp.Or(err1, err2); err != nil {
-		return false, fmt.Errorf("comparing the mirror's last batch: %w", err)
+	if err := checkSameBatch(theirs, ours, c.at.End); err != nil {
+		return false, err
 	}
-	found := metadata.Compared{Next: c.at.End}
-	match(&found, there.records, here.records, true)
-	if found.Difference != "" || a.LastOffset() != b.LastOffset() || a.ProducerID != b.ProducerID ||
-		a.IsControl() != b.IsControl() || a.IsControl() && a.MaxTimestamp != b.MaxTimestamp {
-		return false, contradicted("the source has truncated its log, or was restored from a copy: its batch at offset %d is not the mirror's", c.at.End-1)
-	}
-	c.answer.RecordBatches = theirs[a.Size():]
+	c.answer.RecordBatches = batches[theirs.Size():]
 	return true, nil
+}
+
+// lastBatch reads the mirror's last batch. It returns one without records if there is none.
+func (c *cursor) lastBatch() (batch, error) {
+	res, err := c.p.Fetch(partition.FetchRequest{
+		Offset:             c.at.End - 1,
+		MaxBytes:           1,
+		CurrentLeaderEpoch: -1,
+		LastFetchedEpoch:   -1,
+	})
+	if err != nil {
+		return batch{}, err
+	}
+	if len(res.Records) == 0 {
+		return batch{}, nil
+	}
+	return firstBatch(res.Records)
+}
+
+// checkSameBatch decides whether the source still has the last batch of a mirror that ends at an
+// offset. Either side may lack records, which compaction has removed. If the source has diverged, the
+// error is permanent.
+func checkSameBatch(theirs, ours batch, end int64) error {
+	there, err := readSide(theirs.bytes, nil, 0)
+	if err != nil {
+		return fmt.Errorf("comparing the mirror's last batch: %w", err)
+	}
+	here, err := readSide(ours.bytes, nil, 0)
+	if err != nil {
+		return fmt.Errorf("comparing the mirror's last batch: %w", err)
+	}
+	found := metadata.Compared{Next: end}
+	matchRecords(&found, there.records, here.records, true)
+	if found.Difference != "" || !sameHeader(theirs.Header, ours.Header) {
+		return permanentf("the source has truncated its log, or was restored from a copy: "+
+			"its batch at offset %d is not the mirror's", end-1)
+	}
+	return nil
+}
+
+// sameHeader compares the fields that neither copying nor compaction changes. Markers have no records
+// to compare, so their times must be equal.
+func sameHeader(a, b record.Header) bool {
+	if a.LastOffset() != b.LastOffset() || a.ProducerID != b.ProducerID || a.IsControl() != b.IsControl() {
+		return false
+	}
+	return !a.IsControl() || a.MaxTimestamp == b.MaxTimestamp
 }

@@ -4,81 +4,28 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/chronik-go/chronik/internal/metadata"
 )
 
-// outcome is what the last pass of one of a driver's duties has found.
-type outcome struct{ problems, notes []string }
-
-// problem adds an error, unless it is nil, and reports whether it has.
-func (o *outcome) problem(about string, err error) bool {
-	if err != nil {
-		o.problems = append(o.problems, about+": "+err.Error())
-	}
-	return err != nil
-}
-
-func (o *outcome) note(format string, args ...any) {
-	o.notes = append(o.notes, fmt.Sprintf(format, args...))
-}
-
-// some shortens a list for people.
-func some(lines []string) []string {
-	const most = 20
-	if len(lines) <= most {
-		return lines
-	}
-	return append(lines[:most:most], fmt.Sprintf("and %d more", len(lines)-most))
-}
-
-type duty int
-
-const (
-	dutyTopics duty = iota
-	dutyOffsets
-	dutyDraining
-	dutyPromoting
-	duties
-)
-
-// findings has the outcome of each duty.
-type findings struct {
-	log  *slog.Logger
-	mu   sync.Mutex
-	last [duties]outcome
-}
-
-// set replaces an outcome, and logs its new problems.
-func (f *findings) set(d duty, o outcome) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, p := range some(o.problems) {
-		if !slices.Contains(f.last[d].problems, p) {
-			f.log.Warn("a link has a problem", "problem", p)
+// Status implements broker.Links. It asks the nodes of this cluster, and not the source.
+func (s *Service) Status(ctx context.Context, q metadata.LinkQuery) []metadata.LinkStatus {
+	img := s.Image()
+	out := []metadata.LinkStatus{}
+	for _, name := range linkNames(img, q.Stored) {
+		if q.Name == "" || q.Name == name {
+			out = append(out, s.linkStatus(ctx, img, name, q))
 		}
 	}
-	f.last[d] = outcome{some(o.problems), some(o.notes)}
+	return out
 }
 
-func (f *findings) list() (problems, notes []string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for _, o := range f.last {
-		problems, notes = append(problems, o.problems...), append(notes, o.notes...)
-	}
-	return slices.Compact(problems), notes
-}
-
-// Status implements broker.Links. It asks the nodes, and not the source.
-func (s *Service) Status(ctx context.Context, q metadata.LinkQuery) []metadata.LinkStatus {
-	img, out := s.Image(), []metadata.LinkStatus{}
+// linkNames returns the sorted names of all links. withDeleted adds those that only topics still name.
+func linkNames(img *metadata.Image, withDeleted bool) []string {
 	names := slices.Collect(maps.Keys(img.Links))
-	if q.Stored {
+	if withDeleted {
 		for _, t := range img.Topics.All() {
 			if t.Mirror != nil {
 				names = append(names, t.Mirror.Link)
@@ -86,73 +33,100 @@ func (s *Service) Status(ctx context.Context, q metadata.LinkQuery) []metadata.L
 		}
 	}
 	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if name != cmp.Or(q.Name, name) {
-			continue
-		}
-		var found Answer
-		topics := topicsOf(img, name, metadata.Copying, metadata.Draining, metadata.Promoting, metadata.Promoted)
-		if !q.Stored {
-			found = s.survey(ctx, name, topics)
-		}
-		l := cmp.Or(img.Links[name], &metadata.Link{})
-		st := metadata.LinkStatus{Name: name, LinkSettings: l.LinkSettings, Paused: l.Paused, Problems: found.Problems, Notes: found.Notes, Mirrors: []metadata.MirrorStatus{}}
-		for _, t := range topics {
-			st.Mirrors = append(st.Mirrors, describe(t, found.Reports, q.Name != ""))
-		}
-		out = append(out, st)
-	}
-	return out
+	return slices.Compact(names)
 }
 
-func describe(t *metadata.Topic, all reports, partitions bool) metadata.MirrorStatus {
+func (s *Service) linkStatus(
+	ctx context.Context, img *metadata.Image, name string, q metadata.LinkQuery,
+) metadata.LinkStatus {
+	topics := topicsOf(img, name, metadata.Copying, metadata.Draining, metadata.Promoting, metadata.Promoted)
+	var found Response
+	if !q.Stored {
+		found = s.survey(ctx, name, topics)
+	}
+	l := cmp.Or(img.Links[name], &metadata.Link{})
+	st := metadata.LinkStatus{
+		Name:         name,
+		LinkSettings: l.LinkSettings,
+		Paused:       l.Paused,
+		Problems:     found.Problems,
+		Notes:        found.Notes,
+		Mirrors:      []metadata.MirrorStatus{},
+	}
+	for _, t := range topics {
+		st.Mirrors = append(st.Mirrors, mirrorStatus(t, found.Reports, q.Name != ""))
+	}
+	return st
+}
+
+// mirrorStatus sums up the reports on a topic's partitions. withPartitions also lists them.
+func mirrorStatus(t *metadata.Topic, all reports, withPartitions bool) metadata.MirrorStatus {
 	st := metadata.MirrorStatus{Name: t.Name, Mirror: *t.Mirror}
 	for _, p := range t.Partitions {
 		if !t.Mirror.ReadOnly() && int(p.Index) >= len(t.Mirror.Ends) {
-			break
+			break // The partition was added after the promotion.
 		}
 		r, ok := all.of(t, p.Index)
 		if !ok {
 			r = report{Copied: -1, Progress: metadata.Progress{Waits: "no leader in this cluster reports on it"}}
 		}
-		if partitions {
-			st.Partitions = append(st.Partitions, metadata.MirrorPartition{Index: p.Index, End: r.Copied, Progress: r.Progress})
+		if withPartitions {
+			listed := metadata.MirrorPartition{Index: p.Index, End: r.Copied, Progress: r.Progress}
+			st.Partitions = append(st.Partitions, listed)
 		}
-		for _, why := range []*string{&r.Failure, &r.Waits} {
-			if *why != "" {
-				*why = fmt.Sprintf("partition %d: %s", p.Index, *why)
-			}
-		}
+		r.Failure = aboutPartition(p.Index, r.Failure)
+		r.Waits = aboutPartition(p.Index, r.Waits)
 		st.Add(r.Progress)
 	}
 	return st
 }
 
-// Figures are a node's metrics of a link.
-type Figures struct {
-	Link string
-	metadata.Progress
-	Failed, Problems int
-	Bytes            int64
+// aboutPartition names a partition before a reason, unless the reason is empty.
+func aboutPartition(index int32, reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return fmt.Sprintf("partition %d: %s", index, reason)
 }
 
-// Figures returns the figures of all links.
-func (s *Service) Figures() (out []Figures) {
+// Metrics are a node's metrics of a link.
+type Metrics struct {
+	Link string
+	// Progress and Failed are about the partitions that the node leads.
+	metadata.Progress
+	Failed int
+	// Problems is 0 on all nodes but the controller's.
+	Problems int
+	// Bytes counts the bytes of fetched batches.
+	Bytes int64
+}
+
+// Metrics returns the metrics of all links.
+func (s *Service) Metrics() []Metrics {
+	var all []Metrics
 	for name := range s.Image().Links {
-		f := Figures{Link: name}
-		if r := s.running(name); r != nil {
-			problems, _ := r.findings.list()
-			f.Problems, f.Bytes = len(problems), r.bytes.Load()
+		all = append(all, s.linkMetrics(name))
+	}
+	return all
+}
+
+func (s *Service) linkMetrics(name string) Metrics {
+	out := Metrics{Link: name}
+	if r := s.running(name); r != nil {
+		problems, _ := r.findings.list()
+		out.Problems = len(problems)
+		out.Bytes = r.bytes.Load()
+	}
+	for _, m := range s.ledMirrors() {
+		at := m.p.Mirror().Position()
+		if m.meta.Link != name || !at.Active {
+			continue
 		}
-		for _, m := range s.led() {
-			if at := m.p.Mirror().Position(); m.of.Link == name && at.Active {
-				p := m.progress(&at)
-				if f.Add(p); p.Failure != "" {
-					f.Failed++
-				}
-			}
+		progress := m.progress(&at)
+		out.Add(progress)
+		if progress.Failure != "" {
+			out.Failed++
 		}
-		out = append(out, f)
 	}
 	return out
 }

@@ -65,7 +65,7 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 	case tier.Method, backup.Method:
 		return c.tiers.handleCall(ctx, c.cfg.ID(), method, body)
 	case link.Method:
-		return tier.Serve(ctx, body, c.Links.Answer)
+		return tier.Serve(ctx, body, c.Links.Handle)
 	case cluster.ReportMethod:
 		return c.report().Encode(), nil
 	case reconcile.WithoutMethod:

@@ -24,9 +24,9 @@ func newLinks(c *Core) *link.Service {
 
 // registerLinks registers the metrics of each link.
 func registerLinks(c *Core, reg prometheus.Registerer) {
-	var last remembered[[]link.Figures]
+	var last remembered[[]link.Metrics]
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
-		for _, f := range last.get(c.env.Clock, time.Second, c.Links.Figures) {
+		for _, f := range last.get(c.env.Clock, time.Second, c.Links.Metrics) {
 			emit([]string{f.Link}, float64(f.LagMs)/1000, float64(f.Lag), float64(f.Missed), float64(f.Failed), float64(f.Problems), float64(f.Bytes))
 		}
 	}}

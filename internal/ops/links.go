@@ -33,8 +33,8 @@ func DescribeLinks(ctx context.Context, s *Cluster, name string) ([]Link, error)
 	return *links, nil
 }
 
-// OrderLink has the cluster check or carry out an order.
-func OrderLink(ctx context.Context, s *Cluster, o metadata.LinkOrder) (*metadata.LinkResult, error) {
+// ExecuteLinkCommand has the cluster check or execute a command.
+func ExecuteLinkCommand(ctx context.Context, s *Cluster, o metadata.LinkCommand) (*metadata.LinkResult, error) {
 	result, err := orderTagged[metadata.LinkResult](ctx, s, metadata.LinksTag, o, errNoLinks)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)

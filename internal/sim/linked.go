@@ -38,7 +38,7 @@ type linked struct {
 }
 
 // linkLimits are a fifth of a server's, or less.
-var linkLimits = link.Limits{Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms, Patience: 5 * time.Second}
+var linkLimits = link.Limits{Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms, PromotionTimeout: 5 * time.Second}
 
 // playLinked runs a script on a cluster that has no other clients.
 func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)) (res Result) {
@@ -137,8 +137,8 @@ func fromLinksTag[T any](tags *kmsg.Tags) (v T) {
 	return v
 }
 
-// order repeats an order until it is carried out or, if a refusal is given, refused with that text.
-func (l *linked) order(o metadata.LinkOrder, refusal string) (r metadata.LinkResult) {
+// execute repeats a command until it is executed or, if a refusal is given, refused with that text.
+func (l *linked) execute(o metadata.LinkCommand, refusal string) (r metadata.LinkResult) {
 	o.Name, o.Execute = "old", o.Verb != "verify"
 	askAny(l, &kmsg.IncrementalAlterConfigsRequest{Version: 1, UnknownTags: linksTag(o)}, func(resp *kmsg.IncrementalAlterConfigsResponse) error {
 		if r = fromLinksTag[metadata.LinkResult](&resp.UnknownTags); (r.Error == "") != (refusal == "") || !strings.Contains(r.Error, refusal) {
@@ -150,7 +150,7 @@ func (l *linked) order(o metadata.LinkOrder, refusal string) (r metadata.LinkRes
 }
 
 func (l *linked) create() {
-	l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: ".*", Groups: ".*", ACLs: true}}, "")
+	l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: ".*", Groups: ".*", ACLs: true}}, "")
 }
 
 // awaitStatus waits until the link's status has a text.
@@ -180,7 +180,7 @@ func (l *linked) promote(name string, force bool, skip int64) (m *metadata.Mirro
 		if m = l.topic(name).Mirror; m.Stage == metadata.Promoted {
 			return nil
 		} else if m.Stage == metadata.Copying {
-			l.order(metadata.LinkOrder{Verb: "promote", Topics: []string{name}, Force: force, Skip: skip}, "")
+			l.execute(metadata.LinkCommand{Verb: "promote", Topics: []string{name}, Force: force, Skip: skip}, "")
 		}
 		return fmt.Errorf("%s is not promoted: %+v", name, m)
 	})

@@ -108,21 +108,21 @@ func TestAMirrorFailsIfCompactionMayHaveOvertakenIt(t *testing.T) {
 		}
 		compact() // Being idle is no lag.
 		l.replicas(3, "t", 0, p.End)
-		l.order(metadata.LinkOrder{Verb: "pause"}, "")
+		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
 		compact()
-		l.order(metadata.LinkOrder{Verb: "resume"}, "")
+		l.execute(metadata.LinkCommand{Verb: "resume"}, "")
 		l.awaitStatus("lagged by more than delete.retention.ms")
 	})
 }
 
 func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
+		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
 		writeBatches(p, 80)
 		l.require(l.promote("t", false, 0).Ends[0] == p.End, "records are lost")
 	})
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: "shop", Rate: 10_000}}, "")
+		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Groups: "shop", Rate: 10_000}}, "")
 		writeBatches(p, 60)
 		l.source.Commit("shop", "t", 0, p.End)
 		l.source.Commit("other", "t", 0, 1)
@@ -134,9 +134,9 @@ func TestAPromotionWaitsForTheLastRecordsAndOffsets(t *testing.T) {
 
 func TestAPromotionNamesAProducerThatGoesOn(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.order(metadata.LinkOrder{Verb: "delete"}, "still has the mirrors [t]")
-		l.order(metadata.LinkOrder{Verb: "promote", Topics: []string{"x"}}, "is no mirror")
-		l.order(metadata.LinkOrder{Verb: "promote", All: true}, "")
+		l.execute(metadata.LinkCommand{Verb: "delete"}, "still has the mirrors [t]")
+		l.execute(metadata.LinkCommand{Verb: "promote", Topics: []string{"x"}}, "is no mirror")
+		l.execute(metadata.LinkCommand{Verb: "promote", All: true}, "")
 		for range 20 {
 			writeBatches(p, 1)
 			l.Sleep(linkLimits.Tick / 2)
@@ -144,14 +144,14 @@ func TestAPromotionNamesAProducerThatGoesOn(t *testing.T) {
 		l.awaitStatus("a producer goes on writing to the source")
 		l.produce("t", 0, kerr.PolicyViolation.Code)
 		p.Write(1)
-		l.order(metadata.LinkOrder{Verb: "promote", All: true}, "")
+		l.execute(metadata.LinkCommand{Verb: "promote", All: true}, "")
 		l.produce("t", 0, kerr.NotEnoughReplicas.Code)
 		l.awaitStatus("given up: a transaction is open")
 		p.Finish(1, true)
 		l.promote("t", false, 0)
 		p.Finish(2, true)
 		l.awaitStatus("the source has 1 offsets beyond the promotion")
-		l.order(metadata.LinkOrder{Verb: "delete"}, "")
+		l.execute(metadata.LinkCommand{Verb: "delete"}, "")
 		l.require(l.produce("t", 0, 0) == p.End-1, "the topic goes on elsewhere")
 	})
 }
@@ -166,7 +166,7 @@ func TestAMirrorAndItsOffsetsExpireOnlyAfterThePromotion(t *testing.T) {
 		l.compare(replica, p, p.End)
 		lag := int64(0)
 		for _, n := range l.w.Nodes {
-			lag = max(lag, n.Process.Core.Links.Figures()[0].LagMs)
+			lag = max(lag, n.Process.Core.Links.Metrics()[0].LagMs)
 		}
 		l.require(lag/1000 == 70, "the lag is %d ms", lag)
 		l.promote("t", true, 0)
@@ -179,7 +179,7 @@ func TestAMirrorAndItsOffsetsExpireOnlyAfterThePromotion(t *testing.T) {
 
 func TestALinkKeepsToItsRate(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.order(metadata.LinkOrder{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
+		l.execute(metadata.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: "t", Rate: 10_000}}, "")
 		writeBatches(p, 200)
 		began, due := l.w.Clock.Now(), time.Duration(len(slices.Concat(p.Batches[10:]...)))*time.Second/10_000
 		l.replicas(1, "t", 0, p.End)
@@ -194,7 +194,7 @@ func TestVerifyFindsADifferentRecord(t *testing.T) {
 		p.Finish(1, false)
 		l.replicas(3, "t", 0, p.End)
 		verify := func() metadata.Compared {
-			return l.order(metadata.LinkOrder{Verb: "verify", Topics: []string{"t"}}, "").Compared
+			return l.execute(metadata.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
 		}
 		c := verify()
 		l.require(c == metadata.Compared{Next: p.End, End: p.End, Equal: int64(len(p.History))}, "%+v", c)

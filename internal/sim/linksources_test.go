@@ -65,13 +65,13 @@ func TestAMirrorStopsAtASourceThatWasRestoredWithTheSameEpoch(t *testing.T) {
 					end := p.End
 					l.replicas(3, "t", 0, end)
 					if l.source.Down = away == "down"; !l.source.Down {
-						l.order(metadata.LinkOrder{Verb: "pause"}, "")
+						l.execute(metadata.LinkCommand{Verb: "pause"}, "")
 					}
 					l.Sleep(time.Second)
 					p.Batches, p.End, l.source.Down = p.Batches[:10], end-1, false
 					write(p, "new")
 					writeBatches(p, 3)
-					l.order(metadata.LinkOrder{Verb: "resume"}, "")
+					l.execute(metadata.LinkCommand{Verb: "resume"}, "")
 					l.awaitStatus("restored from a copy")
 					l.require(l.replicas(1, "t", 0, end)[0].HighWatermark() == end, "the mirror has gone on")
 				})
@@ -124,7 +124,7 @@ func TestSkippedOffsetsAreNoCompactionToAnAdoptedTopic(t *testing.T) {
 		}
 		p.End += theirs.Skip
 		writeBatches(p, 3)
-		l.order(metadata.LinkOrder{Verb: "adopt", Topics: []string{"t"}}, "")
+		l.execute(metadata.LinkCommand{Verb: "adopt", Topics: []string{"t"}}, "")
 		l.compare(l.replicas(3, "t", 0, p.End)[0], p, p.End)
 		l.promote("t", false, 0)
 		l.require(l.produce("t", 0, 0) == p.End, "a planned promotion skips offsets")
@@ -154,12 +154,12 @@ func TestTheFillersOfOneAnswerAreBounded(t *testing.T) {
 
 func TestVerifyAsksTheSourceWhatIsMissing(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
-		l.order(metadata.LinkOrder{Verb: "pause"}, "")
+		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
 		l.Sleep(time.Second)
 		end := p.End
 		writeBatches(p, 3)
 		l.source.Grow("t", 0)
-		c := l.order(metadata.LinkOrder{Verb: "verify", Topics: []string{"t"}}, "").Compared
+		c := l.execute(metadata.LinkCommand{Verb: "verify", Topics: []string{"t"}}, "").Compared
 		l.require(c.Lag == p.End-end && strings.Contains(c.Difference, "has 2 partitions"), "%+v", c)
 	})
 }
@@ -189,11 +189,11 @@ func TestALateRefusalDoesNotHoldAnIdleMirrorUp(t *testing.T) {
 	mirrored(t, "delete", func(l *linked, p *source.Partition) {
 		see = lateFetches
 		l.Sleep(linkLimits.Tick)
-		l.order(metadata.LinkOrder{Verb: "pause"}, "")
+		l.execute(metadata.LinkCommand{Verb: "pause"}, "")
 		l.Sleep(linkLimits.Tick)
 		see = nil
 		p.Elect()
-		l.order(metadata.LinkOrder{Verb: "resume"}, "")
+		l.execute(metadata.LinkCommand{Verb: "resume"}, "")
 		l.Sleep(3 * time.Second)
 		l.promote("t", false, 0)
 	}, see.install)

@@ -28,16 +28,26 @@ import (
 // versions has the oldest and newest version of each request that may be sent. Kafka has them all
 // from 3.1 on.
 var versions = map[kmsg.Key][2]int16{
-	kmsg.ApiVersions: {0, 0}, kmsg.SASLHandshake: {1, 1}, kmsg.SASLAuthenticate: {0, 2},
-	kmsg.Metadata: {10, 12}, kmsg.Fetch: {13, 16}, kmsg.ListOffsets: {5, 7},
-	kmsg.ListGroups: {4, 4}, kmsg.FindCoordinator: {4, 4}, kmsg.OffsetFetch: {8, 8},
-	kmsg.DescribeConfigs: {1, 4}, kmsg.DescribeACLs: {1, 3}, kmsg.DescribeCluster: {0, 0},
+	kmsg.ApiVersions:      {0, 0},
+	kmsg.SASLHandshake:    {1, 1},
+	kmsg.SASLAuthenticate: {0, 2},
+	kmsg.Metadata:         {10, 12},
+	kmsg.Fetch:            {13, 16},
+	kmsg.ListOffsets:      {5, 7},
+	kmsg.ListGroups:       {4, 4},
+	kmsg.FindCoordinator:  {4, 4},
+	kmsg.OffsetFetch:      {8, 8},
+	kmsg.DescribeConfigs:  {1, 4},
+	kmsg.DescribeACLs:     {1, 3},
+	kmsg.DescribeCluster:  {0, 0},
 }
 
 const (
 	// maxAnswer is above the largest batch that Kafka takes by default, so that such a batch stops
-	// only its own partition. keptBuffer is the largest buffer that is used again.
-	maxAnswer, keptBuffer = 128 << 20, 12 << 20
+	// only its own partition.
+	maxAnswer = 128 << 20
+	// keptBuffer is the largest buffer that is used again.
+	keptBuffer = 12 << 20
 	// bootstrapWait is how long a bootstrap server may take while others are left to try.
 	bootstrapWait = 3 * time.Second
 )
@@ -47,8 +57,8 @@ type Conn struct {
 	conn    net.Conn
 	addr    string
 	format  *kmsg.RequestFormatter
-	offered map[int16][2]int16
-	asked   int32
+	offered map[int16][2]int16 // the broker's oldest and newest version of each request
+	asked   int32              // counts the requests, and so is the last correlation id
 	buf     []byte
 }
 
@@ -68,6 +78,11 @@ func Open(ctx context.Context, dir, name, addr string) (*Conn, error) {
 	if addr != "" {
 		return s.open(ctx, addr)
 	}
+	return s.openAny(ctx)
+}
+
+// openAny tries the bootstrap servers in a random order. It gives up at once if a login is refused.
+func (s *settings) openAny(ctx context.Context) (*Conn, error) {
 	var failures []string
 	for i, at := range rand.Perm(len(s.servers)) {
 		limited, cancel := context.WithTimeout(ctx, bootstrapWait)
@@ -75,7 +90,8 @@ func Open(ctx context.Context, dir, name, addr string) (*Conn, error) {
 			limited = ctx
 		}
 		c, err := s.open(limited, s.servers[at])
-		if cancel(); err == nil || errors.Is(err, errLogin) {
+		cancel()
+		if err == nil || errors.Is(err, errLogin) {
 			return c, err
 		}
 		failures = append(failures, err.Error())
@@ -89,7 +105,12 @@ func (s *settings) open(ctx context.Context, addr string) (*Conn, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the source can't be reached: %w", err)
 	}
-	c := &Conn{conn: conn, addr: addr, format: kmsg.NewRequestFormatter(kmsg.FormatterClientID(s.clientID)), offered: map[int16][2]int16{kmsg.ApiVersions.Int16(): {}}}
+	c := &Conn{
+		conn:    conn,
+		addr:    addr,
+		format:  kmsg.NewRequestFormatter(kmsg.FormatterClientID(s.clientID)),
+		offered: map[int16][2]int16{kmsg.ApiVersions.Int16(): {}},
+	}
 	if err := c.begin(ctx, s); err != nil {
 		c.Close()
 		return nil, err
@@ -97,6 +118,7 @@ func (s *settings) open(ctx context.Context, addr string) (*Conn, error) {
 	return c, nil
 }
 
+// begin does the TLS handshake, agrees on versions, and logs in.
 func (c *Conn) begin(ctx context.Context, s *settings) error {
 	if s.tls != nil {
 		cfg := s.tls.Clone()
@@ -114,8 +136,11 @@ func (c *Conn) begin(ctx context.Context, s *settings) error {
 	for _, k := range resp.(*kmsg.ApiVersionsResponse).ApiKeys {
 		c.offered[k.ApiKey] = [2]int16{k.MinVersion, k.MaxVersion}
 	}
-	if err := c.setVersion(kmsg.NewPtrFetchRequest()); err != nil || s.login == nil {
+	if err := c.setVersion(kmsg.NewPtrFetchRequest()); err != nil {
 		return err
+	}
+	if s.login == nil {
+		return nil
 	}
 	return c.logIn(ctx, s.login)
 }
@@ -128,32 +153,41 @@ func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
 		return err
 	}
 	if r := resp.(*kmsg.SASLHandshakeResponse); r.ErrorCode != 0 {
-		return fmt.Errorf("%w by %s, and offers %q: check sasl.mechanism and security.protocol", errLogin, m.Name(), r.SupportedMechanisms)
+		return fmt.Errorf("%w by %s, and offers %q: check sasl.mechanism and security.protocol",
+			errLogin, m.Name(), r.SupportedMechanisms)
 	}
 	session, out, err := m.Authenticate(ctx, c.addr)
-	for done := false; err == nil && !done; {
-		if resp, err = c.Ask(ctx, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: out}); err != nil {
+	if err != nil {
+		return err
+	}
+	for done := false; !done; {
+		resp, err := c.Ask(ctx, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: out})
+		if err != nil {
 			return err
 		}
 		r := resp.(*kmsg.SASLAuthenticateResponse)
 		if r.ErrorCode != 0 {
 			return fmt.Errorf("%w: check the user and the password: %.200q", errLogin, *cmp.Or(r.ErrorMessage, new("")))
 		}
-		if done, out, err = session.Challenge(bytes.Clone(r.SASLAuthBytes)); err != nil {
+		done, out, err = session.Challenge(bytes.Clone(r.SASLAuthBytes))
+		if err != nil {
 			return fmt.Errorf("%w: %w", errLogin, err)
 		}
 	}
-	return err
+	return nil
 }
 
+// setVersion gives a request the newest version that both sides have.
 func (c *Conn) setVersion(req kmsg.Request) error {
 	ours, reads := versions[kmsg.Key(req.Key())]
 	if !reads {
 		return fmt.Errorf("a link sends no %s", kmsg.NameForKey(req.Key()))
 	}
 	theirs, ok := c.offered[req.Key()]
-	if req.SetVersion(min(ours[1], theirs[1])); !ok || req.GetVersion() < max(ours[0], theirs[0]) {
-		return fmt.Errorf("%w: %s lacks version %d of %s, which Kafka has from 3.1 on", errors.ErrUnsupported, c.addr, ours[0], kmsg.NameForKey(req.Key()))
+	req.SetVersion(min(ours[1], theirs[1]))
+	if !ok || req.GetVersion() < max(ours[0], theirs[0]) {
+		return fmt.Errorf("%w: %s lacks version %d of %s, which Kafka has from 3.1 on",
+			errors.ErrUnsupported, c.addr, ours[0], kmsg.NameForKey(req.Key()))
 	}
 	return nil
 }
@@ -172,7 +206,8 @@ func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("the source's broker %s does not answer: %w", c.addr, ctx.Err())
 	case strings.Contains(err.Error(), "tls: certificate required"): // The alert's type is private.
-		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate in ssl.keystore.location", c.addr, err)
+		return nil, fmt.Errorf("the source's broker %s: %w: name a client certificate in ssl.keystore.location",
+			c.addr, err)
 	case c.asked <= 2: // A broker that expects TLS or a login just hangs up.
 		return nil, fmt.Errorf("the source's broker %s: %w: check the port and security.protocol", c.addr, err)
 	}
@@ -191,7 +226,8 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	size := int(binary.BigEndian.Uint32(head[:])) - 4
 	if int32(binary.BigEndian.Uint32(head[4:])) != c.asked || size < 0 {
 		return nil, errors.New("its answer is not in Kafka's protocol")
-	} else if size > maxAnswer {
+	}
+	if size > maxAnswer {
 		return nil, fmt.Errorf("its answer has %d bytes, and at most %d are taken", size, maxAnswer)
 	}
 	body := slices.Grow(c.buf[:0], size)[:size]
@@ -201,7 +237,8 @@ func (c *Conn) exchange(req kmsg.Request) (kmsg.Response, error) {
 	if _, err := io.ReadFull(c.conn, body); err != nil {
 		return nil, err
 	}
-	resp, r := req.ResponseKind(), kbin.Reader{Src: body}
+	resp := req.ResponseKind()
+	r := kbin.Reader{Src: body}
 	if resp.IsFlexible() {
 		kmsg.SkipTags(&r)
 	}

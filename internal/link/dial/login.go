@@ -25,12 +25,20 @@ var (
 	placeholder = regexp.MustCompile(`^\$\{.*\}$`)
 )
 
-func (p properties) mechanism() (sasl.Mechanism, error) {
+// jaasOptions returns the options in sasl.jaas.config, without their quotes and escapes.
+func (p properties) jaasOptions() map[string]string {
 	options := map[string]string{}
 	for _, m := range jaasOption.FindAllStringSubmatch(p.get("sasl.jaas.config"), -1) {
 		options[m[1]] = jaasEscape.ReplaceAllString(m[2]+m[3], "$1") + m[4]
 	}
-	user, password := cmp.Or(options["username"], p.get("sasl.username")), cmp.Or(options["password"], p.get("sasl.password"))
+	return options
+}
+
+// mechanism returns the SASL mechanism that the properties describe.
+func (p properties) mechanism() (sasl.Mechanism, error) {
+	options := p.jaasOptions()
+	user := cmp.Or(options["username"], p.get("sasl.username"))
+	password := cmp.Or(options["password"], p.get("sasl.password"))
 	salted := scram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}
 	var m sasl.Mechanism
 	switch strings.ToUpper(p.get("sasl.mechanism", "sasl.mechanisms")) {
@@ -46,7 +54,8 @@ func (p properties) mechanism() (sasl.Mechanism, error) {
 		return nil, errors.New("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 	}
 	if user == "" || password == "" {
-		return nil, errors.New(`sasl.jaas.config needs username="…" password="…"; on one line, or with a backslash at the very end of each line that continues`)
+		return nil, errors.New(`sasl.jaas.config needs username="…" password="…"; on one line, ` +
+			`or with a backslash at the very end of each line that continues`)
 	}
 	if placeholder.MatchString(user) || placeholder.MatchString(password) {
 		return nil, errors.New("${…} is not replaced: write the user and the password themselves")
@@ -57,12 +66,14 @@ func (p properties) mechanism() (sasl.Mechanism, error) {
 // bearer logs in with tokens for client credentials (KIP-768).
 func (p properties) bearer(options map[string]string) (sasl.Mechanism, error) {
 	const prefix = "sasl.oauthbearer."
-	endpoint, form := p.get(prefix+"token.endpoint.url"), url.Values{"grant_type": {"client_credentials"}}
+	endpoint := p.get(prefix + "token.endpoint.url")
 	id := cmp.Or(p.get(prefix+"client.credentials.client.id", prefix+"client.id"), options["clientId"])
 	secret := cmp.Or(p.get(prefix+"client.credentials.client.secret", prefix+"client.secret"), options["clientSecret"])
 	if !strings.HasPrefix(endpoint, "http") || id == "" || secret == "" {
-		return nil, errors.New("OAUTHBEARER needs an HTTP address in " + prefix + "token.endpoint.url, and clientId and clientSecret in sasl.jaas.config")
+		return nil, errors.New("OAUTHBEARER needs an HTTP address in " + prefix + "token.endpoint.url, " +
+			"and clientId and clientSecret in sasl.jaas.config")
 	}
+	form := url.Values{"grant_type": {"client_credentials"}}
 	if scope := cmp.Or(p.get(prefix+"scope"), options["scope"]); scope != "" {
 		form.Set("scope", scope)
 	}
@@ -94,8 +105,10 @@ func fetchToken(ctx context.Context, endpoint, id, secret string, form url.Value
 	var answer struct {
 		Token string `json:"access_token"`
 	}
-	if json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&answer) != nil || answer.Token == "" {
-		return "", fmt.Errorf("the token endpoint answers with status %d and no token: check clientId and clientSecret", resp.StatusCode)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&answer)
+	if err != nil || answer.Token == "" {
+		return "", fmt.Errorf("the token endpoint answers with status %d and no token: check clientId and clientSecret",
+			resp.StatusCode)
 	}
 	return answer.Token, nil
 }

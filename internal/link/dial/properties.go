@@ -54,48 +54,77 @@ func read(path string) (*settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: each node needs that file, with the source's bootstrap.servers", err)
 	}
-	s, p := &settings{}, properties{dir: filepath.Dir(path)}
-	if p.values, err = config.ClientProperties(raw); err == nil {
-		err = s.take(p)
+	values, err := config.ClientProperties(raw)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
 	}
+	s, err := properties{values: values, dir: filepath.Dir(path)}.settings()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return s, nil
 }
 
+// settings checks the properties, and returns what they say.
+func (p properties) settings() (*settings, error) {
+	servers, err := p.servers()
+	if err != nil {
+		return nil, err
+	}
+	s := &settings{servers: servers, clientID: cmp.Or(p.get("client.id"), "chronik-link")}
+	if len(s.clientID) > 1000 {
+		return nil, errors.New("client.id is too long")
+	}
+	protocol, err := p.protocol()
+	if err != nil {
+		return nil, err
+	}
+	if strings.HasSuffix(protocol, "SSL") {
+		if s.tls, err = p.tlsConfig(); err != nil {
+			return nil, err
+		}
+	}
+	if strings.HasPrefix(protocol, "SASL") {
+		if s.login, err = p.mechanism(); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
 var server = regexp.MustCompile(`^(?:\w+://)?((?:[\w.-]+|\[[\w:.%]+\]):\d{1,5})$`)
 
-func (s *settings) take(p properties) (err error) {
-	for entry := range strings.FieldsSeq(strings.ReplaceAll(p.get("bootstrap.servers", "metadata.broker.list"), ",", " ")) {
+// servers returns the addresses of the bootstrap servers.
+func (p properties) servers() ([]string, error) {
+	list := p.get("bootstrap.servers", "metadata.broker.list")
+	var servers []string
+	for entry := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
 		m := server.FindStringSubmatch(entry)
 		if m == nil {
-			return errors.New("bootstrap.servers must be host:port, several with commas between them, without quotes or a comment")
+			return nil, errors.New("bootstrap.servers must be host:port, several with commas between them, " +
+				"without quotes or a comment")
 		}
-		s.servers = append(s.servers, m[1])
+		servers = append(servers, m[1])
 	}
-	if len(s.servers) == 0 {
-		return errors.New("bootstrap.servers is missing")
+	if len(servers) == 0 {
+		return nil, errors.New("bootstrap.servers is missing")
 	}
-	if s.clientID = cmp.Or(p.get("client.id"), "chronik-link"); len(s.clientID) > 1000 {
-		return errors.New("client.id is too long")
-	}
+	return servers, nil
+}
+
+// protocol returns security.protocol in upper case. It may be missing only if nothing needs it.
+func (p properties) protocol() (string, error) {
 	protocol := strings.ToUpper(p.get("security.protocol"))
 	for name := range p.values {
 		if protocol == "" && (strings.HasPrefix(name, "sasl.") || strings.HasPrefix(name, "ssl.")) {
-			return errors.New("it has settings for TLS or a login, but security.protocol is missing")
+			return "", errors.New("it has settings for TLS or a login, but security.protocol is missing")
 		}
 	}
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
-		return errors.New("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, without quotes or a comment")
+		return "", errors.New("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, " +
+			"without quotes or a comment")
 	}
-	if strings.HasSuffix(protocol, "SSL") {
-		s.tls, err = p.secure()
-	}
-	if strings.HasPrefix(protocol, "SASL") && err == nil {
-		s.login, err = p.mechanism()
-	}
-	return err
+	return protocol, nil
 }
 
 // pemBlock also matches a block whose lines a properties file has joined.
@@ -116,31 +145,40 @@ func (p properties) certificates(names ...string) (all []byte, err error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
-			text, _ = config.PlainText(raw) // What is no text has no blocks.
+			text, _ = config.PlainText(raw) // A file that is not text has no blocks, which is reported below.
 		}
 		blocks := pemBlock.FindAllStringSubmatch(text, -1)
 		if blocks == nil {
-			return nil, fmt.Errorf("%s must be in PEM form: convert a truststore with keytool -list -rfc -keystore FILE, and a PKCS12 keystore with openssl pkcs12 -nodes -in FILE", name)
+			return nil, fmt.Errorf("%s must be in PEM form: convert a truststore with "+
+				"keytool -list -rfc -keystore FILE, and a PKCS12 keystore with openssl pkcs12 -nodes -in FILE", name)
 		}
 		for _, b := range blocks {
 			if strings.Contains(b[1], "ENCRYPTED") || strings.Contains(b[2], "Proc-Type:") {
 				return nil, fmt.Errorf("%s has an encrypted key: decrypt it with openssl pkey -in FILE", name)
 			}
-			all = fmt.Appendf(all, "-----BEGIN %s-----\n%s\n-----END %[1]s-----\n", b[1], strings.Join(strings.Fields(b[2]), ""))
+			body := strings.Join(strings.Fields(b[2]), "")
+			all = fmt.Appendf(all, "-----BEGIN %s-----\n%s\n-----END %[1]s-----\n", b[1], body)
 		}
 	}
 	return all, nil
 }
 
-func (p properties) secure() (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	trusted, err1 := p.certificates("ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem")
-	own, err2 := p.certificates("ssl.keystore.location", "ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.certificate.location", "ssl.certificate.pem", "ssl.key.location", "ssl.key.pem")
-	if err := cmp.Or(err1, err2); err != nil {
+// tlsConfig returns the TLS settings that the properties describe.
+func (p properties) tlsConfig() (*tls.Config, error) {
+	trusted, err := p.certificates("ssl.truststore.location", "ssl.truststore.certificates",
+		"ssl.ca.location", "ssl.ca.pem")
+	if err != nil {
 		return nil, err
 	}
+	own, err := p.certificates("ssl.keystore.location", "ssl.keystore.certificate.chain", "ssl.keystore.key",
+		"ssl.certificate.location", "ssl.certificate.pem", "ssl.key.location", "ssl.key.pem")
+	if err != nil {
+		return nil, err
+	}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if trusted != nil {
-		if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(trusted) {
+		cfg.RootCAs = x509.NewCertPool()
+		if !cfg.RootCAs.AppendCertsFromPEM(trusted) {
 			return nil, errors.New("the truststore has no certificate that can be read")
 		}
 	}
@@ -151,16 +189,21 @@ func (p properties) secure() (*tls.Config, error) {
 		}
 		cfg.Certificates = []tls.Certificate{pair}
 	}
-	if how, set := p.values["ssl.endpoint.identification.algorithm"]; set && (how == "" || strings.EqualFold(how, "none")) {
+	how, set := p.values["ssl.endpoint.identification.algorithm"]
+	if set && (how == "" || strings.EqualFold(how, "none")) {
 		// As in Kafka, this turns off the check of the host's name, and not that of the issuer.
-		cfg.InsecureSkipVerify, cfg.VerifyConnection = true, func(s tls.ConnectionState) error {
-			chain := x509.VerifyOptions{Roots: cfg.RootCAs, Intermediates: x509.NewCertPool()}
-			for _, c := range s.PeerCertificates[1:] {
-				chain.Intermediates.AddCert(c)
-			}
-			_, err := s.PeerCertificates[0].Verify(chain)
-			return err
-		}
+		cfg.InsecureSkipVerify = true
+		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyIssuer(s, cfg.RootCAs) }
 	}
 	return cfg, nil
+}
+
+// verifyIssuer checks that one of some roots has signed a broker's certificate. nil stands for the system's.
+func verifyIssuer(s tls.ConnectionState, roots *x509.CertPool) error {
+	chain := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, c := range s.PeerCertificates[1:] {
+		chain.Intermediates.AddCert(c)
+	}
+	_, err := s.PeerCertificates[0].Verify(chain)
+	return err
 }

@@ -5,7 +5,7 @@ import (
 )
 
 // LinksTag is the number of a tagged field with JSON. In DescribeCluster it has a LinkQuery, and in
-// the answer a list of LinkStatus. In IncrementalAlterConfigs it has a LinkOrder, and in the answer
+// the answer a list of LinkStatus. In IncrementalAlterConfigs it has a LinkCommand, and in the answer
 // a LinkResult.
 const LinksTag = 0x63_686b
 
@@ -65,10 +65,10 @@ type MirrorPartition struct {
 	Progress
 }
 
-// LinkOrder is a subcommand of chronik link.
-type LinkOrder struct {
+// LinkCommand is a subcommand of chronik link.
+type LinkCommand struct {
 	Verb, Name string
-	// Execute is false if the order is only checked.
+	// Execute is false if the command is only checked.
 	Execute  bool
 	Settings LinkSettings // create
 	// Topics, or All that qualify, are for promote and adopt. verify takes one.
@@ -80,10 +80,10 @@ type LinkOrder struct {
 	From      int64
 }
 
-// LinkResult answers a LinkOrder.
+// LinkResult answers a LinkCommand.
 type LinkResult struct {
 	Error string `json:"error,omitempty"`
-	// Topics are those that the order concerns.
+	// Topics are those that the command concerns.
 	Topics   []LinkedTopic `json:"topics"`
 	Notes    []string      `json:"notes,omitempty"`
 	Compared Compared      `json:"compared,omitzero"`
